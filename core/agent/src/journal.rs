@@ -24,9 +24,6 @@ use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The file with the time when the node's lease was last renewed.
-const RENEWAL: &str = "renewal";
-
 /// The format that this program reads and writes.
 const FORMAT: u32 = 1;
 
@@ -100,24 +97,6 @@ impl Journal {
         spawn_blocking(move || replace(&*disk, &path, &bytes))
             .await
             .unwrap_or_else(|| Err(io::Error::other("the thread that wrote the journal panicked")))
-    }
-
-    /// Records when the node's lease was renewed. If writing fails, the lease appears older than it
-    /// is.
-    pub(crate) async fn note_renewal(&self, wall_ms: i64) {
-        let (disk, path) = (self.disk.clone(), self.dir.join(RENEWAL));
-        let note = move || {
-            if let Err(error) = replace(&*disk, &path, wall_ms.to_string().as_bytes()) {
-                tracing::warn!(path = %path.display(), %error, "cannot record the lease's renewal");
-            }
-        };
-        spawn_blocking(note).await.unwrap_or_default();
-    }
-
-    /// When the node's lease was last renewed, as wall time in milliseconds since the Unix epoch.
-    pub(crate) fn last_renewal(&self) -> Option<i64> {
-        let bytes = disk::read(&*self.disk, &self.dir.join(RENEWAL)).ok()?;
-        std::str::from_utf8(&bytes).ok()?.parse().ok()
     }
 
     /// The record of a pod, if there is one.

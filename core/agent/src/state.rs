@@ -10,9 +10,8 @@ pub enum LeaseState {
     Never,
     /// Renewed in time.
     Held,
-    /// Not renewed for its whole duration: the control plane considers the node dead and replaces
-    /// its pods. The agent keeps them running, except for those of StatefulSets, and keeps trying
-    /// to renew the lease.
+    /// Not renewed for its whole duration: the control plane considers the node lost and evicts its
+    /// pods. The agent keeps them running, and keeps trying to renew the lease.
     Lost,
 }
 

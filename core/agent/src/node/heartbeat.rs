@@ -1,17 +1,17 @@
 //! Renews the node's lease: one small write per heartbeat.
 //!
-//! When the lease expires, the control plane considers the node dead and replaces its pods. The
-//! agent nevertheless keeps them running, so that a service that is cut off from the control plane
-//! stays available. It stops pods that have been replaced as soon as it learns of that. Only pods
-//! of StatefulSets are stopped earlier. [`AgentStatus`](crate::AgentStatus) shows that the lease is
-//! lost.
+//! When the lease expires, the control plane considers the node lost. The agent keeps its pods
+//! running, so that a service that is cut off from the control plane stays available, and stops those
+//! that were evicted as soon as it learns of that. [`AgentStatus`](crate::AgentStatus) shows that the
+//! lease is lost.
 
+use super::lease::Renewal;
 use super::object::{Readiness, json};
 use super::{Node, lock};
 use crate::time::micro_time;
 use quorate_kinds::k8s_openapi::api::coordination::v1::LeaseSpec;
 use quorate_resources::{Error, Metadata, Object};
-use quorate_seams::timeout;
+use quorate_seams::{Monotonic, timeout};
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::Map;
 use std::sync::Arc;
@@ -34,8 +34,10 @@ impl Heartbeat {
     /// Sends heartbeats until the future is dropped.
     pub(crate) async fn run(mut self) {
         let clock = self.node.seams.clock.clone();
-        let beat = self.node.options.heartbeat;
+        let mut intervals = self.node.lease.intervals();
         loop {
+            let usual = self.node.options.heartbeat;
+            let beat = intervals.borrow_and_update().values().copied().fold(usual, Ord::min);
             // A heartbeat that hangs must not delay the next one.
             let outcome = timeout(&*clock, beat, self.beat()).await;
             let wait = match outcome {
@@ -47,12 +49,13 @@ impl Heartbeat {
                 None => beat / 8,
             };
             self.publish_status();
-            clock.sleep(wait).await;
+            timeout(&*clock, wait, intervals.changed()).await;
         }
     }
 
     fn publish_status(&self) {
-        let lease = self.node.lease_state();
+        let now = self.node.seams.clock.boot_time();
+        let lease = self.node.lease.state(self.node.options.lease_duration, now);
         let pods = lock(&self.node.pods.runs).len();
         self.node.status.send_if_modified(|status| {
             let changed = status.lease != lease || status.pods != pods;
@@ -65,19 +68,24 @@ impl Heartbeat {
     /// Renews the lease, and writes the Node object if necessary. A renewed lease counts even if
     /// writing the object fails, because the control plane judges the node by its lease.
     async fn beat(&mut self) -> Result<(), Error> {
-        let began = self.node.seams.clock.now();
+        let sent = self.node.seams.clock.boot_time();
         if self.lease.is_none() {
             let registered = self.node.register(Readiness::Ready).await;
             self.lease = Some(self.first_lease().await?);
-            self.node.lease_renewed(began).await;
+            self.renewed(sent);
             return registered;
         }
         self.renew().await?;
-        self.node.lease_renewed(began).await;
+        self.renewed(sent);
         if self.node.needs_registration() {
             self.node.register(Readiness::Ready).await?;
         }
         Ok(())
+    }
+
+    fn renewed(&self, sent: Monotonic) {
+        let confirmed = self.node.seams.clock.boot_time();
+        self.node.lease.renewed(Renewal { sent, confirmed });
     }
 
     async fn renew(&mut self) -> Result<(), Error> {

@@ -1,54 +1,64 @@
-//! The expiry of the node's lease.
-//!
-//! The time of the last renewal is kept in a file. If an agent starts while the control plane is
-//! unavailable, this tells it whether the node already counts as dead.
+//! What the agent knows of its node's lease: the last renewal, and when the next one is due.
 
-use super::Node;
 use crate::LeaseState;
 use quorate_seams::Monotonic;
+use quorate_types::Uid;
+use std::collections::BTreeMap;
 use std::time::Duration;
+use tokio::sync::watch;
 
-impl Node {
-    /// When the lease expires unless it is renewed; `None` if this node has never had one.
-    pub(crate) fn lease_end(&self) -> Option<Monotonic> {
-        *self.lease_end.borrow()
+/// A renewal that the control plane has stored, somewhere between these two points of
+/// [`Clock::boot_time`](quorate_seams::Clock::boot_time).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Renewal {
+    pub(crate) sent: Monotonic,
+    pub(crate) confirmed: Monotonic,
+}
+
+/// The node's lease.
+#[derive(Debug, Default)]
+pub(crate) struct NodeLease {
+    renewal: watch::Sender<Option<Renewal>>,
+    /// The intervals between renewals that pods with failover need.
+    intervals: watch::Sender<BTreeMap<Uid, Duration>>,
+}
+
+impl NodeLease {
+    pub(super) fn renewed(&self, renewal: Renewal) {
+        self.renewal.send_replace(Some(renewal));
     }
 
-    /// Records a renewal that was started at `began`. Pods that were stopped because of the lease
-    /// may run again.
-    pub(super) async fn lease_renewed(&self, began: Monotonic) {
-        let before = self.lease_end.send_replace(Some(began + self.options.lease_duration));
-        // The lease is valid from the time when the renewal was sent, not from the response.
-        let taken = i64::try_from((self.seams.clock.now() - began).as_millis()).unwrap_or(0);
-        self.journal.note_renewal(self.seams.clock.wall().as_millis() - taken).await;
-        if before.is_some_and(|end| end <= self.seams.clock.now() + self.notice()) {
-            self.notify_all();
-        }
+    /// The renewals from now on.
+    pub(crate) fn renewals(&self) -> watch::Receiver<Option<Renewal>> {
+        self.renewal.subscribe()
     }
 
-    /// How long before the lease expires the agent begins to stop pods of StatefulSets. A healthy
-    /// agent renews the lease long before.
-    pub(crate) fn notice(&self) -> Duration {
-        self.options.lease_duration / 4
-    }
-
-    pub(super) fn lease_state(&self) -> LeaseState {
-        match self.lease_end() {
+    /// The state of a lease of this duration at a boot time.
+    pub(super) fn state(&self, duration: Duration, now: Monotonic) -> LeaseState {
+        match *self.renewal.borrow() {
             None => LeaseState::Never,
-            Some(end) if end <= self.seams.clock.now() => LeaseState::Lost,
+            Some(renewal) if renewal.sent + duration <= now => LeaseState::Lost,
             Some(_) => LeaseState::Held,
         }
     }
-}
 
-/// The expiry of a lease that was last renewed at a given wall time. If that time is in the future,
-/// the lease counts as expired.
-pub(super) fn end_of(
-    renewed_ms: i64,
-    duration: Duration,
-    wall_ms: i64,
-    now: Monotonic,
-) -> Monotonic {
-    let passed = u64::try_from(wall_ms.saturating_sub(renewed_ms)).unwrap_or(u64::MAX);
-    now + duration.saturating_sub(Duration::from_millis(passed))
+    /// Asks for a renewal now, and then at this interval for as long as the pod needs it.
+    pub(crate) fn request_interval(&self, pod: Uid, interval: Duration) {
+        self.intervals.send_modify(|intervals| {
+            intervals.insert(pod, interval);
+        });
+    }
+
+    /// Ends a request. This causes no renewal.
+    pub(crate) fn release_interval(&self, pod: &Uid) {
+        self.intervals.send_if_modified(|intervals| {
+            intervals.remove(pod);
+            false
+        });
+    }
+
+    /// The requested intervals. They count as changed with each new request.
+    pub(super) fn intervals(&self) -> watch::Receiver<BTreeMap<Uid, Duration>> {
+        self.intervals.subscribe()
+    }
 }

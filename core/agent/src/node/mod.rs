@@ -28,13 +28,14 @@ use crate::journal::Journal;
 use crate::status_manager::StatusManager;
 use crate::volumes::{Drivers, remove, unmount_all};
 use crate::{AgentOptions, AgentStatus, ControlPlane, NodeResources, PodAddresses};
+use lease::NodeLease;
 use network::Connections;
 use pods::Pods;
 use pressure::Pressure;
 use quorate_executor::{SharedExecutor, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::ContainerImage;
 use quorate_reconcile::Cache;
-use quorate_seams::{Monotonic, Seams, spawn_blocking};
+use quorate_seams::{Seams, spawn_blocking};
 use quorate_types::{Quantity, Uid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -68,7 +69,7 @@ pub(crate) struct Node {
     pods: Pods,
     /// The images of the executors, once they are known.
     images: Mutex<Option<Vec<ContainerImage>>>,
-    lease_end: watch::Sender<Option<Monotonic>>,
+    pub(crate) lease: NodeLease,
     under_pressure: watch::Sender<Pressure>,
     /// The capacity and the allocatable amounts of the node.
     amounts: (Amounts, Amounts),
@@ -88,12 +89,8 @@ impl Node {
         let executors = options.executors.iter().map(|executor| panics.guard(executor)).collect();
         let options = AgentOptions { executors, ..options };
         let addresses = Mutex::new(AddressPool::new(options.pod_addresses));
-        let clock = objects.seams().clock.clone();
-        let (wall_ms, now) = (clock.wall().as_millis(), clock.now());
-        let renewed = journal.last_renewal();
-        let lease_end = renewed.map(|at| lease::end_of(at, options.lease_duration, wall_ms, now));
         Self {
-            lease_end: watch::Sender::new(lease_end),
+            lease: NodeLease::default(),
             under_pressure: watch::Sender::default(),
             amounts: amounts(&options, &NodeResources::default()),
             boot: boot(&options),

@@ -40,7 +40,6 @@ mod pull;
 mod resources;
 mod security;
 mod signal;
-mod singleton;
 mod sources;
 mod start;
 mod status_reporter;

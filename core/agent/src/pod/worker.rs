@@ -8,7 +8,6 @@ use super::operations::{Finished, Operations};
 use super::plan::read_restarts;
 use super::probe_manager::ProbeManager;
 use super::signal::{Changed, PodSignal};
-use super::singleton::{LeaseLimit, lease_limit};
 use super::start::{POST_START_FAILED, StartOutcome};
 use super::status_reporter::StatusReporter;
 use super::termination::TerminationMessages;
@@ -142,16 +141,12 @@ impl PodWorker {
                 self.messages.update(&self.node, &pod, &self.history.record).await;
             }
             let held = self.report();
-            let limit = match self.lease_limit() {
-                LeaseLimit::StopFrom(at) => Some(at),
-                LeaseLimit::None | LeaseLimit::StopWithin(_) => None,
-            };
             if self.retry.at().is_none() {
                 // No failure has happened since the last retry.
                 self.retry.succeeded();
             }
             let volumes = self.volume_updates.retry_at();
-            self.wait([wake, held, limit, deadline, volumes].into_iter().flatten().min()).await;
+            self.wait([wake, held, deadline, volumes].into_iter().flatten().min()).await;
         }
     }
 
@@ -267,24 +262,10 @@ impl PodWorker {
         }
     }
 
-    /// Set if the containers have to stop for now: the grace period. The reason is that the pod's
-    /// address belongs to a former range, or that the control plane may consider the node dead.
+    /// Set if the containers have to stop for now, because the pod's address belongs to a former
+    /// range: the grace period.
     pub(super) fn stop_within(&self) -> Option<Duration> {
-        if self.has_former_address() {
-            return Some(Duration::from_secs(self.history.record.grace_seconds));
-        }
-        match self.lease_limit() {
-            LeaseLimit::StopWithin(grace) => Some(grace),
-            LeaseLimit::None | LeaseLimit::StopFrom(_) => None,
-        }
-    }
-
-    fn lease_limit(&self) -> LeaseLimit {
-        let Some((pod, lease_end)) = self.desired.pod.as_deref().zip(self.node.lease_end()) else {
-            return LeaseLimit::None;
-        };
-        let grace = Duration::from_secs(self.history.record.grace_seconds);
-        lease_limit(pod, lease_end, self.node.notice(), grace, self.now())
+        self.has_former_address().then(|| Duration::from_secs(self.history.record.grace_seconds))
     }
 
     /// Decides what to do and writes the record to the journal. If writing fails, returns only what
@@ -311,8 +292,8 @@ impl PodWorker {
             if ends {
                 return Some(decision);
             }
-            // A pod that must not run at present has to stop, because another may replace it. Its
-            // tasks stay until it is recorded how they ended.
+            // A pod that must not run at present has to stop. Its tasks stay until it is recorded how
+            // they ended.
             decision.actions.retain(|action| matches!(action, Action::Stop(..)));
             return observation.paused.is_some().then_some(decision);
         }

@@ -1,5 +1,4 @@
-//! Pods that the node stops on its own: when its lease expires, under resource pressure, and at
-//! shutdown.
+//! Pods that the node stops on its own: under resource pressure, and at shutdown.
 
 use crate::severed::Severable;
 use crate::world::{NODE, World, condition, key, ready, task};
