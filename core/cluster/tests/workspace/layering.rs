@@ -100,6 +100,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("quorate-client", BASE),
     ("quorate", &["*"]),
     ("quorate-sim", &["*"]),
+    ("quorate-cluster-sim", &["*"]),
     ("quorate-examples", &["*"]),
     ("game", &["*"]),
     ("operator", &[]),
