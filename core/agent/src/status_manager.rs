@@ -136,6 +136,7 @@ impl StatusManager {
                     }
                 };
                 tokio::select! {
+                    biased;
                     () = self.wake.notified() => {}
                     () = due => {}
                 }

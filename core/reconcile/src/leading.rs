@@ -19,6 +19,7 @@ where
         while let Some(term) = gained(&mut status).await {
             let mut lost = std::pin::pin!(lost(status.clone(), term));
             tokio::select! {
+                biased;
                 () = &mut lost => continue,
                 () = f(term) => {}
             }

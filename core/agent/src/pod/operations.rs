@@ -49,6 +49,7 @@ impl Operations {
     /// Waits for the next operation to finish; forever if there is none. Cancel-safe.
     pub(super) async fn finished(&mut self) -> Finished {
         tokio::select! {
+            biased;
             Some((task, outcome)) = self.starts.next() => Finished::Start(task, outcome),
             Some((task, outcome)) = self.stops.next() => Finished::Stop(task, outcome),
             else => std::future::pending().await,

@@ -74,6 +74,7 @@ impl ProbeManager {
     /// as an event. Cancel-safe.
     pub(super) async fn update(&mut self, pod_ip: IpAddr) -> Option<ProbeReport> {
         tokio::select! {
+            biased;
             failure = self.failures.recv() => failure,
             report = self.reports.recv() => {
                 self.probes.note(report?, pod_ip);

@@ -351,6 +351,7 @@ impl PodWorker {
         let until = [wake, self.retry.at()].into_iter().flatten().fold(next_relist, Monotonic::min);
         let (sleep, pod_ip) = (self.node.seams.clock.sleep_until(until), self.pod_ip());
         tokio::select! {
+            biased;
             changed = self.updates.changed() => {
                 if changed.is_err() {
                     // The supervisor was dropped without a `Detach`: the agent was killed.

@@ -43,13 +43,14 @@ pub(crate) async fn reclaim(node: Arc<Node>) {
         let (again, waiting) = (clock.now() + RETRY, due.len());
         while due.len() == waiting {
             tokio::select! {
+                biased;
+                () = clock.sleep_until(again), if waiting > 0 => break,
                 update = changes.next() => {
                     let Some(update) = update else { return };
                     let volumes = update.changes.iter().filter(|change| change.kind == kind());
                     let volumes = volumes.filter_map(|change| change.new.as_ref());
                     due.extend(volumes.filter(|it| is_due(it, &name)).map(|it| it.key()));
                 }
-                () = clock.sleep_until(again), if waiting > 0 => break,
             }
         }
     }

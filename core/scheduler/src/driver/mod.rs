@@ -106,13 +106,14 @@ impl Scheduler {
                 // Planning waits while no further transaction may start.
                 let due = state.next_due().filter(|_| writes.len() < WRITES);
                 tokio::select! {
-                    update = changes.next() => match update {
-                        Some(update) => state.follow(&update),
-                        None => return Session::Over,
-                    },
+                    biased;
                     Some(written) = writes.next() => match written {
                         Some(written) => state.settle(written, events),
                         None => return Session::Lost,
+                    },
+                    update = changes.next() => match update {
+                        Some(update) => state.follow(&update),
+                        None => return Session::Over,
                     },
                     // Yields between batches, so that other tasks run too.
                     () = until(&clock, due) => yield_now().await,
