@@ -29,6 +29,7 @@ mod lines;
 mod log;
 mod observed;
 mod pull;
+pub mod record;
 mod security;
 mod signal;
 mod task;
