@@ -3,6 +3,8 @@
 //! All calls run within one task. Stopping it stops them at their next await point, and the queue needs no
 //! lock.
 
+mod runs;
+
 use super::metrics::Counters;
 use super::pace::Pace;
 use crate::own_writes::OwnWrites;
@@ -12,9 +14,10 @@ use crate::{
 };
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use futures::stream::{FuturesUnordered, StreamExt};
 use quorate_resources::Objects;
+use quorate_seams::bug;
 use quorate_types::ObjectKey;
+use runs::Runs;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::ops::ControlFlow;
@@ -55,8 +58,6 @@ struct Finished {
     spent: Duration,
 }
 
-type Runs = FuturesUnordered<BoxFuture<'static, Finished>>;
-
 impl Driver {
     /// Runs until it is dropped, the cache is gone, or a write was fenced. When a reconciler starts, every existing object
     /// counts as created.
@@ -69,12 +70,17 @@ impl Driver {
         }
         let (mut runs, mut pace) = (Runs::new(), Pace::default());
         loop {
-            self.hand_out(&mut queue, &runs);
+            self.hand_out(&mut queue, &mut runs);
             let due = self.until_due(&queue, runs.len());
             tokio::select! {
-                Some(finished) = runs.next() => {
+                biased;
+                finished = runs.next() => {
                     if self.finish(&mut queue, &mut pace, finished).is_break() {
                         return;
+                    }
+                    // Otherwise a long queue of quick calls would hold up the changes.
+                    if let Some(update) = changes.next().now_or_never().flatten() {
+                        self.enqueue(&mut queue, &watches, &update);
                     }
                 }
                 update = changes.next() => match update {
@@ -87,7 +93,7 @@ impl Driver {
     }
 
     /// Starts calls for ready keys until all workers are busy.
-    fn hand_out(&self, queue: &mut WorkQueue<ObjectKey>, runs: &Runs) {
+    fn hand_out(&self, queue: &mut WorkQueue<ObjectKey>, runs: &mut Runs<Finished>) {
         let now = self.objects.seams().clock.now();
         while runs.len() < self.workers
             && let Some(key) = queue.pop(now)
@@ -117,7 +123,10 @@ impl Driver {
             let mut spent = Duration::ZERO;
             let ended = {
                 let attempt = async {
-                    let snapshot = cache.wait_for(writes.revision().await?).await;
+                    let snapshot = match bug("controllers-miss-their-own-writes") {
+                        true => cache.snapshot(),
+                        false => cache.wait_for(writes.revision().await?).await,
+                    };
                     let cx = Context::new(reconciler.name(), snapshot, objects);
                     reconciler.reconcile(&cx, &key).await
                 };
