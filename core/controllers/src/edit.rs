@@ -1,6 +1,7 @@
 //! Edits fields of objects, and creates the writes for changed objects.
 
 use quorate_resources::{Change, DeleteOptions, Object};
+use quorate_seams::bug;
 use serde_json::{Map, Value};
 use std::sync::Arc;
 
@@ -49,10 +50,15 @@ pub(crate) fn update(old: &Arc<Object>, new: Object) -> Option<Change> {
 
 /// The graceful deletion of exactly this version of an object.
 pub(crate) fn deletion(object: &Arc<Object>) -> Change {
+    let grace_seconds = bug("controllers-delete-by-force").then_some(0);
     Change::Delete {
         kind: object.group_kind(),
         key: object.key(),
-        options: DeleteOptions { uid: object.metadata.uid.clone(), ..DeleteOptions::default() },
+        options: DeleteOptions {
+            uid: object.metadata.uid.clone(),
+            grace_seconds,
+            ..DeleteOptions::default()
+        },
         old: Some(Arc::clone(object)),
     }
 }

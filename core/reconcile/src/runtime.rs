@@ -18,7 +18,7 @@ use crate::own_writes::{OwnWrites, current_revision};
 use crate::{Backoff, Cache, Reconciler, while_leading};
 use driver::{Alive, Driver};
 use quorate_resources::Objects;
-use quorate_seams::{Task, spawn};
+use quorate_seams::{Task, bug, spawn};
 use quorate_types::{Revision, Term};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -196,6 +196,7 @@ impl Runtime {
     }
 
     fn driver(&self, reconciler: &Arc<dyn Reconciler>, term: Option<Term>, alive: Alive) -> Driver {
+        let term = term.filter(|_| !bug("controllers-are-not-fenced"));
         let writes = Arc::new(OwnWrites::new(Arc::clone(self.objects.store())));
         Driver {
             reconciler: Arc::clone(reconciler),

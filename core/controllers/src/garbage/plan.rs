@@ -1,6 +1,7 @@
 //! What to do with the dependents of an owner.
 
 use quorate_resources::{Change, DeleteOptions, Object, OwnerReference, Propagation};
+use quorate_seams::bug;
 use quorate_types::Uid;
 use std::sync::Arc;
 
@@ -55,6 +56,7 @@ pub(super) fn plan(
     };
     match owner {
         Owner::Alive => Vec::new(),
+        Owner::Gone if bug("garbage-collector-keeps-dependents") => Vec::new(),
         Owner::Gone => drop(Propagation::Background).collect(),
         Owner::Orphaning(_) => dependents.iter().map(forget).collect(),
         Owner::Foreground(_) => drop(Propagation::Foreground).collect(),

@@ -14,6 +14,7 @@ use crate::pods::says_ready;
 use crate::slow_start::BATCH;
 use quorate_kinds::JobSpec;
 use quorate_resources::{Object, timestamp};
+use quorate_seams::bug;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -143,6 +144,7 @@ fn manage(seen: &ObservedJob<'_>, owned: &OwnedPods, plan: &mut Plan) {
     let kept = owned.active.len().saturating_sub(surplus.len());
     let parallelism = spec.parallelism.unwrap_or(1).max(0);
     let wanted = match spec.completions {
+        _ if bug("job-starts-more-than-remain") => parallelism,
         Some(completions) => parallelism.min(plan.pod_counts.remaining(completions)),
         None if plan.pod_counts.succeeded > 0 => parallelism.min(count(kept)),
         None => parallelism,

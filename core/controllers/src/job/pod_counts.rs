@@ -11,6 +11,7 @@ use crate::indexes::Indexes;
 use crate::pod_view::PodView;
 use quorate_kinds::{Job, JobSpec};
 use quorate_resources::Object;
+use quorate_seams::bug;
 use std::sync::Arc;
 
 /// The most pods that are counted at once. Every store accepts a transaction with this many.
@@ -108,6 +109,7 @@ impl PodCounts {
         }
         match policy::failure_action(job, &pod.object) {
             FailureAction::Ignore => return,
+            _ if bug("job-forgets-deleted-pods") && pod.object.metadata.is_deleting() => return,
             FailureAction::Count => {}
             FailureAction::FailIndex => self.lost.extend(pod.index),
             FailureAction::FailJob(why) => {

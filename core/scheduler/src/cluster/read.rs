@@ -12,6 +12,7 @@ use quorate_kinds::{
 };
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Kind, Object, Typed};
+use quorate_seams::bug;
 use quorate_types::{GroupKind, ObjectKey};
 use std::sync::Arc;
 
@@ -42,7 +43,7 @@ impl Cluster {
                 waiting.push(pod.key());
                 continue;
             };
-            if has_ended(&pod) {
+            if has_ended(&pod) || bug("scheduler-starts-with-empty-nodes") {
                 continue;
             }
             let again = last.as_ref().and_then(|last| last.again(&pod));

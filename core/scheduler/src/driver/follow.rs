@@ -11,6 +11,7 @@ use crate::queue::Order;
 use crate::state::{bound_node, has_ended, text};
 use quorate_reconcile::{CacheChange, Update};
 use quorate_resources::Object;
+use quorate_seams::bug;
 use quorate_types::ObjectKey;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,6 +39,9 @@ impl SchedulerState {
             return self.leave(key);
         };
         match bound_node(object) {
+            Some(_) if bug("scheduler-frees-terminating-pods") && object.metadata.is_deleting() => {
+                self.leave(key)
+            }
             Some(node) => self.is_bound(key, object, node),
             None if self.permits.is_outdated(key, object) => {
                 // Plugins may wait for just this change, or refuse the node because of it.
