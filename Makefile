@@ -5,7 +5,7 @@ export CARGO_TARGET_DIR ?= $(HOME)/.cache/quorate/target
 CARGO ?= .ci/cargo
 KEEP ?= 0
 
-.PHONY: demo showcase test install lint bench bench-api bench-scale bench-showcase bench-store sim mutants differential torture upgrade fuzz semver e2e prepare prepare-tests help
+.PHONY: demo showcase test install lint bench bench-api bench-scale bench-showcase bench-store sim mutants differential torture faults upgrade fuzz semver e2e prepare prepare-tests help
 
 SEEDS ?= 200
 FROM ?= 1
@@ -25,6 +25,7 @@ help:
 	@echo "make mutants      deliberate bugs, and how many seeds find each"
 	@echo "make differential random operations on quorate-etcd and on a stock etcd, compared: OPS=200000 SEED=7"
 	@echo "make torture      real processes of the store, KILLS=500 killed and FAULTS=200 with failing disks"
+	@echo "make faults       servers, agents and networks of a whole cluster fail (as root): SCENARIOS='calm mixed:7' JOBS=2"
 	@echo "make upgrade      members, servers and a node of an earlier commit become this one under writes: FROM=c816afe"
 	@echo "make fuzz         fuzzes the parsers and network endpoints: FUZZ=600 seconds for each, INPUTS=10000000, TARGETS='manifest patch'"
 	@echo "make semver       checks that the public API is compatible with the first release: FROM=c816afe"
@@ -96,6 +97,11 @@ differential: prepare-tests
 torture: prepare-tests
 	QUORATE_KILLS=$(KILLS) QUORATE_FAULTS=$(FAULTS) QUORATE_SEED=$(SEED_OF_FAULTS) \
 	  $(CARGO) test --package quorate-member --test it -- --nocapture --test-threads=1 crash:: torture::
+
+# Optimized, because most scenarios have timed assertions.
+faults: prepare
+	$(CARGO) build --release --package mini-kube --bins
+	@BIN=$(CARGO_TARGET_DIR)/release JOBS=$(or $(JOBS),1) examples/mini-kube/tests/faults/run.py $(SCENARIOS)
 
 # FROM has a default of its own here: the first release.
 OLDER = $(if $(filter file,$(origin FROM)),c816afe,$(FROM))
