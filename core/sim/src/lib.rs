@@ -1,8 +1,9 @@
 //! Simulation of the store: one member, or three to seven, with the production code of log, openraft, state and leases,
 //! in one thread with virtual time. A seed determines everything.
 //!
-//! Place: on top of all other crates; not published. The harness simulates what machines provide: disks that lose
-//! unsynced data ([`quorate_seams::SimDisk`]), an unreliable network (`net`), and clocks that drift.
+//! Place: on top of the crates of the store; not published. The harness simulates what machines provide: disks that lose
+//! unsynced data ([`quorate_seams::SimDisk`]), an unreliable network (`net`), and clocks that drift. The simulation of a
+//! whole cluster builds on [`Members`] and [`Simulation`].
 //!
 //! Invariants: a run is a pure function of its seed, so that one command replays a failure; all faults are legal, so
 //! that every violation is a bug of the store. Unsynced bytes may be lost on any member, durable ones only on a
@@ -17,19 +18,23 @@
 mod admin;
 mod chaos;
 mod check;
+mod cli;
 mod clients;
 mod cluster;
 mod history;
 mod leases;
+mod members;
 mod model;
-#[cfg(feature = "mutants")]
-pub mod mutants;
+mod mutants;
 mod net;
 mod observe;
 mod plan;
 mod report;
 mod run;
+mod simulation;
 mod watchers;
 
+pub use members::Members;
 pub use report::{Counts, Report};
-pub use run::run;
+pub use run::{STORE, run};
+pub use simulation::{Mutant, Simulation, mutant};

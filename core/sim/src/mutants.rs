@@ -2,25 +2,10 @@
 //!
 //! A bug is a switch in production code ([`quorate_seams::bug`]), which is only compiled in with the feature `mutants`.
 
-use crate::Report;
-use crate::run::run_after;
-use quorate_seams::switch_bug;
-
-/// One deliberate bug.
-#[derive(Clone, Copy, Debug)]
-pub struct Mutant {
-    /// The switch.
-    pub name: &'static str,
-    /// What it breaks.
-    pub breaks: &'static str,
-}
-
-const fn mutant(name: &'static str, breaks: &'static str) -> Mutant {
-    Mutant { name, breaks }
-}
+use crate::{Mutant, mutant};
 
 /// Every deliberate bug.
-pub const CATALOGUE: &[Mutant] = &[
+pub(crate) const CATALOGUE: &[Mutant] = &[
     mutant("log-skips-sync", "a group of the log is not synced"),
     mutant("log-ignores-failed-sync", "a failed sync counts as done"),
     mutant("log-skips-directory-sync", "names of segments are not synced"),
@@ -87,9 +72,3 @@ pub const CATALOGUE: &[Mutant] = &[
     mutant("mvcc-applies-a-repeat", "a retried request with an id is applied again"),
     mutant("mvcc-applies-by-chance", "apply draws a random number"),
 ];
-
-/// Runs a seed with a bug enabled.
-#[must_use]
-pub fn run_with(mutant: &Mutant, seed: u64) -> Report {
-    run_after(seed, || switch_bug(Some(mutant.name)))
-}

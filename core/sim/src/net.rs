@@ -123,7 +123,7 @@ impl Net {
     }
 
     /// Delivers a message after a delay; false if it is lost.
-    async fn carry(&self, from: MemberId, to: MemberId) -> bool {
+    pub(crate) async fn carry(&self, from: MemberId, to: MemberId) -> bool {
         if self.is_cut(from, to) || self.chance(self.lock().network_faults.loss) {
             return false;
         }

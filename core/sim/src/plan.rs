@@ -44,7 +44,7 @@ pub(crate) struct Plan {
     pub(crate) clients: u64,
     pub(crate) keys: u64,
     /// The longest pause between two requests of a client while all clients are busy.
-    think: Duration,
+    pub(crate) think: Duration,
     pub(crate) watchers: u64,
     pub(crate) lease_holders: u64,
     pub(crate) timing: Timing,

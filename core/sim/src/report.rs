@@ -29,7 +29,7 @@ pub struct Counts {
 
 /// The outcome of one seed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Report {
+pub struct Report<C = Counts> {
     /// The seed.
     pub seed: u64,
     /// A hash over everything that happened.
@@ -37,7 +37,7 @@ pub struct Report {
     /// What was wrong; empty if nothing was.
     pub violations: Vec<String>,
     /// How much happened.
-    pub counts: Counts,
+    pub counts: C,
     /// What was simulated, in a few words.
     pub plan: String,
 }

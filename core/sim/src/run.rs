@@ -9,10 +9,12 @@ use crate::clients::{Client, compactor};
 use crate::cluster::{Cluster, Health};
 use crate::history::{History, Response};
 use crate::leases::Holder;
+use crate::mutants::CATALOGUE;
 use crate::net::{Net, host_of};
 use crate::observe::{invariants, main_observer, position};
 use crate::plan::Plan;
 use crate::report::{Counts, Report};
+use crate::simulation::Simulation;
 use crate::watchers::Watcher;
 use quorate_seams::{Detached, World, spawn_detached};
 use quorate_store::Store;
@@ -30,28 +32,19 @@ const CONVERGENCE: Duration = Duration::from_secs(8);
 /// The longest lease, plus two elections and the time for revoking it.
 const LEASES_END: Duration = Duration::from_millis(4500);
 
+/// The simulation of the store.
+pub const STORE: Simulation<Counts> = Simulation {
+    subject: "the store",
+    target: "sim",
+    simulate: run_here,
+    sum: Counts::plus,
+    mutants: CATALOGUE,
+};
+
 /// Runs one seed. If the run panics, the report contains that as a violation.
 #[must_use]
 pub fn run(seed: u64) -> Report {
-    run_after(seed, || {})
-}
-
-/// Runs a seed on a new thread, after calling `prepare` there. Thread-local state of production code then starts
-/// afresh, so that the result of a seed does not depend on earlier ones.
-pub(crate) fn run_after(seed: u64, prepare: impl FnOnce() + Send) -> Report {
-    let ran = std::thread::scope(|scope| {
-        let thread = scope.spawn(|| {
-            prepare();
-            run_here(seed)
-        });
-        thread.join()
-    });
-    ran.unwrap_or_else(|panic| {
-        let text = panic.downcast_ref::<&str>().map(ToString::to_string);
-        let text = text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default();
-        let violations = vec![format!("the run itself panicked: {text}")];
-        Report { seed, violations, ..Report::default() }
-    })
+    STORE.run(seed)
 }
 
 fn run_here(seed: u64) -> Report {
@@ -89,7 +82,7 @@ fn run_here(seed: u64) -> Report {
 }
 
 /// A directory for snapshots in transfer; in memory if the machine has such a file system.
-fn scratch() -> std::io::Result<tempfile::TempDir> {
+pub(crate) fn scratch() -> std::io::Result<tempfile::TempDir> {
     let memory = Path::new("/dev/shm");
     let mut builder = tempfile::Builder::new();
     let builder = builder.prefix("quorate-sim-");
@@ -320,17 +313,5 @@ impl Run {
             undecided,
             polls: world.polls(),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_run_that_panics_is_a_failed_one() {
-        let report = run_after(7, || panic!("broken"));
-        assert_eq!((report.seed, report.hash), (7, 0));
-        assert_eq!(report.violations, ["the run itself panicked: broken"]);
     }
 }

@@ -1,7 +1,7 @@
 //! Searches for deliberate bugs: with one bug enabled, seeds run on all processors until one of them finds it.
 
-use crate::progress::Progress;
-use quorate_sim::mutants::{CATALOGUE, Mutant, run_with};
+use super::progress::Progress;
+use crate::{Mutant, Simulation};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,22 +11,25 @@ const WIDTH: usize = 100;
 
 /// Searches for all deliberate bugs, or for the named ones, and prints which seed finds each of them.
 #[allow(clippy::print_stdout, reason = "the program's output")]
-pub(crate) fn hunt_all(limit: u64, names: &[&str]) -> Result<ExitCode, String> {
-    let is_known = |name: &str| CATALOGUE.iter().any(|mutant| mutant.name == name);
+pub(crate) fn hunt_all<C: Default + Send>(
+    simulation: &Simulation<C>,
+    limit: u64,
+    names: &[&str],
+) -> Result<ExitCode, String> {
+    let is_known = |name: &str| simulation.mutants.iter().any(|mutant| mutant.name == name);
     if let Some(unknown) = names.iter().find(|name| !is_known(name)) {
-        return Err(format!(
-            "unknown deliberate bug {unknown}: see core/sim/src/mutants.rs for the list"
-        ));
+        let known: Vec<&str> = simulation.mutants.iter().map(|mutant| mutant.name).collect();
+        return Err(format!("unknown deliberate bug {unknown}: choose from {}", known.join(", ")));
     }
     let is_wanted = |mutant: &&Mutant| names.is_empty() || names.contains(&mutant.name);
-    let wanted: Vec<&Mutant> = CATALOGUE.iter().filter(is_wanted).collect();
+    let wanted: Vec<&Mutant> = simulation.mutants.iter().filter(is_wanted).collect();
     // A deliberate bug may cause panics in production code; the report contains them.
     std::panic::set_hook(Box::new(|_| {}));
     let (progress, mut ran, mut found) = (Progress::begin(), 0, 0);
     println!("| deliberate bug | what it breaks | seeds until found | found as |");
     println!("|---|---|---|---|");
     for mutant in &wanted {
-        let hunt = Hunt::new(mutant, limit, &progress);
+        let hunt = Hunt::new(simulation, mutant, limit, &progress);
         hunt.run();
         let Mutant { name, breaks } = mutant;
         match &*hunt.found() {
@@ -45,7 +48,8 @@ pub(crate) fn hunt_all(limit: u64, names: &[&str]) -> Result<ExitCode, String> {
 }
 
 /// The search for one bug.
-struct Hunt<'a> {
+struct Hunt<'a, C> {
+    simulation: &'a Simulation<C>,
     mutant: &'a Mutant,
     limit: u64,
     progress: &'a Progress,
@@ -55,15 +59,20 @@ struct Hunt<'a> {
     found: Mutex<Option<(u64, String)>>,
 }
 
-impl<'a> Hunt<'a> {
-    fn new(mutant: &'a Mutant, limit: u64, progress: &'a Progress) -> Self {
+impl<'a, C: Default + Send> Hunt<'a, C> {
+    fn new(
+        simulation: &'a Simulation<C>,
+        mutant: &'a Mutant,
+        limit: u64,
+        progress: &'a Progress,
+    ) -> Self {
         let (next, ran) = (AtomicU64::new(1), AtomicU64::new(0));
-        Self { mutant, limit, progress, next, ran, found: Mutex::default() }
+        Self { simulation, mutant, limit, progress, next, ran, found: Mutex::default() }
     }
 
     fn run(&self) {
         std::thread::scope(|scope| {
-            for _ in 0..crate::processors() {
+            for _ in 0..super::processors() {
                 scope.spawn(|| self.work());
             }
         });
@@ -86,7 +95,7 @@ impl<'a> Hunt<'a> {
             if self.is_over(seed) {
                 return;
             }
-            let report = run_with(self.mutant, seed);
+            let report = self.simulation.run_with(self.mutant, seed);
             self.ran.fetch_add(1, Ordering::Relaxed);
             if let Some(violation) = report.violations.into_iter().next() {
                 let mut found = self.found();

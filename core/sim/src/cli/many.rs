@@ -1,7 +1,8 @@
 //! Runs many seeds on all processors. A failing seed does not stop the others.
 
-use crate::progress::Progress;
-use quorate_sim::{Counts, Report};
+use super::progress::Progress;
+use crate::{Report, Simulation};
+use std::fmt::Debug;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -21,19 +22,22 @@ pub(crate) struct Wanted {
 
 /// The results so far.
 #[derive(Default)]
-struct Total {
+struct Total<C> {
     seeds: u64,
-    counts: Counts,
+    counts: C,
     failed: Vec<u64>,
 }
 
 #[allow(clippy::print_stdout, reason = "the program's output")]
-pub(crate) fn run(wanted: &Wanted) -> ExitCode {
+pub(crate) fn run<C: Copy + Debug + Default + Send>(
+    simulation: &Simulation<C>,
+    wanted: &Wanted,
+) -> ExitCode {
     let (progress, total) = (Progress::begin(), Mutex::default());
     let next = AtomicU64::new(wanted.from);
     std::thread::scope(|scope| {
         for _ in 0..wanted.jobs.max(1) {
-            scope.spawn(|| work(wanted, &next, &total, &progress));
+            scope.spawn(|| work(simulation, wanted, &next, &total, &progress));
         }
     });
     let Total { seeds, counts, mut failed } =
@@ -41,7 +45,7 @@ pub(crate) fn run(wanted: &Wanted) -> ExitCode {
     println!("{counts:?}");
     if !failed.is_empty() {
         failed.sort_unstable();
-        println!("failed: {failed:?}; replay one with SEED=... make sim");
+        println!("failed: {failed:?}; replay one with SEED=... make {}", simulation.target);
     }
     let (passed, seconds) = (seeds - failed.len() as u64, progress.seconds());
     println!(
@@ -53,16 +57,22 @@ pub(crate) fn run(wanted: &Wanted) -> ExitCode {
 }
 
 #[allow(clippy::print_stderr, reason = "the program's output")]
-fn work(wanted: &Wanted, next: &AtomicU64, total: &Mutex<Total>, progress: &Progress) {
+fn work<C: Copy + Default + Send>(
+    simulation: &Simulation<C>,
+    wanted: &Wanted,
+    next: &AtomicU64,
+    total: &Mutex<Total<C>>,
+    progress: &Progress,
+) {
     loop {
         let seed = next.fetch_add(1, Ordering::Relaxed);
         if seed - wanted.from >= wanted.seeds {
             return;
         }
-        let report = quorate_sim::run(seed);
+        let report = simulation.run(seed);
         let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
         total.seeds += 1;
-        total.counts = total.counts.plus(report.counts);
+        total.counts = (simulation.sum)(total.counts, report.counts);
         if !report.violations.is_empty() {
             total.failed.push(seed);
         }
@@ -80,7 +90,7 @@ fn work(wanted: &Wanted, next: &AtomicU64, total: &Mutex<Total>, progress: &Prog
 }
 
 #[allow(clippy::print_stdout, reason = "the program's output")]
-fn print(report: &Report, hashes: bool) {
+fn print<C>(report: &Report<C>, hashes: bool) {
     let Report { seed, hash, violations, .. } = report;
     if hashes {
         println!("{seed} {hash:016x}");
