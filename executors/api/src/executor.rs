@@ -10,6 +10,7 @@ use quorate_types::Uid;
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// What an executor can do beyond the required operations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,6 +53,9 @@ pub struct Capabilities {
     pub names: bool,
     /// [`Executor::open_sandbox`] works, and tasks can run in the sandbox.
     pub sandboxes: bool,
+    /// [`Executor::start_until`] and [`Executor::extend_deadline`] work: a task is killed at its
+    /// deadline even if the agent is dead or paused then. Pods need this for automatic failover.
+    pub deadlines: bool,
 }
 
 /// Whether an executor's backend can be used.
@@ -127,6 +131,29 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
     /// [`Error::Start`] if it cannot run; the task then counts as exited with
     /// [`crate::ExitCause::StartFailed`].
     async fn start(&self, task: &TaskId) -> Result<Started, Error>;
+
+    /// Like [`Executor::start`], but the task and all its descendants are killed at a deadline,
+    /// whatever has happened to the agent by then. The deadline is a time since the machine's boot,
+    /// suspension included: a value of `quorate_seams::Clock::boot_time`. Optional:
+    /// [`Capabilities::deadlines`].
+    ///
+    /// # Errors
+    /// [`Error::Unsupported`] without that capability. [`Error::Start`] if the deadline has passed,
+    /// and as for [`Executor::start`].
+    async fn start_until(&self, task: &TaskId, _deadline: Duration) -> Result<Started, Error> {
+        Err(unsupported(self.kind(), "a deadline for", task))
+    }
+
+    /// Postpones the deadlines of a pod's running tasks. A later deadline stays. Succeeds if no task
+    /// runs. Optional: [`Capabilities::deadlines`].
+    ///
+    /// # Errors
+    /// [`Error::Unsupported`] without that capability, or if a running task has no deadline;
+    /// otherwise the backend cannot be used.
+    async fn extend_deadline(&self, pod: &Uid, _deadline: Duration) -> Result<(), Error> {
+        let what = format!("a deadline for pod {pod}");
+        Err(Error::Unsupported { executor: self.kind(), what })
+    }
 
     /// The state of a task. Never fails: if the state is unknown, it is [`Observed::Unreachable`].
     async fn observe(&self, task: &TaskId) -> Observed;

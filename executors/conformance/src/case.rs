@@ -46,6 +46,8 @@ pub enum Need {
     Cut,
     /// [`Capabilities::sandboxes`].
     Sandboxes,
+    /// [`Capabilities::deadlines`].
+    Deadlines,
 }
 
 impl Need {
@@ -65,6 +67,7 @@ impl Need {
             Self::Attach => capabilities.attach,
             Self::Usage => capabilities.usage,
             Self::Sandboxes => capabilities.sandboxes,
+            Self::Deadlines => capabilities.deadlines,
             Self::Files => subject.shares_files,
             Self::Processes => subject.shares_processes,
             Self::Network => subject.shares_network,

@@ -29,6 +29,10 @@ impl Refusal {
             Self::Version { speaks } => unreachable(format!(
                 "the shim speaks protocol version {speaks} only; drain this pod to replace its shim"
             )),
+            Self::NoDeadline(task) => Error::Unsupported {
+                executor: KIND,
+                what: format!("a deadline for task {task}, which was started without one"),
+            },
             Self::Malformed(reason) => {
                 unreachable(format!("the shim rejected a request: {reason}"))
             }

@@ -23,6 +23,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 /// The `runtimeClassName` of this executor.
 pub(crate) const KIND: &str = "process";
@@ -106,6 +107,17 @@ impl ProcessExecutor {
         task.is_possible().then(|| self.pod(&task.pod))
     }
 
+    async fn start_task(
+        &self,
+        task: &TaskId,
+        deadline: Option<Duration>,
+    ) -> Result<Started, Error> {
+        let pod = self.pod_of(task).ok_or_else(|| Error::Absent(task.clone()))?;
+        let started = pod.start(task, deadline).await;
+        self.feed.watch(pod);
+        started
+    }
+
     fn ill(&self) -> Option<String> {
         let dir = &self.shared.options.dir;
         if let Err(error) = self.shared.options.shim.is_ready() {
@@ -134,6 +146,7 @@ impl Executor for ProcessExecutor {
         capabilities.exec = true;
         capabilities.attach = true;
         capabilities.usage = true;
+        capabilities.deadlines = true;
         let HostFeatures { privileged, user_namespaces, sandboxes, controllers, .. } =
             &self.shared.features;
         capabilities.sandboxes = *sandboxes;
@@ -183,10 +196,18 @@ impl Executor for ProcessExecutor {
     }
 
     async fn start(&self, task: &TaskId) -> Result<Started, Error> {
-        let pod = self.pod_of(task).ok_or_else(|| Error::Absent(task.clone()))?;
-        let started = pod.start(task).await;
-        self.feed.watch(pod);
-        started
+        self.start_task(task, None).await
+    }
+
+    async fn start_until(&self, task: &TaskId, deadline: Duration) -> Result<Started, Error> {
+        self.start_task(task, Some(deadline)).await
+    }
+
+    async fn extend_deadline(&self, pod: &Uid, deadline: Duration) -> Result<(), Error> {
+        if !is_plain_name(pod.as_str(), 64) {
+            return Ok(());
+        }
+        self.pod(pod).extend_deadline(deadline).await
     }
 
     async fn observe(&self, task: &TaskId) -> Observed {

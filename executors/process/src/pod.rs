@@ -6,14 +6,14 @@
 
 use crate::convert::{idle, unexpected, unreachable};
 use crate::ensure::{Ensured, ensure, in_dir};
-use crate::executor::Shared;
+use crate::executor::{KIND, Shared};
 use crate::offline::Offline;
 use crate::records::Records;
 use crate::scm_rights;
 use crate::session::Attached;
 use crate::wire::{Inbox, Op, Refusal, Reply, Request, State, announced, decode, encode};
 use quorate_executor::{Error, ExecSpec, Found, Observed, Started, Stop, TaskId};
-use quorate_seams::{spawn_blocking, timeout};
+use quorate_seams::{Monotonic, SystemClock, spawn_blocking, timeout};
 use quorate_types::Uid;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -76,14 +76,43 @@ impl Pod {
         Err(self.undead())
     }
 
-    pub(crate) async fn start(&self, task: &TaskId) -> Result<Started, Error> {
+    pub(crate) async fn start(
+        &self,
+        task: &TaskId,
+        deadline: Option<Duration>,
+    ) -> Result<Started, Error> {
         if !self.records.dir().exists() {
             return Err(Error::Absent(task.clone()));
         }
-        match self.ask_started(Op::Start(task.clone())).await? {
+        let op = match deadline.map(|deadline| self.on_machine_clock(deadline)) {
+            Some(deadline) => Op::StartUntil { task: task.clone(), deadline },
+            None => Op::Start(task.clone()),
+        };
+        match self.ask_started(op).await? {
             Reply::Started(started) => Ok(started),
             reply => Err(unexpected(reply, task)),
         }
+    }
+
+    pub(crate) async fn extend_deadline(&self, deadline: Duration) -> Result<(), Error> {
+        match self.ask(Op::ExtendDeadline(self.on_machine_clock(deadline))).await {
+            // Without a shim, all tasks are dead or being killed.
+            Ok(Reply::Done) | Err(Unanswered::NoShim) => Ok(()),
+            // A shim of an earlier release does not know the operation.
+            Ok(Reply::Refused(Refusal::Version { .. } | Refusal::Malformed(_))) => {
+                let what = "a deadline for a pod that an earlier release has started".to_owned();
+                Err(Error::Unsupported { executor: KIND, what })
+            }
+            Ok(other) => Err(unexpected(other, &self.about())),
+            Err(Unanswered::Broken(reason)) => Err(unreachable(reason)),
+        }
+    }
+
+    /// Converts a boot time of the executor's clock, which an application may have replaced, to one
+    /// of the machine. A pause between the two readings makes the result earlier, never later.
+    fn on_machine_clock(&self, deadline: Duration) -> Duration {
+        let machine = SystemClock::shared().boot_time();
+        (machine + (Monotonic(deadline) - self.shared.seams.clock.boot_time())).0
     }
 
     pub(crate) async fn observe(&self, task: &TaskId) -> Observed {

@@ -10,9 +10,11 @@ use quorate_executor::{ExitRecord, Started, Stop, TaskId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::io;
+use std::time::Duration;
 
-/// Version of the protocol. Version 2 has added `exec` and `attach`, version 3 sandboxes.
-pub(crate) const VERSION: u32 = 3;
+/// Version of the protocol. Version 2 has added `exec` and `attach`, version 3 sandboxes, version 4
+/// deadlines.
+pub(crate) const VERSION: u32 = 4;
 
 /// Maximum length of a frame in bytes. The kernel accepts at most 6 MiB of arguments and
 /// environment.
@@ -32,6 +34,7 @@ impl Request {
     /// releases accept it.
     pub(crate) fn new(op: Op) -> Self {
         let v = match op {
+            Op::StartUntil { .. } | Op::ExtendDeadline(_) => 4,
             Op::Sandbox { .. } => 3,
             Op::Exec { .. } | Op::Attach { .. } => 2,
             _ => 1,
@@ -50,6 +53,13 @@ pub(crate) enum Op {
     },
     Create(Launch),
     Start(TaskId),
+    /// Starts a task that is killed at this time of `CLOCK_BOOTTIME`.
+    StartUntil {
+        task: TaskId,
+        deadline: Duration,
+    },
+    /// Postpones the deadlines of all running tasks.
+    ExtendDeadline(Duration),
     Observe(TaskId),
     Stop {
         task: TaskId,
@@ -117,6 +127,7 @@ pub(crate) enum Refusal {
     Exited(TaskId),
     Start { command: String, reason: String },
     Version { speaks: u32 },
+    NoDeadline(TaskId),
     Malformed(String),
     Io { what: String, reason: String },
 }

@@ -1,6 +1,7 @@
 //! The cases, by area.
 
 mod attach;
+mod deadlines;
 mod errors;
 mod events;
 mod exec;
@@ -37,6 +38,7 @@ pub fn all() -> Vec<Case> {
         exec::CASES,
         attach::CASES,
         network::CASES,
+        deadlines::CASES,
     ]
     .concat()
 }

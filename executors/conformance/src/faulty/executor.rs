@@ -115,6 +115,8 @@ impl Executor for Faulty {
     fn capabilities(&self) -> Capabilities {
         let mut capabilities = self.inner.capabilities();
         capabilities.survives_agent = true;
+        // These calls are not passed on.
+        capabilities.deadlines = false;
         capabilities
     }
 

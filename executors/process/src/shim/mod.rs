@@ -7,8 +7,8 @@
 //! task, `conn` the connections, and `pump` copies output to the log. `reaper` and `exec` run in
 //! forked processes. `sandbox` is the network that a pod's tasks share. `mount_ns`, `userns`,
 //! `landlock_rules`, `confine` and `seccomp` restrict what a task sees and does. `explain`
-//! describes why a program does not start, `sweep` replaces dead reapers, and `sys` contains the
-//! unsafe system calls.
+//! describes why a program does not start, `sweep` replaces dead reapers, `watchdog` is the timer of
+//! a deadline, and `sys` contains the unsafe system calls.
 
 mod confine;
 mod conn;
@@ -26,6 +26,7 @@ mod sweep;
 mod sys;
 mod task;
 mod userns;
+mod watchdog;
 
 pub(crate) use confine::check as check_security;
 pub(crate) use landlock_rules::is_possible as has_landlock;

@@ -4,11 +4,13 @@
 //! All orphans of the task become its children, so descendants can be attributed and found no
 //! matter how they became daemons. When the main process has exited, or on request, the reaper
 //! kills everything that is left. It reports the exit only when all processes are gone. When the
-//! shim dies, its socket closes, and the reaper kills everything as well.
+//! shim dies, its socket closes, and the reaper kills everything as well, as it does at the task's
+//! deadline.
 
 use super::exec::{Failure, Program, Streams};
 use super::setup::Inherited;
 use super::sys;
+use super::watchdog::Watchdog;
 use crate::exec_request::{ExecRequest, ExecStatus, MAX_ORDER};
 use crate::procfs::kill_descendants;
 use crate::scm_rights;
@@ -19,7 +21,7 @@ use rustix::process::{Pid, WaitOptions, WaitStatus, getpid, set_child_subreaper,
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{self, Read};
-use std::os::fd::{AsRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
 
 /// Interval for checking whether killed processes are gone.
 const LOOK_AGAIN: Timespec = Timespec { tv_sec: 0, tv_nsec: 10_000_000 };
@@ -69,13 +71,15 @@ pub(super) fn fork(
     program: &Program,
     streams: Streams,
     inherited: &Inherited,
+    watchdog: Option<&Watchdog>,
 ) -> io::Result<(Pid, OwnedFd)> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let (ours, theirs) = socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, flags, None)?;
     match sys::fork()? {
         Some(pid) => Ok((pid, ours)),
         None => {
-            let failed = Reaper::begin(program, streams, inherited, theirs).and_then(Reaper::run);
+            let reaper = Reaper::begin(program, streams, inherited, watchdog, theirs);
+            let failed = reaper.and_then(Reaper::run);
             sys::exit_now(i32::from(failed.is_err()))
         }
     }
@@ -84,6 +88,7 @@ pub(super) fn fork(
 struct Reaper<'p> {
     /// The task's own program.
     program: &'p Program,
+    watchdog: Option<&'p Watchdog>,
     /// Additional commands that are running, and the pipes for reporting their exits.
     execs: Vec<(Pid, OwnedFd)>,
     control: OwnedFd,
@@ -103,6 +108,7 @@ impl<'p> Reaper<'p> {
         program: &'p Program,
         streams: Streams,
         inherited: &Inherited,
+        watchdog: Option<&'p Watchdog>,
         control: OwnedFd,
     ) -> io::Result<Self> {
         let streams_and_all = [
@@ -112,9 +118,14 @@ impl<'p> Reaper<'p> {
             streams.stdout.as_raw_fd(),
             streams.stderr.as_raw_fd(),
         ];
-        let keep: Vec<RawFd> = streams_and_all.into_iter().chain(program.descriptors()).collect();
+        let mut keep: Vec<RawFd> =
+            streams_and_all.into_iter().chain(program.descriptors()).collect();
+        keep.extend(watchdog.map(|watchdog| watchdog.as_fd().as_raw_fd()));
         sys::close_all_but(&keep)?;
         let begun = program.enter_namespaces().and_then(|()| {
+            if watchdog.is_some_and(Watchdog::has_expired) {
+                return Err("its deadline has passed".to_owned());
+            }
             Main::fork(program, &streams).map_err(|error| format!("creating its process: {error}"))
         });
         let Main { pid: main, children, executing } = match begun {
@@ -133,6 +144,7 @@ impl<'p> Reaper<'p> {
         let execs = Vec::new();
         Ok(Self {
             program,
+            watchdog,
             execs,
             control,
             children,
@@ -154,6 +166,7 @@ impl<'p> Reaper<'p> {
             if ready.control {
                 self.obey();
             }
+            self.ending |= ready.expired;
             let childless = self.reap()?;
             if !self.ending {
                 self.signal();
@@ -170,13 +183,20 @@ impl<'p> Reaper<'p> {
         let control = (!self.alone).then(|| PollFd::new(&self.control, PollFlags::IN));
         let executing = self.executing.as_ref().map(|fd| PollFd::new(fd, PollFlags::IN));
         let executing_at = 1 + usize::from(control.is_some());
-        fds.extend(control.into_iter().chain(executing));
+        let watchdog_at = executing_at + usize::from(executing.is_some());
+        let watchdog = self.watchdog.filter(|_| !self.ending);
+        let watchdog = watchdog.map(|watchdog| PollFd::new(watchdog, PollFlags::IN));
+        fds.extend(control.into_iter().chain(executing).chain(watchdog));
         match poll(&mut fds, self.ending.then_some(&LOOK_AGAIN)) {
             Ok(_) | Err(rustix::io::Errno::INTR) => {}
             Err(errno) => return Err(errno.into()),
         }
         let ready = |at: usize| fds.get(at).is_some_and(|fd| !fd.revents().is_empty());
-        Ok(Ready { control: !self.alone && ready(1), executing: ready(executing_at) })
+        Ok(Ready {
+            control: !self.alone && ready(1),
+            executing: self.executing.is_some() && ready(executing_at),
+            expired: ready(watchdog_at),
+        })
     }
 
     /// Reports that the program is running, or that it could not be started.
@@ -306,4 +326,5 @@ impl Main {
 struct Ready {
     control: bool,
     executing: bool,
+    expired: bool,
 }

@@ -5,6 +5,7 @@ use super::reaper::Report;
 use super::sandbox::Sandbox;
 use super::setup::{Inherited, complain};
 use super::task::{Active, Message, Task};
+use super::watchdog::Watchdog;
 use super::{sweep, task};
 use crate::launch::Launch;
 use crate::records::{Records, Run, Stored};
@@ -47,6 +48,7 @@ enum Source {
     Listener,
     Conn(ConnId),
     Reaper(TaskId),
+    Watchdog(TaskId),
     Output(TaskId, usize),
 }
 
@@ -106,6 +108,10 @@ impl Server {
             if !active.orphaned {
                 sources.push(Source::Reaper(id.clone()));
                 fds.push(PollFd::new(&active.control, PollFlags::IN));
+            }
+            if let Some(watchdog) = active.watchdog.as_ref().filter(|_| !active.expired) {
+                sources.push(Source::Watchdog(id.clone()));
+                fds.push(PollFd::new(watchdog, PollFlags::IN));
             }
             if active.attached.iter().any(|conn| self.conns.is_behind(*conn)) {
                 // The attached client reads slowly, so the task has to wait.
@@ -169,6 +175,7 @@ impl Server {
                 }
             }
             Source::Reaper(id) => self.listen(&id),
+            Source::Watchdog(id) => self.expire(&id),
             Source::Output(id, at) => {
                 let stamp = self.stamp();
                 if let Some(active) = self.tasks.get_mut(&id).and_then(Task::active) {
@@ -196,7 +203,9 @@ impl Server {
     fn perform(&mut self, conn: ConnId, op: Op) -> Option<Reply> {
         Some(match op {
             Op::Create(launch) => self.create(launch),
-            Op::Start(task) => return self.start(conn, &task),
+            Op::Start(task) => return self.start(conn, &task, None),
+            Op::StartUntil { task, deadline } => return self.start(conn, &task, Some(deadline)),
+            Op::ExtendDeadline(deadline) => self.extend_deadline(deadline),
             Op::Observe(task) => {
                 Reply::State(self.tasks.get(&task).map_or(State::Absent, Task::state))
             }
@@ -230,7 +239,7 @@ impl Server {
         Reply::Done
     }
 
-    fn start(&mut self, conn: ConnId, id: &TaskId) -> Option<Reply> {
+    fn start(&mut self, conn: ConnId, id: &TaskId, deadline: Option<Duration>) -> Option<Reply> {
         let launch = match self.tasks.get_mut(id) {
             None => return Some(Reply::Refused(Refusal::Absent)),
             Some(Task::Exited(record)) => return Some(start_again(id, record)),
@@ -249,7 +258,7 @@ impl Server {
             return Some(refused_io(format!("recording the start of {id}"), &error));
         }
         let command = launch.argv.join(" ");
-        match Active::begin(launch, run, &self.inherited) {
+        match Active::begin(launch, run, &self.inherited, deadline) {
             Ok(mut active) => {
                 active.waiting.push(conn);
                 self.tasks.insert(id.clone(), Task::Active(Box::new(active)));
@@ -259,6 +268,30 @@ impl Server {
                 self.exited(id, task::start_failed(reason.clone(), self.now_ms()));
                 Some(Reply::Refused(Refusal::Start { command, reason }))
             }
+        }
+    }
+
+    fn extend_deadline(&mut self, deadline: Duration) -> Reply {
+        for (id, task) in &mut self.tasks {
+            let Some(active) = task.active() else { continue };
+            let Some(watchdog) = &mut active.watchdog else {
+                return Reply::Refused(Refusal::NoDeadline(id.clone()));
+            };
+            if let Err(error) = watchdog.extend(deadline) {
+                return refused_io(format!("extending the deadline of {id}"), &error);
+            }
+        }
+        Reply::Done
+    }
+
+    /// Kills a task at its deadline. Its reaper does so, too, unless it is stopped.
+    fn expire(&mut self, id: &TaskId) {
+        // A request in the same round may have extended the deadline.
+        if let Some(active) = self.tasks.get_mut(id).and_then(Task::active)
+            && active.watchdog.as_ref().is_some_and(Watchdog::has_expired)
+        {
+            active.expired = true;
+            active.kill();
         }
     }
 

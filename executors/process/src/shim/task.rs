@@ -6,6 +6,7 @@ use super::explain;
 use super::pump::{Flow, Log, Piece, Pump};
 use super::reaper::{self, Report, Status};
 use super::setup::Inherited;
+use super::watchdog::Watchdog;
 use crate::cgroup::Group;
 use crate::exec_request::ExecRequest;
 use crate::launch::{Launch, candidates, is_executable};
@@ -24,6 +25,7 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// A task.
 #[derive(Debug)]
@@ -43,6 +45,10 @@ pub(super) struct Active {
     pub(super) waiting: Vec<ConnId>,
     /// When the grace period ends, once the stop has begun.
     pub(super) deadline: Option<Monotonic>,
+    /// Set if the task was started with a deadline.
+    pub(super) watchdog: Option<Watchdog>,
+    /// The task is being killed because of that deadline.
+    pub(super) expired: bool,
     /// The reaper has died, so the shim does its work.
     pub(super) orphaned: bool,
     pub(super) reaper: Pid,
@@ -85,7 +91,14 @@ impl Task {
 
 impl Active {
     /// Forks the task's processes. The error says why nothing was started.
-    pub(super) fn begin(launch: Launch, run: Run, inherited: &Inherited) -> Result<Self, String> {
+    pub(super) fn begin(
+        launch: Launch,
+        run: Run,
+        inherited: &Inherited,
+        deadline: Option<Duration>,
+    ) -> Result<Self, String> {
+        let watchdog = deadline.map(Watchdog::new).transpose();
+        let watchdog = watchdog.map_err(|error| format!("setting its deadline: {error}"))?;
         for group in &launch.groups {
             group.make().map_err(|error| format!("control group: {error}"))?;
         }
@@ -94,13 +107,16 @@ impl Active {
             .map_err(|error| format!("log file {}: {error}", launch.log.display()))?;
         let failed = |error: io::Error| format!("creating its pipes and processes: {error}");
         let Ends { streams, pumps, input } = ends(launch.console).map_err(failed)?;
-        let (reaper, control) = reaper::fork(&program, streams, inherited).map_err(failed)?;
+        let (reaper, control) =
+            reaper::fork(&program, streams, inherited, watchdog.as_ref()).map_err(failed)?;
         Ok(Self {
             launch,
             run,
             started: None,
             waiting: Vec::new(),
             deadline: None,
+            watchdog,
+            expired: false,
             orphaned: false,
             reaper,
             control,

@@ -7,6 +7,7 @@
 )]
 
 mod adoption;
+mod deadline;
 mod descendants;
 mod images;
 mod latency;

@@ -1,0 +1,74 @@
+//! Tasks that are killed at a deadline.
+
+use crate::failure::holds;
+use crate::{Bench, Case, Failure, Need, Verdict};
+use quorate_executor::{Error, Observed, TaskSpec};
+use std::time::Duration;
+
+pub(super) const CASES: &[Case] = &[
+    Case::new("deadlines.a_task_is_killed_at_its_deadline", |b| Box::pin(killed(b)))
+        .with(&[Need::Deadlines]),
+    Case::new("deadlines.a_deadline_is_postponed_but_never_brought_forward", |b| {
+        Box::pin(postponed(b))
+    })
+    .with(&[Need::Deadlines]),
+    Case::new("deadlines.a_task_does_not_start_after_its_deadline", |b| Box::pin(too_late(b)))
+        .with(&[Need::Deadlines]),
+    Case::new("deadlines.none_is_promised_for_a_task_without_one", |b| Box::pin(unsupported(b))),
+];
+
+/// Long enough to start a task on a busy machine.
+const SOON: Duration = Duration::from_secs(4);
+const STUBBORN: [&str; 2] = ["ignore=15", "hang"];
+
+fn after(b: &Bench<'_>, time: Duration) -> Duration {
+    (b.subject().clock.boot_time() + time).0
+}
+
+/// Runs a task with a near deadline, and returns that.
+async fn run(b: &Bench<'_>, spec: &TaskSpec) -> Result<Duration, Failure> {
+    b.create(spec).await?;
+    let deadline = after(b, SOON);
+    let started = b.executor().start_until(&spec.id, deadline).await;
+    started.map_err(Failure::call("starting with a deadline"))?;
+    Ok(deadline)
+}
+
+async fn killed(b: &Bench<'_>) -> Verdict {
+    let spec = b.task("main", &STUBBORN);
+    let deadline = run(b, &spec).await?;
+    if b.executor().capabilities().survives_agent {
+        b.restart().await?;
+    }
+    b.exit(&spec.id).await?;
+    let now = after(b, Duration::ZERO);
+    holds("it has run until its deadline", now >= deadline, (now, deadline))
+}
+
+async fn postponed(b: &Bench<'_>) -> Verdict {
+    let kept = b.task("main", &STUBBORN);
+    run(b, &kept).await?;
+    for time in [Duration::from_secs(3600), Duration::ZERO] {
+        let extended = b.executor().extend_deadline(&kept.id.pod, after(b, time)).await;
+        extended.map_err(Failure::call("extending the deadline"))?;
+    }
+    let other = b.task_of(&b.another_pod(), "main", &STUBBORN);
+    run(b, &other).await?;
+    b.exit(&other.id).await?;
+    let observed = b.observe(&kept.id).await;
+    holds("it outlives its first deadline", matches!(observed, Observed::Running(_)), observed)
+}
+
+async fn too_late(b: &Bench<'_>) -> Verdict {
+    let spec = b.task("main", &STUBBORN);
+    b.create(&spec).await?;
+    let started = b.executor().start_until(&spec.id, after(b, Duration::ZERO)).await;
+    holds("the start fails", matches!(started, Err(Error::Start { .. })), started)
+}
+
+async fn unsupported(b: &Bench<'_>) -> Verdict {
+    let spec = b.task("main", &["hang"]);
+    b.run(&spec).await?;
+    let extended = b.executor().extend_deadline(&spec.id.pod, after(b, SOON)).await;
+    holds("extending is refused", matches!(extended, Err(Error::Unsupported { .. })), extended)
+}
