@@ -203,7 +203,7 @@ impl Served {
         addresses: &[SocketAddrV4],
         pods: &[Ipv4Addr],
     ) -> Outcome<Self> {
-        let (cache, feeder) = Cache::builder().fed(Arc::new(registry()));
+        let (cache, feeder) = Cache::builder().synced(Arc::new(registry()), []);
         for (number, address) in addresses.iter().enumerate() {
             for object in service(number, *address, pods) {
                 feeder.put(Object::from_value(object)?);

@@ -47,7 +47,9 @@ impl Reflector {
                     self.wait = RETRY.0;
                     return news;
                 }
-                Ok(None) => {}
+                Ok(None) if self.watch.is_some() => self.wait = RETRY.0,
+                // A server may end every watch at once, for example because it has no leader.
+                Ok(None) => self.back_off().await,
                 Err(Error::Store(quorate_store::Error::Compacted { .. })) => {
                     tracing::debug!(selection = ?self.selection, "history compacted, relisting");
                     (self.told, self.watch) = (None, None);
@@ -55,11 +57,15 @@ impl Reflector {
                 Err(error) => {
                     tracing::debug!(%error, selection = ?self.selection, "watch failed, retrying");
                     self.watch = None;
-                    self.client.channel().clock().sleep(self.wait).await;
-                    self.wait = self.wait.saturating_mul(2).min(RETRY.1);
+                    self.back_off().await;
                 }
             }
         }
+    }
+
+    async fn back_off(&mut self) {
+        self.client.channel().clock().sleep(self.wait).await;
+        self.wait = self.wait.saturating_mul(2).min(RETRY.1);
     }
 
     async fn step(&mut self) -> Result<Option<Reflected>, Error> {

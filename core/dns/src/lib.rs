@@ -17,7 +17,7 @@
 //! use quorate_reconcile::Cache;
 //! use quorate_seams::Seams;
 //! # tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
-//! let (cache, _feeder) = Cache::builder().fed(quorate_kinds::registry().into());
+//! let (cache, _feeder) = Cache::builder().synced(quorate_kinds::registry().into(), []);
 //! let options = DnsOptions::default().upstreams(Upstreams::Given(Vec::new()));
 //! let zone = LiveZone::follow(&cache);
 //! let server = DnsServer::bind("127.0.0.1:0".parse()?, zone, options, Seams::system()).await?;

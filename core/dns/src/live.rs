@@ -1,7 +1,7 @@
 //! A zone that follows a cache.
 
 use crate::Zone;
-use quorate_reconcile::Cache;
+use quorate_reconcile::{Cache, Changes, SyncingCache};
 use quorate_seams::{Task, spawn};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -9,9 +9,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 /// The current DNS names of a cluster. Clones share the same zone.
 #[derive(Clone, Debug)]
 pub struct LiveZone {
-    zone: Arc<RwLock<Zone>>,
-    /// Incremented with each change of the zone.
-    edition: Arc<AtomicU64>,
+    shared: Arc<Shared>,
     _following: Arc<Task<()>>,
 }
 
@@ -20,33 +18,69 @@ impl LiveZone {
     /// dropped.
     #[must_use]
     pub fn follow(cache: &Cache) -> Self {
-        let (snapshot, mut changes) = cache.subscribe();
-        let zone = Arc::new(RwLock::new(Zone::read(&snapshot)));
-        let edition = Arc::new(AtomicU64::new(0));
-        let (written, counted) = (Arc::clone(&zone), Arc::clone(&edition));
+        let (snapshot, changes) = cache.subscribe();
+        let shared = Shared::new(Zone::read(&snapshot));
+        Self { _following: Arc::new(spawn(Arc::clone(&shared).follow(changes))), shared }
+    }
+
+    /// Like [`LiveZone::follow`], for a cache that may not have synced. Until it has, the names are the last known
+    /// ones. Without those, queries for names of the cluster fail with SERVFAIL.
+    #[must_use]
+    pub fn follow_syncing(cache: SyncingCache, last_known: Option<Zone>) -> Self {
+        if let Some(cache) = cache.get() {
+            return Self::follow(cache);
+        }
+        let shared = Shared::new(last_known.unwrap_or_else(Zone::unknown));
+        let written = Arc::clone(&shared);
         let following = spawn(async move {
-            while let Some(update) = changes.next().await {
-                if !update.changes.iter().any(|change| Zone::depends_on(&change.kind)) {
-                    continue;
-                }
-                let mut zone = written.write().unwrap_or_else(PoisonError::into_inner);
-                for change in update.changes.iter() {
-                    zone.update(&update.snapshot, &change.kind, &change.key);
-                }
-                // Incremented before the write lock is released: a reader of the new names sees the new edition, too.
-                counted.fetch_add(1, Ordering::Release);
-            }
+            let (snapshot, changes) = cache.wait_for_sync().await.subscribe();
+            let synced = Zone::read(&snapshot);
+            drop(snapshot);
+            written.change(|zone| *zone = synced);
+            written.follow(changes).await;
         });
-        Self { zone, edition, _following: Arc::new(following) }
+        Self { shared, _following: Arc::new(following) }
     }
 
     /// A number that changes with every change of the zone.
     pub(crate) fn edition(&self) -> u64 {
-        self.edition.load(Ordering::Acquire)
+        self.shared.edition.load(Ordering::Acquire)
     }
 
     /// Calls `look` with the current zone, which is locked for reading meanwhile.
     pub fn with<T>(&self, look: impl FnOnce(&Zone) -> T) -> T {
-        look(&self.zone.read().unwrap_or_else(PoisonError::into_inner))
+        look(&self.shared.zone.read().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+#[derive(Debug)]
+struct Shared {
+    zone: RwLock<Zone>,
+    /// Incremented with each change of the zone.
+    edition: AtomicU64,
+}
+
+impl Shared {
+    fn new(zone: Zone) -> Arc<Self> {
+        Arc::new(Self { zone: RwLock::new(zone), edition: AtomicU64::new(0) })
+    }
+
+    async fn follow(self: Arc<Self>, mut changes: Changes) {
+        while let Some(update) = changes.next().await {
+            if update.changes.iter().any(|change| Zone::depends_on(&change.kind)) {
+                self.change(|zone| {
+                    for change in update.changes.iter() {
+                        zone.update(&update.snapshot, &change.kind, &change.key);
+                    }
+                });
+            }
+        }
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Zone)) {
+        let mut zone = self.zone.write().unwrap_or_else(PoisonError::into_inner);
+        change(&mut zone);
+        // Incremented before the write lock is released: a reader of the new names sees the new edition, too.
+        self.edition.fetch_add(1, Ordering::Release);
     }
 }

@@ -145,6 +145,9 @@ fn resolve(zone: &Zone, own: IpAddr, question: &Query, reply: &mut Message) -> O
     let mut name = question.name().clone();
     for _ in 0..ALIASES {
         let Some(Ours { found, apex }) = ours(zone, own, &name) else { return Some(name) };
+        if zone.is_unknown {
+            break;
+        }
         reply.metadata.authoritative = true;
         let exists = found.is_some();
         let Found { records, additionals } = found.unwrap_or_default();

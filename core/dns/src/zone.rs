@@ -29,6 +29,8 @@ pub struct Zone {
     slices: BTreeMap<ObjectKey, String>,
     /// For reverse lookups: the names of each address below the domain, with a reference count.
     addresses: BTreeMap<IpAddr, BTreeMap<String, usize>>,
+    /// Whether the names are not known yet, as opposed to there being none.
+    pub(crate) is_unknown: bool,
 }
 
 /// A Service with its EndpointSlices. Either may arrive first.
@@ -84,8 +86,15 @@ impl Zone {
         zone
     }
 
+    /// The zone of a cluster whose names are not known yet. Queries for them fail with SERVFAIL, which clients retry;
+    /// NXDOMAIN would tell them that the name does not exist.
+    pub(crate) fn unknown() -> Self {
+        Self { is_unknown: true, ..Self::default() }
+    }
+
     /// Whether the zone depends on objects of a kind.
-    pub(crate) fn depends_on(kind: &GroupKind) -> bool {
+    #[must_use]
+    pub fn depends_on(kind: &GroupKind) -> bool {
         [Service::group_kind(), EndpointSlice::group_kind()].contains(kind)
     }
 

@@ -85,7 +85,7 @@ pub(crate) mod testing {
 
     /// A snapshot with these objects and the default class.
     pub(crate) fn world(objects: &[Value]) -> Snapshot {
-        let (_cache, feeder) = Cache::builder().fed(Arc::new(quorate_kinds::registry()));
+        let (_cache, feeder) = Cache::builder().synced(Arc::new(quorate_kinds::registry()), []);
         let class = json!({ "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass",
             "metadata": { "name": NAME, "annotations": { IS_DEFAULT: "true" } },
             "spec": { "controller": CONTROLLER } });

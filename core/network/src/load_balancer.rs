@@ -142,7 +142,7 @@ mod tests {
 
     #[test]
     fn nodes_that_are_ready_are_load_balancers_by_their_addresses() {
-        let (_cache, feeder) = Cache::builder().fed(Arc::new(quorate_kinds::registry()));
+        let (_cache, feeder) = Cache::builder().synced(Arc::new(quorate_kinds::registry()), []);
         for (name, ip, ready, label) in [
             ("a", "192.168.7.2", "True", "any"),
             ("b", "192.168.7.1", "True", "any"),

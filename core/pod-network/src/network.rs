@@ -202,6 +202,15 @@ impl PodNetwork {
         self.reach_by(&others.iter().map(|(to, by)| (*to, Way::Gateway(*by))).collect())
     }
 
+    /// The routes to pods of other machines that are in force, including those that an earlier agent has made.
+    ///
+    /// # Errors
+    /// The kernel refuses.
+    pub fn routes(&self) -> Result<BTreeMap<Subnet, Way>, Error> {
+        let routes = Socket::route().and_then(|socket| self.ways(&socket));
+        routes.map_err(Error::doing("reading the routes"))
+    }
+
     /// Routes packets to pods of other machines by these ways, and removes all other routes to pods. A route that
     /// changes is replaced without a gap. If the cluster's whole range leads to [`Way::Nowhere`], so that only known
     /// pods are reached, packets that claim to come from a pod are accepted only from the interfaces of the other ways.

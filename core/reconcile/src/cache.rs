@@ -11,16 +11,18 @@
 mod changes;
 mod feed;
 mod feeder;
+mod syncing;
 
 pub use changes::{Changes, Update};
 pub use feeder::Feeder;
+pub use syncing::SyncingCache;
 
 use crate::snapshot::{Definition, Values};
 use crate::{CacheChange, Error, Snapshot, index};
 use feed::Feed;
 use quorate_resources::{Object, Objects, Registry};
 use quorate_seams::{SharedClock, Task, spawn, timeout};
-use quorate_types::Revision;
+use quorate_types::{GroupKind, Revision};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -97,15 +99,45 @@ impl CacheBuilder {
         Ok(Arc::new(Cache { publisher, _feed: Some(spawn(feed.run())) }))
     }
 
-    /// An empty cache for the kinds of a registry, and the [`Feeder`] that fills it: for objects that do not
-    /// come from a store.
+    /// A cache for objects that come from an API instead of a store, and the [`Feeder`] that fills it. It has
+    /// synced once each of these kinds was listed.
     #[must_use]
-    pub fn fed(self, registry: Arc<Registry>) -> (Arc<Cache>, Feeder) {
-        let snapshot = Snapshot::empty(self.definitions.into(), registry).kind_by_kind();
-        let publisher = Publisher::new(&snapshot);
-        let feeder = Feeder::new(Arc::clone(&publisher), snapshot);
-        (Arc::new(Cache { publisher, _feed: None }), feeder)
+    pub fn syncing(
+        self,
+        registry: Arc<Registry>,
+        kinds: impl IntoIterator<Item = GroupKind>,
+    ) -> (SyncingCache, Feeder) {
+        let (cache, feeder) =
+            with_feeder(Snapshot::empty(self.definitions.into(), registry).kind_by_kind());
+        (SyncingCache::new(cache, kinds.into_iter().collect()), feeder)
     }
+
+    /// A cache that has synced because these are all objects that exist, and the [`Feeder`] that changes them.
+    #[must_use]
+    pub fn synced(
+        self,
+        registry: Arc<Registry>,
+        objects: impl IntoIterator<Item = Object>,
+    ) -> (Arc<Cache>, Feeder) {
+        let (cache, feeder) = with_feeder(Snapshot::empty(self.definitions.into(), registry));
+        objects.into_iter().for_each(|object| feeder.put(object));
+        (cache, feeder)
+    }
+
+    /// An empty cache for the kinds of a registry, and the [`Feeder`] that fills it.
+    #[must_use]
+    #[deprecated(
+        note = "its readers take what is not known yet for deleted: use `syncing` or `synced`"
+    )]
+    pub fn fed(self, registry: Arc<Registry>) -> (Arc<Cache>, Feeder) {
+        with_feeder(Snapshot::empty(self.definitions.into(), registry).kind_by_kind())
+    }
+}
+
+fn with_feeder(snapshot: Snapshot) -> (Arc<Cache>, Feeder) {
+    let publisher = Publisher::new(&snapshot);
+    let feeder = Feeder::new(Arc::clone(&publisher), snapshot);
+    (Arc::new(Cache { publisher, _feed: None }), feeder)
 }
 
 impl Cache {

@@ -240,7 +240,7 @@ mod tests {
 
     #[test]
     fn what_may_select_a_pod_is_found_by_its_labels() {
-        let (cache, feeder) = Cache::builder().fed(Arc::default());
+        let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
         let set = |labels: Value| {
             json!({ "apiVersion": "apps/v1", "kind": "ReplicaSet",
             "metadata": {}, "spec": { "selector": labels } })
@@ -313,7 +313,7 @@ mod tests {
 
     #[test]
     fn pods_are_found_by_node_by_job_and_by_the_ports_that_they_ask_for() {
-        let (cache, feeder) = Cache::builder().fed(Arc::default());
+        let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
         let owner = json!({ "apiVersion": "batch/v1", "kind": "Job", "name": "sum", "uid": "u",
             "controller": true });
         let pod = |metadata: Value| {
@@ -342,7 +342,7 @@ mod tests {
 
     #[test]
     fn claims_volumes_and_pods_lead_to_each_other() {
-        let (cache, feeder) = Cache::builder().fed(Arc::default());
+        let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
         let volumes = json!([
             { "name": "a", "persistentVolumeClaim": { "claimName": "data" } },
             { "name": "b", "emptyDir": {} },

@@ -6,6 +6,7 @@
 //!
 //! Invariants:
 //! - A [`Snapshot`] holds every object of every kind at one revision; a later snapshot is never older.
+//! - A [`Cache`] has synced. One that may not have is a [`SyncingCache`], which cannot be read until it has.
 //! - A reconciler never runs twice at the same time for one key, and always sees its own last write.
 //! - Reconcilers run on the Raft leader; each of their writes carries the leader's term.
 //! - A reconciler that panics, loops or is expensive slows down itself, not the others.
@@ -52,7 +53,7 @@ mod testing;
 mod watch;
 
 pub use backoff::Backoff;
-pub use cache::{Cache, CacheBuilder, Changes, Feeder, Update};
+pub use cache::{Cache, CacheBuilder, Changes, Feeder, SyncingCache, Update};
 pub use context::Context;
 pub use error::Error;
 #[expect(deprecated, reason = "the former name stays usable")]

@@ -36,12 +36,14 @@ pub struct Snapshot {
     registry: Arc<Registry>,
     /// The kinds that were listed; `None` if all are listed together.
     listed: Option<Arc<BTreeSet<GroupKind>>>,
+    /// Objects with a watch of their own that has not synced.
+    unsynced: Option<Arc<BTreeSet<(GroupKind, ObjectKey)>>>,
 }
 
 impl Snapshot {
     pub(crate) fn empty(definitions: Arc<[Definition]>, registry: Arc<Registry>) -> Self {
         let tables = Tables::new(definitions);
-        Self { revision: Revision::NONE, tables, registry, listed: None }
+        Self { revision: Revision::NONE, tables, registry, listed: None, unsynced: None }
     }
 
     /// The same for a cache whose kinds are listed one by one.
@@ -54,6 +56,13 @@ impl Snapshot {
     #[must_use]
     pub fn is_listed(&self, kind: &GroupKind) -> bool {
         self.listed.as_ref().is_none_or(|listed| listed.contains(kind))
+    }
+
+    /// Whether it is known if this object exists. It is, unless it has a watch of its own that has not synced:
+    /// see [`Feeder::expect`](crate::Feeder::expect).
+    #[must_use]
+    pub fn has_synced(&self, kind: &GroupKind, key: &ObjectKey) -> bool {
+        self.unsynced.as_ref().is_none_or(|all| !all.contains(&(kind.clone(), key.clone())))
     }
 
     /// The revision of this snapshot.
@@ -309,13 +318,24 @@ impl Snapshot {
         self.registry = Arc::new(extended(registered, self.objects(&definition_kind())));
     }
 
-    /// Records that a kind was listed. Returns whether that was not known.
-    pub(crate) fn was_listed(&mut self, kind: &GroupKind) -> bool {
-        let is_new = !self.is_listed(kind);
-        if let Some(listed) = self.listed.as_mut().filter(|_| is_new) {
+    /// Records that a kind was listed.
+    pub(crate) fn was_listed(&mut self, kind: &GroupKind) {
+        if let Some(listed) = self.listed.as_mut().filter(|listed| !listed.contains(kind)) {
             Arc::make_mut(listed).insert(kind.clone());
         }
-        is_new
+    }
+
+    /// Records that it is not known whether an object exists.
+    pub(crate) fn expect(&mut self, kind: GroupKind, key: ObjectKey) {
+        Arc::make_mut(self.unsynced.get_or_insert_default()).insert((kind, key));
+    }
+
+    /// Records that the objects of a kind within a scope are known.
+    pub(crate) fn settle(&mut self, kind: &GroupKind, within: impl Fn(&ObjectKey) -> bool) {
+        let is_known = |(of, key): &(GroupKind, ObjectKey)| of == kind && within(key);
+        if let Some(all) = self.unsynced.as_mut().filter(|all| all.iter().any(is_known)) {
+            Arc::make_mut(all).retain(|object| !is_known(object));
+        }
     }
 
     /// Raises the revision.

@@ -93,7 +93,7 @@ proptest! {
             1..40,
         ),
     ) {
-        let (cache, feeder) = Cache::builder().fed(Arc::default());
+        let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
         let mut budget = budget(&json!({ "maxUnavailable": 1 }));
         budget.metadata.uid = Some(Uid::from_stored("budget"));
         let budget = Typed::<PodDisruptionBudget>::decode(budget).unwrap();

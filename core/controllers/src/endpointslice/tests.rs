@@ -296,7 +296,7 @@ fn serving_pod(name: &str, address: &str, node: &str) -> Object {
 
 #[test]
 fn an_endpoint_names_its_zone_and_a_slice_says_whether_its_service_has_an_address() {
-    let (cache, feeder) = quorate_reconcile::Cache::builder().fed(Arc::default());
+    let (cache, feeder) = quorate_reconcile::Cache::builder().synced(Arc::default(), []);
     feeder.put(crate::testing::object(json!({ "apiVersion": "v1", "kind": "Node",
         "metadata": { "name": "n1", "labels": { "topology.kubernetes.io/zone": "north" } } })));
     let pod = serving_pod("a", "10.0.0.1", "n1");

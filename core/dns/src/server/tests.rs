@@ -7,7 +7,7 @@ use quorate_reconcile::{Cache, Feeder};
 
 /// A server for a cluster that forwards only to the given upstream servers.
 async fn server(upstreams: Vec<SocketAddr>) -> (DnsServer, Feeder, Arc<Cache>) {
-    let (cache, feeder) = Cache::builder().fed(quorate_kinds::registry().into());
+    let (cache, feeder) = Cache::builder().synced(quorate_kinds::registry().into(), []);
     shop().into_iter().for_each(|object| feeder.put(object));
     let options = DnsOptions::default().upstreams(Upstreams::Given(upstreams));
     let options = options.patience(Duration::from_secs(20));
@@ -95,6 +95,24 @@ async fn the_cluster_is_answered_for_and_others_are_asked_for_the_rest() {
         if gone.metadata.response_code == ResponseCode::NXDomain {
             break;
         }
+    }
+}
+
+#[tokio::test]
+async fn no_name_is_denied_before_the_cache_has_synced() {
+    let (kind, web) = (shop()[0].group_kind(), "web.shop.svc.cluster.local.");
+    let registry = Arc::new(quorate_kinds::registry());
+    let known = Cache::builder().synced(Arc::clone(&registry), shop()).0.snapshot();
+    let cases = [(None, ResponseCode::ServFail), (Some(known), ResponseCode::NoError)];
+    for (known, code) in cases {
+        let (cache, feeder) = Cache::builder().syncing(Arc::clone(&registry), [kind.clone()]);
+        let zone = LiveZone::follow_syncing(cache, known.as_ref().map(crate::Zone::read));
+        let options = DnsOptions::default().upstreams(Upstreams::Given(Vec::new()));
+        let address = "127.0.0.1:0".parse().unwrap();
+        let server = DnsServer::bind(address, zone, options, Seams::system()).await.unwrap();
+        assert_eq!(over_udp(&server, web).await.metadata.response_code, code);
+        feeder.replace(&kind, |_| true, Vec::new());
+        while over_udp(&server, web).await.metadata.response_code != ResponseCode::NXDomain {}
     }
 }
 

@@ -25,7 +25,7 @@ fn object(api_version: &str, kind: &str, name: &str, labels: Value, body: Value)
 
 /// The zone of a cluster with these objects.
 pub(crate) fn zone(objects: Vec<Object>) -> Zone {
-    let (_cache, feeder) = Cache::builder().fed(quorate_kinds::registry().into());
+    let (_cache, feeder) = Cache::builder().synced(quorate_kinds::registry().into(), []);
     objects.into_iter().for_each(|object| feeder.put(object));
     Zone::read(&feeder.snapshot())
 }
@@ -137,7 +137,7 @@ fn change(random: &SeededRandom, feeder: &Feeder) -> (GroupKind, ObjectKey) {
 fn a_zone_that_follows_changes_is_the_one_that_is_read_anew() {
     for seed in 0..40 {
         let random = SeededRandom::new(seed);
-        let (_cache, feeder) = Cache::builder().fed(quorate_kinds::registry().into());
+        let (_cache, feeder) = Cache::builder().synced(quorate_kinds::registry().into(), []);
         let mut zone = Zone::default();
         for step in 0..60 {
             let (kind, key) = change(&random, &feeder);

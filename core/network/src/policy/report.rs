@@ -110,7 +110,7 @@ mod tests {
         let namespace =
             json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "a" } });
         objects.create(Object::from_value(namespace).unwrap()).await.unwrap();
-        let (_cache, feeder) = Cache::builder().fed(registry);
+        let (_cache, feeder) = Cache::builder().synced(registry, []);
         let node = |name: &str, status: &str| {
             let condition =
                 json!({ "type": CONDITION, "status": status, "message": "they share it" });

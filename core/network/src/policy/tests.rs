@@ -13,14 +13,14 @@ use std::sync::LazyLock;
 static REGISTRY: LazyLock<Arc<Registry>> = LazyLock::new(|| Arc::new(quorate_kinds::registry()));
 
 fn table(objects: impl IntoIterator<Item = Value>) -> PolicyTable {
-    let (_cache, feeder) = Cache::builder().fed(Arc::clone(&REGISTRY));
+    let (_cache, feeder) = Cache::builder().synced(Arc::clone(&REGISTRY), []);
     for object in objects {
         feeder.put(Object::from_value(object).unwrap());
     }
     let whole = feeder.snapshot();
     let table = PolicyTable::read(&whole);
     // Nodes that may not see all pods get the same table.
-    let (_cache, feeder) = Cache::builder().fed(Arc::clone(&REGISTRY));
+    let (_cache, feeder) = Cache::builder().synced(Arc::clone(&REGISTRY), []);
     let nodes = whole.objects(&GroupKind::new("", "Node")).map(|node| Object::clone(&node));
     view(&whole).into_iter().chain(nodes).for_each(|object| feeder.put(object));
     assert_eq!(PolicyTable::read(&feeder.snapshot()), table);

@@ -19,7 +19,7 @@ fn served(objects: &[Value]) -> BTreeMap<String, Vec<String>> {
 }
 
 fn table(objects: &[Value]) -> ProxyTable {
-    let (_cache, feeder) = Cache::builder().fed(Arc::new(quorate_kinds::registry()));
+    let (_cache, feeder) = Cache::builder().synced(Arc::new(quorate_kinds::registry()), []);
     for object in objects {
         feeder.put(Object::from_value(object.clone()).unwrap());
     }
@@ -111,7 +111,7 @@ fn the_older_of_two_services_keeps_the_port_that_both_want() {
 
 #[test]
 fn an_external_address_is_served_while_this_machine_has_it() {
-    let (_cache, feeder) = Cache::builder().fed(Arc::new(quorate_kinds::registry()));
+    let (_cache, feeder) = Cache::builder().synced(Arc::new(quorate_kinds::registry()), []);
     let spec = json!({ "ports": [{ "port": 80 }], "externalIPs": ["192.168.7.9"] });
     feeder.put(Object::from_value(service(spec)).unwrap());
     let (is_here, snapshot) = (Arc::new(AtomicBool::new(false)), feeder.snapshot());
@@ -273,7 +273,7 @@ proptest! {
     fn a_table_that_follows_changes_is_the_one_that_is_read_anew(
         steps in prop::collection::vec((0..5_usize, 0..3_u8, 0..32_u8, any::<bool>()), 1..30),
     ) {
-        let (cache, feeder) = Cache::builder().fed(Arc::new(quorate_kinds::registry()));
+        let (cache, feeder) = Cache::builder().synced(Arc::new(quorate_kinds::registry()), []);
         let here = |ip: IpAddr| ip.is_loopback() || ip.to_string().ends_with(".1");
         let (snapshot, mut changes) = cache.subscribe();
         let (mut table, changed) = LiveTable::read(&snapshot, here);

@@ -41,6 +41,7 @@ fn runtime() -> Runtime {
 }
 
 /// A proxy with an empty cache, and the feeder of that cache.
+#[expect(deprecated, reason = "with such a cache, the proxy itself has to wait for the listings")]
 fn start(mode: ProxyMode, runtime: &Runtime) -> (Proxy, Feeder) {
     let _inside = runtime.enter();
     let (cache, feeder) = Cache::builder().fed(Arc::new(quorate_kinds::registry()));

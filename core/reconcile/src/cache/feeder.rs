@@ -29,10 +29,24 @@ impl Feeder {
         self.lock().clone()
     }
 
+    /// Announces an object that gets a watch of its own. [`Snapshot::has_synced`] is false for it until it is
+    /// put, removed, or within the scope of [`Feeder::replace`].
+    pub fn expect(&self, kind: GroupKind, key: ObjectKey) {
+        let mut snapshot = self.lock();
+        snapshot.expect(kind, key);
+        self.publish(&mut snapshot, Vec::new());
+    }
+
+    /// Declares that all objects of a kind have been put, for a source that sends them one by one.
+    pub fn mark_synced(&self, kind: &GroupKind) {
+        self.replace(kind, |_| false, Vec::new());
+    }
+
     /// Adds or replaces an object.
     pub fn put(&self, object: Object) {
         let mut snapshot = self.lock();
         let change = put(&mut snapshot, object);
+        snapshot.settle(&change.kind, |key| *key == change.key);
         self.publish(&mut snapshot, vec![change]);
     }
 
@@ -40,6 +54,7 @@ impl Feeder {
     pub fn remove(&self, kind: &GroupKind, key: ObjectKey) {
         let mut snapshot = self.lock();
         let revision = snapshot.revision().next();
+        snapshot.settle(kind, |other| *other == key);
         let change = snapshot.remove(kind, key, revision);
         self.publish(&mut snapshot, change.into_iter().collect());
     }
@@ -67,21 +82,16 @@ impl Feeder {
                 changes.push(put(&mut snapshot, object));
             }
         }
-        if snapshot.was_listed(kind) && changes.is_empty() {
-            // Subscribers have no change, but the snapshot has changed: it now says that the kind
-            // was listed.
-            self.publisher.publish(&snapshot, Vec::new());
-        }
+        snapshot.was_listed(kind);
+        snapshot.settle(kind, &within);
         self.publish(&mut snapshot, changes);
     }
 
+    /// Publishes the snapshot even without changes, because it also says what has synced.
     fn publish(&self, snapshot: &mut Snapshot, changes: Vec<CacheChange>) {
-        if changes.is_empty() {
-            return;
+        if let Some(newest) = changes.iter().map(|change| change.revision).max() {
+            snapshot.advance(newest.max(snapshot.revision().next()));
         }
-        snapshot.advance(snapshot.revision().next());
-        let newest = changes.iter().map(|change| change.revision).max();
-        snapshot.advance(newest.unwrap_or_default());
         self.publisher.publish(snapshot, changes);
     }
 
@@ -97,6 +107,7 @@ fn put(snapshot: &mut Snapshot, object: Object) -> CacheChange {
 #[cfg(test)]
 mod tests {
     use crate::Cache;
+    use futures::FutureExt;
     use quorate_resources::Object;
     use quorate_types::{GroupKind, ObjectKey};
     use serde_json::json;
@@ -109,21 +120,38 @@ mod tests {
     }
 
     #[test]
-    fn a_kind_is_listed_once_all_of_it_was_told_even_if_there_is_nothing() {
-        let (cache, feeder) = Cache::builder().fed(Arc::default());
+    fn a_cache_cannot_be_read_until_each_of_its_kinds_was_listed() {
         let (maps, pods) = (GroupKind::new("", "ConfigMap"), GroupKind::new("", "Pod"));
-        let listed = || [&maps, &pods].map(|kind| cache.snapshot().is_listed(kind));
+        let (cache, feeder) =
+            Cache::builder().syncing(Arc::default(), [maps.clone(), pods.clone()]);
+        let mut synced = Box::pin(cache.wait_for_sync());
         feeder.put(map("a", "1"));
-        assert_eq!(listed(), [false, false]);
-        feeder.replace(&maps, |_| true, vec![map("a", "1")]);
-        assert_eq!(listed(), [true, false]);
+        feeder.mark_synced(&maps);
+        assert!(cache.get().is_none() && cache.snapshot().is_none());
+        assert!((&mut synced).now_or_never().is_none());
         feeder.replace(&pods, |_| true, Vec::new());
-        assert_eq!(listed(), [true, true]);
+        assert_eq!(synced.now_or_never().unwrap().snapshot().len(), 1);
+    }
+
+    #[test]
+    fn an_object_with_its_own_watch_is_unknown_until_that_has_synced() {
+        let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
+        let kind = GroupKind::new("", "ConfigMap");
+        let keys = ["a", "b", "c"].map(|name| ObjectKey::namespaced("shop", name));
+        keys.iter().for_each(|key| feeder.expect(kind.clone(), key.clone()));
+        let synced = || keys.each_ref().map(|key| cache.snapshot().has_synced(&kind, key));
+        assert_eq!(synced(), [false, false, false]);
+        feeder.put(map("a", "1"));
+        assert_eq!(synced(), [true, false, false]);
+        feeder.replace(&kind, |key| key.name == "b", Vec::new());
+        assert_eq!(synced(), [true, true, false]);
+        feeder.remove(&kind, keys[2].clone());
+        assert_eq!(synced(), [true, true, true]);
     }
 
     #[tokio::test]
     async fn every_change_is_told_once_whatever_the_order_of_versions() {
-        let (cache, feeder) = Cache::builder().fed(Arc::default());
+        let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
         let mut changes = cache.changes();
         let kind = GroupKind::new("", "ConfigMap");
         feeder.put(map("a", "9"));

@@ -77,7 +77,7 @@ pub(crate) fn on(node: &str, pod: Value) -> Value {
 
 /// The scheduler's explanation for a pod.
 pub(crate) fn examine(cluster: &[Value], pod: &Value, profile: &SchedulerProfile) -> Explanation {
-    let (cache, feeder) = Cache::builder().fed(Arc::new(quorate_kinds::registry()));
+    let (cache, feeder) = Cache::builder().synced(Arc::new(quorate_kinds::registry()), []);
     let pod = Object::from_value(pod.clone()).unwrap();
     for object in cluster {
         feeder.put(Object::from_value(object.clone()).unwrap());

@@ -197,7 +197,7 @@ proptest! {
         events in prop::collection::vec(event(), 1..40),
         surges: bool,
     ) {
-        let (cache, feeder) = Cache::builder().fed(std::sync::Arc::default());
+        let (cache, feeder) = Cache::builder().synced(std::sync::Arc::default(), []);
         let mut set = daemon_set(&json!({ "minReadySeconds": 3 }));
         set.metadata.uid = Some(Uid::from_stored("set"));
         let set = Typed::<DaemonSet>::decode(set).unwrap();

@@ -69,7 +69,7 @@ proptest! {
         events in prop::collection::vec((some_pod(), 0u8..4), 1..40),
         replaces in prop_oneof![Just("Failed"), Just("TerminatingOrFailed")],
     ) {
-        let (cache, feeder) = Cache::builder().fed(Arc::default());
+        let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
         let job = job(replaces);
         let spec = job.spec.as_ref().unwrap();
         let selector = Selector::from_labels([("app", "work")]);
@@ -91,7 +91,7 @@ proptest! {
 
 #[test]
 fn pods_that_are_counted_are_forgotten_and_their_indexes_are_passed_over() {
-    let (cache, feeder) = Cache::builder().fed(Arc::default());
+    let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
     let job = job("Failed");
     let spec = job.spec.as_ref().unwrap();
     let selector = Selector::from_labels([("app", "work")]);

@@ -68,7 +68,7 @@ proptest! {
         events in prop::collection::vec(event(), 1..40),
         minimum in 0u64..3,
     ) {
-        let (cache, feeder) = Cache::builder().fed(Arc::default());
+        let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
         let mut set = replica_set("web", 3);
         set.metadata.uid = Some(Uid::from_stored("set"));
         edit::set_field(&mut set, &["spec", "minReadySeconds"], json!(minimum));
@@ -113,7 +113,7 @@ fn pods_are_available_once_they_have_been_ready_long_enough() {
 
 #[test]
 fn after_a_write_that_failed_it_is_still_known_since_when_pods_are_ready() {
-    let (cache, feeder) = Cache::builder().fed(Arc::default());
+    let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
     let mut set = replica_set("web", 1);
     set.metadata.uid = Some(Uid::from_stored("set"));
     edit::set_field(&mut set, &["spec", "minReadySeconds"], json!(10));

@@ -54,7 +54,7 @@ proptest! {
         events in prop::collection::vec(some_pod(), 1..40),
         minimum in 0u64..4,
     ) {
-        let (cache, feeder) = Cache::builder().fed(Arc::default());
+        let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
         feeder.put(object(json!({
             "apiVersion": "v1", "kind": "PersistentVolumeClaim",
             "metadata": { "name": "data-db-1", "namespace": "shop" }, "spec": {},
