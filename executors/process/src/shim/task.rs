@@ -133,7 +133,8 @@ impl Active {
     pub(super) fn receive(&self) -> Message {
         let mut buffer = [0; reaper::MAX_REPORT];
         match recv(&self.control, &mut buffer, RecvFlags::empty()) {
-            Err(Errno::AGAIN | Errno::INTR) => Message::Nothing,
+            // A reaper that exits with an unread order causes one reset, before its last reports.
+            Err(Errno::AGAIN | Errno::INTR | Errno::CONNRESET) => Message::Nothing,
             Ok((length @ 1.., _)) => {
                 serde_json::from_slice(&buffer[..length]).map_or(Message::Gone, Message::Report)
             }
