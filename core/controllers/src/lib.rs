@@ -69,7 +69,7 @@ mod workload_events;
 pub use autoscaler::{AgentMetrics, Metrics, MetricsError, PodSample};
 pub use ingress::DefaultIngressClass;
 pub use limits::Limits;
-pub use node::NodeLifecycleOptions;
+pub use node::{DefaultTolerationSeconds, NodeLifecycleOptions};
 pub use priority::Priorities;
 pub use quota::Quotas;
 pub use serviceaccount::PodAccounts;
@@ -147,7 +147,8 @@ pub fn all(options: ControllerOptions) -> Vec<Arc<dyn Reconciler>> {
 /// The admission plugins for the built-in kinds, in the order in which they run. They check that
 /// the service accounts and runtime classes of pods exist, set the priorities of pods and default
 /// classes, apply the rules for claims and volumes, set default requests and limits and check their
-/// bounds, and enforce the quotas of namespaces.
+/// bounds, and enforce the quotas of namespaces. [`DefaultTolerationSeconds`] is not among them,
+/// because it depends on the options of the controllers.
 #[must_use]
 pub fn admission() -> Vec<Arc<dyn Admission>> {
     vec![

@@ -47,6 +47,15 @@ pub(crate) fn is_active(pod: &Object) -> bool {
     !is_terminal(pod) && !pod.metadata.is_deleting()
 }
 
+/// `status.reason` of a pod that is being deleted on a lost node.
+pub(crate) const NODE_UNREACHABLE: &str = "NodeUnreachable";
+
+/// Whether it is being deleted, and waits for a node that may never come back.
+pub(crate) fn is_stranded(pod: &Object) -> bool {
+    pod.metadata.is_deleting()
+        && pod.pointer("/status/reason").is_some_and(|it| it == NODE_UNREACHABLE)
+}
+
 /// Whether the pod's `Ready` condition is true.
 pub(crate) fn says_ready(pod: &Object) -> bool {
     nodes::ready(pod) == Some("True")

@@ -347,7 +347,9 @@ async fn the_pods_of_a_lost_node_are_replaced_elsewhere() {
     world.create(deployment("web", 6)).await;
     world.status_when("apps/Deployment", "web", |status| complete(status, 6)).await;
     fleet.kill("n1");
-    let on = |snapshot: &Snapshot, node: &str| crate::nodes::pods_on(snapshot, node).count();
+    let on = |snapshot: &Snapshot, node: &str| {
+        crate::nodes::pods_on(snapshot, node).filter(|pod| !pod.metadata.is_deleting()).count()
+    };
     assert!(on(&world.settled().await, "n1") > 0);
     for _ in 0..10 {
         world.renew("n2").await;

@@ -25,6 +25,7 @@ mod column;
 pub mod cron;
 mod default;
 mod defined;
+pub mod failover;
 mod given;
 mod info;
 mod json;

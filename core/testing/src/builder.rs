@@ -2,7 +2,7 @@
 
 use crate::{ControlPlane, Error, Fate};
 use kube::CustomResourceExt;
-use quorate_controllers::{ControllerOptions, NodeLifecycleOptions};
+use quorate_controllers::{ControllerOptions, DefaultTolerationSeconds, NodeLifecycleOptions};
 use quorate_kinds::{CustomResourceDefinition, Namespace, Pod};
 use quorate_network::{LoopbackRange, ServiceAddresses};
 use quorate_reconcile::{Cache, Context, Reconciler, Runtime};
@@ -153,7 +153,9 @@ impl Builder {
         let addresses: Arc<dyn Admission> = Arc::new(ServiceAddresses::new(RANGE));
         let own = self.admission.iter().cloned();
         let webhooks: Arc<dyn Admission> = Arc::new(Webhooks::default());
-        let all = [addresses].into_iter().chain(quorate_controllers::admission()).chain(own);
+        let tolerations = Arc::new(DefaultTolerationSeconds::new(self.controller_options().node));
+        let all =
+            [addresses, tolerations].into_iter().chain(quorate_controllers::admission()).chain(own);
         let all = all.chain([webhooks]);
         all.fold(objects, Objects::with_admission)
     }

@@ -11,7 +11,7 @@ use crate::range::Source;
 use crate::simulated::SimulatedNodes;
 use crate::{Cluster, Error};
 use futures::future::BoxFuture;
-use quorate_controllers::{ControllerOptions, NodeLifecycleOptions};
+use quorate_controllers::{ControllerOptions, DefaultTolerationSeconds, NodeLifecycleOptions};
 use quorate_reconcile::RuntimeMetrics;
 use quorate_resources::Registry;
 use quorate_seams::Seams;
@@ -55,6 +55,8 @@ impl ClusterBuilder {
         let (data_dir, peers) = (self.data_dir.clone(), self.apart.is_some());
         let entrance = self.serving.clone().open(data_dir, peers, &seams).await?;
         let executors = self.node.factories(self.agents, self.data_dir.as_deref());
+        let tolerations = DefaultTolerationSeconds::new(self.node_lifecycle());
+        self.admission.insert(0, Arc::new(tolerations));
         let parts = Parts {
             lock,
             data_dir: self.data_dir,
@@ -125,13 +127,16 @@ impl ClusterBuilder {
         Ok(registry)
     }
 
+    fn node_lifecycle(&self) -> NodeLifecycleOptions {
+        let NodeTiming { lease, evict_after, .. } = self.node.timing;
+        NodeLifecycleOptions { grace: lease, evict_after }
+    }
+
     /// Each member gets built-in controllers of its own; the application's reconcilers are shared.
     fn reconcilers(&self) -> Reconcilers {
         let own = self.reconcilers.clone();
-        let NodeTiming { heartbeat, lease, evict_after } = self.node.timing;
-        let mut lifecycle = NodeLifecycleOptions::default();
-        (lifecycle.grace, lifecycle.evict_after) = (lease, evict_after);
-        let mut options = ControllerOptions::default().node(lifecycle);
+        let NodeTiming { heartbeat, lease, .. } = self.node.timing;
+        let mut options = ControllerOptions::default().node(self.node_lifecycle());
         if let Some(metrics) = &self.metrics {
             options = options.metrics(metrics.clone());
         }

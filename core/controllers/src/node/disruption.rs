@@ -21,7 +21,7 @@ pub(super) struct Disruption {
     message: &'static str,
     /// The reason of the event.
     event: &'static str,
-    /// Whether the node cannot confirm that the pods have ended.
+    /// Whether the pods are known to have ended, although their node has not confirmed it.
     force: bool,
 }
 
@@ -32,8 +32,12 @@ pub(super) const TAINT: Disruption = Disruption {
     event: "TaintManagerEviction",
     force: false,
 };
-/// The taint of a lost node.
-pub(super) const LOST: Disruption = Disruption { force: true, ..TAINT };
+/// A node that is declared out of service.
+pub(super) const OUT_OF_SERVICE: Disruption =
+    Disruption { message: "PodGC: node is out of service", ..NO_NODE };
+/// A lost node on which the deadline of a pod with failover has passed.
+pub(super) const FAILOVER: Disruption =
+    Disruption { message: "PodGC: the failover deadline has passed", ..NO_NODE };
 /// A node that does not exist.
 pub(super) const NO_NODE: Disruption = Disruption {
     reason: "DeletionByPodGC",
@@ -65,7 +69,10 @@ pub(super) async fn evict(
     }
     let deletions = ready.iter().map(|pod| vec![deletion(pod, why.force)]);
     let events = ready.iter().map(|pod| {
-        let message = format!("Marking for deletion Pod {}", pod.key());
+        let message = match why.force {
+            true => format!("Force deleting Pod {}: {}", pod.key(), why.message),
+            false => format!("Marking for deletion Pod {}", pod.key()),
+        };
         vec![cx.event_change(pod, EventType::Normal, why.event, message)]
     });
     let results = cx.commit_each(deletions.chain(events).collect()).await?;
@@ -96,8 +103,10 @@ fn mark(pod: &Arc<Object>, why: Disruption, now: &str) -> Change {
 
 fn deletion(pod: &Arc<Object>, force: bool) -> Change {
     let mut deletion = edit::deletion(pod);
-    if force && let Change::Delete { options, .. } = &mut deletion {
-        options.grace_seconds = Some(0);
+    if let Change::Delete { options, .. } = &mut deletion {
+        // Without a grace period, the pod would be removed before its node has confirmed its end.
+        let has_none = pod.pointer("/spec/terminationGracePeriodSeconds").is_some_and(|it| it == 0);
+        options.grace_seconds = if force { Some(0) } else { has_none.then_some(1) };
     }
     deletion
 }

@@ -114,6 +114,12 @@ impl Health {
         })
     }
 
+    /// When a node's latest renewal was first seen, if it is this one. That was after the agent sent it.
+    pub(super) fn first_seen(&self, node: &str, renewal: Option<&str>) -> Option<Monotonic> {
+        let heard = self.nodes.get(node)?;
+        (heard.renewal.as_deref()? == renewal?).then_some(heard.at)
+    }
+
     /// Restarts the time since which a node has been lost.
     pub(super) fn restart_loss(&mut self, node: &str, now: Monotonic) {
         if let Some(heard) = self.nodes.get_mut(node)

@@ -6,19 +6,24 @@
 //! the taint `node.kubernetes.io/unreachable`; both are removed when it renews the lease again.
 //! Likewise, nodes that are not ready, lack memory, disk, processes or network, or are cordoned get
 //! Kubernetes' taints for that. Pods whose toleration of a lost node has expired are deleted
-//! without confirmation by the node, so that their controllers replace them; so are the pods of
-//! nodes that no longer exist. If most nodes are lost at once, the cause is probably on the control
-//! plane's side, and nothing is evicted. Times are measured with this process's monotonic clock.
+//! gracefully, and keep their names until the node confirms their end, is deleted or is declared out
+//! of service, or until their [failover](quorate_kinds::failover) deadline has passed. If most nodes
+//! are lost at once, the cause is probably on the control plane's side, and tolerations do not
+//! expire. Times are measured with this process's monotonic clock.
 //! Before a node counts as lost, its lease is read from the store, not from the cache. A heartbeat
 //! is only recorded; it does not cause nodes or pods to be evaluated.
 
+mod default_tolerations;
 mod desired;
 mod disruption;
 mod health;
+mod lost_node;
+mod lost_pod;
 mod stale_disruption;
 mod taint_eviction;
 mod taints;
 
+pub use default_tolerations::DefaultTolerationSeconds;
 pub(crate) use stale_disruption::StaleDisruptions;
 pub(crate) use taint_eviction::TaintEvictions;
 
@@ -26,11 +31,10 @@ use crate::lock::lock;
 use crate::{edit, nodes, pods};
 use async_trait::async_trait;
 use health::{Health, NodeHealth};
-use quorate_kinds::Pod;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
-use quorate_resources::{Change, Object, Typed};
+use quorate_resources::{Change, Object};
 use quorate_seams::{Monotonic, SharedClock};
 use quorate_types::{GroupKind, ObjectKey};
 use std::collections::BTreeMap;
@@ -66,6 +70,8 @@ pub(crate) struct Nodes {
     clock: Arc<OnceLock<SharedClock>>,
     /// Nodes that have pods but no Node object, with the time since which they are missing.
     missing: Mutex<BTreeMap<String, Monotonic>>,
+    /// The pods of lost nodes.
+    arrivals: Mutex<BTreeMap<String, lost_node::Arrivals>>,
 }
 
 #[async_trait]
@@ -76,6 +82,7 @@ impl Reconciler for Nodes {
 
     fn watches(&self) -> Vec<Watch> {
         *lock(&self.health) = Health::default();
+        lock(&self.arrivals).clear();
         let (health, clock) = (Arc::clone(&self.health), Arc::clone(&self.clock));
         let grace = self.options.grace;
         vec![
@@ -99,6 +106,7 @@ impl Reconciler for Nodes {
         self.clock.get_or_init(|| cx.clock().clone());
         let Some(node) = cx.snapshot().object(&nodes::kind(), key) else {
             lock(&self.health).forget(&key.name);
+            lock(&self.arrivals).remove(&key.name);
             return self.without_object(cx, &key.name).await;
         };
         lock(&self.missing).remove(&key.name);
@@ -114,30 +122,34 @@ impl Reconciler for Nodes {
             return Ok(Next::Done);
         }
         match standing {
-            NodeHealth::Healthy(left) => Ok(Next::After(left)),
-            NodeHealth::Lost(since) => self.evict(cx, &key.name, since).await,
+            NodeHealth::Healthy(left) => {
+                lock(&self.arrivals).remove(&key.name);
+                if taints::is_out_of_service(&node) {
+                    let pods = nodes::pods_on(cx.snapshot(), &key.name);
+                    let pods = pods.filter(|pod| lost_pod::awaits_node(pod)).collect();
+                    disruption::evict(cx, pods, disruption::OUT_OF_SERVICE).await?;
+                }
+                Ok(Next::After(left))
+            }
+            NodeHealth::Lost(since) => self.lost(cx, &node, since).await,
         }
     }
 }
 
 impl Nodes {
     pub(crate) fn new(options: NodeLifecycleOptions) -> Self {
-        Self { options, health: Arc::default(), clock: Arc::default(), missing: Mutex::default() }
+        let (health, clock, missing, arrivals) = Default::default();
+        Self { options, health, clock, missing, arrivals }
     }
 
     /// The state of a node according to its lease. An expired lease is read again from the store.
     async fn standing(&self, cx: &Context, node: &Object) -> Result<NodeHealth, Error> {
         let name = &node.metadata.name;
-        let key = ObjectKey::namespaced(LEASES, name.clone());
-        let mut lease = cx.snapshot().object(&lease_kind(), &key);
+        let mut lease = cx.snapshot().object(&lease_kind(), &lease_key(name));
         let overdue =
             lock(&self.health).is_overdue(name, renewal(lease.as_deref()), cx.clock().now());
         if overdue {
-            lease = match cx.objects().get(&lease_kind(), &key).await {
-                Ok(lease) => Some(Arc::new(lease)),
-                Err(error) if error.is_not_found() => None,
-                Err(error) => return Err(error.into()),
-            };
+            lease = stored_lease(cx, name).await?;
         }
         let limit = silence(lease.as_deref(), self.options.grace);
         let marked = taints::is_unreachable(node) || nodes::ready(node) == Some("Unknown");
@@ -145,54 +157,10 @@ impl Nodes {
         Ok(lock(&self.health).observe(name, renewal(lease.as_deref()), limit, marked, now))
     }
 
-    /// Deletes the pods that no longer tolerate the lost node.
-    async fn evict(&self, cx: &Context, node: &str, since: Monotonic) -> Result<Next, Error> {
-        let now = cx.clock().now();
-        if self.is_disrupted(node, now) {
-            tracing::warn!(node, "most nodes are unreachable, not evicting pods");
-            return Ok(Next::After(self.options.grace));
-        }
-        let (mut due, mut next) = (Vec::new(), None::<Duration>);
-        let pods = nodes::keys_on(cx.snapshot(), node);
-        for pod in pods.iter().filter_map(|key| cx.snapshot().get::<Pod>(key)) {
-            let Some(left) = self.time_left(&pod, since, now) else { continue };
-            if left.is_zero() {
-                due.push(pod.object);
-            } else {
-                next = Some(next.map_or(left, |next| next.min(left)));
-            }
-        }
-        if !due.is_empty() {
-            let evicted = disruption::evict(cx, due, disruption::LOST).await?;
-            tracing::info!(node, evicted, "evicted the pods of an unreachable node");
-        }
-        Ok(next.map_or(Next::Done, Next::After))
-    }
-
-    fn time_left(&self, pod: &Typed<Pod>, since: Monotonic, now: Monotonic) -> Option<Duration> {
-        let tolerations = pod.spec.as_ref().and_then(|spec| spec.tolerations.as_deref());
-        let (tolerations, taints) = (tolerations.unwrap_or_default(), [taints::unreachable()]);
-        let tolerated = taints::tolerated(tolerations, &taints, self.options.evict_after)?;
-        Some((since + tolerated) - now)
-    }
-
-    /// Whether so many nodes are lost that nothing may be evicted; if so, the tolerated time
-    /// restarts.
-    fn is_disrupted(&self, node: &str, now: Monotonic) -> bool {
-        let mut health = lock(&self.health);
-        let is_disrupted = health::is_disrupted(health.silent(now));
-        if is_disrupted {
-            health.restart_loss(node, now);
-        }
-        is_disrupted
-    }
-
     /// Deletes the pods of a node that does not exist. Waits for the grace period first, because
     /// the node may be about to register again.
     async fn without_object(&self, cx: &Context, node: &str) -> Result<Next, Error> {
-        let pods = nodes::keys_on(cx.snapshot(), node);
-        let pods = pods.iter().filter_map(|key| cx.snapshot().object(&pod_kind(), key));
-        let pods: Vec<Arc<Object>> = pods.collect();
+        let pods: Vec<Arc<Object>> = nodes::pods_on(cx.snapshot(), node).collect();
         if pods.is_empty() {
             lock(&self.missing).remove(node);
             return Ok(Next::Done);
@@ -214,6 +182,19 @@ fn pod_kind() -> GroupKind {
 
 fn lease_kind() -> GroupKind {
     GroupKind::new("coordination.k8s.io", "Lease")
+}
+
+fn lease_key(node: &str) -> ObjectKey {
+    ObjectKey::namespaced(LEASES, node)
+}
+
+/// Reads the lease of a node from the store.
+async fn stored_lease(cx: &Context, node: &str) -> Result<Option<Arc<Object>>, Error> {
+    match cx.objects().get(&lease_kind(), &lease_key(node)).await {
+        Ok(lease) => Ok(Some(Arc::new(lease))),
+        Err(error) if error.is_not_found() => Ok(None),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// How long a node may be silent: the duration of its lease, but no longer than the grace period.
@@ -245,16 +226,13 @@ async fn announce(cx: &Context, node: &Object, lost: bool) {
     cx.event(node, kind, reason, message).await;
 }
 
-/// The node of a pod, if that node does not exist, or if it is lost and the pod is new there.
+/// The node of a pod, if that node does not exist, is lost or is out of service.
 fn node_in_question(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
-    let (old, new) = (change.old.as_deref(), change.new.as_deref());
-    let Some(name) = new.and_then(pods::node) else { return Vec::new() };
+    let Some(name) = change.new.as_deref().and_then(pods::node) else { return Vec::new() };
     let key = ObjectKey::cluster(name);
-    let is_new = old.and_then(pods::node) != Some(name);
-    let concerned = match snapshot.object(&nodes::kind(), &key) {
-        Some(node) => is_new && taints::is_unreachable(&node),
-        None => true,
-    };
+    let node = snapshot.object(&nodes::kind(), &key);
+    let concerned =
+        node.is_none_or(|node| taints::is_unreachable(&node) || taints::is_out_of_service(&node));
     if concerned { vec![key] } else { Vec::new() }
 }
 

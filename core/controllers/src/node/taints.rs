@@ -1,7 +1,7 @@
 //! The taints that follow from a node's conditions, and how long pods tolerate taints. Pure.
 
-use crate::edit;
 use crate::seconds::seconds;
+use crate::{edit, nodes};
 use quorate_kinds::{Taint, Toleration, tolerates};
 use quorate_resources::Object;
 use serde_json::{Value, json};
@@ -9,8 +9,10 @@ use std::time::Duration;
 
 /// The taint of a lost node.
 pub(super) const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
+/// The taint by which an administrator declares that a node's machine is off.
+pub(super) const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 /// The taint of a node whose agent reports that it is not ready.
-const NOT_READY: &str = "node.kubernetes.io/not-ready";
+pub(super) const NOT_READY: &str = "node.kubernetes.io/not-ready";
 /// The taint of a cordoned node.
 const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
 /// The effect that evicts pods.
@@ -94,6 +96,11 @@ pub(super) fn brought_up_to_date(node: &Object, now: &str) -> Option<Object> {
 /// Whether the node is marked as lost.
 pub(super) fn is_unreachable(node: &Object) -> bool {
     taints(node).any(|taint| mark(taint) == (UNREACHABLE, NO_EXECUTE))
+}
+
+/// Whether the node is declared out of service. As in Kubernetes, that counts only while it is not ready.
+pub(super) fn is_out_of_service(node: &Object) -> bool {
+    taints(node).any(|taint| mark(taint).0 == OUT_OF_SERVICE) && nodes::ready(node) != Some("True")
 }
 
 /// The taints of a node that evict pods while its agent is working.

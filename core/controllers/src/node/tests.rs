@@ -1,3 +1,5 @@
+mod lost_pods;
+
 use super::*;
 use crate::testing::{World, object, pod};
 use quorate_kinds::Toleration;
@@ -212,6 +214,12 @@ fn bound(name: &str, node: &str) -> Object {
     pod
 }
 
+/// The names of the pods that are not being deleted.
+fn staying(pods: &[Arc<Object>]) -> Vec<&str> {
+    let staying = pods.iter().filter(|pod| !pod.metadata.is_deleting());
+    staying.map(|pod| pod.metadata.name.as_str()).collect()
+}
+
 /// Lets seconds pass, while the given nodes renew their leases every two seconds.
 async fn pass(world: &World, seconds: u64, alive: &[&str]) {
     for _ in 0..seconds / 2 {
@@ -239,11 +247,9 @@ async fn the_pods_of_a_silent_node_are_deleted_after_their_time_and_the_others_s
     let node = snapshot.object(&nodes::kind(), &ObjectKey::cluster("n1")).unwrap();
     assert!(taints::is_unreachable(&node), "{node:?}");
     assert_eq!(ready_of(&snapshot, "n2").as_deref(), Some("True"));
-    assert_eq!(crate::testing::pods(&snapshot).len(), 2, "its time is not yet over");
+    assert_eq!(staying(&crate::testing::pods(&snapshot)).len(), 2, "its time is not yet over");
     pass(&world, 20, &["n2", "n3"]).await;
-    let left = crate::testing::pods(&world.settled().await);
-    let names: Vec<&str> = left.iter().map(|pod| pod.metadata.name.as_str()).collect();
-    assert_eq!(names, ["there"]);
+    world.pods_when("one is evicted", |pods| staying(pods) == ["there"]).await;
     pass(&world, 4, &["n1", "n2", "n3"]).await;
     let snapshot = world.settled().await;
     assert_eq!(ready_of(&snapshot, "n1").as_deref(), Some("True"), "it is heard of again");
@@ -264,14 +270,12 @@ async fn nothing_is_evicted_when_all_nodes_fall_silent() {
     pass(&world, 200, &[]).await;
     let snapshot = world.settled().await;
     assert_eq!(ready_of(&snapshot, "n2").as_deref(), Some("Unknown"));
-    assert_eq!(crate::testing::pods(&snapshot).len(), 3, "the brake holds");
+    assert_eq!(staying(&crate::testing::pods(&snapshot)).len(), 3, "the brake holds");
     // Two come back: the third is then lost on its own, and its tolerated time restarts.
     pass(&world, 12, &["n1", "n2"]).await;
-    assert_eq!(crate::testing::pods(&world.settled().await).len(), 3);
+    assert_eq!(staying(&crate::testing::pods(&world.settled().await)).len(), 3);
     pass(&world, 30, &["n1", "n2"]).await;
-    let left = crate::testing::pods(&world.settled().await);
-    let names: Vec<&str> = left.iter().map(|pod| pod.metadata.name.as_str()).collect();
-    assert_eq!(names, ["on-n1", "on-n2"]);
+    world.pods_when("one is evicted", |pods| staying(pods) == ["on-n1", "on-n2"]).await;
 }
 
 #[tokio::test]

@@ -3,8 +3,8 @@
 //! Guarantees: as in Kubernetes, the latest 12,500 ended pods are kept, whatever their owners. Of
 //! the others, evicted ones are deleted first, then the oldest.
 //!
-//! Kubernetes' collector has more tasks. The pods of nodes that are lost or do not exist are deleted
-//! by [`crate::node`]. Pods that are deleted before they have a node are removed at once, because no
+//! Kubernetes' collector has more tasks. The pods of nodes that are out of service or do not exist are
+//! deleted by [`crate::node`]. Pods that are deleted before they have a node are removed at once, because no
 //! agent has to stop them.
 
 mod ended_pods;

@@ -3,6 +3,7 @@
 //! The names of resources are those of "Resource Quotas" in the Kubernetes documentation.
 
 use crate::limits::amounts::{self, Amounts, add, read};
+use crate::pods;
 use quorate_resources::{KindInfo, Object};
 use quorate_types::Quantity;
 use serde_json::Value;
@@ -114,11 +115,9 @@ fn usage(info: &KindInfo, object: &Object) -> Amounts {
     if !info.group.is_empty() {
         return usage;
     }
-    let ended = matches!(
-        object.pointer("/status/phase").and_then(Value::as_str),
-        Some("Succeeded" | "Failed")
-    );
-    // A pod that has ended still exists, but uses nothing.
+    // A pod that has ended still exists, but uses nothing. One that is terminating on a lost node must
+    // not keep its replacement from being created.
+    let ended = pods::is_terminal(object) || pods::is_stranded(object);
     if PLAIN.contains(&info.plural.as_str()) && !(info.kind == "Pod" && ended) {
         usage.insert(info.plural.clone(), one);
     }

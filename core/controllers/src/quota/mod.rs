@@ -11,7 +11,7 @@ mod usage;
 
 use crate::limits::amounts::{Amounts, add, read};
 use crate::workload_cache::WorkloadCache;
-use crate::{edit, local_read, namespaces};
+use crate::{edit, local_read, namespaces, pods};
 use async_trait::async_trait;
 use count::Bounds;
 use quorate_kinds::ResourceQuota;
@@ -253,7 +253,7 @@ fn concerned(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
     let counts = |object: Option<&Arc<Object>>| {
         object.map(|object| {
             let phase = object.pointer("/status/phase").cloned();
-            (phase, object.metadata.generation.filter(|_| has_size))
+            (phase, pods::is_stranded(object), object.metadata.generation.filter(|_| has_size))
         })
     };
     let is_as_before = || counts(change.old.as_ref()) == counts(change.new.as_ref());

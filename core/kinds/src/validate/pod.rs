@@ -3,6 +3,7 @@
 use super::{
     Faults, container, ephemeral, immutable, keyed, one_of, placement, resources, unique, volume,
 };
+use crate::failover;
 use crate::json::{At, is_empty, same};
 use quorate_resources::{FieldError, FieldReason, Object};
 use quorate_types::name;
@@ -26,7 +27,7 @@ const UPDATES: &str = "pod updates may not change fields other than `spec.contai
     `spec.terminationGracePeriodSeconds`: delete the pod and create it again";
 
 pub(crate) fn pod(object: &Object, old: Option<&Object>) -> Faults {
-    let mut faults = Vec::new();
+    let mut faults = Vec::from_iter(failover::validate(object, old));
     let spec = At::top(object, "spec");
     if old.is_some_and(|old| is_binding(spec.value, At::top(old, "spec").value)) {
         return faults;
@@ -59,12 +60,14 @@ fn is_binding(spec: &Value, old: &Value) -> bool {
 
 /// Validates a pod template.
 pub(super) fn template(template: &At<'_>, faults: &mut Faults) {
-    labels(&template.field("metadata").field("labels"), faults);
-    pod_spec_with(&template.field("spec"), &[], faults);
+    template_with(template, &[], faults);
 }
 
-/// Validates the spec of a template. Its containers may also mount volumes with the given names.
-pub(super) fn pod_spec_with(spec: &At<'_>, elsewhere: &[String], faults: &mut Faults) {
+/// Validates a template whose containers may also mount volumes with the given names.
+pub(super) fn template_with(template: &At<'_>, elsewhere: &[String], faults: &mut Faults) {
+    labels(&template.field("metadata").field("labels"), faults);
+    faults.extend(failover::validate_template(template));
+    let spec = &template.field("spec");
     rules(spec, elsewhere, faults);
     ephemeral::none(spec, "ephemeral containers not allowed in pod template", faults);
 }

@@ -34,8 +34,7 @@ pub(super) fn with_volumes(object: &Object, old: Option<&Object>, volumes: &[Str
     let template = spec.field("template");
     selector::matches_template(&spec.field("selector"), &template, &mut faults);
     selector::unchanged(object, old, &mut faults);
-    pod::labels(&template.field("metadata").field("labels"), &mut faults);
-    pod::pod_spec_with(&template.field("spec"), volumes, &mut faults);
+    pod::template_with(&template, volumes, &mut faults);
     always_restarts(&template, &mut faults);
     faults
 }

@@ -92,6 +92,7 @@ const CASES = [
   ['failed/other', 'Gone', failed('Gone', 'Nobody knows where it is')],
   ['failed', 'Failed', failed()],
   ['leaving', 'Terminating', { ...on({ phase: 'Running' }), metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } }],
+  ['leaving/node', 'Terminating', { ...on({ phase: 'Running', reason: 'NodeUnreachable' }), metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } }],
   ['running', 'Running', on({ phase: 'Running', conditions: [{ type: 'Ready', status: 'True' }] })],
   ['completed', 'Completed', on({ phase: 'Succeeded' })],
 ];

@@ -9,7 +9,7 @@ const NODES = [
     if: /^(Unknown|NodeStatusUnknown)/,
     level: 'bad',
     what: 'Unreachable',
-    why: 'The node’s agent has stopped reporting. After a timeout, its pods are replaced on other nodes.',
+    why: 'The node’s agent has stopped reporting. After a timeout, its pods are evicted. Those of StatefulSets are not replaced until the node is back, deleted or declared out of service.',
     help: ['Restart the agent on the machine, or delete the node if the machine is gone.'],
   },
   {

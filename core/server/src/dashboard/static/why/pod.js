@@ -69,9 +69,22 @@ const finished = (pod) =>
   pod.metadata.creationTimestamp;
 
 /** A pod that is being deleted. `deletionTimestamp` is when it has to be gone. */
-function leaving({ pod }) {
+function leaving({ pod, status, words }) {
   const { deletionTimestamp: due, finalizers = [] } = pod.metadata;
   if (!due) return undefined;
+  if (status.reason === 'NodeUnreachable' && pod.metadata.deletionGracePeriodSeconds !== 0) {
+    const lost = {
+      id: 'leaving/node',
+      level: 'bad',
+      what: 'Terminating',
+      why: 'Node {node} is unreachable, so the pod may still be running there. It keeps its name until the node is back and confirms its end.',
+      help: [
+        ['If the machine is off, declare the node out of service:', 'kubectl taint node {node} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute'],
+        ['If it is gone for good, delete the node:', 'kubectl delete node {node}'],
+      ],
+    };
+    return { ...finding(lost, words), since: due };
+  }
   const held = finalizers.length > 0;
   const row = {
     id: 'leaving',
@@ -82,7 +95,7 @@ function leaving({ pod }) {
       : 'The pod was deleted, but its node has not yet confirmed that it has stopped.',
     help: held
       ? ['The controller that added a finalizer has to remove it.']
-      : ['Programs that ignore SIGTERM are killed after terminationGracePeriodSeconds. If the node is gone, its pods are removed after a timeout.'],
+      : ['Programs that ignore SIGTERM are killed after terminationGracePeriodSeconds.'],
   };
   return { ...finding(row, { finalizers: finalizers.join(', ') }), since: due, patience: 15 };
 }
