@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::os::fd::OwnedFd;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
 
 /// Forwards every call. If one panics, its effect is unknown, so it fails with
 /// [`Error::Unreachable`].
@@ -90,6 +91,14 @@ impl Executor for Guarded {
 
     async fn start(&self, task: &TaskId) -> Result<Started, Error> {
         self.ask("start", self.executor.start(task)).await
+    }
+
+    async fn start_until(&self, task: &TaskId, deadline: Duration) -> Result<Started, Error> {
+        self.ask("start", self.executor.start_until(task, deadline)).await
+    }
+
+    async fn extend_deadline(&self, pod: &Uid, deadline: Duration) -> Result<(), Error> {
+        self.ask("extend_deadline", self.executor.extend_deadline(pod, deadline)).await
     }
 
     async fn observe(&self, task: &TaskId) -> Observed {

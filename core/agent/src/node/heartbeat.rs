@@ -9,6 +9,7 @@ use super::lease::Renewal;
 use super::object::{Readiness, json};
 use super::{Node, lock};
 use crate::time::micro_time;
+use quorate_kinds::failover;
 use quorate_kinds::k8s_openapi::api::coordination::v1::LeaseSpec;
 use quorate_resources::{Error, Metadata, Object};
 use quorate_seams::{Monotonic, timeout};
@@ -92,7 +93,7 @@ impl Heartbeat {
         let Some(mut lease) = self.lease.take() else { return Ok(()) };
         // Without a resource version, the last write wins. Only this agent renews the lease.
         lease.metadata.resource_version = None;
-        lease.body.insert("spec".to_owned(), self.spec(&lease));
+        self.fill(&mut lease);
         match self.node.objects.update(lease.clone()).await {
             Ok(renewed) => self.lease = Some(renewed),
             Err(error) if error.is_not_found() || error.is_conflict() => {
@@ -121,10 +122,10 @@ impl Heartbeat {
             },
             body: Map::new(),
         };
-        fresh.body.insert("spec".to_owned(), self.spec(&fresh));
+        self.fill(&mut fresh);
         match objects.get(&kind, &key).await {
             Ok(mut current) => {
-                current.body.insert("spec".to_owned(), self.spec(&current));
+                self.fill(&mut current);
                 objects.update(current).await
             }
             Err(error) if error.is_not_found() => match objects.create(fresh.clone()).await {
@@ -149,6 +150,11 @@ impl Heartbeat {
             Err(error) if !error.is_already_exists() => Err(error),
             _ => Ok(()),
         }
+    }
+
+    fn fill(&self, lease: &mut Object) {
+        lease.metadata.annotations.insert(failover::SUPPORTED.to_owned(), "true".to_owned());
+        lease.body.insert("spec".to_owned(), self.spec(lease));
     }
 
     fn spec(&self, current: &Object) -> serde_json::Value {

@@ -1,6 +1,7 @@
 //! Carries out the actions of a decision.
 
 use super::containers::{find, target};
+use super::failover::Failover;
 use super::resources::unenforced;
 use super::start::ContainerStart;
 use super::unsupported_fields::unsupported_fields;
@@ -68,6 +69,7 @@ impl PodWorker {
             volumes: self.volumes.clone(),
             pod_ip: self.pod_ip(),
             cancel: self.operations.cancellation(),
+            gate: self.failover.as_ref().map(Failover::gate),
             executor,
             pod,
             task,

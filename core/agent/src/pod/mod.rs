@@ -10,6 +10,7 @@
 //! | `DesiredPod` | the pod's specification, and whether it is being deleted |
 //! | `ContainerStatuses` | the observed state of the containers |
 //! | `Operations` | starts and stops in progress |
+//! | `Failover` | the deadline of a pod that asks for failover |
 //! | `ProbeManager` | probes of running containers |
 //! | `VolumeManager` | volumes and mounts |
 //! | `VolumeUpdater` | updates of volumes whose sources have changed |
@@ -28,6 +29,7 @@ mod container_statuses;
 mod containers;
 mod deadline;
 mod desired;
+mod failover;
 mod former_runs;
 mod keeper;
 mod managed_files;

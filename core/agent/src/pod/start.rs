@@ -8,6 +8,7 @@
 
 use super::CachedSources;
 use super::containers::find;
+use super::failover::StartGate;
 use super::former_runs::remove_former_run;
 use super::plan::enforceable;
 use super::ports::tell_taken;
@@ -40,7 +41,7 @@ pub(super) enum StartOutcome {
     Started(Started),
     /// The start failed, or its outcome is unknown. The task has to be observed.
     Failed(Trouble),
-    /// Cancelled before the task was created.
+    /// Cancelled before the task was started.
     Cancelled,
 }
 
@@ -57,6 +58,8 @@ pub(super) struct ContainerStart {
     pub(super) post_start: Option<Hook>,
     /// Another task whose processes this one can see.
     pub(super) target: Option<TaskId>,
+    /// Set if the pod asks for failover.
+    pub(super) gate: Option<StartGate>,
 }
 
 impl ContainerStart {
@@ -85,7 +88,12 @@ impl ContainerStart {
             tell_taken(&self.node, &spec);
         }
         self.executor.create_with(&spec, &extras).await.map_err(failed)?;
-        let started = self.executor.start(&self.task).await.map_err(failed)?;
+        let Self { node, executor, task, cancel, gate, .. } = self;
+        let started = match gate {
+            Some(gate) => gate.start(executor, task, &*node.seams.clock, cancel).await,
+            None => Some(executor.start(task).await),
+        };
+        let started = started.ok_or(StartOutcome::Cancelled)?.map_err(failed)?;
         self.after_start().await?;
         Ok(StartOutcome::Started(started))
     }

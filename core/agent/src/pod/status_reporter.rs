@@ -1,5 +1,6 @@
 //! Decides whether the status of a pod has to be written.
 
+use super::failover::Failover;
 use super::termination::TerminationMessages;
 use crate::machine::ContainerPlan;
 use crate::node::Node;
@@ -48,6 +49,7 @@ impl StatusReporter {
         ephemeral: &[ContainerPlan],
         pod: &Pod,
         messages: &TerminationMessages,
+        failover: Option<&Failover>,
     ) {
         let (shown, empty) = (pod.status.as_ref(), PodStatus::default());
         let before = self.reported.as_ref().or(shown).unwrap_or(&empty);
@@ -55,6 +57,9 @@ impl StatusReporter {
         let mut status = pod_status(view, before);
         status.ephemeral_container_statuses = ephemeral_statuses(view, ephemeral);
         messages.add_to(&mut status, record);
+        if let Some(failover) = failover {
+            failover.add_condition(&mut status, before);
+        }
         apply_readiness_gates(&mut status, pod, before);
         let object_changed = std::mem::take(&mut self.object_changed);
         let differs = self.reported.as_ref() != Some(&status);

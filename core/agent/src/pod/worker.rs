@@ -4,6 +4,7 @@ use super::actions::Progress;
 use super::backoff::RetryBackoff;
 use super::container_statuses::ContainerStatuses;
 use super::desired::DesiredPod;
+use super::failover::Failover;
 use super::operations::{Finished, Operations};
 use super::plan::read_restarts;
 use super::probe_manager::ProbeManager;
@@ -72,6 +73,7 @@ pub(crate) struct PodWorker {
     pub(super) volumes: VolumeManager,
     pub(super) volume_updates: VolumeUpdater,
     pub(super) probes: ProbeManager,
+    pub(super) failover: Option<Failover>,
     messages: TerminationMessages,
     reporter: StatusReporter,
     pub(super) retry: RetryBackoff,
@@ -94,6 +96,7 @@ impl PodWorker {
             history,
             statuses: ContainerStatuses::new(found, node.options.resync, now),
             probes: ProbeManager::new(clock, executor.clone()),
+            failover: None,
             messages: TerminationMessages::default(),
             reporter: StatusReporter::new(now),
             desired: DesiredPod::default(),
@@ -123,6 +126,9 @@ impl PodWorker {
             self.renew_address();
             let (record, pod_ip) = (&self.history.record, self.pod_ip());
             self.probes.sync(&self.desired, record, &self.statuses, pod_ip);
+            if let Some((failover, pod)) = self.failover.as_ref().zip(self.desired.pod.as_deref()) {
+                failover.observe(pod);
+            }
             let deadline = self.check_deadline();
             // A container that starts now would be stopped again immediately.
             self.operations.cancel_starts(self.ends() || self.stop_within().is_some());
@@ -211,6 +217,13 @@ impl PodWorker {
         let former = self.desired.pod.clone();
         let Some(pod) = self.desired.update(object, executor) else { return };
         self.history.restarts = read_restarts(&pod);
+        if self.failover.is_none()
+            && let Some(after) = quorate_kinds::failover::after(&object.metadata)
+            && let Some(executor) = self.executor.clone()
+        {
+            let (node, record) = (self.node.clone(), &self.history.record);
+            self.failover = Some(Failover::new(node, executor, record, after));
+        }
         match former {
             None => {
                 self.probes.resume(pod.status.as_ref());
@@ -318,7 +331,8 @@ impl PodWorker {
             pod_ip: Some(self.published_ip()),
             host_ip: self.node.options.host_ip(),
         };
-        self.reporter.report(&self.node, view, &self.desired.ephemeral, pod, &self.messages);
+        let (ephemeral, failover) = (&self.desired.ephemeral, self.failover.as_ref());
+        self.reporter.report(&self.node, view, ephemeral, pod, &self.messages, failover);
         None
     }
 

@@ -25,7 +25,7 @@ async fn a_deleted_pod_is_stopped_with_grace_and_leaves_nothing_behind() {
     assert!(!pod_dir.exists());
     let journal = world.dir.path().join("journal");
     let files = std::fs::read_dir(journal).unwrap().map(|file| file.unwrap().file_name());
-    assert_eq!(files.collect::<Vec<_>>(), ["renewal"], "what is left is about the node");
+    assert_eq!(files.collect::<Vec<_>>(), [""; 0]);
     assert!(agent.logs(&key("web"), None, Default::default()).await.is_err());
 }
 

@@ -1,25 +1,14 @@
 //! Pods that the node stops on its own: under resource pressure, and at shutdown.
 
-use crate::severed::Severable;
 use crate::world::{NODE, World, condition, key, ready, task};
-use quorate_agent::{Agent, LeaseState, StopMode};
+use quorate_agent::StopMode;
 use quorate_executor::{Observed, Stop, Usage};
-use quorate_kinds::{Lease, Node, Pod};
+use quorate_kinds::{Node, Pod};
 use quorate_seams::spawn;
-use quorate_types::{GroupKind, ObjectKey};
+use quorate_types::ObjectKey;
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::time::Duration;
-
-/// Creates a pod of a StatefulSet with this image and these volumes.
-async fn database(world: &World, image: &str, volumes: Value) {
-    let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "u", "controller": true});
-    let metadata = json!({"name": "db-0", "namespace": "shop", "ownerReferences": [owner]});
-    let containers = json!([{"name": "main", "image": image}]);
-    let spec = json!({"nodeName": NODE, "containers": containers, "volumes": volumes});
-    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
-    world.create(pod).await;
-}
 
 fn runs(world: &World, pod: &str) -> bool {
     let state = world.executor.state();
@@ -27,117 +16,6 @@ fn runs(world: &World, pod: &str) -> bool {
     tasks.any(|(task, observed)| {
         state.specs[task].pod_name == pod && matches!(observed, Observed::Running(_))
     })
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stateful_sets_pod_ends_before_it_may_be_replaced_and_comes_back() {
-    let world = World::new().await;
-    let control_plane = Severable::new(world.objects.clone());
-    let builder = Agent::builder(control_plane.clone(), world.cache.clone(), world.options());
-    let agent = builder.start().await.unwrap();
-    world.eventually("the lease is held", || agent.status().lease == LeaseState::Held).await;
-    database(&world, "app", json!([])).await;
-    world.simple_pod("web").await;
-    world.running("db-0").await;
-    world.running("web").await;
-    control_plane.cut(true);
-    world.pass(Duration::from_secs(15)).await;
-    assert!(runs(&world, "db-0"), "nobody takes the node for dead yet");
-    // The agent begins to stop the pod in the last quarter of the lease.
-    world.pass(Duration::from_secs(18)).await;
-    world.eventually("the database has ended", || !runs(&world, "db-0")).await;
-    assert_eq!(agent.status().lease, LeaseState::Held, "in time");
-    world.pass(Duration::from_secs(60)).await;
-    assert!(!runs(&world, "db-0"), "it stays down while nobody can tell whether it was replaced");
-    assert!(runs(&world, "web"), "others go on serving");
-    control_plane.cut(false);
-    world.passing(world.eventually("the database runs again", || runs(&world, "db-0"))).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stateful_sets_pod_ends_in_time_while_a_request_gets_no_answer() {
-    let world = World::new().await;
-    let control_plane = Severable::new(world.objects.clone());
-    let builder = Agent::builder(control_plane.clone(), world.cache.clone(), world.options());
-    let agent = builder.start().await.unwrap();
-    world.eventually("the lease is held", || agent.status().lease == LeaseState::Held).await;
-    let token = json!({"serviceAccountToken": {"path": "token"}});
-    let settings = json!({"configMap": {"name": "new", "optional": true}});
-    let volume = json!({"name": "all", "projected": {"sources": [token, settings]}});
-    database(&world, "app", json!([volume])).await;
-    world.running("db-0").await;
-    control_plane.mute();
-    // This updates the volumes, and thereby the token.
-    let metadata = json!({"name": "new", "namespace": "shop"});
-    world.create(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata})).await;
-    world.pass(Duration::from_secs(1)).await;
-    control_plane.cut(true);
-    world.passing(world.eventually("the database has ended", || !runs(&world, "db-0"))).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stateful_sets_pod_ends_in_time_although_the_journal_takes_nothing() {
-    let world = World::new().await;
-    let control_plane = Severable::new(world.objects.clone());
-    let builder = Agent::builder(control_plane.clone(), world.cache.clone(), world.options());
-    let agent = builder.start().await.unwrap();
-    world.eventually("the lease is held", || agent.status().lease == LeaseState::Held).await;
-    database(&world, "app", json!([])).await;
-    world.running("db-0").await;
-    let uid = world.executor.state().specs.keys().next().unwrap().pod.clone();
-    // The journal creates this file before it replaces a record.
-    let taken = world.dir.path().join("journal").join(format!("{uid}.tmp"));
-    std::fs::create_dir(taken).unwrap();
-    control_plane.cut(true);
-    world.passing(world.eventually("the database has ended", || !runs(&world, "db-0"))).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stateful_sets_pod_does_not_begin_once_it_may_be_replaced() {
-    let world = World::new().await;
-    world.executor.state().held = true;
-    let control_plane = Severable::new(world.objects.clone());
-    let builder = Agent::builder(control_plane.clone(), world.cache.clone(), world.options());
-    let agent = builder.start().await.unwrap();
-    world.eventually("the lease is held", || agent.status().lease == LeaseState::Held).await;
-    database(&world, "held", json!([])).await;
-    world.passing(world.waiting("db-0", "ContainerCreating")).await;
-    control_plane.cut(true);
-    let is_lost = || agent.status().lease == LeaseState::Lost;
-    world.passing(world.eventually("the lease is lost", is_lost)).await;
-    // The image arrives too late.
-    world.executor.state().held = false;
-    world.pass(Duration::from_secs(10)).await;
-    assert!(world.executor.state().starts.is_empty());
-    control_plane.cut(false);
-    world.passing(world.running("db-0")).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stateful_sets_pod_goes_on_while_only_the_nodes_object_cannot_be_written() {
-    let world = World::new().await;
-    let control_plane = Severable::new(world.objects.clone());
-    let builder = Agent::builder(control_plane.clone(), world.cache.clone(), world.options());
-    let agent = builder.start().await.unwrap();
-    world.eventually("the lease is held", || agent.status().lease == LeaseState::Held).await;
-    database(&world, "app", json!([])).await;
-    world.running("db-0").await;
-    control_plane.refuse(Some(("Node", NODE)));
-    let node = GroupKind::new("", "Node");
-    let mut doubted = world.objects.get(&node, &ObjectKey::cluster(NODE)).await.unwrap();
-    doubted.body["status"]["conditions"][0]["status"] = "Unknown".into();
-    world.objects.update_status(doubted).await.unwrap();
-    let renewed = |snapshot: &quorate_reconcile::Snapshot| {
-        let lease = snapshot.get::<Lease>(&ObjectKey::namespaced("kube-node-lease", NODE))?;
-        lease.value.spec.as_ref()?.renew_time.as_ref().map(|at| at.0.as_millisecond())
-    };
-    let first = world.until("there is a lease", renewed).await;
-    let later = |snapshot: &quorate_reconcile::Snapshot| {
-        renewed(snapshot).filter(|at| *at > first + 60_000)
-    };
-    world.passing(world.until("the lease is renewed for a minute", later)).await;
-    assert_eq!(agent.status().lease, LeaseState::Held);
-    assert!(runs(&world, "db-0") && world.executor.state().starts.len() == 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

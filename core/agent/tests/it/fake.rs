@@ -48,6 +48,10 @@ pub(crate) struct State {
     pub(crate) usage: BTreeMap<Uid, Usage>,
     /// The bytes that tasks have written to their own file systems.
     pub(crate) written: BTreeMap<TaskId, u64>,
+    /// The executor has the capability `deadlines`.
+    pub(crate) has_deadlines: bool,
+    /// The deadlines of tasks, which only the test enforces.
+    pub(crate) deadlines: BTreeMap<TaskId, Duration>,
 }
 
 #[derive(Debug)]
@@ -116,6 +120,7 @@ impl Executor for FakeExecutor {
         capabilities.names = true;
         capabilities.exec = true;
         capabilities.usage = true;
+        capabilities.deadlines = self.state().has_deadlines;
         capabilities
     }
 
@@ -183,6 +188,25 @@ impl Executor for FakeExecutor {
         }
         state.tasks.insert(task.clone(), Observed::Running(started.clone()));
         Ok(started)
+    }
+
+    async fn start_until(&self, task: &TaskId, deadline: Duration) -> Result<Started, Error> {
+        self.reach()?.deadlines.insert(task.clone(), deadline);
+        self.start(task).await
+    }
+
+    async fn extend_deadline(&self, pod: &Uid, deadline: Duration) -> Result<(), Error> {
+        let State { tasks, deadlines, .. } = &mut *self.reach()?;
+        let runs = |(task, observed): &(&TaskId, &Observed)| {
+            task.pod == *pod && matches!(observed, Observed::Running(_))
+        };
+        for (task, _) in tasks.iter().filter(runs) {
+            let what = "a deadline for a task without one".to_owned();
+            let known =
+                deadlines.get_mut(task).ok_or(Error::Unsupported { executor: "fake", what })?;
+            *known = deadline.max(*known);
+        }
+        Ok(())
     }
 
     async fn exec(&self, task: &TaskId, exec: &ExecSpec) -> Result<ExecSession, Error> {

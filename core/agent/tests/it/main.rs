@@ -6,6 +6,7 @@ mod adoption;
 mod deletion;
 mod drivers;
 mod endings;
+mod failover;
 mod fake;
 mod hooks;
 mod lifecycle;
