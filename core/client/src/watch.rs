@@ -91,7 +91,8 @@ impl Watch {
                     }
                 }
                 Some(Some(Err(error))) => return Err(lost(error.to_string())),
-                Some(None) => return Ok(None),
+                Some(None) if self.buffer.is_empty() => return Ok(None),
+                Some(None) => return Err(lost("ended within an event".to_owned())),
                 None => return Err(lost(format!("no data for {SILENCE:?}"))),
             }
         }

@@ -168,6 +168,10 @@ impl Api {
         Self { user: Some(Arc::new(user)), ..self.clone() }
     }
 
+    pub(crate) fn objects(&self) -> &Objects {
+        &self.inner.objects
+    }
+
     pub(crate) fn clock(&self) -> SharedClock {
         Arc::clone(&self.inner.objects.seams().clock)
     }
@@ -228,7 +232,8 @@ impl Api {
         self.with(providers, access)
     }
 
-    /// Handles a request. The response to a watch ends when the watch does.
+    /// Handles a request. The response to a watch ends when the watch does. To send the response over HTTP, pass it
+    /// through [`abort_on_error`](crate::abort_on_error).
     pub async fn handle<B>(&self, request: Request<B>) -> Response<ResponseBody>
     where
         B: Body<Data = Bytes>,

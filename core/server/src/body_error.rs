@@ -1,41 +1,66 @@
 //! Responses that end early, in a way that tells clients that data is missing.
 //!
-//! The bodies of responses cannot fail. The producer records its error beside the body, and the server ends the body
-//! with that error: over HTTP/1.1 without the last chunk, over HTTP/2 with a reset.
+//! A [`ResponseBody`] cannot fail. The producer records its error beside the body, and the server ends the body with
+//! that error: over HTTP/1.1 without the last chunk, over HTTP/2 with a reset.
 
+use crate::ResponseBody;
 use bytes::Bytes;
 use futures::stream::{Stream, StreamExt, once};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, BodyStream, StreamBody};
+use hyper::Response;
 use std::future::ready;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The body that is sent.
 pub(crate) type SentBody = UnsyncBoxBody<Bytes, io::Error>;
+
+/// Makes a response of [`Api::handle`](crate::Api::handle) fail if its body breaks off, as when the store fails in the
+/// middle of a long list. Without this, such a body just ends. [`Server`](crate::Server) does it for every response;
+/// call it if you send responses with an HTTP server of your own.
+#[must_use]
+pub fn abort_on_error(
+    response: Response<ResponseBody>,
+) -> Response<UnsyncBoxBody<Bytes, io::Error>> {
+    let body_error = response.extensions().get::<BodyError>().cloned();
+    response.map(|body| {
+        let body = body.map_err(|never| match never {}).boxed_unsync();
+        match body_error {
+            Some(body_error) => body_error.end(body),
+            None => body,
+        }
+    })
+}
 
 /// The error that ended a response early, if any. It is an extension of the response.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BodyError(Arc<Mutex<Option<io::Error>>>);
 
 impl BodyError {
-    fn replace(&self, next: Option<io::Error>) -> Option<io::Error> {
-        std::mem::replace(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner), next)
+    fn lock(&self) -> MutexGuard<'_, Option<io::Error>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The stream without its error, which is recorded.
-    pub(crate) fn record<S>(&self, parts: S) -> impl Stream<Item = Bytes> + Send + use<S>
+    pub(crate) fn is_recorded(&self) -> bool {
+        self.lock().is_some()
+    }
+
+    /// The stream up to its first error, which is recorded.
+    pub(crate) fn record<T, S>(&self, parts: S) -> impl Stream<Item = T> + Send + use<T, S>
     where
-        S: Stream<Item = io::Result<Bytes>> + Send,
+        T: Send,
+        S: Stream<Item = io::Result<T>> + Send,
     {
-        let own = self.clone();
-        parts.filter_map(move |part| ready(part.map_err(|error| own.replace(Some(error))).ok()))
+        parts.scan(self.clone(), |own, part| {
+            ready(part.map_err(|error| *own.lock() = Some(error)).ok())
+        })
     }
 
     /// The body, followed by the recorded error, if any.
-    pub(crate) fn end(self, body: SentBody) -> SentBody {
+    fn end(self, body: SentBody) -> SentBody {
         let error = once(async move {
-            let error = self.replace(None)?;
+            let error = self.lock().take()?;
             // After an error, the connection drops data that it has not sent yet.
             tokio::task::yield_now().await;
             Some(Err(error))

@@ -8,6 +8,7 @@ use crate::decoded_body::DecodedBody;
 use crate::failure::Failure;
 use crate::fair_semaphore::{Permit, SharedPermit};
 use crate::gzip;
+use crate::leader::NoLeader;
 use crate::media::{self, Accepted, Form};
 use crate::outbound::PodReach;
 use crate::query::Query;
@@ -51,6 +52,8 @@ pub(crate) struct Call {
     pub(crate) cpu_pool: CpuPool,
     /// Whether to compress a large response.
     pub(crate) packs: bool,
+    /// Set if the store has no leader.
+    pub(crate) no_leader: Option<NoLeader>,
     /// Reaches webhooks that run in pods.
     pub(crate) reach: PodReach,
     /// The request as admission sees it.
@@ -77,11 +80,17 @@ impl Call {
             permit: SharedPermit::default(),
             cpu_pool: CpuPool::default(),
             packs: gzip::wanted(&head.method, &head.headers),
+            no_leader: head.extensions.get().copied(),
             reach: PodReach::default(),
             request: Request::of(caller.user.info()),
             caller,
             served_version: None,
         })
+    }
+
+    /// Refuses a request for changes if this server does not learn of any.
+    pub(crate) fn require_leader(&self) -> Result<(), Failure> {
+        self.no_leader.map_or(Ok(()), |no_leader| Err(no_leader.into()))
     }
 
     /// Waits for memory and reserves this many bytes for producing the response.

@@ -1,6 +1,7 @@
 //! Compresses large responses for clients that accept gzip.
 
 use crate::backlog::{Client, Reservation};
+use crate::body_error::BodyError;
 use crate::cpu_pool::CpuPool;
 use crate::reply::{Reply, ResponseBody};
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::{Body, Frame};
 use hyper::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_LENGTH, HeaderValue, VARY};
 use hyper::{HeaderMap, Method, StatusCode};
-use std::io::Write;
+use std::io::{self, Write};
 
 /// Smaller responses are not compressed, as in Kubernetes.
 const LEAST: u64 = 128 * 1024;
@@ -76,31 +77,39 @@ fn pack_pieces(reply: Reply, cpu_pool: CpuPool) -> Reply {
     head.headers.append(VARY, HeaderValue::from_static("Accept-Encoding"));
     let held = head.extensions.get::<Client>().map(|client| client.reserve_anyway(ENCODER_BYTES));
     let encoder = Some((GzEncoder::new(Vec::new(), LEVEL), held));
-    let packed = stream::unfold(Packing { body, encoder, cpu_pool }, pack_next);
+    let body_error = head.extensions.get_or_insert_default::<BodyError>().clone();
+    let packing = Packing { body, body_error: body_error.clone(), encoder, cpu_pool };
+    let packed = body_error.record(stream::try_unfold(packing, pack_next));
     Reply::from_parts(head, StreamBody::new(packed.map(Ok)).boxed_unsync())
 }
 
 /// A response that is compressed while it is sent.
 struct Packing {
     body: ResponseBody,
+    body_error: BodyError,
     /// `None` after the end.
     encoder: Option<(GzEncoder<Vec<u8>>, Option<Reservation>)>,
     cpu_pool: CpuPool,
 }
 
-async fn pack_next(mut packing: Packing) -> Option<(Frame<Bytes>, Packing)> {
-    let (mut encoder, held) = packing.encoder.take()?;
+async fn pack_next(mut packing: Packing) -> io::Result<Option<(Frame<Bytes>, Packing)>> {
+    let Some((mut encoder, held)) = packing.encoder.take() else { return Ok(None) };
     let Some(Ok(piece)) = packing.body.frame().await else {
-        return Some((Frame::data(encoder.finish().ok()?.into()), packing));
+        // The trailer would say that the data is complete.
+        if packing.body_error.is_recorded() {
+            return Ok(None);
+        }
+        return Ok(Some((Frame::data(encoder.finish()?.into()), packing)));
     };
-    let piece = piece.into_data().ok()?;
+    let piece = piece.into_data().unwrap_or_default();
     let packed = packing.cpu_pool.run(move || {
-        encoder.write_all(&piece).and_then(|()| encoder.flush()).ok()?;
-        Some((std::mem::take(encoder.get_mut()), encoder))
+        encoder.write_all(&piece).and_then(|()| encoder.flush())?;
+        io::Result::Ok((std::mem::take(encoder.get_mut()), encoder))
     });
-    let (packed, encoder) = packed.await.flatten()?;
+    let (packed, encoder) =
+        packed.await.ok_or_else(|| io::Error::other("compression panicked"))??;
     packing.encoder = Some((encoder, held));
-    Some((Frame::data(packed.into()), packing))
+    Ok(Some((Frame::data(packed.into()), packing)))
 }
 
 fn compress(plain: &[u8]) -> Option<Bytes> {
@@ -125,7 +134,7 @@ mod tests {
         let piece = to_pack(b"pods".to_vec(), Some(alice.reserve(1000).await));
         assert_eq!(backlog.figures().0, 4, "it has become shorter than it might have been");
         let pieces = stream::iter([piece, Bytes::from_static(b"and more pods")]);
-        let mut list = reply::pieces(pieces, Encoding::Json);
+        let mut list = reply::pieces(pieces.map(Ok), Encoding::Json);
         list.extensions_mut().insert(alice);
         let mut body = pack(list, CpuPool::default()).await.into_body();
         assert_eq!(backlog.figures().0, 4 + ENCODER_BYTES);
@@ -158,7 +167,8 @@ mod tests {
         assert_eq!(plain, text);
         let pieces = vec![Bytes::from(text.clone()), Bytes::from_static(b"and the end")];
         let packed =
-            pack(reply::pieces(stream::iter(pieces), Encoding::Json), CpuPool::default()).await;
+            pack(reply::pieces(stream::iter(pieces).map(Ok), Encoding::Json), CpuPool::default())
+                .await;
         assert_eq!(packed.headers()[CONTENT_ENCODING], "gzip");
         let bytes = packed.into_body().collect().await.unwrap().to_bytes();
         plain.clear();

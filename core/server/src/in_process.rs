@@ -3,8 +3,7 @@
 //! Requests are passed to [`Api::handle`] directly. Only those that upgrade their connection (`exec`,
 //! `attach`, `port-forward`) get one: a pipe in memory with HTTP at both ends.
 
-use crate::Api;
-use crate::body_error::BodyError;
+use crate::{Api, abort_on_error};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http_body_util::BodyExt;
@@ -73,12 +72,8 @@ impl Service<Request<Body>> for InProcess {
             if request.headers().contains_key(UPGRADE) {
                 return piped(api, request).await;
             }
-            let answer = api.handle(request).await;
-            let Some(body_error) = answer.extensions().get::<BodyError>().cloned() else {
-                return Ok(answer.map(|body| body.map_err(|never| match never {}).boxed_unsync()));
-            };
-            let answer = answer.map(|body| body.map_err(|never| match never {}).boxed_unsync());
-            Ok(answer.map(|body| body_error.end(body).map_err(BoxError::from).boxed_unsync()))
+            let answer = abort_on_error(api.handle(request).await);
+            Ok(answer.map(|body| body.map_err(BoxError::from).boxed_unsync()))
         })
     }
 }
@@ -89,7 +84,7 @@ async fn piped(api: Api, request: Request<Body>) -> Result<Answer, BoxError> {
     let (near, far) = tokio::io::duplex(PIPE);
     let answer = service_fn(move |request| {
         let api = api.clone();
-        async move { Ok::<_, Infallible>(api.handle(request).await) }
+        async move { Ok::<_, Infallible>(abort_on_error(api.handle(request).await)) }
     });
     let far = server::conn::http1::Builder::new().serve_connection(TokioIo::new(far), answer);
     drop(spawn_detached(far.with_upgrades()));

@@ -58,6 +58,7 @@ mod health;
 mod in_process;
 mod kubeconfig;
 mod large_body;
+mod leader;
 mod logs;
 mod media;
 mod metrics;
@@ -92,6 +93,7 @@ mod workers;
 
 pub use admission::Webhooks;
 pub use api::Api;
+pub use body_error::abort_on_error;
 pub use kubeconfig::{Kubeconfig, KubeconfigUser};
 pub use logs::{LogQuery, PodLogs};
 pub use outbound::PodReach;

@@ -10,9 +10,9 @@ use crate::served::Served;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
-use futures::stream::{BoxStream, iter, unfold};
+use futures::stream::{BoxStream, iter, try_unfold};
 use hyper::Method;
-use quorate_resources::{ObjectKey, timestamp};
+use quorate_resources::{GroupKind, Object, ObjectKey, timestamp};
 use quorate_seams::{Seams, SharedClock};
 use serde_json::Value;
 use std::fmt;
@@ -105,7 +105,7 @@ pub(crate) async fn log(
     let follows = call.query.flag("follow")?;
     let output = source.output(&key, &container, &query, follows).await;
     if let Some(output) = output.map_err(Failure::BadRequest)? {
-        return Ok(reply::fallible_text(output));
+        return Ok(reply::text_stream(output));
     }
     if !follows {
         let expected = query.limit_bytes.unwrap_or(LOG_BYTES).min(LOG_BYTES);
@@ -121,7 +121,7 @@ pub(crate) async fn log(
     let sent = SentOutput::of(&text);
     let follow = Follow { source, api: api.clone(), target: key, container, query, clock, sent };
     let first = iter([first]).filter(|text| std::future::ready(!text.is_empty()));
-    Ok(reply::text_stream(first.chain(unfold(follow, Follow::next))))
+    Ok(reply::text_stream(first.map(Ok).chain(try_unfold(follow, Follow::next))))
 }
 
 /// The last lines of a text, or all of it.
@@ -242,32 +242,40 @@ struct Follow {
 }
 
 impl Follow {
-    async fn next(mut self) -> Option<(Bytes, Self)> {
+    async fn next(mut self) -> io::Result<Option<(Bytes, Self)>> {
         loop {
-            let over = !self.runs().await;
-            let text = self.read().await?;
+            let over = !self.runs().await?;
+            let text = match self.source.read(&self.target, &self.container, &self.query).await {
+                Ok(text) => text,
+                // The output is deleted with its pod.
+                Err(_) if self.pod().await?.is_none_or(|pod| pod.metadata.is_deleting()) => {
+                    return Ok(None);
+                }
+                Err(reason) => return Err(io::Error::other(reason)),
+            };
             let more = Bytes::copy_from_slice(self.sent.new_in(&text).as_bytes());
             if !more.is_empty() {
                 self.sent = SentOutput::of(&text);
-                return Some((more, self));
+                return Ok(Some((more, self)));
             }
             if over {
-                return None;
+                return Ok(None);
             }
             self.clock.sleep(LOOK_AGAIN).await;
         }
     }
 
-    async fn read(&self) -> Option<String> {
-        self.source.read(&self.target, &self.container, &self.query).await.ok()
+    async fn pod(&self) -> io::Result<Option<Object>> {
+        match self.api.objects(false).get(&GroupKind::new("", "Pod"), &self.target).await {
+            Err(error) if error.is_not_found() => Ok(None),
+            found => found.map(Some).map_err(io::Error::other),
+        }
     }
 
-    async fn runs(&self) -> bool {
-        let kind = quorate_resources::GroupKind::new("", "Pod");
-        let Ok(pod) = self.api.objects(false).get(&kind, &self.target).await else { return false };
-        let pod = serde_json::to_value(&pod).unwrap_or_default();
+    async fn runs(&self) -> io::Result<bool> {
+        let Some(pod) = self.pod().await? else { return Ok(false) };
         let phase = pod.pointer("/status/phase").and_then(Value::as_str);
-        !matches!(phase, Some("Succeeded" | "Failed"))
+        Ok(!matches!(phase, Some("Succeeded" | "Failed")))
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::call::Call;
 use crate::failure::Failure;
 use crate::gzip::Streamed;
+use crate::leader::RequiresLeader;
 use crate::metrics::LongRunning;
 use crate::reply::{self, Reply};
 use async_trait::async_trait;
@@ -12,6 +13,7 @@ use futures::stream::BoxStream;
 use hyper::StatusCode;
 use serde_json::{Value, json};
 use std::fmt;
+use std::io;
 use std::sync::Arc;
 
 /// Answers requests at additional paths. The caller is already authenticated and authorized: it is an administrator,
@@ -61,22 +63,34 @@ impl PathReply {
         Self(reply::value(code.as_u16(), &status, crate::media::Encoding::Json))
     }
 
-    /// A stream of bytes. The response ends normally even if the stream ends too early, so the client must be able to
-    /// tell whether it is complete.
+    /// A stream of bytes that cannot fail; see [`PathReply::try_stream`] for one that can.
     #[must_use]
     pub fn stream(pieces: BoxStream<'static, Bytes>) -> Self {
-        let mut reply = reply::text_stream(pieces.boxed());
-        let kind = hyper::header::HeaderValue::from_static("application/octet-stream");
-        reply.headers_mut().insert(hyper::header::CONTENT_TYPE, kind);
+        Self::try_stream(pieces.map(Ok).boxed())
+    }
+
+    /// A stream of bytes. The first error aborts the response, so that the client sees that it is incomplete.
+    #[must_use]
+    pub fn try_stream(pieces: BoxStream<'static, io::Result<Bytes>>) -> Self {
+        let mut reply = reply::stream("application/octet-stream", pieces);
         reply.extensions_mut().insert(Streamed);
         Self(reply)
     }
 
-    /// The same for a stream without a natural end. When the server stops, it ends the response with an error.
+    /// A stream without a natural end. When the server stops, it ends the response with an error.
     #[must_use]
     pub fn lasting(pieces: BoxStream<'static, Bytes>) -> Self {
         let Self(mut reply) = Self::stream(pieces);
         reply.extensions_mut().insert(LongRunning);
+        Self(reply)
+    }
+
+    /// The same for a stream that reports changes in the store. Like a watch, it is aborted or refused while the server
+    /// has no leader.
+    #[must_use]
+    pub fn watch(pieces: BoxStream<'static, Bytes>) -> Self {
+        let Self(mut reply) = Self::lasting(pieces);
+        reply.extensions_mut().insert(RequiresLeader);
         Self(reply)
     }
 }
@@ -86,5 +100,9 @@ pub(crate) async fn answer(paths: &[Arc<dyn Paths>], call: &Call) -> Result<Repl
     let paths = paths.iter().find(|paths| paths.contains(&call.path)).ok_or(Failure::NoSuchPath)?;
     let body = if call.body.is_empty() { Value::Null } else { call.object()? };
     let (method, path) = (call.method.as_str(), call.path.as_str());
-    Ok(paths.answer(PathRequest { method, path, body: &body }).await.0)
+    let PathReply(reply) = paths.answer(PathRequest { method, path, body: &body }).await;
+    if reply.extensions().get::<RequiresLeader>().is_some() {
+        call.require_leader()?;
+    }
+    Ok(reply)
 }

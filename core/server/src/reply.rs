@@ -85,13 +85,24 @@ pub(crate) fn written(code: u16, text: Vec<u8>, encoding: Encoding) -> Reply {
     with(code, media_type(encoding), Full::new(text.into()).boxed_unsync())
 }
 
+/// A response that is produced while it is sent. It is aborted if the stream yields an error.
+pub(crate) fn stream(
+    media_type: &'static str,
+    parts: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
+) -> Reply {
+    let body_error = BodyError::default();
+    let frames = body_error.record(parts).map(|part| Ok(Frame::data(part)));
+    let mut reply = with(200, media_type, StreamBody::new(frames).boxed_unsync());
+    reply.extensions_mut().insert(body_error);
+    reply
+}
+
 /// JSON text that is produced in pieces.
 pub(crate) fn pieces(
-    pieces: impl Stream<Item = Bytes> + Send + 'static,
+    pieces: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
     encoding: Encoding,
 ) -> Reply {
-    let frames = pieces.map(|piece| Ok(Frame::data(piece)));
-    let mut reply = with(200, media_type(encoding), StreamBody::new(frames).boxed_unsync());
+    let mut reply = stream(media_type(encoding), pieces);
     reply.extensions_mut().insert(Streamed);
     reply
 }
@@ -103,26 +114,9 @@ fn media_type(encoding: Encoding) -> &'static str {
     }
 }
 
-/// A stream of values, one per line.
-pub(crate) fn stream(lines: impl Stream<Item = Bytes> + Send + 'static) -> Reply {
-    let frames = lines.map(|line| Ok(Frame::data(line)));
-    with(200, "application/json", StreamBody::new(frames).boxed_unsync())
-}
-
 /// A stream of plain text.
-pub(crate) fn text_stream(parts: impl Stream<Item = Bytes> + Send + 'static) -> Reply {
-    let frames = parts.map(|part| Ok(Frame::data(part)));
-    with(200, "text/plain; charset=utf-8", StreamBody::new(frames).boxed_unsync())
-}
-
-/// The same, but the response fails if the stream ends with an error.
-pub(crate) fn fallible_text(
-    parts: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
-) -> Reply {
-    let body_error = BodyError::default();
-    let mut reply = text_stream(body_error.record(parts));
-    reply.extensions_mut().insert(body_error);
-    reply
+pub(crate) fn text_stream(parts: impl Stream<Item = io::Result<Bytes>> + Send + 'static) -> Reply {
+    stream("text/plain; charset=utf-8", parts)
 }
 
 /// A failure.

@@ -3,7 +3,8 @@
 //! Invariants: the number of connections never exceeds [`ServerOptions::max_connections`], and one user with very
 //! many connections cannot keep others out; TLS handshake, request headers and request body each have a time limit;
 //! the memory held for clients is limited across all connections; all tasks of a connection end with the server,
-//! which completes requests in progress first.
+//! which completes requests in progress first; a server without a leader ends its watches and connections, so that
+//! clients move to another one.
 //!
 //! With the default limits, the memory held for clients should stay below 512 MiB. The second and third lines are
 //! estimates; `quorate-bench api greedy` measures the total, and the second line on its own:
@@ -20,15 +21,16 @@
 
 use crate::access::PeerCertificates;
 use crate::backlog::Client;
-use crate::body_error::{BodyError, SentBody};
+use crate::body_error::{SentBody, abort_on_error};
 use crate::browser::{self, Connection};
 use crate::connection_table::ConnectionTable;
 use crate::gzip::Streamed;
+use crate::leader::{Leader, LeaderMonitor, NoLeader, RequiresLeader};
 use crate::metrics::LongRunning;
 use crate::reply::Reply;
 use crate::streams::UpgradeSpawner;
 use crate::tls::{self, ServerTls};
-use crate::{Api, ResponseBody, dashboard};
+use crate::{Api, dashboard};
 use futures::stream::{StreamExt, unfold};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::body::{Body, Incoming};
@@ -82,6 +84,7 @@ const GRACE: Duration = Duration::from_secs(10);
 pub struct Server {
     address: SocketAddr,
     accepting: Task<()>,
+    _monitoring: Task<()>,
     connections: Arc<TaskSet>,
     /// Becomes true when the server stops; every connection that still serves requests holds a receiver.
     stopping: Arc<watch::Sender<bool>>,
@@ -182,16 +185,19 @@ impl Server {
         let (clock, connections) = (api.clock(), Arc::new(TaskSet::new()));
         let stopping = Arc::new(watch::Sender::new(false));
         let most = options.connections.min(Semaphore::MAX_PERMITS);
+        let leader = LeaderMonitor::default();
+        let monitoring = spawn(leader.clone().run(api.objects().clone()));
         let acceptor = Acceptor {
             api,
             tls: options.tls,
             connections: Arc::clone(&connections),
             stopping: Arc::clone(&stopping),
+            leader,
             most,
             table: ConnectionTable::default(),
         };
         let accepting = spawn(acceptor.accept(listener, Arc::new(Semaphore::new(most))));
-        Ok(Self { address, accepting, connections, stopping, clock })
+        Ok(Self { address, accepting, _monitoring: monitoring, connections, stopping, clock })
     }
 
     /// The address on which it listens.
@@ -221,12 +227,17 @@ struct Acceptor {
     tls: Option<ServerTls>,
     connections: Arc<TaskSet>,
     stopping: Arc<watch::Sender<bool>>,
+    leader: LeaderMonitor,
     /// The most connections.
     most: usize,
     table: ConnectionTable,
 }
 
 impl Acceptor {
+    fn signals(&self) -> Signals {
+        Signals { stopping: self.stopping.subscribe(), leader: self.leader.subscribe() }
+    }
+
     async fn accept(self, listener: TcpListener, permits: Arc<Semaphore>) {
         loop {
             match listener.accept().await {
@@ -301,8 +312,8 @@ impl Acceptor {
     ) where
         TokioIo<S>: Read + Write + Unpin + Send + 'static,
     {
-        let (api, mut stopping) = (self.api.clone(), self.stopping.subscribe());
-        let ends = stopping.clone();
+        let (api, mut signals) = (self.api.clone(), self.signals());
+        let ends = signals.clone();
         let service = service_fn(move |mut request: Request<Incoming>| {
             let Connection { tasks, permit, .. } = connection.clone();
             request.extensions_mut().insert(UpgradeSpawner::new(tasks, permit));
@@ -326,7 +337,7 @@ impl Acceptor {
         );
         let ended = tokio::select! {
             ended = connection.as_mut() => ended,
-            () = stops(&mut stopping) => {
+            () = Box::pin(signals.close_connection()) => {
                 connection.as_mut().graceful_shutdown();
                 connection.await
             }
@@ -344,8 +355,8 @@ impl Acceptor {
     ) where
         TokioIo<S>: Read + Write + Unpin + Send + 'static,
     {
-        let (api, mut stopping) = (self.api.clone(), self.stopping.subscribe());
-        let ends = stopping.clone();
+        let (api, mut signals) = (self.api.clone(), self.signals());
+        let ends = signals.clone();
         let service = service_fn(move |request| {
             Box::pin(answer(
                 api.clone(),
@@ -367,13 +378,39 @@ impl Acceptor {
         let mut connection = pin!(connection);
         let ended = tokio::select! {
             ended = connection.as_mut() => ended,
-            () = stops(&mut stopping) => {
+            () = Box::pin(signals.close_connection()) => {
                 connection.as_mut().graceful_shutdown();
                 connection.await
             }
         };
         if let Err(error) = ended {
             tracing::debug!(%error, "connection ended");
+        }
+    }
+}
+
+/// The events that end connections and long-lived responses.
+#[derive(Clone)]
+struct Signals {
+    stopping: watch::Receiver<bool>,
+    leader: Leader,
+}
+
+impl Signals {
+    /// Waits until a connection should take no further requests. Clients choose a server only when they connect, so
+    /// one without a leader closes its connections after each failed check.
+    async fn close_connection(&mut self) {
+        tokio::select! {
+            () = stops(&mut self.stopping) => {}
+            () = self.leader.check_fails() => {}
+        }
+    }
+
+    /// Waits until a long-lived response has to be aborted, and returns the reason.
+    async fn abort_response(&mut self, requires_leader: bool) -> &'static str {
+        tokio::select! {
+            () = stops(&mut self.stopping) => "the server is shutting down",
+            () = self.leader.lost(), if requires_leader => "the server has no leader",
         }
     }
 }
@@ -388,37 +425,32 @@ async fn answer(
     api: Api,
     Connection { client, permit, .. }: Connection,
     certificates: Option<PeerCertificates>,
-    stopping: watch::Receiver<bool>,
+    signals: Signals,
     mut request: Request<Incoming>,
 ) -> Result<Response<SentBody>, Infallible> {
     if let Some(certificates) = certificates {
         request.extensions_mut().insert(certificates);
     }
     request.extensions_mut().insert(client.clone());
-    let reply = reply(&api, request, stopping.clone()).await;
+    if signals.leader.is_lost() {
+        request.extensions_mut().insert(NoLeader);
+    }
+    let reply = reply(&api, request, signals.clone()).await;
     let lasts = reply.extensions().get::<LongRunning>().is_some();
     let reserves = reply.extensions().get::<Streamed>().is_some();
-    let body_error = reply.extensions().get::<BodyError>().cloned();
+    let requires_leader = reply.extensions().get::<RequiresLeader>().is_some();
     // The user may be known by now.
     let client = reply.extensions().get::<Client>().cloned().unwrap_or(client);
     permit.touch(&client);
-    let reply = reply.map(|body| client.sent(body, reserves));
-    let reply = reply.map(|body| match lasts && !body.is_end_stream() {
-        true => until_the_stop(body, stopping),
-        false => body.map_err(|never| match never {}).boxed_unsync(),
-    });
-    Ok(match body_error {
-        Some(body_error) => reply.map(|body| body_error.end(body)),
-        None => reply,
-    })
+    let reply = abort_on_error(reply.map(|body| client.sent(body, reserves)));
+    Ok(reply.map(|body| match lasts && !body.is_end_stream() {
+        true => until_aborted(body, signals, requires_leader),
+        false => body,
+    }))
 }
 
 /// Answers a request for the dashboard, or passes it to the API.
-async fn reply(
-    api: &Api,
-    mut request: Request<Incoming>,
-    mut stopping: watch::Receiver<bool>,
-) -> Reply {
+async fn reply(api: &Api, mut request: Request<Incoming>, mut signals: Signals) -> Reply {
     let own = dashboard::answer(&request).or_else(|| browser::refusal(&request));
     if let Some(reply) = own {
         return reply;
@@ -427,28 +459,27 @@ async fn reply(
     match browser::is_watch(&request) {
         // Boxed, so that the futures of other requests stay small.
         true => {
-            let stops = async move { stops(&mut stopping).await };
+            let stops = async move {
+                signals.abort_response(true).await;
+            };
             Box::pin(browser::watch(api, request, stops)).await
         }
         false => api.handle(request).await,
     }
 }
 
-/// Ends long-lived responses with an error when the server stops. Clients that watch see that there may be more
-/// events, which another server has.
-fn until_the_stop(body: ResponseBody, stopping: watch::Receiver<bool>) -> SentBody {
-    let state = Some((BodyStream::new(body), stopping));
-    let frames = unfold(state, |state| async move {
-        let (mut frames, mut stopping) = state?;
+/// Ends a long-lived response with an error when the server stops or loses its leader. Clients that watch see that
+/// there may be more events, which another server has.
+fn until_aborted(body: SentBody, signals: Signals, requires_leader: bool) -> SentBody {
+    let state = Some((BodyStream::new(body), signals));
+    let frames = unfold(state, move |state| async move {
+        let (mut frames, mut signals) = state?;
         tokio::select! {
             // Data that is ready is still sent.
             biased;
-            frame = frames.next() => {
-                let frame = frame?.map_err(|never| match never {});
-                Some((frame, Some((frames, stopping))))
-            }
-            () = stops(&mut stopping) => {
-                Some((Err(io::Error::other("the server is shutting down")), None))
+            frame = frames.next() => Some((frame?, Some((frames, signals)))),
+            reason = signals.abort_response(requires_leader) => {
+                Some((Err(io::Error::other(reason)), None))
             }
         }
     });

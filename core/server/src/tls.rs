@@ -16,7 +16,7 @@ use rustls::{
 };
 use std::fmt;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 use thiserror::Error as ThisError;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
@@ -46,9 +46,9 @@ pub enum TlsError {
     Clients(#[from] CertificateError),
 }
 
-/// The server's side of TLS 1.2 and 1.3.
+/// The server's side of TLS 1.2 and 1.3. Clones share their certificate.
 #[derive(Clone)]
-pub struct ServerTls(Arc<ServerConfig>);
+pub struct ServerTls(Arc<RwLock<Arc<ServerConfig>>>);
 
 impl fmt::Debug for ServerTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -86,12 +86,22 @@ impl ServerTls {
         let config = builder.with_single_cert(chain, key);
         let mut config = config.map_err(|error| fault("certificate")(error.to_string()))?;
         config.alpn_protocols = PROTOCOLS.iter().map(|name| name.to_vec()).collect();
-        Ok(Self(Arc::new(config)))
+        Ok(Self(Arc::new(RwLock::new(Arc::new(config)))))
+    }
+
+    /// Uses the certificate and settings of `next` for new connections, also in servers that already run.
+    pub fn replace(&self, next: &Self) {
+        let next = next.config();
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = next;
+    }
+
+    fn config(&self) -> Arc<ServerConfig> {
+        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Performs the handshake.
     pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
-        TlsAcceptor::from(Arc::clone(&self.0)).accept_with(stream, bound).await
+        TlsAcceptor::from(self.config()).accept_with(stream, bound).await
     }
 }
 
@@ -169,7 +179,7 @@ mod tests {
         let authority = Authority::create("test", now).unwrap();
         let pair = authority.server(&["localhost".to_owned()], now).unwrap();
         let tls = ServerTls::new(pair.certificate.as_bytes(), pair.key.as_bytes(), None).unwrap();
-        let mut connection = ServerConnection::new(tls.0).unwrap();
+        let mut connection = ServerConnection::new(tls.config()).unwrap();
         bound(&mut connection);
         assert_eq!(connection.writer().write(&[0; 4 * UNSENT]).unwrap(), UNSENT);
     }

@@ -5,12 +5,13 @@
 
 use super::service;
 use crate::PodConnection;
+use crate::body_error::BodyError;
 use crate::call::Call;
 use crate::failure::Failure;
 use crate::reply::Reply;
 use crate::served::Served;
 use bytes::Bytes;
-use futures::stream::unfold;
+use futures::stream::{StreamExt, unfold};
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
@@ -26,7 +27,6 @@ use quorate_seams::{Task, spawn, timeout};
 use quorate_tls::AnyServer;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -140,10 +140,12 @@ pub(crate) async fn forward(
         head.headers.insert(LOCATION, path);
     }
     let frames = unfold((body, runs), |(mut body, runs)| async move {
-        // If the connection fails, the response just ends: there is no way to report the error here.
-        let frame = body.frame().await?.ok()?;
-        Some((Ok::<_, Infallible>(frame), (body, runs)))
+        let frame = body.frame().await?.map_err(io::Error::other);
+        Some((frame, (body, runs)))
     });
+    let body_error = BodyError::default();
+    let frames = body_error.record(frames).map(Ok);
+    head.extensions.insert(body_error);
     Ok(Response::from_parts(head, StreamBody::new(frames).boxed_unsync()))
 }
 

@@ -1,15 +1,16 @@
 //! Certificate authorities.
 
 use super::PkiError;
-use crate::access::User;
+use crate::access::{User, verifier};
 use quorate_auth::certificate::{SigningRequest, subject};
 use quorate_seams::WallTime;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyUsagePurpose, PublicKeyData, SignatureAlgorithm,
 };
-use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::{CertificateError, Error};
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
@@ -18,6 +19,8 @@ const DAY: Duration = Duration::from_secs(86_400);
 const SLACK: Duration = DAY;
 const AUTHORITY_LIFE: Duration = DAY.saturating_mul(3650);
 const LIFE: Duration = DAY.saturating_mul(365);
+/// The start of 2026. A clock that shows an earlier time has not been set.
+const EARLIEST: WallTime = WallTime(Duration::from_secs(1_767_225_600));
 
 /// The name in the certificate by which nodes identify servers.
 pub const SERVER_NAME: &str = "kube-apiserver.quorate.internal";
@@ -57,13 +60,13 @@ pub(super) fn new_key() -> Result<String, PkiError> {
 }
 
 impl Authority {
-    /// Creates an authority, valid for ten years.
+    /// Creates an authority, valid for ten years. Its validity begins in 1970 and ends no earlier than in December 2035, so
+    /// that it remains usable if the clock turns out to be wrong.
     ///
     /// # Errors
     /// The name cannot be used in a certificate.
     pub fn create(name: &str, now: WallTime) -> Result<Self, PkiError> {
-        let mut params = of_authority(name);
-        good_for(&mut params, AUTHORITY_LIFE, now);
+        let params = of_new_authority(name, now);
         let key =
             rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(failed(name))?;
         let certificate = params.self_signed(&key).map_err(failed(name))?.pem();
@@ -75,14 +78,7 @@ impl Authority {
     /// # Errors
     /// The certificate or key cannot be read, or the certificate was not created by [`Authority::create`].
     pub fn from_pem(certificate: &str, key: &str) -> Result<Self, PkiError> {
-        let what = "the certificate of the authority";
-        let der = CertificateDer::from_pem_slice(certificate.as_bytes());
-        let der = der.map_err(|error| PkiError::Content { what, reason: error.to_string() })?;
-        let name = subject(&der).map(|subject| subject.common_name).unwrap_or_default();
-        if name.is_empty() {
-            let reason = "it has no common name".to_owned();
-            return Err(PkiError::Content { what, reason });
-        }
+        let name = common_name(certificate)?;
         let key = rcgen::KeyPair::from_pem(key).map_err(|error| PkiError::Content {
             what: "the key of the authority",
             reason: error.to_string(),
@@ -91,11 +87,54 @@ impl Authority {
         Ok(Self { certificate: certificate.to_owned(), issuer })
     }
 
+    /// The same authority with a further certificate, if it has none that is valid from now on for a year; otherwise
+    /// `None`. Name and key stay the same, so all that it has signed remains valid. The first certificate stays in
+    /// front, because nodes know its fingerprint.
+    ///
+    /// # Errors
+    /// A certificate cannot be read or made.
+    pub fn renewed(&self, now: WallTime) -> Result<Option<Self>, PkiError> {
+        if now < EARLIEST || self.is_valid_at([now.0, now.0.saturating_add(LIFE)])? {
+            return Ok(None);
+        }
+        let name = common_name(&self.certificate)?;
+        let mut params = of_new_authority(&name, now);
+        // The default is derived from the key, and browsers reject two certificates with one number.
+        params.serial_number = Some(now.0.as_secs().into());
+        let added = params.self_signed(self.issuer.key()).map_err(failed(&name))?.pem();
+        tracing::warn!(
+            authority = name,
+            "renewed the certificate of the authority, which is not valid at this machine's time or expires within a \
+             year: replace copies of it and of the kubeconfig"
+        );
+        let certificates = format!("{}\n{added}", self.certificate.trim_end());
+        Self::from_pem(&certificates, &self.key()).map(Some)
+    }
+
+    /// Whether one of its certificates is valid at both times.
+    fn is_valid_at(&self, times: [Duration; 2]) -> Result<bool, PkiError> {
+        let verifier = verifier(self.certificate.as_bytes()).map_err(unreadable)?;
+        // The verifier rejects an authority as a client, but checks the dates first. It cannot decode those before 1970.
+        let is_valid = |certificate: &CertificateDer<'_>, time| {
+            !matches!(
+                verifier.verify_client_cert(certificate, &[], UnixTime::since_unix_epoch(time)),
+                Err(Error::InvalidCertificate(
+                    CertificateError::ExpiredContext { .. }
+                        | CertificateError::NotValidYetContext { .. }
+                        | CertificateError::BadEncoding
+                ))
+            )
+        };
+        let mut certificates =
+            CertificateDer::pem_slice_iter(self.certificate.as_bytes()).flatten();
+        Ok(certificates.any(|certificate| times.iter().all(|time| is_valid(&certificate, *time))))
+    }
+
     pub(super) fn issuer(&self) -> &Issuer<'static, rcgen::KeyPair> {
         &self.issuer
     }
 
-    /// Its certificate, in PEM format.
+    /// Its certificate, in PEM format, followed by those that [`Authority::renewed`] has added.
     #[must_use]
     pub fn certificate(&self) -> &str {
         &self.certificate
@@ -112,6 +151,12 @@ impl Authority {
     /// # Errors
     /// One of them is neither a name nor an address.
     pub fn server(&self, hosts: &[String], now: WallTime) -> Result<KeyPair, PkiError> {
+        if now < EARLIEST {
+            tracing::warn!(
+                "the clock of this machine is not set: clients with the right time reject this server's certificate \
+                 until it is"
+            );
+        }
         let subject = hosts.join(", ");
         let mut params = CertificateParams::new(hosts).map_err(failed(&subject))?;
         params.distinguished_name = DistinguishedName::new();
@@ -171,6 +216,16 @@ impl Authority {
     }
 }
 
+fn unreadable(reason: impl ToString) -> PkiError {
+    PkiError::Content { what: "the certificate of the authority", reason: reason.to_string() }
+}
+
+fn common_name(certificate: &str) -> Result<String, PkiError> {
+    let der = CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(unreadable)?;
+    let name = subject(&der).map(|subject| subject.common_name).filter(|name| !name.is_empty());
+    name.ok_or_else(|| unreadable("it has no common name"))
+}
+
 /// A public key from a request, on the curve P-256.
 struct RequestedKey<'r>(&'r [u8]);
 
@@ -201,7 +256,8 @@ fn of_client(user: &User, mut params: CertificateParams) -> Result<CertificatePa
 
 /// Sets the properties of all certificates that sign no others.
 pub(super) fn of_leaf(params: &mut CertificateParams, life: Duration, now: WallTime) {
-    good_for(params, life, now);
+    params.not_before = (SystemTime::UNIX_EPOCH + now.0.saturating_sub(SLACK)).into();
+    params.not_after = (SystemTime::UNIX_EPOCH + now.0 + life).into();
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.use_authority_key_identifier_extension = true;
 }
@@ -216,8 +272,9 @@ fn of_authority(name: &str) -> CertificateParams {
     params
 }
 
-fn good_for(params: &mut CertificateParams, life: Duration, now: WallTime) {
-    let now = SystemTime::UNIX_EPOCH + now.0;
-    params.not_before = now.checked_sub(SLACK).unwrap_or(SystemTime::UNIX_EPOCH).into();
-    params.not_after = (now + life).into();
+fn of_new_authority(name: &str, now: WallTime) -> CertificateParams {
+    let mut params = of_authority(name);
+    params.not_before = SystemTime::UNIX_EPOCH.into();
+    params.not_after = (SystemTime::UNIX_EPOCH + now.max(EARLIEST).0 + AUTHORITY_LIFE).into();
+    params
 }

@@ -4,8 +4,8 @@
 //! elsewhere do not need this module.
 //!
 //! Invariants: every file is readable by its owner only and is replaced atomically. The authority and the key
-//! for service accounts are created once and kept. The certificates of the server and the administrator are
-//! renewed at every start; they are valid for a year.
+//! for service accounts are created once and kept; the authority's certificate is renewed if its dates do not fit.
+//! The certificates of the server and the administrator are renewed at every start; they are valid for a year.
 //!
 //! ```
 //! use quorate_resources::Objects;
@@ -162,7 +162,12 @@ fn read(path: &Path) -> Result<String, PkiError> {
 fn authority(dir: &Path, now: WallTime) -> Result<Authority, PkiError> {
     let (certificate, key) = (dir.join("ca.crt"), dir.join("ca.key"));
     match (certificate.exists(), key.exists()) {
-        (true, true) => Authority::from_pem(&read(&certificate)?, &read(&key)?),
+        (true, true) => {
+            let found = Pki::authority_in(dir)?;
+            let Some(renewed) = found.renewed(now)? else { return Ok(found) };
+            save(&certificate, renewed.certificate())?;
+            Ok(renewed)
+        }
         (true, false) => Err(PkiError::Half { missing: key, found: certificate }),
         // A crash between the two writes can leave a key without a certificate.
         (false, _) => {

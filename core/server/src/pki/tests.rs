@@ -87,3 +87,59 @@ async fn certificates_of_others_of_servers_and_of_the_past_make_no_user() {
     assert!(Certificates::new(b"", clock).is_err());
     assert!(own.client(&alice.with_group("ops"), now).is_err(), "one group is lost");
 }
+
+const YEAR: Duration = Duration::from_secs(365 * 86_400);
+
+/// Whether a client with the right time finds a valid certificate of the authority.
+fn is_valid_now(authority: &Authority) -> bool {
+    authority.renewed(SystemClock::shared().wall()).unwrap().is_none()
+}
+
+#[test]
+fn an_authority_that_is_created_with_a_wrong_clock_is_valid_with_the_right_one() {
+    let right = SystemClock::shared().wall();
+    for wrong in [Duration::from_secs(600), right.0 + 70 * YEAR] {
+        assert!(is_valid_now(&Authority::create("quorate", WallTime(wrong)).unwrap()), "{wrong:?}");
+    }
+    let authority = Authority::create("quorate", right).unwrap();
+    assert!(authority.renewed(WallTime(right.0 + 8 * YEAR)).unwrap().is_none());
+    assert!(authority.renewed(WallTime(right.0 + 19 * YEAR / 2)).unwrap().is_some());
+}
+
+/// Writes an authority as earlier releases did: valid from a day before its creation, for ten years.
+fn earlier_authority(dir: &Path, created: Duration) -> String {
+    let mut params = rcgen::CertificateParams::default();
+    params.distinguished_name = rcgen::DistinguishedName::new();
+    params.distinguished_name.push(rcgen::DnType::CommonName, "quorate");
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Constrained(0));
+    let created = std::time::UNIX_EPOCH + created;
+    params.not_before = (created - Duration::from_secs(86_400)).into();
+    params.not_after = (created + 10 * YEAR).into();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+    let certificate = params.self_signed(&key).unwrap().pem();
+    save(&dir.join("ca.key"), &key.serialize_pem()).unwrap();
+    save(&dir.join("ca.crt"), &certificate).unwrap();
+    certificate
+}
+
+#[tokio::test]
+async fn an_authority_with_wrong_dates_is_renewed_once_and_keeps_its_key() {
+    let (dir, clock) = (tempfile::tempdir().unwrap(), SystemClock::shared());
+    let (dir, right) = (dir.path(), clock.wall());
+    for wrong in [Duration::from_secs(600), 30 * YEAR, right.0 + 70 * YEAR] {
+        let first = earlier_authority(dir, wrong);
+        assert!(!is_valid_now(&Pki::authority_in(dir).unwrap()), "{wrong:?}");
+        let pki = Pki::open(dir, &hosts(), right).unwrap();
+        assert!(pki.authority.starts_with(&first), "join tokens contain its fingerprint");
+        assert!(is_valid_now(&Pki::authority_in(dir).unwrap()), "{wrong:?}");
+        assert_eq!(Pki::open(dir, &hosts(), right).unwrap().authority, pki.authority);
+        for trusted in [&first, &pki.authority[first.len()..]] {
+            let users = Certificates::new(trusted.as_bytes(), clock.clone()).unwrap();
+            assert!(users.authenticate(&shown(&pki.admin)).await.unwrap().is_some());
+        }
+    }
+    let first = earlier_authority(dir, right.0);
+    for now in [right, WallTime(Duration::from_secs(600))] {
+        assert_eq!(Pki::open(dir, &hosts(), now).unwrap().authority, first, "{now:?}");
+    }
+}

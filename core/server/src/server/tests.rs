@@ -10,7 +10,8 @@ async fn a_connection_takes_little() {
     let api = Api::new(Objects::new(store, quorate_kinds::registry().into(), seams));
     let (connections, table) = (Arc::default(), ConnectionTable::default());
     let stopping = Arc::new(watch::Sender::new(false));
-    let acceptor = Acceptor { api, tls: None, connections, stopping, most: 1, table };
+    let leader = LeaderMonitor::default();
+    let acceptor = Acceptor { api, tls: None, connections, stopping, leader, most: 1, table };
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();

@@ -161,7 +161,10 @@ async fn forward_output(
             break;
         }
     }
-    status::success()
+    match wanted.command {
+        Some(_) => status::failed("the command's output ended without an exit code"),
+        None => status::success(),
+    }
 }
 
 /// Sends the input to the command. The command may end before the input does.

@@ -1,8 +1,7 @@
 //! Lists without a limit. They are encoded while they are read, so they are never in memory as a whole, and
 //! stored objects are copied without being decoded if the client accepts the stored format.
 //!
-//! Invariants: all objects are of one revision; an error after the start of the response ends it within the
-//! JSON text, so that no client mistakes it for a complete list.
+//! Invariants: all objects are of one revision; an error after the start of the response aborts it.
 
 use super::chunks::{ChunkReader, cost, length, selected};
 use super::render;
@@ -19,6 +18,7 @@ use bytes::Bytes;
 use futures::stream::{self, StreamExt};
 use quorate_resources::{KindInfo, PageRequest, decode_stored, write_stored};
 use quorate_store::KeyValue;
+use std::io;
 use std::sync::Arc;
 
 /// Encodes the selected objects from a position on.
@@ -86,15 +86,15 @@ impl Reader {
     }
 
     /// The next part of the response.
-    async fn next(mut self) -> Option<(Bytes, Self)> {
+    async fn next(mut self) -> io::Result<Option<(Bytes, Self)>> {
         if self.chunks.is_over() {
-            return None;
+            return Ok(None);
         }
         match self.read().await {
-            Ok((text, memory)) => Some((to_pack(text, memory), self)),
+            Ok((text, memory)) => Ok(Some((to_pack(text, memory), self))),
             Err(error) => {
                 tracing::warn!(kind = %self.info.kind, %error, "aborting an incomplete list response");
-                None
+                Err(io::Error::other(error.to_string()))
             }
         }
     }
@@ -119,6 +119,6 @@ pub(super) async fn list(
     if reader.chunks.is_over() {
         return Ok(reply::written(200, first, encoding));
     }
-    let rest = stream::unfold(reader, Reader::next);
-    Ok(reply::pieces(stream::iter([to_pack(first, memory)]).chain(rest), encoding))
+    let rest = stream::try_unfold(reader, Reader::next);
+    Ok(reply::pieces(stream::iter([Ok(to_pack(first, memory))]).chain(rest), encoding))
 }

@@ -4,13 +4,14 @@
 //! so each event is evaluated with the object before and after it.
 //!
 //! Invariant: at most one piece is waiting to be sent. Existing objects are read, and changes taken from the store,
-//! as fast as the client reads.
+//! as fast as the client reads. No event is skipped: a watch that fails sends an `ERROR` event and is aborted.
 
 use super::chunks::{CHUNK_BYTES, ChunkReader, length, selected};
 use super::{list, render};
 use crate::call::Call;
 use crate::conversion;
 use crate::failure::Failure;
+use crate::leader::RequiresLeader;
 use crate::media::Form;
 use crate::reply::{self, Reply};
 use crate::route::Target;
@@ -28,6 +29,7 @@ use quorate_store::{
 use serde::Serialize;
 use serde_json::json;
 use std::collections::VecDeque;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,6 +41,7 @@ const BOOKMARK_INTERVAL: Duration = Duration::from_secs(60);
 const LONGEST: Duration = Duration::from_secs(3600);
 /// Lines from this length on are shared by all watches instead of copied.
 const LONG_LINE: usize = 8 * 1024;
+const MEDIA_TYPE: &str = "application/json";
 /// The annotation of the bookmark after the initial objects.
 const INITIAL_END: &str = "k8s.io/initial-events-end";
 
@@ -92,6 +95,7 @@ pub(super) async fn watch(
     name: Option<&str>,
 ) -> Result<Reply, Failure> {
     let options = Options::parse(call)?;
+    call.require_leader()?;
     let mut selection = Selection::parse(&call.query, target.info)?;
     if let Some(name) = name {
         selection = selection.with_name(name);
@@ -104,7 +108,7 @@ pub(super) async fn watch(
         let Failure::Future { requested, current } = failure else { return Err(failure) };
         let message = format!("too large resource version: {requested}, current: {current}");
         lines.refused(&Failure::Expired { message, fresh: None });
-        return Ok(reply::stream(stream::iter(lines.take())));
+        return Ok(reply::stream(MEDIA_TYPE, stream::iter(lines.take().map(Ok))));
     }
     let start = lines.start(target, &options).await?;
     let range = lines.range(target)?;
@@ -114,7 +118,9 @@ pub(super) async fn watch(
         request = request.with_bell(bell);
     }
     let changes = api.objects(false).store().watch(request).await.map_err(Error::Store)?;
-    Ok(reply::stream(lines.run(changes, bell, &options)))
+    let mut reply = reply::stream(MEDIA_TYPE, lines.run(changes, bell, &options));
+    reply.extensions_mut().insert(RequiresLeader);
+    Ok(reply)
 }
 
 /// One line of a watch.
@@ -143,6 +149,10 @@ struct Lines {
     ready: VecDeque<Bytes>,
     /// Whole lines.
     pending: Vec<u8>,
+    /// Whether no further lines may be added.
+    is_over: bool,
+    /// What aborts the response after the last line.
+    error: Option<io::Error>,
 }
 
 impl Lines {
@@ -172,6 +182,8 @@ impl Lines {
             marked: options.marked,
             ready: VecDeque::new(),
             pending: Vec::new(),
+            is_over: false,
+            error: None,
         })
     }
 
@@ -264,14 +276,19 @@ impl Lines {
         }
         let value = render::value(&self.api, &self.call, &self.info, object, !self.headed);
         self.headed = true;
-        let value = value.unwrap_or_else(|failure| failure.status(self.api.registry()));
-        self.line(kind, &value);
+        match value {
+            Ok(value) => self.line(kind, &value),
+            Err(failure) => self.refused(&failure),
+        }
     }
 
     fn line<T: Serialize>(&mut self, kind: &str, object: &T) {
+        if self.is_over {
+            return;
+        }
         match reply::line(&WatchEvent { kind, object }) {
             Ok(line) => self.pending.extend_from_slice(&line),
-            Err(error) => tracing::error!(%error, "cannot encode a watch event"),
+            Err(error) => self.abort(format!("cannot encode a watch event: {error}")),
         }
     }
 
@@ -306,6 +323,9 @@ impl Lines {
             self.bookmark(batch.revision, false);
         }
         for event in batch.events.iter() {
+            if self.is_over {
+                return;
+            }
             if let Some((event_type, object)) = self.event(event) {
                 // Boxed, so that a waiting watch stays small.
                 Box::pin(self.tell(event_type.text(), *object)).await;
@@ -330,7 +350,8 @@ impl Lines {
         }
         let Some(object) = change.object(&self.info) else {
             let key = String::from_utf8_lossy(&event.kv.key);
-            tracing::error!(%key, "skipping a watch event: the stored object cannot be decoded");
+            tracing::error!(%key, "aborting a watch: the stored object cannot be decoded");
+            self.refused(&Failure::Internal(format!("the object at {key} cannot be decoded")));
             return None;
         };
         let event_type = match (was, !is_gone && self.selection.matches(object)) {
@@ -348,9 +369,19 @@ impl Lines {
         Some((event_type, Box::new(object.clone())))
     }
 
+    /// Ends the watch with an `ERROR` event.
     fn refused(&mut self, failure: &Failure) {
         let status = failure.status(self.api.registry());
         self.line("ERROR", &status);
+        match failure.code() {
+            // Part of the protocol, not a fault: the client lists the objects again.
+            410 => self.is_over = true,
+            _ => self.abort(failure.to_string()),
+        }
+    }
+
+    fn abort(&mut self, reason: String) {
+        (self.is_over, self.error) = (true, Some(io::Error::other(reason)));
     }
 
     fn failed(&mut self, error: StoreError) {
@@ -369,7 +400,7 @@ impl Lines {
         changes: WatchStream,
         bell: Option<ProgressBell>,
         options: &Options,
-    ) -> impl futures::Stream<Item = Bytes> + Send + 'static {
+    ) -> impl futures::Stream<Item = io::Result<Bytes>> + Send + 'static {
         let clock = self.api.objects(false).seams().clock.clone();
         let by_chance = || {
             let half = LONGEST / 2;
@@ -378,7 +409,7 @@ impl Lines {
         };
         let end = clock.sleep(options.limit.unwrap_or_else(by_chance).min(LONGEST));
         let next_bell = self.bookmarks.then(|| clock.sleep(BOOKMARK_INTERVAL));
-        let state = Running { lines: self, changes: Some(changes), bell, end, next_bell };
+        let state = Running { lines: self, changes, bell, end, next_bell };
         stream::unfold(state, |mut state| async move {
             let line = state.next().await?;
             Some((line, state))
@@ -389,8 +420,7 @@ impl Lines {
 /// A running watch.
 struct Running {
     lines: Lines,
-    /// `None` after the store has ended the watch.
-    changes: Option<WatchStream>,
+    changes: WatchStream,
     /// Requests the revision for bookmarks.
     bell: Option<ProgressBell>,
     end: BoxFuture<'static, ()>,
@@ -398,24 +428,25 @@ struct Running {
 }
 
 impl Running {
-    async fn next(&mut self) -> Option<Bytes> {
+    async fn next(&mut self) -> Option<io::Result<Bytes>> {
         loop {
             if let Some(lines) = self.lines.take() {
-                return Some(lines);
+                return Some(Ok(lines));
+            }
+            if self.lines.is_over {
+                return self.lines.error.take().map(Err);
             }
             if let Some(existing) = self.lines.existing.take() {
                 // Boxed: its memory is free again while the watch waits for changes.
                 if let Err(failure) = Box::pin(self.lines.tell_existing(*existing)).await {
                     self.lines.refused(&failure);
-                    self.changes = None;
                 }
                 continue;
             }
-            let changes = self.changes.as_mut()?;
             let what = tokio::select! {
                 biased;
                 () = &mut self.end => return None,
-                batch = changes.next() => Some(batch),
+                batch = self.changes.next() => Some(batch),
                 () = due(self.next_bell.as_mut()) => None,
             };
             match what {
@@ -425,11 +456,8 @@ impl Running {
                     self.bell.iter().for_each(ProgressBell::ring);
                 }
                 Some(Some(Ok(batch))) => self.lines.batch(&batch).await,
-                Some(Some(Err(error))) => {
-                    self.lines.failed(error);
-                    self.changes = None;
-                }
-                Some(None) => return None,
+                Some(Some(Err(error))) => self.lines.failed(error),
+                Some(None) => self.lines.abort("the store has stopped".to_owned()),
             }
         }
     }

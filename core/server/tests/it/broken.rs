@@ -1,14 +1,23 @@
 //! Responses that end early.
 
+use crate::client::{Client, MAPS, map};
 use crate::world::{World, create};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, iter};
-use quorate_resources::ObjectKey;
-use quorate_server::{Api, LogQuery, PodLogs, Server};
+use http_body_util::BodyExt;
+use hyper::Response;
+use hyper::body::Incoming;
+use quorate_resources::{GroupKind, ObjectKey};
+use quorate_server::{
+    Api, LogQuery, PathReply, PathRequest, Paths, PodCommand, PodConnection, PodLogs, PodSession,
+    PodStreamError, PodStreams, Server,
+};
+use quorate_store::Txn;
 use serde_json::json;
-use std::io;
+use std::io::{self, Read};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -34,13 +43,131 @@ impl PodLogs for Torn {
     }
 }
 
-#[tokio::test]
-async fn a_log_that_breaks_off_has_no_end() {
-    let world = World::start().await;
+#[async_trait]
+impl Paths for Torn {
+    fn contains(&self, path: &str) -> bool {
+        path == "/torn"
+    }
+
+    async fn answer(&self, _: PathRequest<'_>) -> PathReply {
+        let pieces = [Ok(Bytes::from("one\n")), Err(io::Error::other("the disk is broken"))];
+        PathReply::try_stream(iter(pieces).boxed())
+    }
+}
+
+/// A pod that sends less than it announces.
+#[async_trait]
+impl PodStreams for Torn {
+    async fn exec(
+        &self,
+        _: &ObjectKey,
+        _: &str,
+        _: &PodCommand,
+    ) -> Result<PodSession, PodStreamError> {
+        Err(PodStreamError("there is nothing to run".to_owned()))
+    }
+
+    async fn attach(&self, _: &ObjectKey, _: &str, _: bool) -> Result<PodSession, PodStreamError> {
+        Err(PodStreamError("there is nothing to join".to_owned()))
+    }
+
+    async fn connect(&self, _: &ObjectKey, _: u16) -> Result<PodConnection, PodStreamError> {
+        let (near, mut far) = tokio::io::duplex(4096);
+        drop(quorate_seams::spawn_detached(async move {
+            assert_ne!(far.read(&mut [0; 4096]).await.unwrap(), 0);
+            far.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 8\r\n\r\none\n").await.unwrap();
+        }));
+        Ok(Box::new(near))
+    }
+}
+
+/// A log that can only be read as a whole, and only once.
+#[derive(Debug, Default)]
+struct Once(AtomicBool);
+
+#[async_trait]
+impl PodLogs for Once {
+    async fn read(&self, _: &ObjectKey, _: &str, _: &LogQuery) -> Result<String, String> {
+        match self.0.swap(true, Ordering::Relaxed) {
+            false => Ok("one\n".to_owned()),
+            true => Err("the node is gone".to_owned()),
+        }
+    }
+}
+
+/// The body of a response that must begin well and then fail.
+async fn aborted(response: Response<Incoming>) -> Vec<u8> {
+    assert_eq!(response.status(), 200);
+    let (mut body, mut bytes) = (response.into_body(), Vec::new());
+    while let Ok(frame) = body.frame().await.expect("the response does not end normally") {
+        bytes.extend_from_slice(&frame.into_data().unwrap());
+    }
+    bytes
+}
+
+async fn create_pod(world: &World) {
     let metadata = json!({ "name": "web", "namespace": "default" });
     let spec = json!({ "containers": [{ "name": "main", "image": "web" }] });
     let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec });
     create(&world.objects, pod).await;
+}
+
+/// Stores a ConfigMap that cannot be decoded, after all others.
+async fn damage(world: &World) {
+    let info = world.objects.registry().require(&GroupKind::new("", "ConfigMap")).unwrap();
+    let key = info.storage_key(&ObjectKey::namespaced("default", "z"));
+    world.objects.store().txn(Txn::put(key, "damaged")).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_list_that_breaks_off_is_aborted() {
+    let world = World::start().await;
+    for number in 0..100 {
+        let mut object = map(&format!("m{number}"));
+        object["metadata"]["namespace"] = json!("default");
+        create(&world.objects, object).await;
+    }
+    damage(&world).await;
+    let path = format!("{MAPS}?labelSelector=n");
+    let plain = Client::new(&world).await.send("GET", &path, &[], "").await;
+    assert!(aborted(plain).await.starts_with(b"{"));
+    let gzip = [("accept-encoding", "gzip")];
+    let packed = Client::new(&world).await.send("GET", &path, &gzip, "").await;
+    assert_eq!(packed.headers()["content-encoding"], "gzip");
+    let packed = aborted(packed).await;
+    assert!(flate2::read::GzDecoder::new(&packed[..]).read_to_end(&mut Vec::new()).is_err());
+}
+
+#[tokio::test]
+async fn a_watch_that_cannot_send_an_event_is_aborted() {
+    let world = World::start().await;
+    let from = world.objects.store().status().revision;
+    let path = format!("{MAPS}?watch=true&labelSelector=n&resourceVersion={from}");
+    let watch = Client::new(&world).await.send("GET", &path, &[], "").await;
+    damage(&world).await;
+    let events = String::from_utf8(aborted(watch).await).unwrap();
+    assert!(events.starts_with(r#"{"type":"ERROR""#) && events.contains("/z"), "{events}");
+}
+
+#[tokio::test]
+async fn what_is_relayed_and_breaks_off_is_aborted() {
+    let world = World::start().await;
+    create_pod(&world).await;
+    let api = Api::new(world.objects.clone()).with_logs(Arc::new(Once::default()));
+    let api = api.with_streams(Arc::new(Torn)).with_paths(Arc::new(Torn));
+    let server = Server::start(api, "127.0.0.1:0").await.unwrap();
+    let pod = "/api/v1/namespaces/default/pods/web";
+    for path in [format!("{pod}/log?follow=true"), format!("{pod}/proxy/"), "/torn".to_owned()] {
+        let response = Client::to(server.address()).await.send("GET", &path, &[], "").await;
+        assert_eq!(aborted(response).await, b"one\n", "{path}");
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_log_that_breaks_off_has_no_end() {
+    let world = World::start().await;
+    create_pod(&world).await;
     let api = Api::new(world.objects.clone()).with_logs(Arc::new(Torn));
     let server = Server::start(api, "127.0.0.1:0").await.unwrap();
     for query in ["", "?follow=true"] {

@@ -11,6 +11,7 @@ mod corpus;
 mod definitions;
 mod heard;
 mod kubectl;
+mod leader;
 mod lists;
 mod node_restriction;
 mod proxy;

@@ -1,0 +1,154 @@
+//! A server whose store has no leader.
+
+use crate::client::{Client, MAPS, map, read};
+use crate::world::create;
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::{FutureExt, StreamExt, stream};
+use http_body_util::BodyExt;
+use quorate_resources::Objects;
+use quorate_seams::{Clock, ManualClock, Seams};
+use quorate_server::{Api, PathReply, PathRequest, Paths, Server};
+use quorate_store::{
+    Consistency, Error, LeaseGranted, LeaseTimeToLive, MemoryStore, RangeRequest, RangeResponse,
+    Status, Store, Txn, TxnResponse, WatchRequest, WatchStream,
+};
+use quorate_types::{LeaseId, Revision};
+use serde_json::json;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::task::yield_now;
+
+/// A member that can be cut off. Like a leader that is, it does not know.
+#[derive(Debug)]
+struct Member {
+    store: Arc<MemoryStore>,
+    is_cut_off: AtomicBool,
+}
+
+#[async_trait]
+impl Store for Member {
+    async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
+        let needs_leader = request.consistency == Consistency::Linearizable;
+        if needs_leader && self.is_cut_off.load(Ordering::Relaxed) {
+            return Err(Error::unavailable("no quorum"));
+        }
+        self.store.range(request).await
+    }
+
+    async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
+        self.store.txn(txn).await
+    }
+
+    async fn compact(&self, revision: Revision) -> Result<(), Error> {
+        self.store.compact(revision).await
+    }
+
+    async fn watch(&self, request: WatchRequest) -> Result<WatchStream, Error> {
+        self.store.watch(request).await
+    }
+
+    async fn lease_grant(&self, id: LeaseId, ttl: Duration) -> Result<LeaseGranted, Error> {
+        self.store.lease_grant(id, ttl).await
+    }
+
+    async fn lease_revoke(&self, id: LeaseId) -> Result<(), Error> {
+        self.store.lease_revoke(id).await
+    }
+
+    async fn lease_keep_alive(&self, id: LeaseId) -> Result<Duration, Error> {
+        self.store.lease_keep_alive(id).await
+    }
+
+    async fn lease_time_to_live(&self, id: LeaseId) -> Result<LeaseTimeToLive, Error> {
+        self.store.lease_time_to_live(id).await
+    }
+
+    async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
+        self.store.leases().await
+    }
+
+    fn status(&self) -> Status {
+        self.store.status()
+    }
+
+    fn status_watch(&self) -> watch::Receiver<Status> {
+        self.store.status_watch()
+    }
+}
+
+/// A path that reports changes.
+#[derive(Debug)]
+struct Changes;
+
+#[async_trait]
+impl Paths for Changes {
+    fn contains(&self, path: &str) -> bool {
+        path == "/changes"
+    }
+
+    async fn answer(&self, _: PathRequest<'_>) -> PathReply {
+        PathReply::watch(stream::pending::<Bytes>().boxed())
+    }
+}
+
+async fn pass(clock: &ManualClock, seconds: u64) {
+    let end = clock.now() + Duration::from_secs(seconds);
+    while clock.now() < end {
+        clock.advance(Duration::from_millis(50));
+        yield_now().await;
+    }
+}
+
+#[tokio::test]
+async fn watches_outlast_an_election_and_end_without_a_leader() {
+    let clock = ManualClock::new();
+    let store = MemoryStore::new(clock.clone());
+    let member = Arc::new(Member { store, is_cut_off: AtomicBool::new(false) });
+    let cut_off = |is_cut_off| member.is_cut_off.store(is_cut_off, Ordering::Relaxed);
+    let seams = Seams { clock: clock.clone(), ..Seams::system() };
+    let objects = Objects::new(member.clone(), quorate_kinds::registry().into(), seams);
+    let space =
+        json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "default" } });
+    create(&objects, space).await;
+    let api = Api::new(objects.clone()).with_paths(Arc::new(Changes));
+    let server = Server::start(api, "127.0.0.1:0").await.unwrap();
+    let get =
+        async |path: &str| Client::to(server.address()).await.send("GET", path, &[], "").await;
+    let path = format!("{MAPS}?watch=true&resourceVersion={}", member.status().revision);
+    let (mut maps, mut changes) = (get(&path).await.into_body(), get("/changes").await.into_body());
+    let mut idle = TcpStream::connect(server.address()).await.unwrap();
+    idle.write_all(b"GET /livez HTTP/1.1\r\nhost: test\r\n\r\n").await.unwrap();
+    idle.read_u8().await.unwrap();
+
+    for _ in 0..3 {
+        cut_off(true);
+        pass(&clock, 4).await;
+        cut_off(false);
+        pass(&clock, 2).await;
+    }
+    let mut object = map("a");
+    object["metadata"]["namespace"] = json!("default");
+    create(&objects, object).await;
+    assert!(maps.frame().await.unwrap().is_ok());
+    assert!(changes.frame().now_or_never().is_none());
+
+    cut_off(true);
+    pass(&clock, 7).await;
+    assert!(maps.frame().await.unwrap().is_err());
+    assert!(changes.frame().await.unwrap().is_err());
+    idle.read_to_end(&mut Vec::new()).await.expect("the connection is closed");
+    for path in [&path, "/changes"] {
+        let (code, status) = read(get(path).await).await;
+        assert_eq!(code, 503);
+        assert!(status["message"].as_str().unwrap().contains("leader"), "{status}");
+    }
+
+    cut_off(false);
+    pass(&clock, 2).await;
+    assert_eq!(get(&path).await.status(), 200);
+}
