@@ -3,11 +3,12 @@
 
 use quorate_resources::{Error, Objects};
 use quorate_seams::Seams;
-use quorate_server::pki::PkiError;
+use quorate_server::pki::{Authority, PkiError};
 use quorate_store::{Compare, RangeRequest, Txn};
 use quorate_types::Revision;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 /// Reads the value at a key, and the revision at which it was written. If there is none, creates it first.
 pub(crate) async fn read_or_make<T: Serialize + DeserializeOwned>(
@@ -30,6 +31,25 @@ pub(crate) async fn read_or_make<T: Serialize + DeserializeOwned>(
             _ => {}
         }
     }
+}
+
+/// Renews the certificate of the authority in the value at a key, if there is one and its dates do not fit. The value
+/// has the fields `authority` and `authority_key`.
+pub(crate) async fn renew_authority(objects: &Objects, key: &'static str) -> Result<(), Error> {
+    let found = objects.store().range(RangeRequest::key(key)).await?;
+    let Some(kv) = found.kvs.first() else { return Ok(()) };
+    let mut value: Value =
+        serde_json::from_slice(&kv.value).map_err(|error| malformed(key, error))?;
+    let text = |field: &str| value[field].as_str().unwrap_or_default();
+    let renewed = Authority::from_pem(text("authority"), text("authority_key"))
+        .and_then(|authority| authority.renewed(objects.seams().clock.wall()));
+    if let Some(renewed) = renewed.map_err(|error| malformed(key, error))? {
+        value["authority"] = renewed.certificate().into();
+        // If the comparison fails, another server was faster.
+        let unchanged = Compare::mod_revision(key, kv.mod_revision);
+        objects.store().txn(Txn::put(key, value.to_string()).when(unchanged)).await?;
+    }
+    Ok(())
 }
 
 /// The error for a value that cannot be decoded or created.

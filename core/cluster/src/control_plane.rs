@@ -10,6 +10,8 @@ mod agent_objects;
 #[cfg(feature = "server")]
 mod credentials;
 #[cfg(feature = "server")]
+mod endpoint_lease;
+#[cfg(feature = "server")]
 pub(crate) mod pod_api;
 #[cfg(feature = "server")]
 mod published;

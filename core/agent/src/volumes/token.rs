@@ -114,7 +114,10 @@ pub(super) fn any_due(pod_dir: &Path, wanted: &[TokenRequest], now: i64) -> bool
 
 fn is_due(token: &[u8], now: i64) -> bool {
     let Some((issued, ends)) = life(token) else { return true };
-    now >= issued.saturating_add((ends.saturating_sub(issued) / 5 * 4).min(LONGEST))
+    let fifth = ends.saturating_sub(issued) / 5;
+    // A token from the future was issued by a wrong clock, or this one is so slow that it would miss the expiry.
+    now < issued.saturating_sub(fifth.min(LONGEST))
+        || now >= issued.saturating_add((fifth * 4).min(LONGEST))
 }
 
 /// When a token was issued and when it expires, in seconds since the Unix epoch.
@@ -164,6 +167,7 @@ mod tests {
         let year = b"e30.eyJpYXQiOjAsImV4cCI6MzE1MzYwMDB9.c2ln";
         assert_eq!(life(hour), Some((1000, 4600)));
         assert!(!is_due(hour, 3879) && is_due(hour, 3880), "four fifths of an hour");
+        assert!(!is_due(hour, 280) && is_due(hour, 279), "it is from the future");
         assert!(!is_due(year, LONGEST - 1) && is_due(year, LONGEST), "a day");
         assert!(is_due(b"", 0) && is_due(b"e30.e30.x", 0) && is_due(&[0xff, b'.', 0xff], 0));
     }

@@ -31,7 +31,10 @@ impl AdminClient {
             return Err(refusal(&answer.next().await?.unwrap_or_default()));
         }
         let writing = Progress::new(format!("writing {}", path.display()));
-        while let Some(piece) = answer.next().await? {
+        let broken = |error| {
+            Error::other(format!("the backup is incomplete ({error}); the server's log says why"))
+        };
+        while let Some(piece) = answer.next().await.map_err(broken)? {
             writing.add(piece.len() as u64);
             file = aside(move || file.write(&piece).map(|()| file)).await.map_err(failed)?;
         }

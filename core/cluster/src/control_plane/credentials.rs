@@ -1,7 +1,7 @@
 //! The certificate authority of the API for pods, and the key that signs tokens of service accounts. They are in the
 //! store, outside the part that the API can read, and so are the same in all processes.
 
-use crate::common::{malformed, read_or_make};
+use crate::common::{malformed, read_or_make, renew_authority};
 use quorate_resources::{Error, Objects};
 use quorate_seams::Seams;
 use quorate_server::access::User;
@@ -24,6 +24,12 @@ impl Credentials {
     /// Reads the credentials, or creates them if there are none.
     pub(super) async fn read(objects: &Objects) -> Result<Self, Error> {
         Ok(read_or_make(objects, KEY, Self::make).await?.0)
+    }
+
+    /// The same for a server that starts, which first renews the authority's certificate if necessary.
+    pub(super) async fn renewed(objects: &Objects) -> Result<Self, Error> {
+        renew_authority(objects, KEY).await?;
+        Self::read(objects).await
     }
 
     /// Replaces the signing key by that of the main API servers, so that each server accepts tokens from all of them.

@@ -5,22 +5,25 @@
 //! Service's address and the mounted CA certificate. That is why pods have a listener of their own.
 
 use super::credentials::Credentials;
-use super::published::{Published, concerns, others, service_address, slice_kind};
-use crate::serve::machine::reachable;
+use super::endpoint_lease::{EndpointLease, remove_if_dead};
+use super::published::{Published, concerns, servers, service_address};
+use crate::serve::machine::Reachable;
+use crate::serve::renewal::Issued;
 use crate::{Cluster, Error};
 use quorate_kinds::Secret;
 use quorate_reconcile::{Changes, Snapshot};
-use quorate_resources::{DeleteOptions, Kind, Objects};
+use quorate_resources::{Kind, Objects};
 use quorate_seams::{SharedClock, Task, spawn, timeout};
 use quorate_server::access::{Access, AccountTokens, Rbac};
 use quorate_server::pki::Authority;
 use quorate_server::{Api, Server, ServerOptions, ServerTls};
-use quorate_types::ObjectKey;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
+use tokio::sync::oneshot;
 
 /// The issuer in tokens of service accounts.
 pub(super) const ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
@@ -32,19 +35,19 @@ const NAMES: [&str; 5] = [
     "kubernetes.default.svc.cluster.local",
     "localhost",
 ];
-/// Interval of checks of the servers in other processes, and of retries after a failure.
+/// Interval of checks of the servers of earlier releases, and of retries after a failure.
 const PERIOD: Duration = Duration::from_secs(10);
-/// How long another server may take to accept a connection.
-const PATIENCE: Duration = Duration::from_secs(2);
 
 /// The reason why pods cannot reach the API.
 type Cause = Box<dyn std::error::Error + Send + Sync>;
 
-/// Access to the API for pods. Dropping this value closes the listener and all connections.
+/// Access to the API for pods. Dropping this value closes the listener and all connections; the Service loses
+/// its endpoint a few seconds later.
 #[derive(Debug)]
 pub struct PodApi {
     address: SocketAddr,
-    _serving: Task<()>,
+    serving: Task<()>,
+    stop: AssertUnwindSafe<oneshot::Sender<()>>,
 }
 
 impl PodApi {
@@ -67,16 +70,13 @@ impl PodApi {
         let address = listener.local_addr()?;
         // Otherwise, a server could not start while the store is full, and nobody could make room.
         let reserve = cluster.objects_with_reserve().await;
-        let mut credentials = Credentials::read(&reserve).await?;
+        let mut credentials = Credentials::renewed(&reserve).await?;
         if let Some(key) = account_key {
             credentials = credentials.signing_with(key, &reserve).await?;
         }
-        let hosts = [service_address(&reserve).await?, reachable(address.ip()).to_string()];
-        let hosts = hosts.into_iter().filter(|host| !host.is_empty());
-        let hosts: Vec<String> = NAMES.map(str::to_owned).into_iter().chain(hosts).collect();
-        let authority = Authority::from_pem(&credentials.authority, &credentials.authority_key)?;
-        let pair = authority.server(&hosts, objects.seams().clock.wall())?;
-        let tls = ServerTls::new(pair.certificate.as_bytes(), pair.key.as_bytes(), None)?;
+        let reachable = Reachable::new(address.ip());
+        let (service, clock) = (service_address(&reserve).await?, objects.seams().clock.clone());
+        let (tls, renewal) = tls(&credentials, service, reachable, clock)?;
 
         let accounts =
             AccountTokens::new(objects.clone(), credentials.account_key.as_bytes(), ISSUER)?;
@@ -86,22 +86,66 @@ impl PodApi {
         let access = Access::new().with_accounts(Arc::clone(&accounts)).with_anonymous();
         let api = api.with_access(access.with_rbac(Arc::clone(&rbac)));
 
-        let server = SocketAddr::new(reachable(address.ip()), address.port());
-        let published = Published { server, authority: credentials.authority };
+        let published = Published { authority: credentials.authority };
         let written = published.write(&reserve, &cache.snapshot()).await?;
+        let server = SocketAddr::new(reachable.last(), address.port());
+        let (lease, listed) = EndpointLease::acquire(objects.clone(), &reserve, server).await?;
         // Pods that start from now on see the Service.
-        cache.wait_for(written).await;
+        cache.wait_for(written.max(listed)).await;
         let keeper = Keeper { objects, published, rbac, accounts, changes: cache.changes() };
-        let options = ServerOptions::new().tls(tls);
+        let (upkeep, (stop, stopped)) = (cluster.upkeep.clone(), oneshot::channel());
         let serving = spawn(async move {
-            keeper.ensure_roles().await;
-            match Server::on(api, listener, options) {
-                Ok(_server) => keeper.run().await,
-                Err(error) => tracing::error!(%error, "cannot serve the API to pods"),
+            let (_renewal, mut running) = (renewal, None);
+            let serve = async {
+                keeper.ensure_roles().await;
+                match Server::on(api, listener, ServerOptions::new().tls(tls)) {
+                    Ok(started) => running = Some(started),
+                    Err(error) => return tracing::error!(%error, "cannot serve the API to pods"),
+                }
+                keeper.run(server.ip()).await;
+            };
+            tokio::select! {
+                () = serve => {}
+                () = lease.keep(&upkeep, reachable, server.port()) => {}
+                _ = stopped => {}
+            }
+            lease.release().await;
+            if let Some(running) = running {
+                running.stop().await;
             }
         });
-        Ok(Self { address, _serving: serving })
+        Ok(Self { address, serving, stop: AssertUnwindSafe(stop) })
     }
+
+    /// Leaves the Service, and stops once pending requests are answered.
+    pub(crate) async fn stop(self) {
+        drop(self.stop);
+        self.serving.join().await;
+    }
+}
+
+/// TLS with a certificate for the Service and this server's address, and the task that renews it.
+fn tls(
+    credentials: &Credentials,
+    service: String,
+    mut address: Reachable,
+    clock: SharedClock,
+) -> Result<(ServerTls, Task<()>), Cause> {
+    let authority = Authority::from_pem(&credentials.authority, &credentials.authority_key)?;
+    let mut names = move || {
+        let hosts = [service.clone(), address.current().to_string()];
+        let hosts = hosts.into_iter().filter(|host| !host.is_empty());
+        NAMES.map(str::to_owned).into_iter().chain(hosts).collect::<Vec<_>>()
+    };
+    let issue = move |Issued { at, names }: &Issued| -> Result<ServerTls, Cause> {
+        let pair = authority.server(names, *at)?;
+        Ok(ServerTls::new(pair.certificate.as_bytes(), pair.key.as_bytes(), None)?)
+    };
+    let issued = Issued { at: clock.wall(), names: names() };
+    let tls = issue(&issued)?;
+    let shown = tls.clone();
+    let replace = move |next: &Issued| issue(next).map(|next| shown.replace(&next));
+    Ok((tls, issued.renew("the certificate of the API for pods", clock, names, replace)))
 }
 
 impl Cluster {
@@ -152,8 +196,9 @@ impl Keeper {
         }
     }
 
-    /// Runs until the cache is gone.
-    async fn run(mut self) {
+    /// Runs until the cache is gone. `own` is the address of this server.
+    async fn run(mut self, own: IpAddr) {
+        let mut own = Some(own);
         loop {
             let snapshot = self.changes.seen().clone();
             let written = self.published.write(&self.objects, &snapshot).await;
@@ -161,11 +206,9 @@ impl Keeper {
                 tracing::warn!(%error, "cannot publish the API to pods, retrying");
             }
             let filled = self.fill_secrets(&snapshot).await;
-            let others = others(&snapshot, self.published.server);
-            // If everything is written and there are no other servers, there is nothing to check until something
-            // changes.
-            let settled = written.is_ok() && filled && others.is_empty();
-            self.remove_dead(others).await;
+            let removed = self.remove_dead(&snapshot, own.take()).await;
+            // If so, there is nothing to check until something changes.
+            let settled = written.is_ok() && filled && removed;
             let clock = Arc::clone(self.clock());
             let concerned = async {
                 loop {
@@ -200,22 +243,18 @@ impl Keeper {
         filled
     }
 
-    /// Removes the endpoints of servers that accept no connections: those of earlier runs, and of processes that have
-    /// died. A server that is alive publishes its endpoint again.
-    async fn remove_dead(&self, others: Vec<(ObjectKey, Vec<SocketAddr>)>) {
-        for (key, addresses) in others {
-            let mut alive = false;
-            for address in addresses {
-                let connected =
-                    timeout(&**self.clock(), PATIENCE, TcpStream::connect(address)).await;
-                alive |= matches!(connected, Some(Ok(_)));
-            }
-            if !alive
-                && let Err(error) =
-                    self.objects.delete(&slice_kind(), &key, DeleteOptions::default()).await
-            {
-                tracing::debug!(%error, server = %key, "cannot remove a stopped server's endpoint");
-            }
+    /// Removes endpoints of stopped servers that have no lease, or that an earlier run at the address `own` has left;
+    /// `false` if one must be checked again.
+    async fn remove_dead(&self, snapshot: &Snapshot, own: Option<IpAddr>) -> bool {
+        let mut settled = true;
+        for (key, addresses) in servers(snapshot) {
+            let is_local = addresses.iter().any(|address| Some(address.ip()) == own);
+            let removed = remove_if_dead(&self.objects, &key, &addresses, is_local).await;
+            settled &= removed.unwrap_or_else(|error| {
+                tracing::debug!(%error, server = %key, "cannot check a server's endpoint");
+                false
+            });
         }
+        settled
     }
 }

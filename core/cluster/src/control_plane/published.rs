@@ -17,12 +17,10 @@ const PORT: u16 = 443;
 const ROOTS: &str = "kube-root-ca.crt";
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
-/// What one server publishes about itself.
+/// What all servers publish alike.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Published {
-    /// The address of the server.
-    pub(super) server: SocketAddr,
-    /// The certificate of its authority.
+    /// The certificate of their authority.
     pub(super) authority: String,
 }
 
@@ -63,8 +61,8 @@ fn is_ours(slice: &Object) -> bool {
     slice.metadata.labels.get(SERVICE_NAME).is_some_and(|service| service == SERVICE)
 }
 
-/// The EndpointSlices of other servers, with their addresses.
-pub(super) fn others(snapshot: &Snapshot, own: SocketAddr) -> Vec<(ObjectKey, Vec<SocketAddr>)> {
+/// The EndpointSlices of the servers, with their addresses.
+pub(super) fn servers(snapshot: &Snapshot) -> Vec<(ObjectKey, Vec<SocketAddr>)> {
     let named = Selector::from_labels([(SERVICE_NAME, SERVICE)]);
     let slices = snapshot.select::<EndpointSlice>(NAMESPACE, &named).into_iter();
     let addresses = slices.map(|slice| {
@@ -73,7 +71,7 @@ pub(super) fn others(snapshot: &Snapshot, own: SocketAddr) -> Vec<(ObjectKey, Ve
         let addresses = ips.filter_map(|ip| Some(SocketAddr::new(ip.parse().ok()?, port?)));
         (slice.object.key(), addresses.collect::<Vec<_>>())
     });
-    addresses.filter(|(_, addresses)| !addresses.contains(&own)).collect()
+    addresses.collect()
 }
 
 impl Published {
@@ -93,6 +91,7 @@ impl Published {
         let mut written = Ok(snapshot.revision());
         for wanted in self.objects(snapshot)? {
             let outcome = match snapshot.object(&wanted.group_kind(), &wanted.key()) {
+                Some(known) if self.is_in(&known) => continue,
                 Some(known) => match differing(&known, &wanted) {
                     Some(changed) => objects.update(changed).await,
                     None => continue,
@@ -115,8 +114,13 @@ impl Published {
     fn objects(&self, snapshot: &Snapshot) -> Result<Vec<Object>, Error> {
         let spaces = snapshot.objects(&Namespace::group_kind());
         let spaces = spaces.filter(|space| !space.metadata.is_deleting());
-        let roots = spaces.map(|space: Arc<Object>| self.roots(&space.metadata.name));
-        roots.chain([self.slice()]).collect()
+        spaces.map(|space: Arc<Object>| self.roots(&space.metadata.name)).collect()
+    }
+
+    /// Whether a ConfigMap has the certificate. A server that started later may have appended a renewed one.
+    fn is_in(&self, roots: &Object) -> bool {
+        let known = roots.pointer("/data/ca.crt").and_then(Value::as_str);
+        known.is_some_and(|known| known.starts_with(self.authority.trim_end()))
     }
 
     fn roots(&self, namespace: &str) -> Result<Object, Error> {
@@ -126,19 +130,19 @@ impl Published {
             "data": { "ca.crt": self.authority },
         }))
     }
+}
 
-    /// Each server has an EndpointSlice of its own.
-    fn slice(&self) -> Result<Object, Error> {
-        let (ip, port) = (self.server.ip(), self.server.port());
-        let name = format!("{SERVICE}-{}-{port}", ip.to_string().replace(['.', ':'], "-"));
-        object(json!({
-            "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
-            "metadata": { "name": name, "namespace": NAMESPACE, "labels": { (SERVICE_NAME): SERVICE } },
-            "addressType": if ip.is_ipv4() { "IPv4" } else { "IPv6" },
-            "endpoints": [{ "addresses": [ip.to_string()], "conditions": { "ready": true } }],
-            "ports": [{ "name": "https", "port": port, "protocol": "TCP" }],
-        }))
-    }
+/// Each server has an EndpointSlice of its own.
+pub(super) fn slice(server: SocketAddr) -> Result<Object, Error> {
+    let (ip, port) = (server.ip(), server.port());
+    let name = format!("{SERVICE}-{}-{port}", ip.to_string().replace(['.', ':'], "-"));
+    object(json!({
+        "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
+        "metadata": { "name": name, "namespace": NAMESPACE, "labels": { (SERVICE_NAME): SERVICE } },
+        "addressType": if ip.is_ipv4() { "IPv4" } else { "IPv6" },
+        "endpoints": [{ "addresses": [ip.to_string()], "conditions": { "ready": true } }],
+        "ports": [{ "name": "https", "port": port, "protocol": "TCP" }],
+    }))
 }
 
 fn service_key() -> ObjectKey {
@@ -164,7 +168,7 @@ fn object(value: Value) -> Result<Object, Error> {
 }
 
 /// The existing object with the wanted contents; `None` if it already has them.
-fn differing(known: &Object, wanted: &Object) -> Option<Object> {
+pub(super) fn differing(known: &Object, wanted: &Object) -> Option<Object> {
     let mut changed = known.clone();
     for field in ["data", "endpoints", "ports"] {
         if let Some(value) = wanted.body.get(field) {
@@ -174,15 +178,10 @@ fn differing(known: &Object, wanted: &Object) -> Option<Object> {
     (changed != *known).then_some(changed)
 }
 
-fn is_passing(error: &Error) -> bool {
+pub(super) fn is_passing(error: &Error) -> bool {
     let namespace =
         matches!(error, Error::NamespaceMissing { .. } | Error::NamespaceTerminating { .. });
     namespace || error.is_already_exists() || error.is_conflict() || error.is_not_found()
-}
-
-/// The kind of the objects that contain the servers' addresses.
-pub(super) fn slice_kind() -> GroupKind {
-    EndpointSlice::group_kind()
 }
 
 #[cfg(test)]
@@ -202,9 +201,10 @@ mod tests {
                 json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } });
             objects.create(object(space).unwrap()).await.unwrap();
         }
+        let server = "127.0.0.1:6444".parse().unwrap();
+        objects.create(slice(server).unwrap()).await.unwrap();
         let cache = Cache::start(objects.clone()).await.unwrap();
-        let published =
-            Published { server: "127.0.0.1:6444".parse().unwrap(), authority: "PEM".to_owned() };
+        let published = Published { authority: "PEM".to_owned() };
         let written = published.write(&objects, &cache.snapshot()).await.unwrap();
         let snapshot = cache.wait_for(written).await;
         let roots = ObjectKey::namespaced("shop", ROOTS);
@@ -213,20 +213,20 @@ mod tests {
         assert!(snapshot.get::<Service>(&ObjectKey::namespaced(NAMESPACE, SERVICE)).is_some());
         assert_eq!(published.write(&objects, &snapshot).await.unwrap(), snapshot.revision());
 
-        assert!(others(&snapshot, published.server).is_empty());
-        let other = others(&snapshot, "127.0.0.1:1".parse().unwrap());
         let slice = ObjectKey::namespaced(NAMESPACE, "kubernetes-127-0-0-1-6444");
-        assert_eq!(other, [(slice, vec![published.server])]);
+        assert_eq!(servers(&snapshot), [(slice, vec![server])]);
 
         objects.delete(&ConfigMap::group_kind(), &roots, Default::default()).await.unwrap();
-        let renewed = Published { authority: "OTHER".to_owned(), ..published };
+        let renewed = Published { authority: "PEM\nRENEWED".to_owned() };
         let gone = cache.wait_for(snapshot.revision().next()).await;
         let written = renewed.write(&objects, &gone).await.unwrap();
         let snapshot = cache.wait_for(written).await;
         for namespace in [NAMESPACE, "shop"] {
             let found =
                 snapshot.get::<ConfigMap>(&ObjectKey::namespaced(namespace, ROOTS)).unwrap();
-            assert_eq!(found.data.as_ref().unwrap()["ca.crt"], "OTHER");
+            assert_eq!(found.data.as_ref().unwrap()["ca.crt"], "PEM\nRENEWED");
         }
+        let kept = published.write(&objects, &snapshot).await.unwrap();
+        assert_eq!(kept, snapshot.revision(), "a server that started earlier does not undo that");
     }
 }

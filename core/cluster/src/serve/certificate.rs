@@ -3,8 +3,8 @@
 use super::Cause;
 use super::options::TlsFiles;
 use crate::Error;
-use quorate_server::pki::Pki;
-use quorate_server::{ServerOptions, ServerTls};
+use quorate_server::ServerTls;
+use quorate_server::pki::KeyPair;
 use std::path::Path;
 
 /// A certificate chain, its key and its authority, all in PEM.
@@ -18,10 +18,9 @@ pub(super) struct ServerCertificate {
 
 impl ServerCertificate {
     /// The chain includes the authority's certificate, because joining nodes know only its fingerprint.
-    pub(super) fn of(pki: &Pki) -> Self {
-        let (pair, authority) = (&pki.server, pki.authority.clone());
+    pub(super) fn of(pair: &KeyPair, authority: &str) -> Self {
         let chain = format!("{}\n{authority}", pair.certificate);
-        Self { chain, key: pair.key.clone(), authority: Some(authority) }
+        Self { chain, key: pair.key.clone(), authority: Some(authority.to_owned()) }
     }
 
     /// Reads the files, and checks that certificate and key belong together.
@@ -39,11 +38,9 @@ impl ServerCertificate {
         Ok(read)
     }
 
-    /// Options for a listener with this certificate, which accepts client certificates of the authority in `clients`.
-    pub(super) fn options(&self, clients: &str) -> Result<ServerOptions, Cause> {
-        let clients = Some(clients.as_bytes());
-        let tls = ServerTls::new(self.chain.as_bytes(), self.key.as_bytes(), clients)?;
-        Ok(ServerOptions::new().tls(tls))
+    /// TLS with this certificate, which accepts client certificates of the authority in `clients`.
+    pub(super) fn tls(&self, clients: &str) -> Result<ServerTls, Cause> {
+        Ok(ServerTls::new(self.chain.as_bytes(), self.key.as_bytes(), Some(clients.as_bytes()))?)
     }
 
     /// The certificate whose fingerprint is in join tokens: the authority's, or the last one of the chain.

@@ -7,12 +7,14 @@ use super::Cause;
 use super::certificate::ServerCertificate;
 use super::keys::NodeKeys;
 use super::pods::{LogStream, PodAccess};
+use super::renewal::Issued;
 use crate::{Cluster, Error, NodeEndpoints};
 use async_trait::async_trait;
 use bytes::Bytes;
 use quorate_agent::LogOptions;
 use quorate_api_client::{ClientIdentity, Fingerprint};
 use quorate_executor::{ExecSession, ExecSpec};
+use quorate_seams::Task;
 use quorate_server::PodConnection;
 use quorate_server::access::JoinTokens;
 use quorate_types::ObjectKey;
@@ -39,6 +41,7 @@ struct Joined {
     /// For nodes that may still use the shared secret.
     others: NodeEndpoints,
     tokens: JoinTokens,
+    _renewal: Task<()>,
 }
 
 pub(super) fn nodes(
@@ -47,12 +50,19 @@ pub(super) fn nodes(
 ) -> Result<Option<Arc<dyn PodAccess>>, Cause> {
     let (objects, server) = (cluster.objects(), ClientIdentity::new());
     let clock = objects.seams().clock.clone();
-    let pair = keys.authority()?.node_client(clock.wall())?;
-    server.replace(&pair.certificate, &pair.key)?;
+    let (authority, shown) = (keys.authority()?, server.clone());
+    let issue = move |issued: &Issued| -> Result<(), Cause> {
+        let pair = authority.node_client(issued.at)?;
+        Ok(shown.replace(&pair.certificate, &pair.key)?)
+    };
+    let issued = Issued { at: clock.wall(), names: Vec::new() };
+    issue(&issued)?;
+    let renewal =
+        issued.renew("the certificate for requests to nodes", clock.clone(), Vec::new, issue);
     let others = NodeEndpoints::new(cluster.cache().clone(), clock, keys.secret.as_str());
     let others = others.with_certificate(server);
     let (certified, tokens) = (others.clone().without_secret(), JoinTokens::new(objects.clone()));
-    Ok(Some(Arc::new(Joined { certified, others, tokens })))
+    Ok(Some(Arc::new(Joined { certified, others, tokens, _renewal: renewal })))
 }
 
 impl Joined {

@@ -4,17 +4,20 @@
 //! processes must share the authority, the key that signs tokens of service accounts, and the join secret; these are in
 //! the store, at a key that the API cannot read. So a user who may read every Secret still cannot issue certificates.
 
+use super::certificate::ServerCertificate;
+use super::renewal::Issued;
 use super::{Cause, JOIN_TOKEN};
 use crate::Error;
-use crate::common::read_or_make;
+use crate::common::{read_or_make, renew_authority};
 use quorate_resources::Objects;
-use quorate_seams::Seams;
+use quorate_seams::{Seams, SharedClock, Task};
 use quorate_server::access::{JoinTokens, User};
-use quorate_server::pki::{Authority, Pki, PkiError};
+use quorate_server::pki::{Authority, KeyPair, Pki, PkiError, write_private};
+use quorate_server::{Kubeconfig, KubeconfigUser, ServerTls};
 use quorate_store::{Compare, Txn};
 use serde::{Deserialize, Serialize};
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The key in the store. It is named after the program that first used it.
 const KEY: &str = "/quorate/mini-kube/credentials";
@@ -23,8 +26,10 @@ const KEY: &str = "/quorate/mini-kube/credentials";
 pub(super) struct Keys {
     pub(super) pki: Pki,
     pub(super) nodes: NodeKeys,
-    /// Whether they come from the store.
-    common: bool,
+    /// When the certificates were issued, and the hosts in that of the server.
+    issued: Issued,
+    /// The directory of their files; `None` if they come from the store.
+    dir: Option<PathBuf>,
 }
 
 /// The credentials by which servers and nodes recognize each other.
@@ -55,7 +60,8 @@ impl Keys {
     /// Reads the keys from a data directory, or creates them at the first start. `hosts` are the server's names and
     /// addresses.
     pub(super) fn of_directory(dir: &Path, hosts: &[String], seams: &Seams) -> Result<Self, Cause> {
-        let pki = Pki::open(&dir.join("pki"), hosts, seams.clock.wall())?;
+        let issued = Issued { at: seams.clock.wall(), names: hosts.to_vec() };
+        let pki = Pki::open(&dir.join("pki"), hosts, issued.at)?;
         let path = dir.join(JOIN_TOKEN);
         let token = match std::fs::read_to_string(&path) {
             Err(source) if source.kind() != ErrorKind::NotFound => {
@@ -68,30 +74,69 @@ impl Keys {
         let secret = secret.unwrap_or_else(|| new_secret(seams));
         let authority = Pki::authority_in(&dir.join("pki"))?;
         let authority = [authority.certificate().to_owned(), authority.key()];
-        Ok(Self { pki, nodes: NodeKeys { secret, authority }, common: false })
+        Ok(Self { pki, nodes: NodeKeys { secret, authority }, issued, dir: Some(dir.join("pki")) })
     }
 
     /// Reads the shared keys from the store, or creates them if this server is the first, and issues a certificate for
     /// this server.
     pub(super) async fn of_cluster(objects: &Objects, hosts: &[String]) -> Result<Self, Cause> {
+        renew_authority(objects, KEY).await?;
         let common = Common::read(objects).await?;
         let now = objects.seams().clock.wall();
         let authority = Authority::from_pem(&common.authority, &common.authority_key)?;
-        let admin = User::new("system:admin").with_group("system:masters");
         let pki = Pki {
             server: authority.server(hosts, now)?,
-            admin: authority.client(&admin, now)?,
+            admin: authority.client(&admin(), now)?,
             authority: common.authority.clone(),
             account_key: common.account_key.clone(),
         };
-        Ok(Self { pki, nodes: common.of_nodes(), common: true })
+        let issued = Issued { at: now, names: hosts.to_vec() };
+        Ok(Self { pki, nodes: common.of_nodes(), issued, dir: None })
+    }
+
+    /// Keeps the server's certificate valid for its present hosts, until the task is dropped.
+    pub(super) fn renew_server(
+        &self,
+        tls: ServerTls,
+        clock: SharedClock,
+        hosts: impl FnMut() -> Vec<String> + Send + 'static,
+    ) -> Result<Task<()>, Cause> {
+        let (authority, dir) = (self.nodes.authority()?, self.dir.clone());
+        let issue = move |next: &Issued| {
+            let (pair, trusted) =
+                (authority.server(&next.names, next.at)?, authority.certificate());
+            tls.replace(&ServerCertificate::of(&pair, trusted).tls(trusted)?);
+            save(dir.as_deref(), "server", &pair)
+        };
+        Ok(self.issued.clone().renew("the server's certificate", clock, hosts, issue))
+    }
+
+    /// Keeps the administrator's certificate valid, and the kubeconfig up to date, until the task is dropped.
+    /// `kubeconfig` creates one without a user for a URL.
+    pub(super) fn renew_admin(
+        &self,
+        path: Option<PathBuf>,
+        clock: SharedClock,
+        mut url: impl FnMut() -> String + Send + 'static,
+        kubeconfig: impl Fn(&str) -> Kubeconfig + Send + 'static,
+    ) -> Result<Task<()>, Cause> {
+        let (authority, dir) = (self.nodes.authority()?, self.dir.clone());
+        let issue = move |next: &Issued| -> Result<(), Cause> {
+            let pair = authority.client(&admin(), next.at)?;
+            save(dir.as_deref(), "admin", &pair)?;
+            let Some(path) = &path else { return Ok(()) };
+            let config = kubeconfig(&next.names[0]).user(KubeconfigUser::Certificate(pair));
+            Ok(config.write(path).map_err(|source| Error::Io { path: path.clone(), source })?)
+        };
+        let issued = Issued { at: self.issued.at, names: vec![url()] };
+        Ok(issued.renew("the administrator's kubeconfig", clock, move || vec![url()], issue))
     }
 
     /// Registers the secret as a join token. If an administrator has revoked it, a new one is created.
     pub(super) async fn share(&mut self, objects: &Objects) -> Result<(), Cause> {
         let tokens = JoinTokens::new(objects.clone());
         while !tokens.share(&self.nodes.secret).await? {
-            self.nodes.secret = match self.common {
+            self.nodes.secret = match self.dir.is_none() {
                 true => Common::renewed(objects, &self.nodes.secret).await?.node_secret,
                 false => new_secret(objects.seams()),
             };
@@ -103,6 +148,20 @@ impl Keys {
 /// The credentials for nodes that have joined any of the servers.
 pub(super) async fn of_nodes(objects: &Objects) -> Result<NodeKeys, Cause> {
     Ok(Common::read(objects).await?.of_nodes())
+}
+
+fn admin() -> User {
+    User::new("system:admin").with_group("system:masters")
+}
+
+/// Replaces the files of a certificate, if there is a directory for them.
+fn save(dir: Option<&Path>, name: &str, pair: &KeyPair) -> Result<(), Cause> {
+    let Some(dir) = dir else { return Ok(()) };
+    for (ending, text) in [("key", &pair.key), ("crt", &pair.certificate)] {
+        let path = dir.join(name).with_extension(ending);
+        write_private(&path, text.as_bytes()).map_err(|source| Error::Io { path, source })?;
+    }
+    Ok(())
 }
 
 fn new_secret(seams: &Seams) -> String {

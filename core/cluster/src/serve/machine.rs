@@ -9,18 +9,20 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 pub(super) struct Machine {
     /// The addresses of all interfaces except loopback; those in the network of the default gateway come first.
     addresses: Vec<IpAddr>,
+    has_gateway: bool,
     name: Option<String>,
 }
 
 impl Machine {
     pub(super) fn read() -> Self {
         let read = |file| fs::read_to_string(file).unwrap_or_default();
-        let mut addresses = v4(&read("/proc/net/fib_trie"), gateway(&read("/proc/net/route")));
+        let gateway = gateway(&read("/proc/net/route"));
+        let mut addresses = v4(&read("/proc/net/fib_trie"), gateway);
         addresses.extend(v6(&read("/proc/net/if_inet6")));
         let name = read("/proc/sys/kernel/hostname").trim().to_owned();
         let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.');
         let name = Some(name).filter(|name| !name.is_empty() && name.bytes().all(plain));
-        Self { addresses, name }
+        Self { addresses, has_gateway: gateway.is_some(), name }
     }
 
     /// All addresses, and the host name.
@@ -30,11 +32,42 @@ impl Machine {
 }
 
 /// The address at which other machines reach a listener: the address itself, unless it is a wildcard.
-pub(crate) fn reachable(listening: IpAddr) -> IpAddr {
-    if !listening.is_unspecified() {
-        return listening;
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Reachable {
+    address: IpAddr,
+    is_wildcard: bool,
+    /// Whether the address was chosen without a default route, as before DHCP has answered.
+    is_provisional: bool,
+}
+
+impl Reachable {
+    pub(crate) fn new(listening: IpAddr) -> Self {
+        let is_wildcard = listening.is_unspecified();
+        let mut reachable = Self { address: listening, is_wildcard, is_provisional: true };
+        reachable.current();
+        reachable
     }
-    Machine::read().addresses.first().copied().unwrap_or(Ipv4Addr::LOCALHOST.into())
+
+    /// The address that was found last.
+    pub(crate) fn last(&self) -> IpAddr {
+        self.address
+    }
+
+    /// The address now. It stays the same for as long as the machine has it.
+    pub(crate) fn current(&mut self) -> IpAddr {
+        if self.is_wildcard {
+            self.follow(&Machine::read());
+        }
+        self.address
+    }
+
+    fn follow(&mut self, machine: &Machine) {
+        let is_outdated = self.is_provisional && machine.has_gateway;
+        if is_outdated || !machine.addresses.contains(&self.address) {
+            self.address = machine.addresses.first().copied().unwrap_or(Ipv4Addr::LOCALHOST.into());
+            self.is_provisional = !machine.has_gateway;
+        }
+    }
 }
 
 /// The gateway of the default route.
@@ -91,6 +124,24 @@ mod tests {
         assert_eq!(found[0], "192.168.7.20");
         assert_eq!(found.len(), 3, "{found:?}");
         assert!(v4("", None).is_empty());
+    }
+
+    #[test]
+    fn a_listener_moves_to_another_address_only_if_it_has_to() {
+        let address = Ipv4Addr::UNSPECIFIED.into();
+        let mut reachable = Reachable { address, is_wildcard: true, is_provisional: true };
+        for (addresses, has_gateway, expected) in [
+            (vec![], false, "127.0.0.1"),
+            (vec!["10.20.1.1"], false, "10.20.1.1"),
+            (vec!["192.168.7.20", "10.20.1.1"], true, "192.168.7.20"),
+            (vec!["192.168.7.2", "192.168.7.20"], true, "192.168.7.20"),
+            (vec!["10.20.1.1", "192.168.7.20"], false, "192.168.7.20"),
+            (vec!["192.168.7.21", "10.20.1.1"], true, "192.168.7.21"),
+        ] {
+            let addresses = addresses.iter().map(|address: &&str| address.parse().unwrap());
+            reachable.follow(&Machine { addresses: addresses.collect(), has_gateway, name: None });
+            assert_eq!(reachable.last().to_string(), expected);
+        }
     }
 
     #[test]

@@ -30,6 +30,7 @@ mod metrics;
 mod network;
 mod options;
 mod pods;
+pub(crate) mod renewal;
 mod served;
 mod socket;
 #[cfg(feature = "raft")]
@@ -42,6 +43,7 @@ use crate::control_plane::PodApi;
 use crate::{Cluster, Error};
 use certificate::ServerCertificate;
 use keys::{Keys, NodeKeys};
+use machine::Reachable;
 use metrics::ClusterMetrics;
 use network::NetworkPaths;
 use options::TlsSource;
@@ -203,21 +205,35 @@ impl Entrance {
         let key = Some(keys.pki.account_key.as_str());
         let pods = PodApi::open(cluster, api.clone(), beside(at), key).await?;
         let api = api.with_access(access);
-        let certificate = self.given.unwrap_or_else(|| ServerCertificate::of(&keys.pki));
-        let listening = options.limited(certificate.options(&keys.pki.authority)?);
+        let (clock, is_own) = (&objects.seams().clock, self.given.is_none());
+        let own = || ServerCertificate::of(&keys.pki.server, &keys.pki.authority);
+        let certificate = self.given.unwrap_or_else(own);
+        let tls = certificate.tls(&keys.pki.authority)?;
         let join_token = join::token(&keys.nodes.secret, &certificate)?;
 
-        let url = options.url("https", at);
-        let mut kubeconfig = Kubeconfig::new(&options.cluster_name, &url)
-            .user(KubeconfigUser::Certificate(keys.pki.admin));
-        if let Some(authority) = certificate.authority {
-            kubeconfig = kubeconfig.authority(authority);
+        let (settings, mut address) = (options.clone(), Reachable::new(at.ip()));
+        let mut url = move || settings.url("https", SocketAddr::new(address.current(), at.port()));
+        let (name, path) = (options.cluster_name.clone(), options.kubeconfig_in(&self.home));
+        let config_of = move |url: &str| match &certificate.authority {
+            Some(authority) => Kubeconfig::new(&name, url).authority(authority.as_str()),
+            None => Kubeconfig::new(&name, url),
+        };
+        let first = url();
+        let kubeconfig =
+            config_of(&first).user(KubeconfigUser::Certificate(keys.pki.admin.clone()));
+        let mut renewals = vec![keys.renew_admin(path.clone(), clock.clone(), url, config_of)?];
+        if is_own {
+            let settings = options.clone();
+            let hosts = move || settings.certified_hosts(at);
+            renewals.push(keys.renew_server(tls.clone(), clock.clone(), hosts)?);
         }
+        let listening = options.limited(ServerOptions::new().tls(tls));
         let server = Server::on(api, self.socket.listen()?, listening)?;
-        Served::new(server, url)
+        Served::new(server, first)
             .for_pods(pods)
+            .renewed_by(renewals)
             .joined_by(join_token, self.home.dir.as_deref())?
-            .announced(&kubeconfig, options.kubeconfig_in(&self.home))
+            .announced(&kubeconfig, path)
     }
 }
 

@@ -89,7 +89,7 @@ impl Paths for NetworkPaths {
 
     async fn answer(&self, request: PathRequest<'_>) -> PathReply {
         match request.method {
-            "GET" => PathReply::lasting(lines(self.known(), Arc::clone(&self.clock))),
+            "GET" => PathReply::watch(lines(self.known(), Arc::clone(&self.clock))),
             _ => PathReply::refused(405, format!("{PATH} supports only GET")),
         }
     }

@@ -1,7 +1,7 @@
 //! Settings of the API server: address, TLS, authentication, audit log.
 
 use super::Home;
-use super::machine::{Machine, reachable};
+use super::machine::{Machine, Reachable};
 use quorate_server::ServerOptions;
 use quorate_server::access::Authenticator;
 use quorate_server::audit::AuditLog;
@@ -35,7 +35,7 @@ pub struct ServeOptions {
 /// The source of the server's certificate.
 #[derive(Clone, Debug)]
 pub(super) enum TlsSource {
-    /// Made by the cluster's own authority at every start.
+    /// Made by the cluster's own authority at every start, and renewed while the server runs.
     Own,
     /// Read from files.
     Files(TlsFiles),
@@ -181,7 +181,7 @@ impl ServeOptions {
 
     /// The URL at which clients find the server.
     pub(super) fn url(&self, scheme: &str, at: SocketAddr) -> String {
-        let at = SocketAddr::new(reachable(at.ip()), at.port());
+        let at = SocketAddr::new(Reachable::new(at.ip()).last(), at.port());
         match self.hosts.first() {
             None => format!("{scheme}://{at}"),
             Some(host) if host.contains(':') => format!("{scheme}://[{host}]:{}", at.port()),

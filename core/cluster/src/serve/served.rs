@@ -4,6 +4,7 @@ use super::join::JoinToken;
 use super::{Cause, JOIN_TOKEN};
 use crate::control_plane::PodApi;
 use crate::{Cluster, Error};
+use quorate_seams::Task;
 use quorate_server::pki::write_private;
 use quorate_server::{Kubeconfig, Server};
 use std::net::SocketAddr;
@@ -18,16 +19,22 @@ pub(crate) struct Served {
     #[cfg_attr(not(feature = "worker"), allow(dead_code, reason = "no node can use it"))]
     join_token: Option<JoinToken>,
     /// Pods have a listener of their own.
-    _pods: Option<PodApi>,
+    pods: Option<PodApi>,
+    /// The tasks that renew certificates.
+    _renewals: Vec<Task<()>>,
 }
 
 impl Served {
     pub(super) fn new(server: Server, url: String) -> Self {
-        Self { server, url, kubeconfig: None, join_token: None, _pods: None }
+        Self { server, url, kubeconfig: None, join_token: None, pods: None, _renewals: Vec::new() }
     }
 
     pub(super) fn for_pods(self, pods: PodApi) -> Self {
-        Self { _pods: Some(pods), ..self }
+        Self { pods: Some(pods), ..self }
+    }
+
+    pub(super) fn renewed_by(self, renewals: Vec<Task<()>>) -> Self {
+        Self { _renewals: renewals, ..self }
     }
 
     /// Writes the kubeconfig.
@@ -60,7 +67,12 @@ impl Served {
 
     /// Stops the server once pending requests are answered.
     pub(crate) async fn stop(self) {
-        self.server.stop().await;
+        let pods = async {
+            if let Some(pods) = self.pods {
+                pods.stop().await;
+            }
+        };
+        tokio::join!(pods, self.server.stop());
     }
 }
 
@@ -71,7 +83,7 @@ impl Cluster {
         self.served.as_ref().map(|served| served.server.address())
     }
 
-    /// The URL of the API, as in the kubeconfig.
+    /// The URL of the API, as in the kubeconfig at the start.
     #[must_use]
     pub fn api_url(&self) -> Option<&str> {
         self.served.as_ref().map(|served| served.url.as_str())

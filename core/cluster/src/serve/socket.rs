@@ -40,7 +40,14 @@ impl Socket {
                 Err(error) => failure = error,
             }
         }
-        Err(Error::Serve { address: address.to_owned(), source: failure.into() })
+        let source = match failure.kind() {
+            io::ErrorKind::AddrNotAvailable => format!(
+                "{failure}: this machine does not have that address; serve at its present one, or at 0.0.0.0 for all"
+            )
+            .into(),
+            _ => failure.into(),
+        };
+        Err(Error::Serve { address: address.to_owned(), source })
     }
 
     fn take(address: SocketAddr) -> io::Result<Self> {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! GET  /maintenance/members   who belongs to the store            GET  /maintenance/store    space and alarms
-//! GET  /maintenance/backup    a backup, and its length in 8 bytes (little-endian): what ends without has failed
+//! GET  /maintenance/backup    a backup, and its length in 8 bytes (little-endian); aborted if it fails
 //! POST /maintenance/…         what changes something, with its arguments as JSON
 //! ```
 //!
@@ -14,9 +14,9 @@ use crate::maintenance::{Maintenance, Upkeep};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
-use futures::stream::{BoxStream, unfold};
+use futures::stream::{BoxStream, once, unfold};
 use quorate_member::Role;
-use quorate_seams::{Task, spawn};
+use quorate_seams::spawn;
 use quorate_server::{PathReply, PathRequest, Paths};
 use serde_json::{Value, json};
 use std::io::{self, Write};
@@ -46,7 +46,7 @@ impl Paths for UpkeepPaths {
             ("GET", "members") => Ok(Box::pin(members(&maintenance)).await),
             ("GET", "store") => Box::pin(store(&maintenance)).await,
             ("GET", "backup") => match maintenance.check_copyable().await {
-                Ok(()) => return PathReply::stream(backup(self.0.clone())),
+                Ok(()) => return PathReply::try_stream(backup(self.0.clone())),
                 Err(error) => Err(error),
             },
             ("POST", action) => match Box::pin(act(&maintenance, action, request.body)).await {
@@ -157,19 +157,19 @@ impl Write for Pieces {
 }
 
 /// Creates a backup while the client downloads it.
-fn backup(upkeep: Upkeep) -> BoxStream<'static, Bytes> {
+fn backup(upkeep: Upkeep) -> BoxStream<'static, io::Result<Bytes>> {
     let (to, from) = mpsc::channel(PIECES);
     let making = spawn(async move {
-        let pieces = Pieces { buffer: Vec::with_capacity(PIECE), to: to.clone() };
+        let pieces = Pieces { buffer: Vec::with_capacity(PIECE), to };
         match upkeep.maintenance().backup_to(pieces).await {
-            // This fails only if the client has disconnected.
-            Ok((_, bytes)) => drop(to.send(bytes.to_le_bytes().to_vec().into()).await),
-            Err(error) => tracing::warn!(%error, "backup failed"),
+            Ok((_, length)) => Ok(Bytes::copy_from_slice(&length.to_le_bytes())),
+            Err(error) => {
+                tracing::warn!(%error, "backup failed");
+                Err(io::Error::other(error.to_string()))
+            }
         }
     });
-    let next = |(mut from, making): (mpsc::Receiver<Bytes>, Task<()>)| async move {
-        let piece = from.recv().await?;
-        Some((piece, (from, making)))
-    };
-    unfold((from, making), next).boxed()
+    let pieces = unfold(from, |mut from| async move { Some((Ok(from.recv().await?), from)) });
+    let panicked = || Err(io::Error::other("the backup panicked"));
+    pieces.chain(once(async move { making.join().await.unwrap_or_else(panicked) })).boxed()
 }

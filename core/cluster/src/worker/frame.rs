@@ -105,10 +105,11 @@ async fn write_one(to: &mut (impl AsyncWrite + Unpin), letter: u8, piece: &[u8])
 
 async fn read(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<(u8, Bytes)>> {
     let mut head = [0; 5];
-    match from.read_exact(&mut head).await {
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
-        read => drop(read?),
+    // A connection that is lost, rather than closed by TLS, is an error even between two frames.
+    if from.read(&mut head[..1]).await? == 0 {
+        return Ok(None);
     }
+    from.read_exact(&mut head[1..]).await?;
     let [letter, length @ ..] = head;
     let length = usize::try_from(u32::from_be_bytes(length)).unwrap_or(usize::MAX);
     if length > LARGEST {
@@ -154,7 +155,7 @@ mod tests {
 
     #[tokio::test]
     async fn what_is_no_frame_is_an_error() {
-        for bytes in [&b"?\0\0\0\0"[..], b"s\0\0\0\x01a", b"i\xff\0\0\0", b"i\0\0\0\x02a"] {
+        for bytes in [&b"?\0\0\0\0"[..], b"s\0\0\0\x01a", b"i\xff\0\0\0", b"i\0\0\0\x02a", b"i\0"] {
             assert!(ServerFrame::read(&mut &*bytes).await.is_err(), "{bytes:?}");
         }
     }

@@ -8,6 +8,8 @@ mod admin;
 #[cfg(all(feature = "process", feature = "raft"))]
 mod autoscaling;
 mod builder;
+#[cfg(all(feature = "raft", feature = "server", feature = "worker"))]
+mod clock;
 #[cfg(all(feature = "process", feature = "raft"))]
 mod drivers;
 #[cfg(all(feature = "process", feature = "raft", feature = "server", feature = "worker"))]

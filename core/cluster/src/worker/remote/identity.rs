@@ -34,8 +34,8 @@ const SIGNER: &str = "kubernetes.io/kube-apiserver-client-kubelet";
 
 /// Certificates are valid for a year, and are renewed when a fifth of that is left.
 const LEFT: Duration = Duration::from_secs(73 * 86_400);
-/// Interval of the checks whether the certificate must be renewed.
-const LOOK: Duration = Duration::from_secs(3_600);
+/// Interval of the checks whether the certificate must be renewed. It is short because the clock may be set.
+const LOOK: Duration = Duration::from_secs(30);
 /// Pause between two attempts to get a certificate.
 const RETRY: Duration = Duration::from_secs(1);
 /// The same for a node that can work without: it has a certificate, or uses the shared secret of earlier releases.
