@@ -41,7 +41,8 @@ pub enum Error {
     /// Bytes that were once durable are wrong or gone. Nothing was overwritten.
     #[error(
         "log is damaged: {} at byte {offset}: {reason}; acknowledged entries may be lost, so keep the \
-         files for diagnosis and replace this member with a new one that has an empty directory",
+         files for diagnosis and replace this member with a new one that has an empty directory \
+         (`member replace`, or `member remove` and `member add`)",
         path.display()
     )]
     Damaged {
@@ -54,9 +55,9 @@ pub enum Error {
     },
     /// The log belongs to another cluster or member. Nothing was overwritten.
     #[error(
-        "{} belongs to cluster {:016x} member {}, not to cluster {:016x} member {}: \
+        "{} belongs to cluster {:016x} member {:x}, not to cluster {:016x} member {:x}: \
          start with the right data directory",
-        path.display(), found.cluster.0, found.member, expected.cluster.0, expected.member
+        path.display(), found.cluster.0, found.member.0, expected.cluster.0, expected.member.0
     )]
     Foreign {
         /// The segment whose header names another owner or format.

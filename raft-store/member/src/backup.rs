@@ -164,7 +164,7 @@ fn fill<T>(
     fill: impl FnOnce(&Mvcc, &DataDir) -> Result<(T, Restored), Error>,
 ) -> Result<T, Error> {
     if !to.members.iter().any(|member| member.id == to.id) {
-        let reason = format!("members do not contain member {} itself: add it", to.id);
+        let reason = format!("members do not contain member {:x} itself: add it", to.id.0);
         return Err(Error::Options { reason });
     }
     // The directory may be the mount point of a dedicated disk, which has `lost+found` in it.

@@ -1,7 +1,8 @@
 //! The data directory: which member owns it, and the lock that keeps it to one process.
 //!
 //! Layout: `identity` (text: format, cluster, member, whether it never forms a cluster, and whether
-//! there has been a log), `lock`, `log/`, `state/`, `transfer/`.
+//! there has been a log), `lock`, `log/`, `state/`, `transfer/`, and after a rebuild
+//! `damaged-state/`.
 //! Invariants: a directory that belongs to another member or has an unknown format is left
 //! untouched; only the owning user can read a member's files, including those of earlier releases;
 //! a member whose log is missing does not start; one that was to join a cluster forms none.

@@ -36,8 +36,8 @@ pub enum Error {
     },
     /// The directory belongs to another member. Nothing in it was changed.
     #[error(
-        "data directory {} belongs to member {found_member} of cluster {found_cluster}, not to member {member} of cluster {cluster}: choose another directory, or give the member its own cluster and id",
-        path.display()
+        "data directory {} belongs to member {:x} of cluster {found_cluster}, not to member {:x} of cluster {cluster}: choose another directory, or give the member its own cluster and id",
+        path.display(), found_member.0, member.0
     )]
     Foreign {
         /// The directory.
@@ -63,7 +63,7 @@ pub enum Error {
     },
     /// The directory holds data but no valid owner, or its contents are inconsistent. Nothing in it
     /// was changed.
-    #[error("data directory {} is damaged: {reason}; choose another directory, or remove it and let the member catch up from the others", path.display())]
+    #[error("data directory {} is damaged: {reason}; choose another directory, or replace the member (`member replace`, or `member remove` and `member add`) and start it with an empty one", path.display())]
     Damaged {
         /// The directory.
         path: PathBuf,
@@ -113,6 +113,16 @@ pub enum Error {
     /// Consensus cannot start.
     #[error(transparent)]
     Consensus(#[from] quorate_raft::Error),
+    /// The state is damaged and cannot be rebuilt. Its files were not changed.
+    #[error("state in {} is damaged: {damage}; the member cannot rebuild it: {source}", path.display())]
+    StateLost {
+        /// The state directory.
+        path: PathBuf,
+        /// What is wrong with it.
+        damage: String,
+        /// Why it cannot be rebuilt, and what to do.
+        source: quorate_raft::Error,
+    },
 }
 
 impl Error {

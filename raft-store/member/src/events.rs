@@ -1,7 +1,7 @@
 //! Log lines for operators: changes of leader, membership, peers, quorum and alarms.
 //!
 //! A task follows consensus and state. Lines use etcd's wording where it has one, so that existing
-//! log-matching rules keep working.
+//! log-matching rules keep working; the names of members follow at the end.
 //!
 //! Invariants: one line per change, and none without a change. Only the leader knows which members
 //! respond, so only its log reports peers and the quorum; a follower reports that it lost its
@@ -112,7 +112,7 @@ fn write(line: Line) {
 /// The log lines for what has changed.
 fn changes(own: MemberId, before: &Situation, now: &Situation) -> Vec<Line> {
     let mut lines = Vec::new();
-    lines.extend(of_leader(own, &before.leadership, &now.leadership));
+    lines.extend(of_leader(own, before, now));
     // The first observation is the initial state, not a change.
     if !before.members.is_empty() {
         of_members(before, now, &mut lines);
@@ -122,11 +122,11 @@ fn changes(own: MemberId, before: &Situation, now: &Situation) -> Vec<Line> {
         _ => "unknown",
     };
     for alarm in now.alarms.difference(&before.alarms) {
-        let text = format!("alarm {} raised by member {}", kind(alarm), Hex(alarm.member));
+        let text = format!("alarm {} raised by member {}", kind(alarm), now.label(alarm.member));
         lines.push(Line::Warning(text));
     }
     for alarm in before.alarms.difference(&now.alarms) {
-        let text = format!("alarm {} of member {} disarmed", kind(alarm), Hex(alarm.member));
+        let text = format!("alarm {} of member {} disarmed", kind(alarm), now.label(alarm.member));
         lines.push(Line::Info(text));
     }
     if now.leadership.leader == Some(own) {
@@ -135,57 +135,64 @@ fn changes(own: MemberId, before: &Situation, now: &Situation) -> Vec<Line> {
     lines
 }
 
-fn of_leader(own: MemberId, before: &Leadership, now: &Leadership) -> Option<Line> {
+fn of_leader(own: MemberId, before: &Situation, all: &Situation) -> Option<Line> {
+    let (before, now) = (&before.leadership, &all.leadership);
     if let (None, Some(reason)) = (&before.failed, &now.failed) {
         return Some(Line::Error(format!(
-            "{} no longer takes part in consensus: {reason}",
-            Hex(own)
+            "member {} no longer takes part in consensus: {reason}",
+            all.label(own)
         )));
     }
     let (own, term) = (Hex(own), now.term);
     match (before.leader, now.leader) {
         (None, None) => None,
-        (Some(old), None) => {
-            Some(Line::Warning(format!("raft.node: {own} lost leader {} at term {term}", Hex(old))))
-        }
-        (Some(old), Some(new)) if old != new => Some(Line::Info(format!(
-            "raft.node: {own} changed leader from {} to {} at term {term}",
+        (Some(old), None) => Some(Line::Warning(format!(
+            "raft.node: {own} lost leader {} at term {term}{}",
             Hex(old),
-            Hex(new)
+            all.named(old)
+        ))),
+        (Some(old), Some(new)) if old != new => Some(Line::Info(format!(
+            "raft.node: {own} changed leader from {} to {} at term {term}{}",
+            Hex(old),
+            Hex(new),
+            all.named(new)
         ))),
         (Some(_), Some(_)) if before.term == term => None,
-        (_, Some(new)) => {
-            Some(Line::Info(format!("raft.node: {own} elected leader {} at term {term}", Hex(new))))
-        }
+        (_, Some(new)) => Some(Line::Info(format!(
+            "raft.node: {own} elected leader {} at term {term}{}",
+            Hex(new),
+            all.named(new)
+        ))),
     }
 }
 
 fn of_members(before: &Situation, now: &Situation, lines: &mut Vec<Line>) {
     for (id, member) in &now.members {
-        let (id, addr) = (Hex(*id), &member.addr);
+        let (id, addr, name) = (Hex(*id), &member.addr, now.named(*id));
         let text = match before.members.get(&member.id) {
             None => format!("added member {id} [{addr}]"),
             Some(old) if old.role == Role::Learner && member.role == Role::Voter => {
-                format!("promoted member {id}: it has a vote")
+                format!("promoted member {id}: it has a vote{name}")
             }
-            Some(old) if old.addr != *addr => format!("updated member {id} to [{addr}]"),
+            Some(old) if old.addr != *addr => format!("updated member {id} to [{addr}]{name}"),
             Some(_) => continue,
         };
         lines.push(Line::Info(text));
     }
     for id in before.members.keys().filter(|id| !now.members.contains_key(id)) {
-        lines.push(Line::Warning(format!("removed member {}", Hex(*id))));
+        lines.push(Line::Warning(format!("removed member {}", before.label(*id))));
     }
 }
 
 fn of_peers(before: &Situation, now: &Situation, lines: &mut Vec<Line>) {
     for id in now.silent.difference(&before.silent) {
-        let text = format!("peer {} became inactive: it does not respond", Hex(*id));
+        let text =
+            format!("peer {} became inactive: it does not respond{}", Hex(*id), now.named(*id));
         lines.push(Line::Warning(text));
     }
     let back = before.silent.difference(&now.silent);
     for id in back.filter(|id| now.members.contains_key(id)) {
-        lines.push(Line::Info(format!("peer {} became active", Hex(*id))));
+        lines.push(Line::Info(format!("peer {} became active{}", Hex(*id), now.named(*id))));
     }
     match (before.has_quorum(), now.has_quorum()) {
         (true, false) => {
@@ -198,6 +205,16 @@ fn of_peers(before: &Situation, now: &Situation, lines: &mut Vec<Line>) {
 }
 
 impl Situation {
+    fn label(&self, id: MemberId) -> String {
+        self.members.get(&id).map_or_else(|| Hex(id).to_string(), ClusterMember::label)
+    }
+
+    /// The end of a line in etcd's wording, which has no place for a name.
+    fn named(&self, id: MemberId) -> String {
+        let named = self.members.get(&id).filter(|member| !member.name.is_empty());
+        named.map(|member| format!(" ({} is {})", Hex(id), member.name)).unwrap_or_default()
+    }
+
     /// Whether a majority of the voters responds, as far as this member knows.
     fn has_quorum(&self) -> bool {
         let voters = || self.members.values().filter(|member| member.role == Role::Voter);
@@ -278,6 +295,22 @@ mod tests {
         assert_eq!(told(&one, &two), "I peer c became active; I the quorum is back");
         let deposed = told(&one, &led(Some(0xb), 3));
         assert!(!deposed.contains("peer"), "others know better: {deposed}");
+    }
+
+    #[test]
+    fn members_are_named_once_they_have_published_a_name() {
+        let mut all = led(Some(0xa), 2);
+        for (member, name) in all.members.values_mut().zip(["north", "east", "west"]) {
+            member.name = name.to_owned();
+        }
+        let mut without = Situation { silent: [MemberId(0xb)].into(), ..all.clone() };
+        assert_eq!(
+            told(&all, &without),
+            "W peer b became inactive: it does not respond (b is east)"
+        );
+        without.leadership.failed = Some("its disk broke".to_owned());
+        let failed = told(&all, &without);
+        assert!(failed.starts_with("E member a (north) no longer takes part"), "{failed}");
     }
 
     #[test]

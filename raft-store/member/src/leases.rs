@@ -127,7 +127,7 @@ impl Leases {
             return Attempt::Unknown("a lease id has 8 bytes".to_owned());
         };
         let Some(term) = consensus.confirm_leadership().await else {
-            return Attempt::Refused(format!("member {} does not lead", self.member));
+            return Attempt::Refused(format!("member {:x} does not lead", self.member.0));
         };
         let id = LeaseId(id);
         if method == Method::LeaseKeepAlive
@@ -275,7 +275,7 @@ impl Leases {
             return Attempt::Refused("the new leader has not taken over the leases yet".to_owned());
         };
         let Some(state) = self.state.upgrade() else {
-            return Attempt::Refused(format!("member {} has stopped", self.member));
+            return Attempt::Refused(format!("member {:x} has stopped", self.member.0));
         };
         if let Err(error) = leading.catch_up(&state, now) {
             return Attempt::Unknown(error.to_string());

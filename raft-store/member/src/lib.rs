@@ -5,8 +5,9 @@
 //! services and the control plane are built on it.
 //!
 //! Invariants: an acknowledged write is durable on a quorum and survives any crash of a minority;
-//! an error says whether the request may have taken effect; a data directory that is damaged or
-//! belongs to another member is refused and left untouched.
+//! an error says whether the request may have taken effect; a data directory whose log is damaged or
+//! that belongs to another member is refused and left untouched; a damaged state ends the member,
+//! and is rebuilt when it starts.
 //!
 //! Without the feature `node` there is only [`MemberStore`], the same store without sockets, data
 //! directory and RocksDB, for simulations and for applications that bring their own.
@@ -55,6 +56,8 @@ mod metrics;
 #[cfg(feature = "node")]
 mod options;
 mod read_txn;
+#[cfg(feature = "node")]
+mod rebuild;
 mod request_limit;
 mod reserve;
 mod service;
@@ -65,6 +68,8 @@ mod store;
 mod sweep;
 mod version;
 mod watch_set;
+#[cfg(feature = "node")]
+mod watchdog;
 mod watching;
 
 pub use authorized::Authorized;
@@ -91,7 +96,8 @@ pub use quorate_mvcc::{
     MachineEffects, MachineError, MachineView, Operations, StoredLease,
 };
 pub use quorate_raft::{
-    ClusterMember, Follower, MembershipError, Retention, Role, SnapshotTraffic, Timing,
+    ClusterMember, Follower, LOG_DIRECTIVES, MembershipError, Retention, Role, SnapshotTraffic,
+    Timing,
 };
 pub use space::{Quota, WhenFull};
 pub use watch_set::WatchSet;

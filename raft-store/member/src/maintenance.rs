@@ -33,6 +33,18 @@ impl StateMaintenance {
         swept.await.unwrap_or_else(|| Err(panicked("remove compacted revisions")))
     }
 
+    /// As [`Mvcc::scrub`], on a blocking thread.
+    #[cfg(feature = "node")]
+    pub(crate) async fn scrub(
+        &self,
+        state: Arc<Mvcc>,
+        from: quorate_mvcc::ScrubPosition,
+        bytes: usize,
+    ) -> Result<Option<quorate_mvcc::ScrubPosition>, Error> {
+        let read = blocking(&self.sweeping, state, move |state| state.scrub(from, bytes));
+        read.await.unwrap_or_else(|| Err(panicked("verify its files")))
+    }
+
     /// Waits for the work in progress, which ends soon after [`Mvcc::stop_defragmenting`].
     pub(crate) async fn end(&self) {
         drop(self.defragmenting.lock().await);

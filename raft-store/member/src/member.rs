@@ -5,11 +5,13 @@ use crate::error::Error;
 use crate::measured::{Durations, MeasuredDisk, MeasuredState, MeasuredTransport, Stopwatches};
 use crate::member_store::MemberStore;
 use crate::options::MemberOptions;
+use crate::rebuild::{self, Replacement};
+use crate::watchdog;
 use futures::future::BoxFuture;
 use quorate_log::RaftLog;
-use quorate_mvcc::{HashKv, History, Mvcc, RocksDb, RocksOptions};
+use quorate_mvcc::{HashKv, History, Inspection, Mvcc, RocksDb, RocksOptions};
 use quorate_raft::Parts;
-use quorate_seams::{Seams, spawn_blocking};
+use quorate_seams::{Seams, SharedClock, Task, spawn, spawn_blocking};
 use quorate_store::{SharedStore, Status};
 use quorate_transport::{GrpcTransport, Identity, KeepAlive, Listener, Server};
 use quorate_types::{ClusterId, LogIndex, MemberId, Revision};
@@ -17,6 +19,10 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
+
+/// Bytes of state up to which a start verifies every checksum, which takes a fraction of a second.
+/// The watchdog reads larger states while the member serves.
+const VERIFIED_AT_START: u64 = 64 * 1024 * 1024;
 
 /// One running member of a replicated store. Clones share it. It implements
 /// [`Store`](quorate_store::Store), and every member accepts every request, whichever member leads.
@@ -42,6 +48,7 @@ pub(crate) struct Inner {
 /// What a running member holds open and releases when it stops.
 #[derive(Debug)]
 struct Running {
+    watchdog: Task<()>,
     state: Arc<Mvcc>,
     server: Server,
     dir: DataDir,
@@ -52,10 +59,14 @@ impl Member {
     /// resumes from what the directory holds. Returns before there is a leader; see
     /// [`Member::wait_ready`].
     ///
+    /// A damaged state is moved to `damaged-state` in the directory and rebuilt: from the log if that
+    /// has every entry, otherwise from another member, for which the call waits up to 30 election
+    /// timeouts.
+    ///
     /// # Errors
-    /// The address or the directory is in use; the directory belongs to another member, is damaged
-    /// or was restored from an older copy; or the options are invalid. Nothing has been overwritten
-    /// then.
+    /// The address or the directory is in use; the directory belongs to another member, has a
+    /// damaged log or was restored from an older copy; the state is damaged and cannot be rebuilt;
+    /// or the options are invalid. Nothing has been overwritten then.
     pub async fn start(options: MemberOptions, seams: Seams) -> Result<Self, Error> {
         Self::boxed_start(options, seams).await
     }
@@ -79,13 +90,9 @@ impl Member {
                 .await
                 .map_err(|source| Error::Listen { addr: options.listen, source })?,
         };
-        let opened = options.clone();
-        let within = seams.clone();
-        let opened = spawn_blocking(move || Opened::open(&opened, &within)).await;
-        let opened = opened.ok_or_else(|| Error::Options {
-            reason: "opening the data directory panicked; see the log".to_owned(),
-        })??;
-        Self::assemble(options, seams, listener, opened).await
+        let (opened, within) = (options.clone(), seams.clone());
+        let (opened, found) = blocking(move || Opened::open(&opened, &within)).await?;
+        Self::assemble(options, seams, listener, opened, found).await
     }
 
     async fn assemble(
@@ -93,8 +100,8 @@ impl Member {
         seams: Seams,
         listener: Listener,
         opened: Opened,
+        found: Inspection,
     ) -> Result<Self, Error> {
-        let Opened { dir, log, state, times } = opened;
         let identity = Identity { cluster: options.cluster, member: options.id };
         let keep_alive = KeepAlive {
             interval: options.timing.election_min.max(Duration::from_millis(200)),
@@ -105,18 +112,27 @@ impl Member {
         let transport = GrpcTransport::new(identity, Arc::clone(&clock), keep_alive);
         let transport = transport.with_tls(client_tls).with_addresses(options.addresses.clone());
         let transport = Arc::new(transport);
-        let addr = listener.local_addr();
+        let (addr, state_dir) = (listener.local_addr(), opened.dir.state());
+        let raft = raft_options(&options, addr, &opened.dir);
+        let replacement =
+            rebuild::replacement(&state_dir, found, (&raft, &opened.log), &*transport, &*clock)
+                .await?;
+        let (with, timed) = (options.clone(), Arc::clone(&clock));
+        let open = move || Ok((opened.state(&with, timed, replacement)?, opened));
+        // The directory is bound first, so that a start that fails unlocks it last.
+        let ready = blocking(open).await?;
+        let Opened { dir, log, times } = ready.1;
+        let state = ready.0;
         let measured = Arc::new(MeasuredTransport {
             transport: Arc::clone(&transport) as _,
             clock: Arc::clone(&clock),
             times: Arc::clone(&times),
         });
         let parts = Parts { log, state: Arc::clone(&state), transport: measured, seams };
-        let raft = raft_options(&options, addr, &dir);
         let core = MemberStore::start_within(raft, parts, options.quota_or_default()).await?;
         let server = listener.serve(identity, keep_alive, core.service(), clock);
-        let state_dir = dir.state();
-        let running = Mutex::new(Some(Running { state, server, dir }));
+        let watchdog = spawn(watchdog::run(core.clone()));
+        let running = Mutex::new(Some(Running { watchdog, state, server, dir }));
         let inner = Inner { core, options, addr, state_dir, transport, times, running };
         Ok(Self { inner: Arc::new(inner) })
     }
@@ -177,7 +193,8 @@ impl Member {
     ///
     /// On an error, the process that runs the member should call [`Member::kill`] and exit. After a
     /// failed write or sync the member acknowledges nothing more, and only a restart, which checks
-    /// what is really on disk, can continue.
+    /// what is really on disk, can continue. The same holds for damage in the state, whichever
+    /// request or background work has found it.
     ///
     /// # Errors
     /// The fatal failure that the member met: a failed or full disk, or damaged data.
@@ -290,7 +307,8 @@ impl Member {
 
     /// Stops everything that runs; the directory stays locked until the result is dropped.
     async fn stop(&self, running: Running) -> DataDir {
-        let Running { state, server, dir } = running;
+        let Running { watchdog, state, server, dir } = running;
+        watchdog.stop().await;
         self.inner.transport.disconnect();
         server.stop().await;
         self.inner.core.stop().await;
@@ -318,17 +336,26 @@ fn raft_options(options: &MemberOptions, addr: SocketAddr, dir: &DataDir) -> quo
     }
 }
 
-/// The opened contents of a data directory.
+/// Runs a step of opening the data directory on a thread that may block.
+async fn blocking<T: Send + 'static>(
+    step: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    spawn_blocking(step).await.ok_or_else(|| Error::Options {
+        reason: "opening the data directory panicked; see the log".to_owned(),
+    })?
+}
+
+/// A locked data directory and its opened log.
 struct Opened {
     log: RaftLog,
-    state: Arc<Mvcc>,
     times: Arc<Stopwatches>,
     /// Last, so that a start that is given up unlocks the directory only once all else is closed.
     dir: DataDir,
 }
 
 impl Opened {
-    fn open(options: &MemberOptions, seams: &Seams) -> Result<Self, Error> {
+    /// Opens the directory and the log, and inspects the state.
+    fn open(options: &MemberOptions, seams: &Seams) -> Result<(Self, Inspection), Error> {
         let times = Arc::<Stopwatches>::default();
         let disk = Arc::clone(&seams.disk);
         let (cluster, member) = (options.cluster, options.id);
@@ -337,17 +364,36 @@ impl Opened {
         let path = options.wal_dir.clone().unwrap_or_else(|| dir.log());
         dir.check_log(&disk, &path)?;
         let with = quorate_log::Options { birth: seams.random.next_u64(), ..options.log };
-        let clock = || Arc::clone(&seams.clock);
-        let disk = MeasuredDisk { disk, clock: clock(), times: Arc::clone(&times) };
+        let disk =
+            MeasuredDisk { disk, clock: Arc::clone(&seams.clock), times: Arc::clone(&times) };
         let log = RaftLog::open(Arc::new(disk), &path, identity, with)
             .map_err(|source| Error::Log { path, source })?;
         dir.record_log(&seams.disk)?;
         let path = dir.state();
+        let found = RocksDb::inspect(&path, VERIFIED_AT_START);
+        let found = found.map_err(|source| Error::State { path, source })?;
+        Ok((Self { log, times, dir }, found))
+    }
+
+    /// Opens the state, or a new one in its place.
+    fn state(
+        &self,
+        options: &MemberOptions,
+        clock: SharedClock,
+        replacement: Option<Replacement>,
+    ) -> Result<Arc<Mvcc>, Error> {
+        let path = self.dir.state();
+        if let Some(replacement) = &replacement {
+            replacement.clear(&path)?;
+        }
         let failed = |source| Error::State { path: path.clone(), source };
         let db = RocksDb::open(&path, rocks_options(options)).map_err(failed)?;
-        let db = MeasuredState { db, clock: clock(), times: Arc::clone(&times) };
+        let db = MeasuredState { db, clock, times: Arc::clone(&self.times) };
         let state = Mvcc::open(Arc::new(db), state_options(options)).map_err(failed)?;
-        Ok(Self { dir, log, state, times })
+        if let Some(fetched) = replacement.and_then(|replacement| replacement.fetched) {
+            state.install(&fetched.dir()).map_err(failed)?;
+        }
+        Ok(state)
     }
 }
 

@@ -26,7 +26,7 @@ use quorate_seams::{Seams, TaskSet, spawn_blocking, timeout};
 use quorate_store::{Error, Status, Store};
 use quorate_types::{MemberId, Revision};
 use std::cmp::Reverse;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -54,6 +54,8 @@ pub(crate) struct Inner {
     pub(crate) watches: Watches,
     pub(crate) counters: Counters,
     pub(crate) status: watch::Receiver<Status>,
+    /// Why the member has ended, unless it was stopped.
+    pub(crate) failure: OnceLock<String>,
     log: RaftLog,
     tasks: TaskSet,
     /// `None` once the member has stopped.
@@ -169,6 +171,7 @@ impl MemberStore {
             watches,
             counters: Counters::default(),
             status,
+            failure: OnceLock::new(),
             log,
             tasks,
             state,
@@ -342,7 +345,10 @@ impl Inner {
         let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         match &*state {
             Some(state) => Ok(Arc::clone(state)),
-            None => Err(Error::unavailable("the member has stopped")),
+            None => Err(match self.failure.get() {
+                Some(reason) => Error::Fatal { reason: reason.clone() },
+                None => Error::unavailable("the member has stopped"),
+            }),
         }
     }
 

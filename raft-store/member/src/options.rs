@@ -193,7 +193,7 @@ impl MemberOptions {
     pub(crate) fn check(&self) -> Result<(), Error> {
         let invalid = |reason: String| Err(Error::Options { reason });
         if !self.peers.is_empty() && !self.peers.contains_key(&self.id) {
-            return invalid(format!("peers do not contain member {} itself: add it", self.id));
+            return invalid(format!("peers do not contain member {:x} itself: add it", self.id.0));
         }
         if self.peers.len() > 1 && self.listen.port() == 0 && self.sockets.is_none() {
             return invalid(

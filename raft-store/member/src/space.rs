@@ -83,7 +83,7 @@ impl Inner {
         if let Ok(_one) = self.raising.try_lock() {
             let alarm = Alarm { member: self.options.id, kind: AlarmKind::NoSpace };
             tracing::warn!(
-                member = %alarm.member,
+                member = %format_args!("{:x}", alarm.member.0),
                 "the state exceeds its quota: writes that make it grow are refused"
             );
             self.propose(&Command::Alarm { raise: true, alarm }).await?;

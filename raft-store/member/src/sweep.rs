@@ -41,7 +41,7 @@ pub(crate) async fn drive(state: Weak<Mvcc>, clock: SharedClock, maintenance: St
             }
             Err(error) => Err(error),
         };
-        // Apply runs into the same database error and reports it to waiting requests.
+        // Apply runs into the same error of a write, and the watchdog finds damage.
         if let Err(error) = done {
             tracing::error!(%error, "compaction stopped: cannot remove compacted revisions");
             return;

@@ -48,8 +48,8 @@ pub enum Error {
     },
     /// Stored bytes are invalid.
     #[error(
-        "state is damaged: cannot read {what} at key {key:02x?}; remove the data directory and let \
-         the member catch up from the others"
+        "state is damaged: cannot read {what} at key {key:02x?}; stop the member and remove its \
+         directory `state`: it rebuilds it from its log or from the other members, if there are any"
     )]
     Damaged {
         /// What was read.
@@ -86,6 +86,15 @@ pub enum Error {
     Invariant {
         /// The invariant.
         invariant: &'static str,
+    },
+    /// A file of the database fails its checksum, is missing, or the disk cannot read it.
+    #[error(
+        "state is damaged: {reason}; check the disk and start the member again: it rebuilds its \
+         state from its log or from the other members"
+    )]
+    Corrupt {
+        /// The message of the database, which names the file.
+        reason: String,
     },
 }
 

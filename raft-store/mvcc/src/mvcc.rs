@@ -4,8 +4,10 @@
 //! see (a view of the database, its metadata and the ring) is published after the write, never
 //! before. `stages` has the code that applies entries.
 
+mod health;
 mod stages;
 
+pub use health::ScrubPosition;
 pub use stages::{Announcement, Prepared};
 
 use crate::apply::{self, Growth, attached};

@@ -12,7 +12,10 @@
 //! | `membership` | the members, and changes to them |
 //! | `snapshot` | sends and receives the state |
 //! | `incarnation`, `rollback` | reject a log that was emptied, replaced or rolled back |
+//! | `outages` | logs that another member does not answer |
+//! | `announcement` | follows members to new addresses |
 
+use crate::applier::Fault;
 use crate::bootstrap::bootstrap;
 use crate::error::{Error, start_error};
 use crate::incarnation::LogIncarnation;
@@ -31,7 +34,7 @@ use crate::retention;
 use crate::rollback::{self, RollbackDetector};
 use crate::scratch::Scratch;
 use crate::shared_request::SharedRequest;
-use crate::snapshot::{SnapshotTraffic, Snapshots};
+use crate::snapshot::{Fetches, SnapshotTraffic, Snapshots};
 use crate::sole_leader::SoleLeader;
 use crate::state_handle::{StateHandle, StateReleased};
 use crate::state_machine::StateMachine;
@@ -41,7 +44,7 @@ use crate::types::Raft;
 use futures::future::BoxFuture;
 use quorate_log::RaftLog;
 use quorate_mvcc::Mvcc;
-use quorate_seams::{Seams, TaskSet};
+use quorate_seams::{Seams, TaskSet, spawn_detached};
 use quorate_types::{LogIndex, MemberId, Term};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -81,6 +84,8 @@ pub(crate) struct Inner {
     pub(crate) rollback: Arc<RollbackDetector>,
     pub(crate) lone: Arc<LoneEntries>,
     pub(crate) sole: Arc<SoleLeader>,
+    pub(crate) fetches: Fetches,
+    fault: Fault,
     state_released: StateReleased,
     tasks: TaskSet,
 }
@@ -125,6 +130,7 @@ impl Consensus {
             snapshots: snapshots.clone(),
             rollback: Arc::default(),
             acks: Arc::default(),
+            outages: Arc::default(),
             log: log.clone(),
             offer_timeout: options.request_timeout,
         };
@@ -134,8 +140,14 @@ impl Consensus {
         bundled(|| raft.run());
 
         let tasks = TaskSet::new();
-        let (leadership, observe) =
-            LeadershipWatch::new(&raft, options.id, &incarnation, fault, addresses, lone.clone());
+        let (leadership, observe) = LeadershipWatch::new(
+            &raft,
+            options.id,
+            &incarnation,
+            fault.clone(),
+            addresses,
+            lone.clone(),
+        );
         tasks.spawn(observe);
         let (proposals, drive) = Proposals::new(raft.clone(), Arc::clone(&clock));
         tasks.spawn(drive);
@@ -168,6 +180,8 @@ impl Consensus {
             rollback,
             lone,
             sole,
+            fetches: Fetches::default(),
+            fault,
             state_released,
             tasks,
         };
@@ -182,7 +196,21 @@ impl Consensus {
         if let Err(error) = self.inner.node.raft.shutdown().await {
             tracing::warn!(%error, "consensus had already stopped");
         }
+        self.inner.fetches.stop().await;
         self.inner.state_released.wait().await;
+    }
+
+    /// Stops taking part because of a failure that consensus has not met itself, such as damage that
+    /// a read has found. [`Consensus::ended`] then returns the reason, unless there was an earlier
+    /// one.
+    pub fn fail(&self, reason: String) {
+        self.inner.fault.get_or_init(|| reason);
+        let raft = self.inner.node.raft.clone();
+        drop(spawn_detached(async move {
+            if let Err(error) = raft.shutdown().await {
+                tracing::warn!(%error, "consensus had already stopped");
+            }
+        }));
     }
 
     /// Waits until this member has stopped taking part in consensus. A failed disk stops it: from

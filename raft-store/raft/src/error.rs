@@ -3,6 +3,10 @@
 use quorate_types::MemberId;
 use thiserror::Error;
 
+/// The remedy for a member whose log is lost.
+pub(crate) const REPLACE: &str = "remove the member and add a new one, with a new id and an empty \
+                                  directory (`member replace` does both)";
+
 /// Failure of consensus itself; requests fail with [`quorate_store::Error`].
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
@@ -30,9 +34,9 @@ pub enum Error {
     /// The log holds less than this member has acknowledged to others: its disk was rolled back to
     /// an older copy.
     #[error(
-        "member {member} cannot start: its data directory was rolled back to an older copy: \
-         {reason}; its vote and its log cannot be trusted, so remove the member and add a new one, \
-         with a new id and an empty directory"
+        "member {:x} cannot start: its data directory was rolled back to an older copy: {reason}; \
+         its vote and its log cannot be trusted, so {REPLACE}",
+        member.0
     )]
     SetBack {
         /// The member.
@@ -42,11 +46,28 @@ pub enum Error {
     },
     /// The member has ended after a failure that it must not continue from, such as a failed disk
     /// or damaged data.
-    #[error("member {member} no longer takes part in consensus: {reason}")]
+    #[error("member {:x} no longer takes part in consensus: {reason}", member.0)]
     Ended {
         /// The member.
         member: MemberId,
         /// What failed, and what to do.
+        reason: String,
+    },
+    /// A lost state cannot be rebuilt from the log, and the member knows of no other member.
+    #[error(
+        "its log does not reach back to the first entry, and it knows no other member to copy the \
+         state from; if the cluster has others, {REPLACE}; otherwise restore a backup into an \
+         empty directory"
+    )]
+    NoOtherMember,
+    /// A lost state cannot be rebuilt from the log, and no other member has sent its own in time.
+    #[error(
+        "its log does not reach back to the first entry, and no other member has sent its state: \
+         {reason}; start this member again once another one runs, or restore a backup if no state \
+         is left"
+    )]
+    NoStateSent {
+        /// What each member answered.
         reason: String,
     },
 }

@@ -46,6 +46,8 @@ impl Inbound for Consensus {
                 Ok(self.leader_reply(attempt.map(bytes)))
             }
             Method::OfferSnapshot => self.serve_offer(body).await,
+            Method::FetchSnapshot => self.serve_fetch(body).await.map_err(text),
+            Method::Announce => self.serve_announcement(body).await,
             Method::Describe => {
                 Ok(wire::encode_description(self.inner.node.options.cluster, &self.members()))
             }

@@ -12,6 +12,7 @@
 //! empty log forms a cluster only if every peer reports that it knows of none. The first entry of a
 //! new cluster records the incarnations of its voters; the leader adds the missing ones later.
 
+use crate::error::REPLACE;
 use quorate_seams::bug;
 use tokio::sync::watch;
 
@@ -42,18 +43,19 @@ impl LogIncarnation {
         if expected == 0 || expected == self.own || bug("raft-believes-any-incarnation") {
             return Ok(());
         }
-        let reason = "the cluster knows a different log of this member: its data directory was \
-                      emptied or replaced, so its vote cannot be trusted; remove the member and \
-                      add a new one, with a new id and an empty directory";
+        let reason = format!(
+            "the cluster knows a different log of this member: its data directory was emptied or \
+             replaced, so its vote cannot be trusted; {REPLACE}"
+        );
         self.replaced.send_if_modified(|known| {
             let first = known.is_none();
             if first {
                 tracing::error!(own = self.own, expected, "{reason}");
-                *known = Some(reason.to_owned());
+                *known = Some(reason.clone());
             }
             first
         });
-        Err(reason.to_owned())
+        Err(reason)
     }
 }
 

@@ -136,8 +136,10 @@ impl LeaderClient {
         match wire::decode_reply(reply) {
             Ok((log, attempt)) => attempt.map(|reply| {
                 if !self.is_log_of(leader, log) {
-                    let reason =
-                        format!("member {leader} answered from a different log than the leader's");
+                    let reason = format!(
+                        "member {:x} answered from a different log than the leader's",
+                        leader.0
+                    );
                     return Attempt::Unknown(reason);
                 }
                 match (request.decode)(reply) {
@@ -169,7 +171,7 @@ impl LeaderClient {
     /// The error of requests to a member that has stopped taking part.
     fn ended(&self, reason: String) -> Error {
         if is_shutdown(&reason) {
-            Error::unavailable(format!("member {} has stopped", self.node.id()))
+            Error::unavailable(format!("member {:x} has stopped", self.node.id().0))
         } else {
             Error::Fatal { reason }
         }

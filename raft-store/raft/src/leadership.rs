@@ -96,7 +96,7 @@ fn leadership_of(raft: &Raft, fault: &Fault) -> Leadership {
     let metrics = metrics.borrow_watched();
     let leader = metrics.current_leader;
     let failed = metrics.running_state.as_ref().err().map(|ended| match (ended, fault.get()) {
-        (Fatal::StorageError(_), Some(fault)) => fault.clone(),
+        (Fatal::StorageError(_) | Fatal::Stopped, Some(fault)) => fault.clone(),
         _ => ended.to_string(),
     });
     let node = leader.and_then(|id| metrics.membership_config.get_node(&id));

@@ -23,6 +23,7 @@
 #![recursion_limit = "256"]
 
 mod address_book;
+mod announcement;
 mod applier;
 mod attempt;
 mod backup;
@@ -45,11 +46,13 @@ mod lone_entries;
 mod membership;
 mod network;
 mod options;
+mod outages;
 mod pace;
 mod proposal_queue;
 mod proposals;
 mod quorum_acks;
 mod raft_node;
+mod rebuild;
 mod removal;
 mod requests;
 mod retention;
@@ -80,6 +83,8 @@ pub use inbound::leader_reply;
 pub use leadership::Leadership;
 pub use membership::{ClusterMember, Follower, MembershipChange, MembershipError, Role};
 pub use options::{Options, Timing};
+pub use outages::LOG_DIRECTIVES;
+pub use rebuild::{FetchedState, Rebuild};
 pub use retention::Retention;
 pub use snapshot::SnapshotTraffic;
 pub use transport::{CallError, Inbound, Lane, Method, Peer, Transport};

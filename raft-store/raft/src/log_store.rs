@@ -121,7 +121,7 @@ impl LogReader {
     }
 }
 
-fn decode_entry(entry: &quorate_log::Entry) -> Result<Entry, io::Error> {
+pub(crate) fn decode_entry(entry: &quorate_log::Entry) -> Result<Entry, io::Error> {
     let id = log_id(entry.id.term.0, entry.id.index.0);
     Ok(Entry::new(id, decode_payload(&entry.payload)?))
 }
@@ -130,7 +130,7 @@ pub(crate) fn encode_entry(entry: &Entry) -> quorate_log::Entry {
     quorate_log::Entry { id: to_log(&entry.log_id), payload: encode_payload(&entry.payload) }
 }
 
-fn to_log(id: &LogId) -> quorate_log::LogId {
+pub(crate) fn to_log(id: &LogId) -> quorate_log::LogId {
     quorate_log::LogId { term: Term(id.leader_id.term), index: LogIndex(id.index) }
 }
 
@@ -139,7 +139,7 @@ pub(crate) fn from_log(id: quorate_log::LogId) -> LogId {
 }
 
 /// A callback for the writer thread, and the future that it completes.
-fn completion() -> (Done, impl Future<Output = Result<(), io::Error>>) {
+pub(crate) fn completion() -> (Done, impl Future<Output = Result<(), io::Error>>) {
     let (done, completed) = oneshot::channel();
     let callback: Done = Box::new(move |result| {
         // The waiting future may have been cancelled; the write is valid nevertheless.

@@ -5,6 +5,7 @@
 
 use crate::address_book::AddressBook;
 use crate::log_store::from_log;
+use crate::outages::Outages;
 use crate::quorum_acks::{QuorumAcks, SequenceNumber};
 use crate::rollback::{LogProgress, RollbackDetector};
 use crate::snapshot::{OutgoingSnapshot, Snapshots};
@@ -37,6 +38,7 @@ pub(crate) struct Network {
     pub(crate) snapshots: Snapshots,
     pub(crate) rollback: Arc<RollbackDetector>,
     pub(crate) acks: Arc<QuorumAcks>,
+    pub(crate) outages: Arc<Outages>,
     /// This member's log; only for reading.
     pub(crate) log: RaftLog,
     /// Time limit for a member's answer to the offer of a snapshot.
@@ -136,7 +138,29 @@ impl Link {
     async fn call(&self, method: Method, body: Bytes, option: &RPCOption) -> Rpc<Bytes> {
         let peer = self.peer(Lane::Control);
         let call = self.network.transport.call(&peer, method, body, option.soft_ttl());
-        call.await.map_err(|error| rpc_error(&error))
+        self.noted(Lane::Control, call.await)
+    }
+
+    /// Passes on the outcome of a call, and logs an outage now and then.
+    fn noted<T>(&self, lane: Lane, outcome: Result<T, CallError>) -> Rpc<T> {
+        let Network { outages, addresses, .. } = &self.network;
+        let error = match outcome {
+            Ok(reply) => {
+                outages.end(self.target, lane);
+                return Ok(reply);
+            }
+            Err(error) => error,
+        };
+        if let Some(lasted) = outages.failure(self.target, lane, Moment::now()) {
+            let member = addresses.get(self.target, &self.node).label(self.target);
+            let what = if lane == Lane::Snapshot { "snapshots for" } else { "calls to" };
+            tracing::warn!(
+                "{what} member {member} have failed for {} s: {error}; if its data is lost, \
+                 replace it (`member replace`)",
+                lasted.as_secs()
+            );
+        }
+        Err(rpc_error(&error))
     }
 }
 
@@ -153,6 +177,11 @@ impl Link {
             Err(CallError::Refused { .. }) => Vec::new(),
             Err(error) => return Err(error),
         };
+        // Only now: openraft tries again and again while the receiver is down.
+        let outgoing = snapshots.verify(outgoing).await.map_err(|error| CallError::NotSent {
+            peer: peer.to_string(),
+            reason: error.to_string(),
+        })?;
         transport.snapshot(&peer, outgoing.without(&held).frames(&snapshots.traffic)).await
     }
 }
@@ -312,7 +341,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         let outgoing = copied.map_err(|error| Unreachable::new(&error))?;
         let reply = tokio::select! {
             biased;
-            reply = self.send_snapshot(outgoing) => reply.map_err(|error| rpc_error(&error))?,
+            reply = self.send_snapshot(outgoing) => self.noted(Lane::Snapshot, reply)?,
             closed = cancel => return Err(StreamingError::Closed(closed)),
         };
         let vote = wire::decode_vote(reply).map_err(|error| wire_error(&error))?;

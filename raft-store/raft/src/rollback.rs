@@ -129,7 +129,7 @@ fn compare(own: MemberId, has: LogProgress, answers: &[(u64, HelloResponse)]) ->
     match seen.max_by_key(|(_, progress)| *progress) {
         Some((by, progress)) if has < progress && !bug("raft-believes-a-disk-set-back") => {
             let reason =
-                format!("member {by} has seen it acknowledge {progress}, but it only has {has}");
+                format!("member {by:x} has seen it acknowledge {progress}, but it only has {has}");
             Err(Error::SetBack { member: own, reason })
         }
         _ => Ok(()),

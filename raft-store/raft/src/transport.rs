@@ -44,10 +44,15 @@ pub enum Method {
     OfferSnapshot,
     /// Asks for the cluster's id and members; any member serves it, to any caller.
     Describe,
+    /// Asks for the next frame of a snapshot, for a member that rebuilds its state; any member
+    /// serves it.
+    FetchSnapshot,
+    /// Tells the address at which the caller listens; any member serves it.
+    Announce,
 }
 
 impl Method {
-    const ALL: [(Self, u32); 13] = [
+    const ALL: [(Self, u32); 15] = [
         (Self::Hello, 1),
         (Self::Append, 2),
         (Self::Vote, 3),
@@ -61,6 +66,8 @@ impl Method {
         (Self::HashKv, 11),
         (Self::OfferSnapshot, 12),
         (Self::Describe, 13),
+        (Self::FetchSnapshot, 14),
+        (Self::Announce, 15),
     ];
 
     /// The number of the method on the wire.
@@ -102,7 +109,7 @@ pub struct Peer {
 
 impl fmt::Display for Peer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "member {} at {}", self.id, self.addr)
+        write!(f, "member {:x} at {}", self.id.0, self.addr)
     }
 }
 
@@ -171,6 +178,21 @@ pub trait Transport: Send + Sync + fmt::Debug + 'static {
         to: &Peer,
         frames: BoxStream<'static, Bytes>,
     ) -> Result<Bytes, CallError>;
+
+    /// The address to which calls to this member go; by default the one passed with them.
+    fn address(&self, to: &Peer) -> String {
+        to.addr.clone()
+    }
+
+    /// If the member answers at the address in `to`, sends all calls to it there from now on,
+    /// whatever address is passed with them. The default implementation refuses.
+    ///
+    /// # Errors
+    /// It does not answer there in time; nothing has changed.
+    async fn relocate(&self, to: &Peer, _limit: Duration) -> Result<(), CallError> {
+        let reason = "this transport cannot change addresses".to_owned();
+        Err(CallError::NotSent { peer: to.to_string(), reason })
+    }
 }
 
 /// Serves what other members call.

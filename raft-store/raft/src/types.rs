@@ -121,4 +121,9 @@ impl Node {
     pub(crate) fn at(addr: impl Into<String>) -> Self {
         Self { addr: addr.into(), ..Self::default() }
     }
+
+    /// See [`crate::ClusterMember::label`].
+    pub(crate) fn label(&self, id: u64) -> String {
+        if self.name.is_empty() { format!("{id:x}") } else { format!("{id:x} ({})", self.name) }
+    }
 }

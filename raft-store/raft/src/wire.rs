@@ -4,6 +4,7 @@
 //! Invariants: fields are only ever added, and field numbers keep their meaning. Bytes that cannot
 //! be decoded lead to an error that names the message, never to a default value.
 
+mod announcement;
 mod append;
 mod entry;
 mod hello;
@@ -12,6 +13,7 @@ mod membership;
 mod snapshot;
 mod vote;
 
+pub(crate) use announcement::{Announcement, decode_announcement};
 pub(crate) use append::{
     Envelope, decode_append, decode_append_reply, encode_append, encode_append_reply,
     unary_append_reply,
@@ -29,7 +31,8 @@ pub(crate) use membership::{
     encode_description,
 };
 pub(crate) use snapshot::{
-    Chunk, File, Frame, Header, decode_held, decode_offer, encode_held, encode_offer,
+    Chunk, FetchRequest, File, Frame, Header, decode_fetch, decode_held, decode_offer, encode_held,
+    encode_offer,
 };
 pub(crate) use vote::{
     decode_transfer, decode_transfer_reply, decode_vote, decode_vote_reply, decode_vote_request,

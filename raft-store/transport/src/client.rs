@@ -44,7 +44,8 @@ pub struct GrpcTransport {
     clock: SharedClock,
     keep_alive: KeepAlive,
     tls: Option<Arc<ClientTls>>,
-    addresses: BTreeMap<MemberId, String>,
+    /// These take precedence over the address passed with a call.
+    addresses: Mutex<BTreeMap<MemberId, String>>,
     links: Mutex<HashMap<(MemberId, Lane), (String, Channel)>>,
     /// A change ends all request streams.
     ended: watch::Sender<()>,
@@ -61,7 +62,7 @@ impl GrpcTransport {
             clock,
             keep_alive,
             tls: None,
-            addresses: BTreeMap::new(),
+            addresses: Mutex::default(),
             links: Mutex::default(),
             ended: watch::Sender::new(()),
         }
@@ -78,7 +79,7 @@ impl GrpcTransport {
     /// call.
     #[must_use]
     pub fn with_addresses(mut self, addresses: BTreeMap<MemberId, String>) -> Self {
-        self.addresses = addresses;
+        self.addresses = Mutex::new(addresses);
         self
     }
 
@@ -93,6 +94,31 @@ impl GrpcTransport {
     fn ended(&self) -> BoxFuture<'static, ()> {
         let mut ended = self.ended.subscribe();
         async move { drop(ended.changed().await) }.boxed()
+    }
+
+    /// The member with the address to which calls go.
+    fn located(&self, to: &Peer) -> Peer {
+        Peer { id: to.id, addr: self.address(to), lane: to.lane }
+    }
+
+    /// One request, to the address in `to`.
+    async fn ask(
+        &self,
+        mut client: Client,
+        to: &Peer,
+        method: Method,
+        body: Bytes,
+        limit: Duration,
+    ) -> Result<Bytes, CallError> {
+        let request = self.marked(to, Request { method: method.number(), body });
+        match timeout(&*self.clock, limit, client.call(request)).await {
+            Some(Ok(reply)) => Ok(reply.into_inner().body),
+            Some(Err(status)) => Err(call_error(to, &status)),
+            None => Err(CallError::Lost {
+                peer: to.to_string(),
+                reason: format!("no answer to {method:?} within {limit:?}"),
+            }),
+        }
     }
 
     fn client(&self, to: &Peer) -> Result<Client, CallError> {
@@ -111,8 +137,7 @@ impl GrpcTransport {
     }
 
     fn connect(&self, to: &Peer) -> Result<Channel, CallError> {
-        let address = self.addresses.get(&to.id).unwrap_or(&to.addr);
-        let urls = Url::addresses(address).map_err(|error| CallError::NotSent {
+        let urls = Url::addresses(&to.addr).map_err(|error| CallError::NotSent {
             peer: to.to_string(),
             reason: error.to_string(),
         })?;
@@ -200,16 +225,9 @@ impl Transport for GrpcTransport {
         body: Bytes,
         limit: Duration,
     ) -> Result<Bytes, CallError> {
-        let mut client = self.client(to)?;
-        let request = self.marked(to, Request { method: method.number(), body });
-        match timeout(&*self.clock, limit, client.call(request)).await {
-            Some(Ok(reply)) => Ok(reply.into_inner().body),
-            Some(Err(status)) => Err(call_error(to, &status)),
-            None => Err(CallError::Lost {
-                peer: to.to_string(),
-                reason: format!("no answer to {method:?} within {limit:?}"),
-            }),
-        }
+        let to = &self.located(to);
+        let client = self.client(to)?;
+        self.ask(client, to, method, body, limit).await
     }
 
     async fn append(
@@ -217,6 +235,7 @@ impl Transport for GrpcTransport {
         to: &Peer,
         requests: BoxStream<'static, Bytes>,
     ) -> Result<BoxStream<'static, Result<Bytes, CallError>>, CallError> {
+        let to = &self.located(to);
         let mut client = self.client(to)?;
         let ended = self.ended();
         let opening = client.append(self.marked(to, Frames(requests)));
@@ -240,6 +259,7 @@ impl Transport for GrpcTransport {
         to: &Peer,
         frames: BoxStream<'static, Bytes>,
     ) -> Result<Bytes, CallError> {
+        let to = &self.located(to);
         let mut client = self.client(to)?;
         let sending = client.snapshot(self.marked(to, Frames(frames)));
         match select(pin!(sending), self.ended()).await {
@@ -250,5 +270,18 @@ impl Transport for GrpcTransport {
                 Err(CallError::Lost { peer: to.to_string(), reason })
             }
         }
+    }
+
+    fn address(&self, to: &Peer) -> String {
+        let addresses = self.addresses.lock().unwrap_or_else(PoisonError::into_inner);
+        addresses.get(&to.id).unwrap_or(&to.addr).clone()
+    }
+
+    async fn relocate(&self, to: &Peer, limit: Duration) -> Result<(), CallError> {
+        let client = PeerClient::new(self.connect(to)?);
+        self.ask(client, to, Method::Hello, Bytes::new(), limit).await?;
+        let mut addresses = self.addresses.lock().unwrap_or_else(PoisonError::into_inner);
+        addresses.insert(to.id, to.addr.clone());
+        Ok(())
     }
 }

@@ -33,16 +33,16 @@ impl Identity {
         let from = number(metadata, FROM)?;
         if cluster != self.cluster.0 {
             return Err(Status::failed_precondition(format!(
-                "member {from} belongs to cluster {cluster}, but this is member {} of cluster {}: \
-                 check the peer addresses",
-                self.member, self.cluster
+                "member {from:x} belongs to cluster {cluster}, but this is member {:x} of cluster \
+                 {}: check the peer addresses",
+                self.member.0, self.cluster
             )));
         }
         if to != self.member.0 {
             return Err(Status::failed_precondition(format!(
-                "member {from} expects member {to} at this address, but this is member {}: check \
-                 the peer addresses",
-                self.member
+                "member {from:x} expects member {to:x} at this address, but this is member {:x}: \
+                 check the peer addresses",
+                self.member.0
             )));
         }
         Ok(())

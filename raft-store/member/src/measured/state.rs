@@ -62,4 +62,12 @@ impl<D: StateDb> StateDb for MeasuredState<D> {
     fn garbage(&self) -> Result<u64, Error> {
         self.db.garbage()
     }
+
+    fn check(&self) -> Result<(), Error> {
+        self.db.check()
+    }
+
+    fn verify_checkpoint(&self, dir: &Path) -> Result<(), Error> {
+        self.db.verify_checkpoint(dir)
+    }
 }

@@ -49,4 +49,12 @@ impl Transport for MeasuredTransport {
     ) -> Result<Bytes, CallError> {
         self.transport.snapshot(to, frames).await
     }
+
+    fn address(&self, to: &Peer) -> String {
+        self.transport.address(to)
+    }
+
+    async fn relocate(&self, to: &Peer, limit: Duration) -> Result<(), CallError> {
+        self.transport.relocate(to, limit).await
+    }
 }

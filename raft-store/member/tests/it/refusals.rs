@@ -13,7 +13,7 @@ async fn refused(options: MemberOptions) -> Error {
 }
 
 /// Every file below a directory with its contents.
-fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+pub(crate) fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();

@@ -8,7 +8,11 @@
 //! what survives is always the state after some batch, never a part of one.
 
 #[cfg(feature = "rocks")]
+mod damage;
+#[cfg(feature = "rocks")]
 mod free;
+#[cfg(feature = "rocks")]
+mod inspect;
 mod memory;
 #[cfg(feature = "rocks")]
 mod place;
@@ -19,6 +23,8 @@ mod rocks_view;
 #[cfg(feature = "rocks")]
 mod stall;
 
+#[cfg(feature = "rocks")]
+pub use inspect::Inspection;
 pub use memory::MemoryDb;
 #[cfg(feature = "rocks")]
 pub use rocks::{RocksDb, RocksOptions};
@@ -305,6 +311,24 @@ pub trait StateDb: Send + Sync + std::fmt::Debug + 'static {
     /// The database failed.
     fn garbage(&self) -> Result<u64, Error> {
         Ok(0)
+    }
+
+    /// Fails if a read has met damage, or background work has failed for good. Cheap. The default
+    /// implementation never fails.
+    ///
+    /// # Errors
+    /// That failure.
+    fn check(&self) -> Result<(), Error> {
+        Ok(())
+    }
+
+    /// Verifies all data of a copy from [`StateDb::checkpoint`]. Damage in it counts as damage of
+    /// this database. The default implementation verifies nothing.
+    ///
+    /// # Errors
+    /// The copy is damaged or cannot be read.
+    fn verify_checkpoint(&self, _dir: &Path) -> Result<(), Error> {
+        Ok(())
     }
 }
 

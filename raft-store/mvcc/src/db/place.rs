@@ -10,6 +10,7 @@
 //! FORMAT          the mark: "quorate-state 1"
 //! ACTIVE          the pointer: "state-000001"
 //! state-000001/   the database
+//! DAMAGED         only after RocksDB has reported damage: its message
 //! ```
 
 use crate::Error;
@@ -19,9 +20,10 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 const MARK: &str = "quorate-state 1\n";
+const DAMAGED: &str = "DAMAGED";
 
 /// A directory that holds one active state.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Place {
     root: PathBuf,
 }
@@ -43,6 +45,31 @@ impl Place {
         }
         place.number()?;
         Ok(place)
+    }
+
+    /// An existing directory, unchanged; `None` if it has no mark or pointer of this format, which
+    /// [`Place::open`] writes or refuses.
+    pub(super) fn find(root: &Path) -> Result<Option<Self>, Error> {
+        let place = Self { root: root.to_owned() };
+        let is_ours = place.text("FORMAT")?.is_some_and(|mark| mark == MARK);
+        Ok((is_ours && place.text("ACTIVE")?.is_some()).then_some(place))
+    }
+
+    /// Records durably that RocksDB has reported damage.
+    pub(super) fn mark_damaged(&self, reason: &str) -> Result<(), Error> {
+        self.publish(DAMAGED, &format!("{reason}\n"))
+    }
+
+    pub(super) fn is_marked_damaged(&self) -> bool {
+        self.root.join(DAMAGED).exists()
+    }
+
+    pub(super) fn unmark_damaged(&self) -> Result<(), Error> {
+        let path = self.root.join(DAMAGED);
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed.map_err(Error::io("remove", path)),
+        }
     }
 
     /// The active state's directory; it may not exist yet.
@@ -75,10 +102,10 @@ impl Place {
 
     fn number(&self) -> Result<u64, Error> {
         let text = self.text("ACTIVE")?.unwrap_or_default();
-        text.trim()
-            .strip_prefix("state-")
-            .and_then(|digits| digits.parse().ok())
-            .ok_or_else(|| self.foreign(format!("has a damaged pointer file ACTIVE: {text:?}")))
+        let number = text.trim().strip_prefix("state-").and_then(|digits| digits.parse().ok());
+        number.ok_or_else(|| Error::Corrupt {
+            reason: format!("{} names no state: {text:?}", self.root.join("ACTIVE").display()),
+        })
     }
 
     /// Whether the directory is empty, except for what a crash while marking it may have left.
@@ -94,8 +121,8 @@ impl Place {
 
     fn text(&self, file: &str) -> Result<Option<String>, Error> {
         let path = self.root.join(file);
-        match fs::read_to_string(&path) {
-            Ok(text) => Ok(Some(text)),
+        match fs::read(&path) {
+            Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             Err(error) => Err(Error::io("read", path)(error)),
         }

@@ -8,13 +8,15 @@
 //! delayed while compaction is behind: it adds a delay with every attempt to write, so retrying in
 //! a loop instead of waiting would never end.
 
-use super::free;
+use super::damage::Damage;
 use super::place::{Place, adopt};
 use super::rocks_view::RocksView;
 use super::stall::{Waiting, is_held_up, watched};
+use super::{free, inspect};
 use crate::Error;
 use crate::db::{Batch, Family, SharedView, StateDb, View};
 use rocksdb::checkpoint::Checkpoint;
+use rocksdb::properties::BACKGROUND_ERRORS;
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType,
     ErrorKind, FlushOptions, LogLevel, Options, WriteBatch, WriteOptions,
@@ -59,6 +61,7 @@ pub struct RocksDb {
     place: Place,
     options: RocksOptions,
     cache: SharedCache,
+    damage: Arc<Damage>,
     active: RwLock<Arc<Opened>>,
     /// Held during a replacement, so that there is only one at a time.
     replacing: Mutex<()>,
@@ -69,6 +72,7 @@ pub(super) struct Opened {
     // Field order matters: `db` is dropped before `remains`.
     pub(super) db: DB,
     remains: Remains,
+    damage: Arc<Damage>,
 }
 
 /// Removes the directory of a replaced database once that is closed.
@@ -88,11 +92,12 @@ impl RocksDb {
     pub fn open(root: &Path, options: RocksOptions) -> Result<Self, Error> {
         let place = Place::open(root)?;
         let cache = SharedCache(Cache::new_lru_cache(options.block_cache_bytes));
-        let opened = Opened::open(&place.active()?, &options, &cache)?;
+        let damage = Arc::new(Damage::new(place.clone()));
+        let opened = Opened::open(&place.active()?, &options, &cache, &damage)?;
         // The engine's lock is held now, so no other process can be using what is removed.
         place.sweep()?;
         let active = RwLock::new(Arc::new(opened));
-        Ok(Self { place, options, cache, active, replacing: Mutex::new(()) })
+        Ok(Self { place, options, cache, damage, active, replacing: Mutex::new(()) })
     }
 
     fn opened(&self) -> Arc<Opened> {
@@ -104,7 +109,7 @@ impl RocksDb {
         path: &Path,
         accept: &mut dyn FnMut(&dyn View) -> Result<(), Error>,
     ) -> Result<Arc<Opened>, Error> {
-        let opened = Arc::new(Opened::open(path, &self.options, &self.cache)?);
+        let opened = Arc::new(Opened::open(path, &self.options, &self.cache, &self.damage)?);
         accept(&RocksView::of(&opened))?;
         Ok(opened)
     }
@@ -117,10 +122,10 @@ impl StateDb for RocksDb {
             match opened.write(batch, false) {
                 // RocksDB has begun to stall writes since the check above.
                 Err(error) if error.kind() == ErrorKind::Incomplete => {}
-                written => return written.map_err(failed("write")),
+                written => return written.map_err(opened.failed("write")),
             }
         }
-        let write = || opened.write(batch, true).map_err(failed("write"));
+        let write = || opened.write(batch, true).map_err(opened.failed("write"));
         watched(&opened.db, Waiting::Write, write)
     }
 
@@ -182,25 +187,69 @@ impl StateDb for RocksDb {
     }
 
     fn defragment_while(&self, go_on: &dyn Fn() -> bool) -> Result<(), Error> {
-        free::rewrite(&self.opened(), go_on)
+        let opened = self.opened();
+        free::rewrite(&opened, go_on)?;
+        opened.background_error()
     }
 
     fn garbage(&self) -> Result<u64, Error> {
         free::garbage(&self.opened())
     }
+
+    fn check(&self) -> Result<(), Error> {
+        self.damage.check()?;
+        let opened = self.opened();
+        let errors = opened.db.property_int_value(BACKGROUND_ERRORS);
+        match errors.map_err(failed("report its status"))? {
+            None | Some(0) => Ok(()),
+            Some(_) => opened.background_error(),
+        }
+    }
+
+    fn verify_checkpoint(&self, dir: &Path) -> Result<(), Error> {
+        inspect::verify(dir).map_err(|error| self.damage.record(error))
+    }
 }
 
 impl Opened {
-    fn open(path: &Path, options: &RocksOptions, cache: &SharedCache) -> Result<Self, Error> {
+    fn open(
+        path: &Path,
+        options: &RocksOptions,
+        cache: &SharedCache,
+        damage: &Arc<Damage>,
+    ) -> Result<Self, Error> {
         let database = database_options(options)?;
         let mut families = vec![ColumnFamilyDescriptor::new("default", Options::default())];
         for family in Family::ALL {
             let options = family_options(family, &cache.0)?;
             families.push(ColumnFamilyDescriptor::new(family.name(), options));
         }
-        let db = DB::open_cf_descriptors(&database, path, families).map_err(failed("open"))?;
+        let db = DB::open_cf_descriptors(&database, path, families);
+        let db = db.map_err(|error| damage.record(failed("open")(error)))?;
         let remains = Remains { path: path.to_owned(), replaced: AtomicBool::new(false) };
-        Ok(Self { db, remains })
+        Ok(Self { db, remains, damage: Arc::clone(damage) })
+    }
+
+    /// As [`failed`], and records damage.
+    fn failed(&self, operation: &'static str) -> impl FnOnce(rocksdb::Error) -> Error {
+        move |error| self.damage.record(failed(operation)(error))
+    }
+
+    /// As [`failed_to_read`], and records damage.
+    pub(super) fn failed_to_read(
+        &self,
+        operation: &'static str,
+    ) -> impl FnOnce(rocksdb::Error) -> Error {
+        move |error| self.damage.record(failed_to_read(operation)(error))
+    }
+
+    /// The error of a flush or compaction after which RocksDB accepts no more writes. The binding
+    /// shows it only to a writer, so this writes an empty batch.
+    fn background_error(&self) -> Result<(), Error> {
+        match self.write(&Batch::default(), false) {
+            Err(error) if error.kind() == ErrorKind::Incomplete => Ok(()),
+            written => written.map_err(self.failed("flush or compact")),
+        }
     }
 
     /// Writes a batch. If RocksDB stalls writes, waits or fails at once, depending on `may_wait`.
@@ -250,7 +299,7 @@ impl Opened {
         let families = self.families();
         let mut options = FlushOptions::new();
         options.set_wait(true);
-        let flush = || self.db.flush_cfs_opt(&families, &options).map_err(failed("flush"));
+        let flush = || self.db.flush_cfs_opt(&families, &options).map_err(self.failed("flush"));
         watched(&self.db, Waiting::Flush, flush)
     }
 }
@@ -344,11 +393,26 @@ const LEVELS: usize = 7;
 
 pub(super) fn failed(operation: &'static str) -> impl FnOnce(rocksdb::Error) -> Error {
     move |error| {
+        if error.kind() == ErrorKind::Corruption {
+            return Error::Corrupt { reason: error.into_string() };
+        }
         let mut reason = error.into_string();
         if reason.contains("No space left on device") {
             reason.push_str(" (the disk is full: free some space)");
         }
         Error::Database { operation, reason }
+    }
+}
+
+/// As [`failed`], for operations that only read: there, a missing file or a bad sector is damage
+/// too, unlike a lack of permissions or of file descriptors.
+pub(super) fn failed_to_read(operation: &'static str) -> impl FnOnce(rocksdb::Error) -> Error {
+    const LOST: [&str; 2] = ["No such file or directory", "Input/output error"];
+    move |error| match failed(operation)(error) {
+        Error::Database { reason, .. } if LOST.iter().any(|text| reason.contains(text)) => {
+            Error::Corrupt { reason }
+        }
+        other => other,
     }
 }
 

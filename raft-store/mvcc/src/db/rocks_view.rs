@@ -4,7 +4,7 @@
 //! a snapshot briefly takes RocksDB's lock, reading does not; so all readers of the same moment
 //! share one snapshot.
 
-use super::rocks::{Opened, failed};
+use super::rocks::Opened;
 use crate::Error;
 use crate::db::{Family, Step, View, Visit};
 use bytes::Bytes;
@@ -86,16 +86,16 @@ impl RocksView {
                 }
             }
         }
-        at.status().map_err(failed("scan"))
+        at.status().map_err(self.0.borrow_owner().failed_to_read("scan"))
     }
 }
 
 impl View for RocksView {
     fn value(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, Error> {
         let Moment { options, families, .. } = self.0.borrow_dependent();
-        let db = &self.0.borrow_owner().db;
-        let found = db.get_pinned_cf_opt(families[family.place()], key, options);
-        let found = found.map_err(failed("read"))?;
+        let opened = self.0.borrow_owner();
+        let found = opened.db.get_pinned_cf_opt(families[family.place()], key, options);
+        let found = found.map_err(opened.failed_to_read("read"))?;
         Ok(found.map(|value| Bytes::copy_from_slice(&value)))
     }
 

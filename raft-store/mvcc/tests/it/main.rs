@@ -5,6 +5,7 @@
 
 mod auth;
 mod conformance;
+mod damage;
 mod durability;
 mod etcd;
 mod history;

@@ -80,7 +80,7 @@ impl Consensus {
         self.inner.snapshots.copy_own(self.vote()).await
     }
 
-    fn vote(&self) -> Vote {
+    pub(crate) fn vote(&self) -> Vote {
         self.inner.node.raft.metrics().borrow_watched().vote
     }
 }

@@ -39,6 +39,13 @@ impl ClusterMember {
         Self { id, addr: addr.into(), role, name, client_urls, joining: false }
     }
 
+    /// How messages refer to it: its id in hexadecimal, as member lists show it, and its name if it
+    /// has published one.
+    #[must_use]
+    pub fn label(&self) -> String {
+        self.node().label(self.id.0)
+    }
+
     /// What the membership records about it; the incarnation of its log is recorded separately.
     pub(crate) fn node(&self) -> Node {
         let Self { addr, name, client_urls, joining, .. } = self.clone();
@@ -93,7 +100,7 @@ pub enum MembershipChange {
 #[non_exhaustive]
 pub enum MembershipError {
     /// The id is taken.
-    #[error("member {id} already exists at {addr}: choose another id for the new member")]
+    #[error("member {:x} already exists at {addr}: choose another id for the new member", id.0)]
     Exists {
         /// The id.
         id: MemberId,
@@ -101,7 +108,7 @@ pub enum MembershipError {
         addr: String,
     },
     /// The address is taken.
-    #[error("address {addr} already belongs to member {id}: remove that member first")]
+    #[error("address {addr} already belongs to member {:x}: remove that member first", id.0)]
     AddressInUse {
         /// The member that uses it.
         id: MemberId,
@@ -109,20 +116,21 @@ pub enum MembershipError {
         addr: String,
     },
     /// There is no such member.
-    #[error("member {id} does not exist: it was never added, or was removed")]
+    #[error("member {:x} does not exist: it was never added, or was removed", id.0)]
     NotFound {
         /// The id.
         id: MemberId,
     },
     /// Only a learner can be promoted.
-    #[error("member {id} is already a voter")]
+    #[error("member {:x} is already a voter", id.0)]
     NotLearner {
         /// The member.
         id: MemberId,
     },
     /// The learner has not caught up.
     #[error(
-        "learner {id} has not caught up: it has {matched} of {last} log entries; wait and try again"
+        "learner {:x} has not caught up: it has {matched} of {last} log entries; wait and try again",
+        id.0
     )]
     NotReady {
         /// The learner.
@@ -144,7 +152,7 @@ pub enum MembershipError {
         voters: usize,
     },
     /// The last voter cannot be removed.
-    #[error("member {id} is the only voter: shut down the cluster instead")]
+    #[error("member {:x} is the only voter: shut down the cluster instead", id.0)]
     LastVoter {
         /// The member.
         id: MemberId,

@@ -7,9 +7,11 @@
 //! Invariants: every chunk and every file carries a CRC-32C; a file is reused for another one only
 //! if name or position, length and checksum of the whole file match; a received directory is
 //! complete, verified and synced before it is installed; file names from the network never point
-//! outside the directory.
+//! outside the directory; a copy is read completely before it is sent, so that damage does not
+//! spread.
 
 mod checksums;
+mod fetch;
 mod receiver;
 mod sender;
 #[cfg(test)]
@@ -18,7 +20,8 @@ mod traffic;
 mod writer;
 
 pub(crate) use checksums::Checksums;
-pub(crate) use receiver::{SnapshotReceiver, receive_in_place};
+pub(crate) use fetch::{Fetches, fetch};
+pub(crate) use receiver::{ReceivedSnapshot, SnapshotReceiver, receive_in_place};
 pub(crate) use sender::OutgoingSnapshot;
 pub use traffic::SnapshotTraffic;
 pub(crate) use traffic::Traffic;
@@ -64,9 +67,25 @@ impl Snapshots {
         copied.ok_or_else(|| io::Error::other("copying the state panicked"))?
     }
 
-    /// Copies this member's own state, for a backup.
+    /// Reads all of a copy. If it is damaged, so is the state, which records that.
+    pub(crate) async fn verify(
+        &self,
+        copy: OutgoingSnapshot,
+    ) -> Result<OutgoingSnapshot, io::Error> {
+        let state = self.own()?;
+        let verify = move || state.verify_checkpoint(&copy.dir()).map(|()| copy);
+        let verified = spawn_blocking(verify).await;
+        verified
+            .ok_or_else(|| io::Error::other("verifying the state panicked"))?
+            .map_err(io::Error::other)
+    }
+
+    /// Copies and verifies this member's own state.
     pub(crate) async fn copy_own(&self, vote: Vote) -> Result<OutgoingSnapshot, io::Error> {
-        let stopped = || io::Error::other("the member has stopped");
-        self.copy(self.state.upgrade().ok_or_else(stopped)?, vote, 0).await
+        self.verify(self.copy(self.own()?, vote, 0).await?).await
+    }
+
+    fn own(&self) -> Result<StateHandle, io::Error> {
+        self.state.upgrade().ok_or_else(|| io::Error::other("the member has stopped"))
     }
 }

@@ -55,9 +55,20 @@ impl OutgoingSnapshot {
         Frame::Header(self.header.clone())
     }
 
+    /// The directory of the copy.
+    pub(super) fn dir(&self) -> PathBuf {
+        self.copy.join("state")
+    }
+
     /// The path of a file in the copy.
     pub(crate) fn path(&self, file: &File) -> PathBuf {
-        self.copy.join("state").join(&file.name)
+        self.dir().join(&file.name)
+    }
+
+    /// Replaces the sender's vote in the header.
+    pub(super) fn with_vote(mut self, vote: Vote) -> Self {
+        self.header.vote = vote;
+        self
     }
 
     /// Skips what the receiver has: `held` bytes at the start of each file.
@@ -72,7 +83,7 @@ impl OutgoingSnapshot {
     /// notices.
     pub(crate) fn frames(self, traffic: &Traffic) -> BoxStream<'static, Bytes> {
         let pieces = pieces(&self.header.files);
-        let dir = self.copy.join("state");
+        let dir = self.dir();
         let names: Arc<[File]> = self.header.files.clone().into();
         let header = stream::once(async move { Frame::Header(self.header).encode() });
         let copy = self.copy;

@@ -41,15 +41,9 @@ impl Transport for Alone {
     }
 }
 
-/// Starts member 1 of a new cluster of this size.
-pub(crate) async fn first_of(
-    members: u64,
-    world: &World,
-    db: impl StateDb,
-    transport: impl Transport,
-    scratch: &Path,
-) -> Consensus {
-    let options = Options {
+/// The options of member 1 of a cluster of this size.
+pub(crate) fn options_of(members: u64, scratch: &Path) -> Options {
+    Options {
         cluster: ClusterId(7),
         id: MemberId(1),
         peers: (1..=members).map(|id| (MemberId(id), format!("m{id}"))).collect(),
@@ -60,7 +54,18 @@ pub(crate) async fn first_of(
         keep_entries: 1000,
         retention: Retention::default(),
         scratch: scratch.to_owned(),
-    };
+    }
+}
+
+/// Starts member 1 of a new cluster of this size.
+pub(crate) async fn first_of(
+    members: u64,
+    world: &World,
+    db: impl StateDb,
+    transport: impl Transport,
+    scratch: &Path,
+) -> Consensus {
+    let options = options_of(members, scratch);
     let (disk, clock) = (SimDisk::new().shared(), world.clock(Host::HARNESS));
     let identity = Identity { cluster: options.cluster, member: options.id };
     let log =

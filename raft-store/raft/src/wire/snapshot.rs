@@ -85,6 +85,25 @@ pub(crate) fn decode_held(bytes: Bytes) -> Result<Vec<u64>, WireError> {
     Ok(decode::<HeldMsg>("reply to a snapshot offer", bytes)?.bytes)
 }
 
+/// The request of `Method::FetchSnapshot`; the reply is a [`Frame`].
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub(crate) struct FetchRequest {
+    /// The id of the calling member.
+    #[prost(uint64, tag = "1")]
+    pub(crate) member: u64,
+    /// The incarnation of its log.
+    #[prost(fixed64, tag = "2")]
+    pub(crate) incarnation: u64,
+    /// Begins a transfer, of a state that contains the entry with this index. Without it, the
+    /// caller's transfer continues.
+    #[prost(uint64, optional, tag = "3")]
+    pub(crate) begin: Option<u64>,
+}
+
+pub(crate) fn decode_fetch(bytes: Bytes) -> Result<FetchRequest, WireError> {
+    decode("snapshot request", bytes)
+}
+
 /// A part of a file; the parts arrive in order.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct Chunk {

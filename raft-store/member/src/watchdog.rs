@@ -1,0 +1,68 @@
+//! Ends a member whose state has failed, and looks for damage in the parts that nobody reads.
+//!
+//! Consensus ends by itself when the log or an apply fails. Damage that a read, a watch or
+//! RocksDB's background work has met would go unnoticed by it.
+//!
+//! Invariant: a member that has ended, for whichever reason, refuses every request with that reason
+//! and has ended its watches, so that nobody goes on reading a state that no longer changes.
+
+use crate::member_store::MemberStore;
+use quorate_mvcc::{Error, ScrubPosition};
+use quorate_seams::timeout;
+use std::time::Duration;
+
+/// Interval between checks of the state.
+const PAUSE: Duration = Duration::from_millis(500);
+/// Bytes that are scrubbed with each check: 2 MiB a second, a few milliseconds of work.
+const SCRUB_BYTES: usize = 1024 * 1024;
+/// Time after the start before the first scrub, during which clients read everything anyway.
+const FIRST_SCRUB: Duration = Duration::from_secs(60);
+/// Time between the end of a scrub and the next one.
+const NEXT_SCRUB: Duration = Duration::from_secs(24 * 3600);
+
+/// Runs for the life of a member.
+pub(crate) async fn run(store: MemberStore) {
+    let (consensus, inner) = (store.consensus(), &store.inner);
+    let ended = tokio::select! {
+        biased;
+        ended = consensus.ended() => ended,
+        failure = state_failure(&store) => {
+            // Spares the others an election timeout.
+            timeout(&*inner.seams.clock, inner.options.timing.election_min, store.hand_over()).await;
+            consensus.fail(failure.to_string());
+            consensus.ended().await
+        }
+    };
+    if let Err(quorate_raft::Error::Ended { reason, .. }) = ended {
+        inner.failure.get_or_init(|| reason);
+        store.refuse();
+        inner.watches.end();
+    }
+}
+
+/// Waits until the state has failed.
+async fn state_failure(store: &MemberStore) -> Error {
+    let clock = &store.inner.seams.clock;
+    let (mut position, mut due) = (ScrubPosition::default(), clock.now() + FIRST_SCRUB);
+    loop {
+        clock.sleep(PAUSE).await;
+        // The member is stopping.
+        let Ok(state) = store.inner.state() else { continue };
+        if let Err(error) = state.check() {
+            return error;
+        }
+        if clock.now() < due {
+            continue;
+        }
+        match store.inner.maintenance.scrub(state, std::mem::take(&mut position), SCRUB_BYTES).await
+        {
+            Ok(Some(next)) => position = next,
+            Ok(None) => due = clock.now() + NEXT_SCRUB,
+            Err(error @ Error::Corrupt { .. }) => return error,
+            Err(error) => {
+                tracing::warn!(%error, "cannot verify the checksums of the state");
+                due = clock.now() + FIRST_SCRUB;
+            }
+        }
+    }
+}

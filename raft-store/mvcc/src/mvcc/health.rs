@@ -1,0 +1,58 @@
+//! Finding damage in the state, also in the parts that nobody reads.
+
+use super::Mvcc;
+use crate::Error;
+use crate::db::{Family, Step};
+use std::path::Path;
+
+/// Where [`Mvcc::scrub`] continues; by default at the beginning of the state.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ScrubPosition {
+    /// An index into [`Family::ALL`].
+    family: usize,
+    key: Vec<u8>,
+}
+
+impl Mvcc {
+    /// Fails if any reader has met damage since the state was opened, or if the database has given
+    /// up after a failure of its background work. Cheap.
+    ///
+    /// # Errors
+    /// That failure; the member must not continue with this state.
+    pub fn check(&self) -> Result<(), Error> {
+        self.db.check()
+    }
+
+    /// Reads all of a copy from [`Mvcc::checkpoint`], so that damage is not passed on.
+    ///
+    /// # Errors
+    /// The copy is damaged, and so is the state whose files it shares; or it cannot be read.
+    pub fn verify_checkpoint(&self, dir: &Path) -> Result<(), Error> {
+        self.db.verify_checkpoint(dir)
+    }
+
+    /// Reads about this many bytes of the state, so that the database verifies their checksums.
+    /// Returns where to continue; `None` at the end of the state.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub fn scrub(&self, from: ScrubPosition, bytes: usize) -> Result<Option<ScrubPosition>, Error> {
+        let (now, mut start, mut left) = (self.now(), from.key, bytes.max(1));
+        for family in Family::ALL.into_iter().skip(from.family) {
+            let mut next = None;
+            now.view.scan_once(family, &std::mem::take(&mut start), None, &mut |key, value| {
+                if left == 0 {
+                    next = Some(ScrubPosition { family: family.place(), key: key.to_vec() });
+                    return Ok(Step::Stop);
+                }
+                left = left.saturating_sub(key.len() + value.len());
+                Ok(Step::Next)
+            })?;
+            if next.is_some() {
+                return Ok(next);
+            }
+        }
+        Ok(None)
+    }
+}

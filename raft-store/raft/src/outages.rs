@@ -1,0 +1,74 @@
+//! Decides when a member that does not answer is worth a line in the log: once the outage has
+//! lasted a while, and rarely from then on.
+
+use crate::transport::Lane;
+use quorate_seams::Moment;
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+/// Directives for `tracing_subscriber::EnvFilter` that leave out what openraft logs about every
+/// failed call, dozens of lines a second while a member is down, and about refused membership
+/// changes, which their callers learn anyway. This crate logs an outage itself, with its reason.
+pub const LOG_DIRECTIVES: &str = "openraft=error,openraft::replication::snapshot_transmitter=off,\
+                                  openraft::raft::api::management=off";
+
+/// Shorter outages are restarts or load.
+const FIRST: Duration = Duration::from_secs(5);
+/// Time between two lines about one outage.
+const AGAIN: Duration = Duration::from_secs(300);
+
+/// The members whose last call has failed.
+#[derive(Debug, Default)]
+pub(crate) struct Outages(Mutex<BTreeMap<(u64, Lane), Outage>>);
+
+#[derive(Clone, Copy, Debug)]
+struct Outage {
+    first: Moment,
+    last: Moment,
+    /// When the next line is due.
+    due: Moment,
+}
+
+impl Outages {
+    /// Records a failed call. Returns how long the outage has lasted if a line is due.
+    pub(crate) fn failure(&self, member: u64, lane: Lane, now: Moment) -> Option<Duration> {
+        let new = Outage { first: now, last: now, due: now + FIRST };
+        let mut outages = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let outage = outages.entry((member, lane)).or_insert(new);
+        // Followers call nobody, so they do not see an outage end.
+        if now - outage.last > AGAIN {
+            *outage = new;
+        }
+        outage.last = now;
+        (now >= outage.due).then(|| {
+            outage.due = now + AGAIN;
+            now - outage.first
+        })
+    }
+
+    /// Records a successful call.
+    pub(crate) fn end(&self, member: u64, lane: Lane) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&(member, lane));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_is_one_line_now_and_then() {
+        let (outages, begin) = (Outages::default(), Moment::now());
+        let lines = |member, tenths: std::ops::Range<u64>| -> Vec<u64> {
+            let at = |tenth| begin + Duration::from_millis(tenth * 100);
+            let due = tenths.filter_map(|tenth| outages.failure(member, Lane::Control, at(tenth)));
+            due.map(|lasted| lasted.as_secs()).collect()
+        };
+        assert_eq!(lines(2, 0..7000), [5, 305, 605]);
+        assert!(lines(3, 7000..7040).is_empty(), "another member restarts");
+        outages.end(2, Lane::Control);
+        assert_eq!(lines(2, 7000..7100), [5], "a new outage");
+        assert!(lines(3, 20_000..20_010).is_empty(), "it was not called in between");
+    }
+}
