@@ -137,6 +137,11 @@ impl AddressPool {
         self.range
     }
 
+    /// Whether no pod has an address.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.used.is_empty()
+    }
+
     /// Switches to another range. Pods keep their offsets in it.
     pub(crate) fn move_to(&mut self, range: PodAddresses) {
         let used = std::mem::take(&mut self.used);

@@ -14,7 +14,7 @@ use crate::{
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use quorate_executor::{ExecSession, ExecSpec};
-use quorate_reconcile::{Cache, EventType};
+use quorate_reconcile::{Cache, EventType, SyncingCache};
 use quorate_resources::Object;
 use quorate_seams::{Task, spawn, spawn_blocking, timeout};
 use quorate_types::ObjectKey;
@@ -57,13 +57,17 @@ pub enum StopMode {
 #[derive(Debug)]
 pub struct AgentBuilder {
     objects: Arc<dyn ControlPlane>,
-    cache: Arc<Cache>,
+    cache: SyncingCache,
+    /// Whether the cache may not have synced when the agent starts.
+    starts_unsynced: bool,
+    /// Whether the control plane assigns the range of pod addresses.
+    assigned_addresses: bool,
     options: AgentOptions,
     resources: NodeResources,
     own_networks: bool,
     refused: Option<String>,
-    nodes: Option<Arc<Cache>>,
-    policies: Option<Arc<Cache>>,
+    nodes: Option<SyncingCache>,
+    policies: Option<SyncingCache>,
     backends: Vec<Arc<dyn NetworkBackend>>,
     drivers: Vec<Arc<dyn VolumeDriver>>,
 }
@@ -89,7 +93,7 @@ impl AgentBuilder {
     /// nodes.
     #[must_use]
     pub fn nodes(self, cache: Arc<Cache>) -> Self {
-        Self { nodes: Some(cache), ..self }
+        Self { nodes: Some(cache.into()), ..self }
     }
 
     /// Sets a cache that holds all NetworkPolicies and the objects that they select, for an agent
@@ -98,7 +102,22 @@ impl AgentBuilder {
     /// and reports that in a condition of its Node object.
     #[must_use]
     pub fn policies(self, cache: Arc<Cache>) -> Self {
-        Self { policies: Some(cache), ..self }
+        Self { policies: Some(cache.into()), ..self }
+    }
+
+    /// Like [`AgentBuilder::nodes`] and [`AgentBuilder::policies`] together, for a cache that may not
+    /// have synced. Until it has, the routes and rules of an earlier agent stay in force.
+    #[must_use]
+    pub fn nodes_and_policies(self, cache: SyncingCache) -> Self {
+        Self { nodes: Some(cache.clone()), policies: Some(cache), ..self }
+    }
+
+    /// Declares that the control plane assigns the range of pod addresses. If the Node object was
+    /// deleted and its range is no longer free, the agent then registers without one. The caller has
+    /// to pass the new `spec.podCIDR` to [`Agent::set_pod_addresses`].
+    #[must_use]
+    pub fn assigned_pod_addresses(self) -> Self {
+        Self { assigned_addresses: true, ..self }
     }
 
     /// Adds a network backend, which connects pods that have networks of their own to pods on other
@@ -149,7 +168,7 @@ impl AgentBuilder {
             None => (range, Networks::Shared),
         };
         let options = AgentOptions { pod_addresses, ..self.options };
-        let all = self.nodes.is_none().then(|| Arc::clone(&self.cache));
+        let all = self.nodes.is_none().then(|| self.cache.clone());
         let policies = self.policies.or(all);
         let enforces = own && policies.is_some();
         let nodes = self.nodes.unwrap_or_else(|| self.cache.clone());
@@ -157,6 +176,7 @@ impl AgentBuilder {
         let node = node.with_resources(&self.resources).with_networks(own, networks);
         let former = records.iter().map(|entry| entry.record.uid.clone());
         let node = node.with_policies(policies, former).with_backends(self.backends);
+        let node = node.with_assigned_addresses(self.assigned_addresses);
         let node = node.with_drivers(self.drivers).await;
         if let Err(reason) = node.open_backends().await {
             if records.is_empty() {
@@ -174,7 +194,7 @@ impl AgentBuilder {
             spawn(UsageReporter::new(node.clone()).run()),
             spawn(node.clone().watch_pressure()),
             spawn(node.clone().watch_volumes()),
-            spawn(volumes::reclaim(node.clone())),
+            spawn(volumes::upkeep(node.clone(), self.starts_unsynced)),
             spawn(node.clone().ask_drivers()),
             spawn(node.clone().list_drivers()),
             spawn(node.clone().watch_images()),
@@ -215,9 +235,24 @@ impl Agent {
         cache: Arc<Cache>,
         options: AgentOptions,
     ) -> AgentBuilder {
+        let builder = Self::builder_syncing(objects, cache.into(), options);
+        AgentBuilder { starts_unsynced: false, ..builder }
+    }
+
+    /// Like [`Agent::builder`], for an agent that has to start even if no server answers. Until the
+    /// cache has synced, the agent runs static pods, answers DNS queries with the names that it knew
+    /// last, and leaves everything else on the node as it is.
+    #[must_use]
+    pub fn builder_syncing(
+        objects: impl ControlPlane,
+        cache: SyncingCache,
+        options: AgentOptions,
+    ) -> AgentBuilder {
         AgentBuilder {
             objects: Arc::new(objects),
             cache,
+            starts_unsynced: true,
+            assigned_addresses: false,
             options,
             resources: NodeResources::default(),
             own_networks: false,

@@ -13,7 +13,7 @@ use crate::machine::PodRecord;
 use crate::status::merge_conditions;
 use crate::{ControlPlane, StatusChange};
 use quorate_kinds::k8s_openapi::api::core::v1::PodStatus;
-use quorate_reconcile::{Backoff, Cache};
+use quorate_reconcile::{Backoff, SyncingCache};
 use quorate_resources::{Error, Object};
 use quorate_seams::Monotonic;
 use quorate_types::{GroupKind, ObjectKey, Uid};
@@ -122,7 +122,7 @@ impl StatusManager {
     }
 
     /// Writes statuses until the future is dropped.
-    pub(crate) async fn run(self: Arc<Self>, objects: Arc<dyn ControlPlane>, cache: Arc<Cache>) {
+    pub(crate) async fn run(self: Arc<Self>, objects: Arc<dyn ControlPlane>, cache: SyncingCache) {
         let clock = objects.seams().clock.clone();
         let mut wait = RETRY.0;
         loop {
@@ -163,14 +163,14 @@ impl StatusManager {
     async fn write(
         &self,
         objects: &dyn ControlPlane,
-        cache: &Cache,
+        cache: &SyncingCache,
         batch: &[(Uid, Pending)],
     ) -> Result<(), Error> {
         let snapshot = cache.snapshot();
         let (mut changes, mut together, mut alone) = (Vec::new(), Vec::new(), Vec::new());
         for entry in batch {
             let (uid, pending) = entry;
-            let current = snapshot.object(&pod_kind(), &pending.key);
+            let current = snapshot.as_ref().and_then(|all| all.object(&pod_kind(), &pending.key));
             if let Some(old) = current
                 && let Some(object) = with_status(&old, uid, &pending.status)
             {

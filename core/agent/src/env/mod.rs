@@ -19,8 +19,8 @@ pub use expand::expand;
 pub use field::Facts;
 pub(crate) use field::{field as field_value, resource as resource_value};
 pub(crate) use services::service_variables;
-pub(crate) use source::optional;
 pub use source::{Data, Sources};
+pub(crate) use source::{check_synced, optional};
 
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, EnvFromSource, EnvVar, Pod};
 use std::collections::HashMap;
@@ -118,10 +118,10 @@ fn from_source(
     let prefix = from.prefix.as_deref().unwrap_or_default();
     let found = if let Some(reference) = &from.config_map_ref {
         let name = reference.name.as_str();
-        optional(sources.config_map(name), reference.optional, "ConfigMap", name)?
+        optional(sources, reference.optional, "ConfigMap", name)?
     } else if let Some(reference) = &from.secret_ref {
         let name = reference.name.as_str();
-        optional(sources.secret(name), reference.optional, "Secret", name)?
+        optional(sources, reference.optional, "Secret", name)?
     } else {
         return Err("needs configMapRef or secretRef".to_owned());
     };
@@ -151,11 +151,11 @@ fn value_of(
     }
     if let Some(key) = &from.config_map_key_ref {
         let name = key.name.as_str();
-        return source::key(sources.config_map(name), key.optional, "ConfigMap", name, &key.key);
+        return source::key(sources, key.optional, "ConfigMap", name, &key.key);
     }
     if let Some(key) = &from.secret_key_ref {
         let name = key.name.as_str();
-        return source::key(sources.secret(name), key.optional, "Secret", name, &key.key);
+        return source::key(sources, key.optional, "Secret", name, &key.key);
     }
     Err("valueFrom needs fieldRef, resourceFieldRef, configMapKeyRef or secretKeyRef".to_owned())
 }

@@ -105,7 +105,7 @@ mod tests {
 
     /// The variables that pods in a namespace get in a cluster with these Services.
     fn seen(services: &[(&str, &str, Value)], links: bool) -> BTreeMap<String, String> {
-        let (_cache, feeder) = Cache::builder().fed(quorate_kinds::registry().into());
+        let (_cache, feeder) = Cache::builder().synced(quorate_kinds::registry().into(), []);
         for (namespace, name, spec) in services {
             let metadata = json!({"name": name, "namespace": namespace, "resourceVersion": "1"});
             let service =

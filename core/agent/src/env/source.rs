@@ -13,6 +13,11 @@ pub trait Sources {
     /// The data of a Secret; `None` if it does not exist.
     fn secret(&self, name: &str) -> Option<Data>;
 
+    /// Whether it is known if the object of this kind and name exists. By default it is.
+    fn has_synced(&self, _kind: &str, _name: &str) -> bool {
+        true
+    }
+
     /// The variables with the addresses of Services, in order: with `links`, of all Services in the
     /// namespace, otherwise only of the API. By default there are none.
     fn service_variables(&self, _links: bool) -> Vec<(String, String)> {
@@ -25,13 +30,23 @@ pub trait Sources {
     }
 }
 
-/// Accepts missing data only if the reference is optional.
+/// Fails while it is not known whether an object exists.
+pub(crate) fn check_synced(sources: &dyn Sources, kind: &str, name: &str) -> Result<(), String> {
+    match sources.has_synced(kind, name) {
+        true => Ok(()),
+        false => Err(format!("{kind} {name:?} is not known yet, the node's cache has not synced")),
+    }
+}
+
+/// The data of a ConfigMap or Secret; `None` if it is known not to exist and the reference is optional.
 pub(crate) fn optional(
-    data: Option<Data>,
+    sources: &dyn Sources,
     optional: Option<bool>,
     kind: &str,
     name: &str,
 ) -> Result<Option<Data>, String> {
+    check_synced(sources, kind, name)?;
+    let data = if kind == "Secret" { sources.secret(name) } else { sources.config_map(name) };
     if data.is_none() && optional != Some(true) {
         return Err(format!("{kind} {name:?} does not exist, create it or mark it optional"));
     }
@@ -40,13 +55,13 @@ pub(crate) fn optional(
 
 /// The value of one key; `None` if it is missing and optional.
 pub(super) fn key(
-    data: Option<Data>,
+    sources: &dyn Sources,
     is_optional: Option<bool>,
     kind: &str,
     name: &str,
     key: &str,
 ) -> Result<Option<String>, String> {
-    let Some(mut data) = optional(data, is_optional, kind, name)? else { return Ok(None) };
+    let Some(mut data) = optional(sources, is_optional, kind, name)? else { return Ok(None) };
     match data.remove(key) {
         Some(value) => text(key, value).map(Some),
         None if is_optional == Some(true) => Ok(None),

@@ -143,7 +143,7 @@ fn run(
 /// Whether the pod's status shows the latest run of a container as its last state, because the
 /// container waits to run again.
 fn is_last_state(node: &Node, pod: &ObjectKey, container: &str, latest: u32) -> bool {
-    let Some(pod) = node.cache.snapshot().get::<Pod>(pod) else { return false };
+    let Some(pod) = node.cache.snapshot().and_then(|all| all.get::<Pod>(pod)) else { return false };
     let lists = pod.status.iter();
     let lists = lists.flat_map(|it| [&it.init_container_statuses, &it.container_statuses]);
     let mut statuses = lists.flatten().flatten().filter(|status| status.name == container);

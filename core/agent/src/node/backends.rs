@@ -4,12 +4,16 @@
 //! Invariants: two nodes choose the same backend for each other. If a node only has encrypted
 //! backends, no packet for a pod leaves it unencrypted, even while the pod's node is still unknown.
 
+use super::network::is_here;
 use super::{Networks, Node, lock};
 use crate::PodAddresses;
 use crate::backend::{HostGateway, NetworkBackend, PeerNode};
 use crate::guard::Panics;
 use quorate_pod_network::{Subnet, Way};
+use quorate_reconcile::Snapshot;
 use quorate_resources::Object;
+use quorate_seams::spawn_blocking;
+use quorate_types::GroupKind;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex};
@@ -78,6 +82,14 @@ impl Backends {
         Ok(())
     }
 
+    /// The routes that do not depend on other nodes. Without plain routes, packets for pods of
+    /// unknown nodes must not follow the machine's default route.
+    fn default_ways(&self, pods: PodAddresses) -> BTreeMap<Subnet, Way> {
+        let plain = self.data().contains_key(HostGateway::NAME);
+        let every = Subnet::new(pods.subnet().first(), 17);
+        (!plain).then_some((every, Way::Nowhere)).into_iter().collect()
+    }
+
     /// Connects to these nodes. Returns the routes to their pods, and the first problem.
     async fn reach(
         &self,
@@ -87,11 +99,7 @@ impl Backends {
         let (backend_data, mut outcome) = (self.data(), Ok(()));
         let usable = self.all.iter().filter(|backend| backend_data.contains_key(backend.name()));
         let mut usable: Vec<_> = usable.map(|backend| (backend, Vec::new())).collect();
-        // Packets for pods of unknown nodes must not follow the machine's default route.
-        let plain = backend_data.contains_key(HostGateway::NAME);
-        let every = Subnet::new(pods.subnet().first(), 17);
-        let mut ways: BTreeMap<Subnet, Way> =
-            (!plain).then_some((every, Way::Nowhere)).into_iter().collect();
+        let mut ways = self.default_ways(pods);
         for Other { node, mut backend_data } in others {
             let common = usable.iter_mut().find(|(it, _)| backend_data.contains_key(it.name()));
             if let Some((backend, nodes)) = common {
@@ -159,12 +167,20 @@ impl Node {
         self.connections.backends.all.iter().for_each(|backend| backend.close());
     }
 
-    /// The routes to pods on other machines, and the first problem.
+    /// The routes to the pods of these nodes, and the first problem.
     pub(super) async fn ways(
         &self,
-        others: Vec<Other>,
+        nodes: &Snapshot,
     ) -> (BTreeMap<Subnet, Way>, Result<(), String>) {
-        self.connections.backends.reach(self.pod_addresses(), others).await
+        let nodes: Vec<Arc<Object>> = nodes.objects(&GroupKind::new("", "Node")).collect();
+        let range = self.pod_addresses();
+        let others = spawn_blocking(move || others(&nodes, range, is_here)).await;
+        self.connections.backends.reach(range, others.unwrap_or_default()).await
+    }
+
+    /// The routes that do not depend on other nodes.
+    pub(super) fn default_ways(&self) -> BTreeMap<Subnet, Way> {
+        self.connections.backends.default_ways(self.pod_addresses())
     }
 
     /// The annotations that tell other nodes how to reach this one.
@@ -183,13 +199,13 @@ pub(super) fn backend_data_of(node: &Object) -> BTreeMap<String, String> {
 
 /// A node on another machine, with what it publishes about each of its backends.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Other {
+struct Other {
     node: PeerNode,
     backend_data: BTreeMap<String, String>,
 }
 
 /// The nodes on other machines whose pod addresses belong to the same cluster as `range`.
-pub(super) fn others(
+fn others(
     nodes: &[Arc<Object>],
     range: PodAddresses,
     is_here: impl Fn(Ipv4Addr) -> bool,
@@ -202,7 +218,10 @@ pub(super) fn others(
         let address = internal["address"].as_str()?.parse::<Ipv4Addr>().ok()?;
         // A node that has published no real address of its machine can only be reached locally.
         let elsewhere = !address.is_loopback() && !cluster.contains(address) && !is_here(address);
-        if !elsewhere || !cluster.overlaps(pods.subnet()) {
+        // An object may be out of date: it shows a former address of this machine or that of a
+        // clone, or it has got this node's former range. A route would cut off the pods here.
+        let is_local = pods.subnet().overlaps(range.subnet()) || is_here(pods.host());
+        if !elsewhere || is_local || !cluster.overlaps(pods.subnet()) {
             return None;
         }
         let published = backend_data_of(node).into_iter();
@@ -242,7 +261,8 @@ mod tests {
     }
 
     fn found(nodes: &[Arc<Object>]) -> Vec<Other> {
-        others(nodes, own(), |address| address == Ipv4Addr::new(192, 168, 7, 1))
+        let here = [Ipv4Addr::new(192, 168, 7, 1), Ipv4Addr::new(10, 20, 6, 1)];
+        others(nodes, own(), |address| here.contains(&address))
     }
 
     #[test]
@@ -252,6 +272,8 @@ mod tests {
             node("same-machine", json!("10.20.2.0/24"), "192.168.7.1", &[]),
             node("without-address", json!("10.20.3.0/24"), "10.20.3.1", &[]),
             node("unprivileged", json!("10.20.4.0/24"), "127.20.4.1", &[]),
+            node("this-before-a-move", json!("10.20.1.0/24"), "192.168.7.9", &[]),
+            node("same-machine-before-a-move", json!("10.20.6.0/24"), "192.168.7.9", &[]),
             node("far", json!("10.20.5.0/24"), "192.168.7.2", &[]),
             node("simulated", json!("240.0.1.0/24"), "240.0.1.1", &[]),
             node("new", Value::Null, "192.168.7.3", &[]),

@@ -98,7 +98,7 @@ impl Node {
                 *used.entry(key).or_default() += usage.memory_bytes;
             }
         }
-        let snapshot = self.cache.snapshot();
+        let Some(snapshot) = self.cache.snapshot() else { return Vec::new() };
         let candidates = used.into_iter();
         candidates.filter_map(|(key, used)| candidate(&snapshot, &key, used, "memory")).collect()
     }
@@ -106,7 +106,7 @@ impl Node {
     /// The disk usage of pods: their output, and the volumes that are deleted with them.
     async fn writers(&self) -> Vec<Candidate> {
         let runs = lock(&self.pods.runs).clone();
-        let snapshot = self.cache.snapshot();
+        let Some(snapshot) = self.cache.snapshot() else { return Vec::new() };
         let pods = runs.values().filter(|runs| !runs.over);
         let pods = pods.filter_map(|runs| candidate(&snapshot, &runs.key, 0, "ephemeral-storage"));
         let pods: Vec<(PathBuf, Candidate)> =

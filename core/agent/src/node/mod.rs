@@ -13,6 +13,7 @@ mod policies;
 mod pressure;
 mod shutdown;
 mod storage;
+mod throttle;
 mod usage;
 
 pub(crate) use event_recorder::EventRecorder;
@@ -30,11 +31,12 @@ use crate::volumes::{Drivers, remove, unmount_all};
 use crate::{AgentOptions, AgentStatus, ControlPlane, NodeResources, PodAddresses};
 use lease::NodeLease;
 use network::Connections;
+use object::Registration;
 use pods::Pods;
 use pressure::Pressure;
 use quorate_executor::{SharedExecutor, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::ContainerImage;
-use quorate_reconcile::Cache;
+use quorate_reconcile::SyncingCache;
 use quorate_seams::{Seams, spawn_blocking};
 use quorate_types::{Quantity, Uid};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +51,7 @@ use tokio::sync::watch;
 pub(crate) struct Node {
     pub(crate) options: AgentOptions,
     pub(crate) objects: Arc<dyn ControlPlane>,
-    pub(crate) cache: Arc<Cache>,
+    pub(crate) cache: SyncingCache,
     pub(crate) seams: Seams,
     pub(crate) journal: Journal,
     pub(crate) status_manager: Arc<StatusManager>,
@@ -58,6 +60,7 @@ pub(crate) struct Node {
     pub(crate) panics: Panics,
     pub(crate) addresses: Mutex<AddressPool>,
     connections: Connections,
+    registration: Registration,
     /// Conditions for tasks that the node performs besides running pods: the reason why such a task
     /// fails, or `None`.
     extra_conditions: Mutex<BTreeMap<&'static str, Option<String>>>,
@@ -81,7 +84,7 @@ impl Node {
     pub(crate) fn new(
         options: AgentOptions,
         objects: Arc<dyn ControlPlane>,
-        cache: Arc<Cache>,
+        cache: SyncingCache,
         journal: Journal,
         events: EventRecorder,
     ) -> Self {
@@ -98,6 +101,7 @@ impl Node {
             status_manager: Arc::default(),
             status: watch::Sender::default(),
             connections: Connections::default(),
+            registration: Registration::default(),
             extra_conditions: Mutex::default(),
             pods: Pods::default(),
             images: Mutex::default(),
@@ -152,6 +156,7 @@ impl Node {
     pub(crate) fn set_pod_addresses(&self, range: PodAddresses) {
         let range = self.reconnect(range);
         lock(&self.addresses).move_to(range);
+        self.connections.range_changed.send_replace(());
         self.notify_all();
     }
 

@@ -4,7 +4,7 @@
 //! Routes to pods on other machines follow from the Node objects; see
 //! [`backends`](super::backends).
 
-use super::backends::{Backends, others};
+use super::backends::Backends;
 use super::pods::Runs;
 use super::policies::PodRules;
 use super::{Node, lock};
@@ -12,14 +12,14 @@ use crate::PodAddresses;
 use quorate_executor::SharedExecutor;
 use quorate_network::{ClusterRange, RangeRegistry};
 use quorate_pod_network::{Error, PodNetwork, Subnet};
-use quorate_reconcile::{Cache, Snapshot};
-use quorate_resources::Object;
+use quorate_reconcile::{Changes, Snapshot, SyncingCache};
 use quorate_seams::spawn_blocking;
 use quorate_types::{GroupKind, Uid};
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::net::TcpSocket;
+use tokio::sync::watch;
 
 /// Interval for repairing what other programs have changed.
 const REPAIR: Duration = Duration::from_secs(30);
@@ -71,11 +71,14 @@ pub(super) struct Connections {
     /// How pods are connected at present, and whether they should have their own networks.
     networks: Mutex<Networks>,
     own_networks: bool,
+    /// Networks to be closed. Their ranges may belong to other nodes now, which need routes.
+    former: Mutex<Vec<Arc<PodNetwork>>>,
     /// The network backends, which lead to pods on other machines.
     pub(super) backends: Backends,
     /// All policies and the objects that they select; `None` if this node does not receive them.
-    pub(super) policies: Option<Arc<Cache>>,
+    pub(super) policies: Option<SyncingCache>,
     pub(super) rules: PodRules,
+    pub(super) range_changed: watch::Sender<()>,
 }
 
 impl Node {
@@ -97,7 +100,14 @@ impl Node {
             return range;
         }
         let (range, networks) = Networks::open(range);
-        *lock(&self.connections.networks) = networks;
+        let former = std::mem::replace(&mut *lock(&self.connections.networks), networks);
+        let (old, new) = (self.pod_addresses().subnet(), range.subnet());
+        if let Networks::Own(former) = former
+            && old != new
+            && Subnet::new(new.first(), 16).overlaps(old)
+        {
+            lock(&self.connections.former).push(former);
+        }
         range
     }
 
@@ -152,13 +162,18 @@ impl Node {
         }
     }
 
+    /// Subscribes to changes of the range of pod addresses.
+    pub(crate) fn range_changes(&self) -> watch::Receiver<()> {
+        self.connections.range_changed.subscribe()
+    }
+
     /// Maintains the network, and the routes to other machines according to the Node objects in
     /// this cache, until the future is dropped.
-    pub(crate) async fn watch_networks(self: Arc<Self>, nodes: Arc<Cache>) {
-        let (clock, kind) = (self.seams.clock.clone(), GroupKind::new("", "Node"));
-        let (mut changes, mut told) = (nodes.changes(), None);
+    pub(crate) async fn watch_networks(self: Arc<Self>, nodes: SyncingCache) {
+        let (mut range, mut told) = (self.range_changes(), None);
         loop {
-            let outcome = self.keep_networks(changes.seen()).await.err();
+            let changes = nodes.get().map(|cache| cache.changes());
+            let outcome = self.keep_networks(changes.as_ref().map(Changes::seen)).await.err();
             if outcome != told {
                 if let Some(error) = &outcome {
                     tracing::warn!(error, "pods on other machines may be unreachable");
@@ -167,47 +182,67 @@ impl Node {
             }
             told = outcome;
             let changed = async {
-                while let Some(update) = changes.next().await {
-                    if update.changes.iter().any(|change| change.kind == kind) {
-                        return;
-                    }
+                match changes {
+                    Some(changes) => node_changed(changes).await,
+                    None => drop(nodes.wait_for_sync().await),
                 }
-                // The cache has ended. The routes stay as they are.
-                std::future::pending::<()>().await;
             };
             tokio::select! {
+                biased;
                 () = changed => {}
-                () = clock.sleep(REPAIR) => {}
+                _ = range.changed() => {}
+                () = self.seams.clock.sleep(REPAIR) => {}
             }
         }
     }
 
-    async fn keep_networks(&self, snapshot: &Snapshot) -> Result<(), String> {
+    /// Repairs the network and sets the routes. While the nodes are not known, the routes of an
+    /// earlier agent stay, and so do the peers of the backends.
+    async fn keep_networks(&self, nodes: Option<&Snapshot>) -> Result<(), String> {
+        let former = std::mem::take(&mut *lock(&self.connections.former));
         let Networks::Own(network) = self.networks() else { return Ok(()) };
         let opened = self.open_backends().await;
-        let nodes: Vec<Arc<Object>> = snapshot.objects(&GroupKind::new("", "Node")).collect();
-        let range = self.pod_addresses();
-        let others = spawn_blocking(move || others(&nodes, range, is_here)).await;
-        let (ways, reached) = self.ways(others.unwrap_or_default()).await;
+        let is_synced = nodes.is_some();
+        let (mut ways, reached) = match nodes {
+            Some(nodes) => self.ways(nodes).await,
+            None => (self.default_ways(), Ok(())),
+        };
         let kept = spawn_blocking(move || {
+            let closed = former.iter().try_for_each(|former| former.close());
             network.keep()?;
-            network.reach_by(&ways)
+            if !is_synced {
+                ways.extend(network.routes()?);
+            }
+            network.reach_by(&ways).and(closed)
         });
         let kept = kept.await.unwrap_or(Ok(())).map_err(|error| error.to_string());
         opened.and(kept).and(reached)
     }
 
-    /// Removes the node's network unless pods still need it.
+    /// Removes the node's network unless pods still need it. Pods of an earlier agent have an
+    /// address, but no worker until the cache has synced.
     pub(crate) async fn close_networks(&self) {
         self.close_backends();
         let Networks::Own(network) = self.networks() else { return };
-        if !lock(&self.pods.runs).is_empty() {
+        let has_workers = !lock(&self.pods.runs).is_empty();
+        if has_workers || !lock(&self.addresses).is_unused() {
             return;
         }
         if let Some(Err(error)) = spawn_blocking(move || network.close()).await {
             tracing::warn!(%error, "cannot remove the interface of the pod network");
         }
     }
+}
+
+/// Waits until a Node object changes; for ever if the cache has ended.
+async fn node_changed(mut changes: Changes) {
+    let kind = GroupKind::new("", "Node");
+    while let Some(update) = changes.next().await {
+        if update.changes.iter().any(|change| change.kind == kind) {
+            return;
+        }
+    }
+    std::future::pending::<()>().await;
 }
 
 /// Removes the networks of clusters that no longer exist on this machine. Failures are harmless.
@@ -224,6 +259,6 @@ fn clear_away(own: PodAddresses) {
 }
 
 /// Whether an address belongs to this machine.
-fn is_here(address: Ipv4Addr) -> bool {
+pub(super) fn is_here(address: Ipv4Addr) -> bool {
     UdpSocket::bind((address, 0)).is_ok()
 }

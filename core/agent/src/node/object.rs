@@ -1,8 +1,10 @@
 //! The Node object. It is written only when it changes.
 
 use super::backends::backend_data_of;
+use super::throttle::LogThrottle;
 use super::{Node, lock};
 use crate::capacity::Amounts;
+use crate::status::ContainerEvent;
 use crate::time::time;
 use quorate_kinds::k8s_openapi::api::core::v1::{
     DaemonEndpoint, NodeAddress, NodeCondition, NodeDaemonEndpoints, NodeSpec, NodeStatus,
@@ -10,10 +12,13 @@ use quorate_kinds::k8s_openapi::api::core::v1::{
 };
 use quorate_kinds::k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use quorate_network::policy;
+use quorate_reconcile::EventType;
 use quorate_resources::{Error, Metadata, Object};
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The value of the `Ready` condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +29,23 @@ pub(crate) enum Readiness {
     Stopping,
 }
 
+/// What the agent knows about its registration.
+#[derive(Debug, Default)]
+pub(super) struct Registration {
+    /// Whether the control plane assigns the range of pod addresses.
+    assigned_addresses: bool,
+    /// Whether the Node object has shown this agent's address before.
+    is_done: AtomicBool,
+    duplicate_warning: Mutex<LogThrottle>,
+}
+
 impl Node {
+    /// Sets whether the control plane assigns the range of pod addresses.
+    pub(crate) fn with_assigned_addresses(mut self, assigned: bool) -> Self {
+        self.registration.assigned_addresses = assigned;
+        self
+    }
+
     /// Creates or updates the Node object. After a conflict with another writer, it reads the
     /// object again and retries once.
     pub(crate) async fn register(&self, readiness: Readiness) -> Result<(), Error> {
@@ -38,7 +59,7 @@ impl Node {
         let (kind, key) = self.identity();
         let current = match self.objects.get(&kind, &key).await {
             Ok(current) => self.with_notes(current).await?,
-            Err(error) if error.is_not_found() => match self.objects.create(self.object()).await {
+            Err(error) if error.is_not_found() => match self.create_object().await {
                 Err(error) if error.is_already_exists() => self.objects.get(&kind, &key).await?,
                 created => created?,
             },
@@ -51,24 +72,71 @@ impl Node {
             .map(serde_json::from_value)
             .and_then(Result::ok)
             .unwrap_or_default();
+        self.warn_of_duplicate(&current);
         let status = self.status(readiness, &before);
-        if status == before {
-            return Ok(());
+        if status != before {
+            let mut object = current;
+            object.body.insert("status".to_owned(), json(&status));
+            self.objects.update_status(object).await?;
         }
-        let mut object = current;
-        object.body.insert("status".to_owned(), json(&status));
-        self.objects.update_status(object).await.map(drop)
+        self.registration.is_done.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Creates the Node object with the present range, so that pods keep their addresses. If that
+    /// is rejected because it has gone to another node, the control plane assigns a new one.
+    async fn create_object(&self) -> Result<Object, Error> {
+        match self.objects.create(self.object()).await {
+            Err(error @ Error::Invalid { .. }) if self.registration.assigned_addresses => {
+                let created = self.objects.create(Object { body: Map::new(), ..self.object() });
+                let created = created.await?;
+                tracing::warn!(%error, "the node was deleted and has registered again without its former pod addresses");
+                Ok(created)
+            }
+            created => created,
+        }
+    }
+
+    /// Reports another agent that has registered under the same name since this one did.
+    fn warn_of_duplicate(&self, object: &Object) {
+        let Some(other) = endpoint_of(object).filter(|shown| *shown != self.endpoint()) else {
+            return;
+        };
+        if !self.registration.is_done.load(Ordering::Relaxed)
+            || !lock(&self.registration.duplicate_warning).allows(self.seams.clock.now())
+        {
+            return;
+        }
+        let (name, here, there) = (&self.options.node_name, self.options.host_ip(), other.0);
+        let message = format!(
+            "Two agents use the name {name}, at {here} and at {there}, so its pods may run twice: \
+             stop one of them, and start it again with another name and an empty data directory"
+        );
+        tracing::warn!("{message}");
+        let (container, kind) = (String::new(), EventType::Warning);
+        let event = ContainerEvent { container, kind, reason: "DuplicateNodeName", message };
+        self.events.record_about(object.clone(), event);
+    }
+
+    /// The address and the port of this agent.
+    fn endpoint(&self) -> (String, Option<u64>) {
+        (self.options.host_ip().to_string(), self.options.port.map(u64::from))
     }
 
     /// Whether the Node object in the cache is out of date, so that [`Node::register`] has to write
     /// it.
     pub(crate) fn needs_registration(&self) -> bool {
         let (kind, key) = self.identity();
-        let Some(object) = self.cache.snapshot().object(&kind, &key) else { return true };
+        let object = self.cache.snapshot().and_then(|snapshot| snapshot.object(&kind, &key));
+        let Some(object) = object else { return true };
+        let is_annotated =
+            |(key, text): (&String, &String)| object.metadata.annotations.get(key) == Some(text);
         let shown = object.pointer("/status/conditions").and_then(Value::as_array);
         let is_shown =
             |own: &AgentCondition| shown.into_iter().flatten().any(|shown| own.is(shown));
         !self.agent_conditions(Readiness::Ready).iter().all(is_shown)
+            || endpoint_of(&object) != Some(self.endpoint())
+            || !self.options.annotations.iter().all(is_annotated)
             || backend_data_of(&object) != self.backend_data()
             || !self.drivers.are_shown(&object.metadata)
             || !self.shows_images(&object)
@@ -249,6 +317,15 @@ impl Node {
             ..NodeSystemInfo::default()
         }
     }
+}
+
+/// The address and the port of the agent that has written a Node object last.
+fn endpoint_of(node: &Object) -> Option<(String, Option<u64>)> {
+    let addresses = node.pointer("/status/addresses")?.as_array()?;
+    let internal = addresses.iter().find(|address| address["type"] == "InternalIP")?;
+    let port = node.pointer("/status/daemonEndpoints/kubeletEndpoint/Port");
+    let port = port.and_then(Value::as_u64).filter(|port| *port != 0);
+    Some((internal["address"].as_str()?.to_owned(), port))
 }
 
 /// A condition of the node as the agent reports it.

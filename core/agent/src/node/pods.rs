@@ -92,7 +92,8 @@ impl Node {
         for (pod, (namespace, signal)) in &*lock(&self.pods.signals) {
             // Static pods have a mirror pod with another uid in the API, so it is unknown what they
             // refer to.
-            if key.namespace.as_ref() == Some(namespace) && snapshot.by_uid(pod).is_none_or(uses) {
+            let object = || snapshot.as_ref()?.by_uid(pod);
+            if key.namespace.as_ref() == Some(namespace) && object().is_none_or(uses) {
                 signal.sources_changed();
             }
         }
@@ -111,7 +112,8 @@ impl Node {
     /// The uid and the runs of the pod with this name. If an earlier pod of the same name has not
     /// terminated yet, this is the current one.
     pub(crate) fn runs(&self, key: &ObjectKey) -> Option<(Uid, Runs)> {
-        let object = self.cache.snapshot().object(&GroupKind::new("", "Pod"), key);
+        let object =
+            self.cache.snapshot().and_then(|all| all.object(&GroupKind::new("", "Pod"), key));
         let present = object.and_then(|object| object.metadata.uid.clone());
         let runs = lock(&self.pods.runs);
         let named = || runs.iter().filter(|(_, runs)| runs.key == *key);

@@ -1,8 +1,8 @@
 //! Enforces NetworkPolicies for this node's pods by rules in their own networks.
 //!
 //! Invariants: a pod has its rules before its first container starts, and does not start if they
-//! cannot be set. A node in a process of its own changes no rules until it has received the
-//! policies. If pods share the node's network, policies are not enforced, and a condition of the
+//! cannot be set. Until the cache of policies has synced, no rules change, and only static pods
+//! start. If pods share the node's network, policies are not enforced, and a condition of the
 //! node says so.
 
 use super::{Networks, Node, lock};
@@ -11,8 +11,8 @@ use quorate_kinds::NetworkPolicy;
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_network::policy::{Allowed, Direction, PolicyTable, PolicyWatch, Ranges, is_told};
 use quorate_pod_network::{Exception, Restrictions};
-use quorate_reconcile::{Cache, Snapshot};
-use quorate_seams::spawn_blocking;
+use quorate_reconcile::{Snapshot, SyncingCache};
+use quorate_seams::{spawn_blocking, timeout};
 use quorate_types::{ObjectKey, Uid};
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
@@ -63,7 +63,7 @@ impl Node {
     /// an earlier agent.
     pub(crate) fn with_policies(
         mut self,
-        policies: Option<Arc<Cache>>,
+        policies: Option<SyncingCache>,
         pods: impl IntoIterator<Item = Uid>,
     ) -> Self {
         self.connections.policies = policies;
@@ -75,7 +75,9 @@ impl Node {
     /// of this node; `None` as long as that is unknown.
     pub(super) fn policy_condition(&self) -> Option<(&'static str, &'static str, &'static str)> {
         Some(match (self.networks(), &self.connections.policies) {
-            (Networks::Own(_), Some(policies)) if is_told(&policies.snapshot()) => {
+            (Networks::Own(_), Some(policies))
+                if policies.snapshot().is_some_and(|it| is_told(&it)) =>
+            {
                 ("True", "PodsHaveNetworks", "network policies are enforced")
             }
             (Networks::Own(_), Some(_)) => return None,
@@ -94,7 +96,7 @@ impl Node {
 
     /// Sets the rules of a pod that has just been connected.
     pub(super) async fn restrict_new(&self, pod: &Uid, namespace: OwnedFd) -> Result<(), String> {
-        let key = self.cache.snapshot().by_uid(pod).map(|pod| pod.key());
+        let key = self.cache.snapshot().and_then(|all| all.by_uid(pod)).map(|pod| pod.key());
         let Some(policies) = self.policies_for(key.as_ref()).await? else {
             self.connections.rules.note_unknown(pod);
             return Ok(());
@@ -110,24 +112,23 @@ impl Node {
         Ok(())
     }
 
-    /// The policies, once they are known to cover this pod; `None` if the node has not received any
-    /// policy data.
+    /// The policies, once they are known to cover this pod; `None` if the servers do not send any.
+    /// A static pod has no key, and does not wait for them.
     async fn policies_for(&self, pod: Option<&ObjectKey>) -> Result<Option<Snapshot>, String> {
         let Some(policies) = &self.connections.policies else { return Ok(None) };
-        let known = policies.snapshot();
-        if !is_told(&known) {
+        let Some(pod) = pod else { return Ok(policies.snapshot().filter(is_told)) };
+        let unknown = || "the network policies for the pod are not known yet".to_owned();
+        let synced = timeout(&*self.seams.clock, PATIENCE, policies.wait_for_sync()).await;
+        let policies = synced.ok_or_else(unknown)?;
+        if !is_told(&policies.snapshot()) {
             return Ok(None);
         }
-        let Some(pod) = pod else { return Ok(Some(known)) };
         // The pod arrives through another cache, which may be ahead of this one.
         let found = policies.until(&self.seams.clock, PATIENCE, |snapshot| {
             let none = snapshot.list::<NetworkPolicy>().next().is_none();
             (none || snapshot.get::<Pod>(pod).is_some()).then(|| snapshot.clone())
         });
-        found
-            .await
-            .map(Some)
-            .ok_or_else(|| "the network policies for the pod are not known yet".to_owned())
+        found.await.map(Some).ok_or_else(unknown)
     }
 
     async fn restrict(&self, namespace: OwnedFd, rules: Restrictions) -> Result<(), String> {
@@ -140,7 +141,8 @@ impl Node {
     /// Follows the policies and the objects that they select until the future is dropped.
     pub(crate) async fn watch_policies(self: Arc<Self>) {
         let clock = Arc::clone(&self.seams.clock);
-        let Some(cache) = self.connections.policies.clone() else { return };
+        let Some(cache) = &self.connections.policies else { return };
+        let cache = cache.wait_for_sync().await;
         while cache.until(&clock, LOOK, |known| is_told(known).then_some(())).await.is_none() {}
         let mut policies = PolicyWatch::new(cache, Arc::clone(&clock));
         loop {
@@ -195,7 +197,7 @@ impl Node {
     /// The pod's host name, if it has one. The outer option is `None` while the cache does not
     /// contain the pod.
     fn host_name(&self, pod: &ObjectKey) -> Option<Option<String>> {
-        let pod = self.cache.snapshot().get::<Pod>(pod)?;
+        let pod = self.cache.snapshot()?.get::<Pod>(pod)?;
         Some(host_name(&pod).unwrap_or_default())
     }
 }

@@ -50,7 +50,7 @@ impl Node {
 
     /// The pods up to a priority that may still be running, with their grace periods.
     fn alive_up_to(&self, priority: i32) -> Vec<(Uid, u64)> {
-        let snapshot = self.cache.snapshot();
+        let Some(snapshot) = self.cache.snapshot() else { return Vec::new() };
         let runs = lock(&self.pods.runs);
         let alive = runs.iter().filter(|(_, runs)| !runs.over).filter_map(|(uid, runs)| {
             let pod = snapshot.get::<Pod>(&runs.key)?;

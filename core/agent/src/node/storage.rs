@@ -103,7 +103,8 @@ impl Node {
 
     /// All limits of the pods that may still be running.
     fn limited(&self) -> Vec<Limited> {
-        let (snapshot, runs) = (self.cache.snapshot(), lock(&self.pods.runs));
+        let Some(snapshot) = self.cache.snapshot() else { return Vec::new() };
+        let runs = lock(&self.pods.runs);
         let pods = runs.iter().filter(|(_, runs)| !runs.over);
         let pods =
             pods.filter_map(|(uid, runs)| Some((uid, runs, snapshot.get::<Pod>(&runs.key)?)));

@@ -114,6 +114,8 @@ impl UsageReporter {
     }
 
     async fn report(&mut self, window: Duration, pods: Vec<PodUsage>) -> Result<(), Error> {
+        // Until the cache has synced, the pods of an earlier agent would be missing in the report.
+        let Some(snapshot) = self.node.cache.snapshot() else { return Ok(()) };
         let now = self.node.seams.clock.now();
         let pause = self.node.options.measure_every;
         let known = self.reported.as_ref().is_some_and(|(at, reported)| {
@@ -132,7 +134,7 @@ impl UsageReporter {
         let (kind, key) = self.node.identity();
         object.metadata.name.clone_from(&key.name);
         // The owner reference deletes the object together with the node.
-        let owner = self.node.cache.snapshot().object(&kind, &key);
+        let owner = snapshot.object(&kind, &key);
         object.metadata.owner_references =
             owner.iter().map(|node| node.owner_reference()).collect();
         match self.node.objects.update(object.clone()).await {

@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 /// The ConfigMaps and Secrets of one namespace at one revision.
 #[derive(Debug)]
 pub(crate) struct CachedSources<'a> {
-    pub(crate) snapshot: &'a Snapshot,
+    /// `None` until the cache has synced.
+    pub(crate) snapshot: &'a Option<Snapshot>,
     pub(crate) namespace: &'a str,
     /// The node's allocatable ephemeral storage.
     pub(crate) storage: Quantity,
@@ -19,7 +20,7 @@ pub(crate) struct CachedSources<'a> {
 impl CachedSources<'_> {
     fn body(&self, kind: &str, name: &str) -> Option<Map<String, Value>> {
         let key = ObjectKey::namespaced(self.namespace, name);
-        let object = self.snapshot.object(&GroupKind::new("", kind), &key)?;
+        let object = self.snapshot.as_ref()?.object(&GroupKind::new("", kind), &key)?;
         Some(object.body.clone())
     }
 }
@@ -38,7 +39,14 @@ impl Sources for CachedSources<'_> {
     }
 
     fn service_variables(&self, links: bool) -> Vec<(String, String)> {
-        service_variables(self.snapshot, self.namespace, links)
+        // Only static pods start before the cache has synced. As with a kubelet, they get none.
+        let all = self.snapshot.iter();
+        all.flat_map(|snapshot| service_variables(snapshot, self.namespace, links)).collect()
+    }
+
+    fn has_synced(&self, kind: &str, name: &str) -> bool {
+        let (kind, key) = (GroupKind::new("", kind), ObjectKey::namespaced(self.namespace, name));
+        self.snapshot.as_ref().is_some_and(|snapshot| snapshot.has_synced(&kind, &key))
     }
 
     fn storage(&self) -> Quantity {

@@ -19,7 +19,7 @@ impl PodWorker {
             return None;
         }
         let address = record.pod_ip?.to_string();
-        let snapshot = self.node.cache.snapshot();
+        let snapshot = self.node.cache.snapshot()?;
         let serves = snapshot.list_in::<EndpointSlice>(&record.namespace).any(|slice| {
             let mut endpoints = slice.endpoints.iter().flatten();
             endpoints.any(|endpoint| endpoint.addresses.contains(&address))

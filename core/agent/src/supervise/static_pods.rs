@@ -151,7 +151,8 @@ fn identity(text: &str) -> Uid {
 /// Creates missing mirror pods and deletes those without a static pod.
 async fn sync_mirrors(node: &Node, pods: &StaticPods) -> Result<(), Error> {
     let kind = GroupKind::new("", "Pod");
-    let mirrors = mirrors(&node.cache.snapshot(), &node.options.node_name);
+    let mirrors = node.cache.snapshot().map(|all| mirrors(&all, &node.options.node_name));
+    let Some(mirrors) = mirrors else { return Ok(()) };
     for mirror in mirrors.values().filter(|mirror| {
         mirror.metadata.is_deleting() || mirrored(mirror).is_none_or(|uid| !pods.contains_key(&uid))
     }) {

@@ -11,7 +11,7 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use quorate_executor::{Event, SharedExecutor, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
-use quorate_reconcile::{Backoff, CacheChange, Changes, EventType, Snapshot, index};
+use quorate_reconcile::{Backoff, CacheChange, Changes, EventType, SyncingCache, Update, index};
 use quorate_resources::Object;
 use quorate_seams::{Task, TaskSet, spawn};
 use quorate_types::{GroupKind, ObjectKey, Uid};
@@ -62,7 +62,8 @@ impl WorkerHandle {
 #[derive(Debug)]
 pub(crate) struct Supervisor {
     node: Arc<Node>,
-    changes: Changes,
+    /// `None` until the cache has synced.
+    changes: Option<Changes>,
     inbox: mpsc::Receiver<Message>,
     sender: mpsc::Sender<Message>,
     helpers: TaskSet,
@@ -93,7 +94,7 @@ impl Supervisor {
         }
         let records = records.into_iter().map(|entry| (entry.record.uid.clone(), entry)).collect();
         let supervisor = Self {
-            changes: node.cache.subscribe().1,
+            changes: node.cache.get().map(|cache| cache.changes()),
             helpers: TaskSet::new(),
             workers: BTreeMap::new(),
             found: BTreeMap::new(),
@@ -127,8 +128,7 @@ impl Supervisor {
         let mut manifests = Manifests::default();
         self.static_pods = manifests.read(&self.node).await.unwrap_or_default();
         self.helpers.spawn(manifests.follow(self.node.clone(), self.sender.clone()));
-        let now = self.changes.seen().clone();
-        self.update_all(&now);
+        self.update_all();
         loop {
             tokio::select! {
                 biased;
@@ -136,17 +136,15 @@ impl Supervisor {
                     Message::Adopted { kind, tasks } => self.adopt(kind, tasks),
                     Message::Silent { kind, reason } => {
                         self.silent.insert(kind, reason);
-                        let now = self.changes.seen().clone();
-                        self.update_all(&now);
+                        self.update_all();
                     }
                     Message::Existing { kind, existing } => self.release_orphans(kind, &existing),
                     Message::StaticPods(pods) => self.update_static_pods(pods),
                     Message::Detach => return self.detach().await,
                 },
-                update = self.changes.next() => match update {
+                update = next_update(&self.node.cache, &mut self.changes) => match update {
                     Some(update) => update.changes.iter().for_each(|change| self.apply(change)),
-                    // The cache has ended. Running pods stay as they are.
-                    None => std::future::pending::<()>().await,
+                    None => self.synced(),
                 },
             }
         }
@@ -162,9 +160,17 @@ impl Supervisor {
         self.helpers.stop().await;
     }
 
-    fn update_all(&mut self, snapshot: &Snapshot) {
-        let name = self.node.options.node_name.clone();
-        for object in snapshot.objects_by(index::NODE, &name) {
+    /// Starts the pods in the cache, which has just synced. Static pods may have waited for it.
+    fn synced(&mut self) {
+        self.update_all();
+        self.static_pods.keys().for_each(|pod| self.node.notify_of_sources(pod));
+    }
+
+    fn update_all(&mut self) {
+        let name = &self.node.options.node_name;
+        let pods =
+            self.changes.as_ref().map(|changes| changes.seen().objects_by(index::NODE, name));
+        for object in pods.into_iter().flatten() {
             self.update_pod(&object);
         }
         self.start_static_pods();
@@ -354,10 +360,14 @@ impl Supervisor {
             let slot = self.found.entry(task.pod.clone()).or_insert((kind, Vec::new()));
             slot.1.push(task);
         }
-        let now = self.changes.seen().clone();
-        self.update_all(&now);
+        self.update_all();
         if !self.orphans(kind).is_empty() {
-            self.helpers.spawn(find_pods(self.node.clone(), kind, self.sender.clone()));
+            let (node, sender) = (self.node.clone(), self.sender.clone());
+            self.helpers.spawn(async move {
+                // Until then, no server may be answering.
+                node.cache.wait_for_sync().await;
+                find_pods(node, kind, sender).await;
+            });
         }
     }
 
@@ -389,6 +399,19 @@ impl Supervisor {
             raise_attempts(&mut entry.record, &found);
             self.start(entry, false, found, PodUpdate::Removed);
         }
+    }
+}
+
+/// Waits for the next update of the cache; `None` when it has just synced instead. Cancel safe.
+async fn next_update(cache: &SyncingCache, changes: &mut Option<Changes>) -> Option<Update> {
+    let Some(following) = changes else {
+        *changes = Some(cache.wait_for_sync().await.changes());
+        return None;
+    };
+    match following.next().await {
+        // The cache has ended. Running pods stay as they are.
+        None => std::future::pending().await,
+        update => update,
     }
 }
 

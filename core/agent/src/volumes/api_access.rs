@@ -119,7 +119,9 @@ async fn account(node: &Node, key: &ObjectKey) -> Result<ServiceAccount, Error> 
         let made = |snapshot: &Snapshot| snapshot.object(&kind, key).map(drop);
         // A node in a process of its own does not see service accounts in its cache, so it reads
         // again after the timeout.
-        let _ = node.cache.until(&node.seams.clock, PATIENCE, made).await;
+        if let Some(cache) = node.cache.get() {
+            cache.until(&node.seams.clock, PATIENCE, made).await;
+        }
         found = node.objects.get(&kind, key).await;
     }
     found?.decode()

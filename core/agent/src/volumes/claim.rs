@@ -3,6 +3,7 @@
 use super::drivers::DriverVolume;
 use super::host::HostPath;
 use super::local::{LocalPath, is_local};
+use crate::env::check_synced;
 use crate::pod::CachedSources;
 use quorate_kinds::k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use quorate_kinds::{NodeSelector, selects_node};
@@ -42,6 +43,7 @@ pub(crate) enum Place {
 impl Claims for CachedSources<'_> {
     fn volume(&self, name: &str, pod: &Pod, node: &str) -> Result<ClaimedVolume, String> {
         let key = ObjectKey::namespaced(self.namespace, name);
+        check_synced(self, "PersistentVolumeClaim", name)?;
         let claim = self.core("PersistentVolumeClaim", &key);
         let claim =
             claim.ok_or_else(|| format!("PersistentVolumeClaim {name:?} does not exist"))?;
@@ -66,12 +68,13 @@ impl Claims for CachedSources<'_> {
 
 impl CachedSources<'_> {
     fn core(&self, kind: &str, key: &ObjectKey) -> Option<Arc<Object>> {
-        self.snapshot.object(&GroupKind::new("", kind), key)
+        self.snapshot.as_ref()?.object(&GroupKind::new("", kind), key)
     }
 
     /// The other pods that use the claim and have not terminated.
     fn rivals(&self, claim: &str, pod: &Pod) -> Vec<(Uid, String)> {
-        let pods = self.snapshot.objects_in(&GroupKind::new("", "Pod"), self.namespace);
+        let Some(snapshot) = self.snapshot else { return Vec::new() };
+        let pods = snapshot.objects_in(&GroupKind::new("", "Pod"), self.namespace);
         let others = pods.filter(|other| {
             let ended = matches!(text(other, "/status/phase"), Some("Succeeded" | "Failed"));
             let own = other.metadata.uid.as_ref().map(Uid::as_str) == pod.metadata.uid.as_deref();

@@ -5,6 +5,7 @@
 //! settings. If the node may not use the port, there is no server, and pods use the DNS settings of
 //! the machine.
 
+use super::dns_checkpoint;
 use crate::node::Node;
 use quorate_dns::{DnsOptions, DnsServer, LiveZone};
 use std::fs;
@@ -30,7 +31,12 @@ fn host(node: &Node) -> IpAddr {
 
 /// Serves until the future is dropped.
 pub(super) async fn serve(node: &Node) {
-    let (zone, mut changes) = (LiveZone::follow(&node.cache), node.cache.changes());
+    let last_known = match node.cache.get() {
+        Some(_) => None,
+        None => dns_checkpoint::load(node).await,
+    };
+    let zone = LiveZone::follow_syncing(node.cache.clone(), last_known);
+    let mut range = node.range_changes();
     loop {
         let address = SocketAddr::new(host(node), PORT);
         let options = DnsOptions::default();
@@ -43,13 +49,8 @@ pub(super) async fn serve(node: &Node) {
             return;
         }
         let moved = async {
-            while changes.next().await.is_some() {
-                if host(node) != address.ip() {
-                    return;
-                }
-            }
-            // The cache has ended, and the agent is about to end.
-            std::future::pending::<()>().await;
+            // The node holds the sender, so this never fails.
+            while host(node) == address.ip() && range.changed().await.is_ok() {}
         };
         match bound {
             Ok(_server) => moved.await,

@@ -13,6 +13,7 @@
 mod api_access;
 mod claim;
 mod dns;
+mod dns_checkpoint;
 mod drivers;
 mod fill;
 mod host;
@@ -33,7 +34,7 @@ pub(crate) use memory::unmount_all;
 pub(crate) use mount::mounts;
 pub(crate) use read::unsupported;
 pub(crate) use sync::{resolve, sync};
-pub(crate) use upkeep::upkeep as reclaim;
+pub(crate) use upkeep::upkeep;
 
 use claim::ClaimedVolume;
 use fill::fill;

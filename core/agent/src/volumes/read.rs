@@ -166,11 +166,7 @@ impl VolumeContext<'_> {
     /// The files of a ConfigMap or Secret.
     fn data(&self, selected: &Selected<'_>) -> Result<Files, String> {
         let Selected { kind, name, items, mode: default, .. } = *selected;
-        let data = match kind {
-            SECRET => self.sources.secret(name),
-            _ => self.sources.config_map(name),
-        };
-        let data: Data = optional(data, selected.optional, kind, name)?.unwrap_or_default();
+        let data: Data = optional(self.sources, selected.optional, kind, name)?.unwrap_or_default();
         let Some(items) = items else {
             let files = data.into_iter();
             return files

@@ -29,7 +29,7 @@ fn kind() -> GroupKind {
 /// Runs until the future is dropped.
 pub(crate) async fn reclaim(node: Arc<Node>) {
     let (clock, name) = (node.seams.clock.clone(), node.options.node_name.clone());
-    let (snapshot, mut changes) = node.cache.subscribe();
+    let (snapshot, mut changes) = node.cache.wait_for_sync().await.subscribe();
     let volumes = snapshot.objects(&kind()).filter(|volume| is_due(volume, &name));
     let mut due: BTreeSet<ObjectKey> = volumes.map(|volume| volume.key()).collect();
     drop(snapshot);

@@ -2,7 +2,7 @@
 //! tokens before they expire, and runs the DNS server for Services.
 
 use super::token::{self, TokenRequest};
-use super::{api_access, dns, reclaim};
+use super::{api_access, dns, dns_checkpoint, reclaim};
 use crate::node::Node;
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_reconcile::index;
@@ -17,16 +17,23 @@ use std::time::Duration;
 /// when they are due.
 const PERIOD: Duration = Duration::from_secs(60);
 
-/// Runs until the future is dropped.
-pub(crate) async fn upkeep(node: Arc<Node>) {
-    tokio::join!(reclaim::reclaim(Arc::clone(&node)), renew_tokens(&node), dns::serve(&node));
+/// Runs until the future is dropped. An agent that `starts_unsynced` keeps the DNS names on disk.
+pub(crate) async fn upkeep(node: Arc<Node>, starts_unsynced: bool) {
+    let checkpoint = async {
+        if starts_unsynced {
+            dns_checkpoint::keep(&node).await;
+        }
+    };
+    let reclaim = reclaim::reclaim(Arc::clone(&node));
+    tokio::join!(reclaim, renew_tokens(&node), dns::serve(&node), checkpoint);
 }
 
 /// Makes pods update their volumes when one of their tokens is due.
 async fn renew_tokens(node: &Node) {
+    let cache = node.cache.wait_for_sync().await;
     loop {
         node.seams.clock.sleep(PERIOD).await;
-        let pods = node.cache.snapshot().by::<Pod>(index::NODE, &node.options.node_name);
+        let pods = cache.snapshot().by::<Pod>(index::NODE, &node.options.node_name);
         let pods = pods.into_iter().filter(|pod| !has_ended(pod));
         let held = |pod: Typed<Pod>| {
             let uid = pod.metadata().uid.clone()?;

@@ -45,8 +45,9 @@ impl Node {
         }
         let (clock, (kind, key)) = (self.seams.clock.clone(), self.identity());
         let (mut failures, mut written) = (0, None);
+        let cache = self.cache.wait_for_sync().await;
         loop {
-            let node = self.cache.until(&clock, LOOK, |known| known.object(&kind, &key)).await;
+            let node = cache.until(&clock, LOOK, |known| known.object(&kind, &key)).await;
             let Some(node) = node else { continue };
             // The owner reference deletes the object together with the node.
             let wanted = (node.owner_reference(), self.drivers.listed(&key.name));

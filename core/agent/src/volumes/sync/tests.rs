@@ -116,7 +116,7 @@ impl World {
         let issuer = Arc::new(Issuer { objects, severed: Mutex::default() });
         let (events, _) = EventRecorder::new();
         let options = AgentOptions::new("node-1", dir.path());
-        let node = Node::new(options, issuer.clone(), cache, journal, events);
+        let node = Node::new(options, issuer.clone(), cache.into(), journal, events);
         Self { clock, issuer, node, dir }
     }
 
