@@ -3,10 +3,9 @@
 //! There is one small file per stopped container. It is written before the signal is sent and
 //! removed with the container. If it is missing or damaged, no signal is known to have been sent.
 
-use quorate_executor::{Error, TaskId};
+use quorate_executor::{Error, TaskId, record};
 use serde::{Deserialize, Serialize};
 use std::fs;
-use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
@@ -47,7 +46,7 @@ impl Journal {
 
     /// The record of a task, if there is one.
     pub(crate) fn read(&self, task: &TaskId) -> Option<Note> {
-        serde_json::from_slice(&fs::read(self.path(task)).ok()?).ok()
+        record::read(&self.path(task)).ok()?
     }
 
     /// Updates the record of a task.
@@ -60,8 +59,7 @@ impl Journal {
         change(&mut note);
         let path = self.path(task);
         let temporary = path.with_added_extension("new");
-        let written = serde_json::to_vec(&note)
-            .map_err(io::Error::from)
+        let written = record::encode(&note)
             .and_then(|bytes| fs::write(&temporary, bytes))
             .and_then(|()| fs::rename(&temporary, &path));
         written.map_err(|error| Error::io(format!("writing {}", path.display()), error))?;
@@ -71,12 +69,8 @@ impl Journal {
     /// Deletes the record of a task.
     pub(crate) fn forget(&self, task: &TaskId) -> Result<(), Error> {
         let path = self.path(task);
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                Err(Error::io(format!("removing {}", path.display()), error))
-            }
-            _ => Ok(()),
-        }
+        record::remove(&path)
+            .map_err(|error| Error::io(format!("removing {}", path.display()), error))
     }
 
     fn path(&self, task: &TaskId) -> PathBuf {
@@ -99,6 +93,12 @@ mod tests {
         open().note(&task, |note| note.grace_ends_ms = Some(5)).unwrap();
         let expected = Note { termed: true, grace_ends_ms: Some(5), ..Note::default() };
         assert_eq!(open().read(&task), Some(expected));
+        let text = fs::read_to_string(open().path(&task)).unwrap();
+        fs::write(open().path(&task), text.replace(":5}", ":7}")).unwrap();
+        assert_eq!(open().read(&task), None, "a flipped bit is noticed");
+        fs::write(open().path(&task), r#"{"termed":true,"killed":false,"grace_ends_ms":5}"#)
+            .unwrap();
+        assert_eq!(open().read(&task), Some(expected), "as the first release wrote it");
         fs::write(open().path(&task), "{").unwrap();
         assert_eq!(open().read(&task), None, "a torn note says nothing");
         open().forget(&task).unwrap();

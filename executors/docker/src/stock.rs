@@ -5,10 +5,10 @@
 //! holds images of others. An image that a container uses stays as well: the engine refuses to
 //! remove it, and the next one goes in its place.
 
+use quorate_executor::record;
 use quorate_seams::disk::{OsDisk, replace};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -33,7 +33,7 @@ impl Stock {
     /// Reads the records of an earlier agent, if there are any.
     pub(crate) fn open(dir: &Path) -> Self {
         let path = dir.join("images.json");
-        let noted = fs::read(&path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        let noted = record::read(&path).ok().flatten();
         Self { path, images: Mutex::new(noted.unwrap_or_default()) }
     }
 
@@ -76,7 +76,7 @@ impl Stock {
 
     /// Saves the records. An image without one would never be deleted after a restart.
     fn note(&self, images: &BTreeMap<String, Entry>) {
-        let written = serde_json::to_vec(images).map_err(std::io::Error::from);
+        let written = record::encode(images);
         if let Err(error) = written.and_then(|bytes| replace(&OsDisk, &self.path, &bytes)) {
             tracing::warn!(path = %self.path.display(), %error, "cannot record pulled images");
         }
@@ -106,5 +106,19 @@ mod tests {
         assert_eq!(excess(0, &["a:1", "b:1", "c:1"]), None);
         stock.gone("b:1");
         assert_eq!(excess(20, &[]), None);
+    }
+
+    #[test]
+    fn a_flipped_bit_does_not_name_an_image_of_somebody_else() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("images.json");
+        let next = || Stock::open(dir.path()).excess(0, &BTreeSet::new());
+        std::fs::write(&path, r#"{"app:2":{"bytes":10,"used_ms":0}}"#).unwrap();
+        assert_eq!(next().as_deref(), Some("app:2"), "earlier releases wrote no checksum");
+        Stock::open(dir.path()).used("app:2", EXACT_MS);
+        assert_eq!(next().as_deref(), Some("app:2"));
+        let text = std::fs::read_to_string(&path).unwrap();
+        std::fs::write(&path, text.replace("app:2", "app:3")).unwrap();
+        assert_eq!(next(), None);
     }
 }

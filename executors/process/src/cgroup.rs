@@ -2,13 +2,14 @@
 //!
 //! The agent determines which controllers are available and the settings of a task's groups. The
 //! shim creates the groups, and the task's processes join them. The groups are removed together
-//! with the task's records.
+//! with the task's records, and at the latest with its pod.
 //!
 //! Both cgroup versions are supported, even mixed on one machine: each controller is used where it
 //! is mounted. A task only gets groups for the limits that it has, because moving a process into a
 //! group can take milliseconds.
 
 use quorate_executor::{Resources, TaskId};
+use quorate_types::Uid;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -115,6 +116,18 @@ impl Controllers {
             settle(&mut groups, controller, &name).settings.push(setting);
         }
         groups
+    }
+
+    /// Removes the remaining groups of a pod that has no tasks any more. They are found by name,
+    /// because a damaged record does not say where they are.
+    pub(crate) fn remove_groups(&self, pod: &Uid) {
+        let prefix = format!("{pod}_");
+        for controller in [&self.cpu, &self.memory, &self.pids].into_iter().flatten() {
+            let groups = fs::read_dir(&controller.parent).into_iter().flatten().flatten();
+            for group in groups.filter(|it| it.file_name().to_string_lossy().starts_with(&prefix)) {
+                remove(&group.path());
+            }
+        }
     }
 
     /// The memory usage of a task's group without inactive file cache, which the kubelet calls the
@@ -284,19 +297,22 @@ impl Group {
 
     /// Removes the group, which has no processes any more.
     pub(crate) fn remove(&self) {
-        if let Err(error) = fs::remove_dir(&self.dir)
-            && error.kind() != io::ErrorKind::NotFound
-        {
-            // An empty group uses hardly any resources.
-            tracing::debug!(group = %self.dir.display(), %error, "cannot remove a control group");
-        }
+        remove(&self.dir);
+    }
+}
+
+fn remove(group: &Path) {
+    if let Err(error) = fs::remove_dir(group)
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        // An empty group uses hardly any resources.
+        tracing::debug!(group = %group.display(), %error, "cannot remove a control group");
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_types::Uid;
 
     const MOUNTS: &str = "proc /proc proc rw 0 0\n\
         cgroup /sys/fs/cgroup/cpu cgroup rw,relatime,cpu 0 0\n\

@@ -232,7 +232,12 @@ impl Executor for ProcessExecutor {
     }
 
     async fn remove_pod(&self, pod: &Uid) -> Result<(), Error> {
-        if is_plain_name(pod.as_str(), 64) { self.pod(pod).shutdown().await } else { Ok(()) }
+        if is_plain_name(pod.as_str(), 64) {
+            self.pod(pod).shutdown().await?;
+            let (shared, pod) = (self.shared.clone(), pod.clone());
+            spawn_blocking(move || shared.features.controllers.remove_groups(&pod)).await;
+        }
+        Ok(())
     }
 
     async fn adopt(&self) -> Result<Vec<Found>, Error> {

@@ -5,11 +5,12 @@
 //! was started (written before the start), and `.exit` how it ended. Only the last one is synced to
 //! disk. The others only have to survive processes. The `.task` file contains the boot ID and the
 //! directory: after a crash of the machine, and in a copy of the directory, a task without an exit
-//! record counts as lost, whatever the other files say.
+//! record counts as lost, whatever the other files say. So does a task whose records are damaged. A
+//! running shim does not depend on them.
 
 use crate::cgroup::Group;
 use crate::launch::Launch;
-use quorate_executor::{ExitCause, ExitRecord, TaskId};
+use quorate_executor::{ExitCause, ExitRecord, TaskId, record};
 use quorate_seams::disk::{OsDisk, replace};
 use quorate_types::Uid;
 use serde::de::DeserializeOwned;
@@ -44,7 +45,7 @@ pub(crate) enum Stored {
     Started(Run),
     Exited(ExitRecord),
     /// The task exists but is not running, because the machine has crashed since, or the record is
-    /// torn or a copy.
+    /// damaged or a copy.
     Lost,
 }
 
@@ -82,8 +83,8 @@ impl Records {
     /// Records that a task exists.
     pub(crate) fn create(&self, launch: &Launch) -> io::Result<()> {
         // An interrupted removal may have left these files.
-        remove_if_there(&self.path(&launch.id, "run"))?;
-        remove_if_there(&self.path(&launch.id, "exit"))?;
+        record::remove(&self.path(&launch.id, "run"))?;
+        record::remove(&self.path(&launch.id, "exit"))?;
         let dir = Some(self.dir.clone());
         let file = TaskFile { boot: boot()?, dir, launch: launch.clone() };
         write(&self.path(&launch.id, "task"), &file)
@@ -92,27 +93,29 @@ impl Records {
     /// Records that a task is about to start, and again when it is running. This does not use a
     /// rename, which would delay the start. Even a torn record says that the task may have run.
     pub(crate) fn run(&self, task: &TaskId, run: Run) -> io::Result<()> {
-        fs::write(self.path(task, "run"), serde_json::to_vec(&run)?)
+        fs::write(self.path(task, "run"), record::encode(&run)?)
     }
 
     /// Durably records how a task ended.
     pub(crate) fn exit(&self, task: &TaskId, record: &ExitRecord) -> io::Result<()> {
-        replace(&OsDisk, &self.path(task, "exit"), &serde_json::to_vec(record)?)
+        replace(&OsDisk, &self.path(task, "exit"), &record::encode(record)?)
     }
 
     /// Removes the records of a task, starting with the file that says that it exists.
     pub(crate) fn remove(&self, task: &TaskId) -> io::Result<()> {
         self.remove_groups(task);
-        ["task", "run", "exit"].iter().try_for_each(|kind| remove_if_there(&self.path(task, kind)))
+        ["task", "run", "exit"].iter().try_for_each(|kind| record::remove(&self.path(task, kind)))
     }
 
     /// The state of a task; `None` if it does not exist.
     pub(crate) fn load(&self, task: &TaskId) -> io::Result<Option<Stored>> {
-        let Some(bytes) = read(&self.path(task, "task"))? else { return Ok(None) };
+        if !self.path(task, "task").try_exists()? {
+            return Ok(None);
+        }
         if let Some(record) = self.parse::<ExitRecord>(task, "exit")? {
             return Ok(Some(Stored::Exited(record)));
         }
-        let Ok(file) = serde_json::from_slice::<TaskFile>(&bytes) else {
+        let Some(file) = self.parse::<TaskFile>(task, "task")? else {
             return Ok(Some(Stored::Lost));
         };
         if file.boot != boot()? || file.is_copy(&self.dir) {
@@ -148,7 +151,8 @@ impl Records {
         }
     }
 
-    /// Removes a task's control groups, which have no processes any more.
+    /// Removes a task's control groups, which have no processes any more. If the record is damaged,
+    /// they are removed with the pod.
     fn remove_groups(&self, task: &TaskId) {
         if let Ok(Some(file)) = self.parse::<TaskFile>(task, "task") {
             file.launch.groups.iter().for_each(Group::remove);
@@ -168,9 +172,9 @@ impl Records {
         })
     }
 
-    /// Reads a record, if it exists and is complete.
+    /// Reads a record, if it exists and is intact.
     fn parse<T: DeserializeOwned>(&self, task: &TaskId, kind: &str) -> io::Result<Option<T>> {
-        Ok(read(&self.path(task, kind))?.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
+        record::read(&self.path(task, kind))
     }
 }
 
@@ -183,26 +187,11 @@ fn boot() -> io::Result<String> {
     Ok(fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())
 }
 
-fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
-    match fs::read(path) {
-        Ok(bytes) => Ok(Some(bytes)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error),
-    }
-}
-
 /// Replaces a file atomically, as seen by other processes.
 fn write<T: Serialize>(path: &Path, value: &T) -> io::Result<()> {
     let temporary = path.with_added_extension("new");
-    fs::write(&temporary, serde_json::to_vec(value)?)?;
+    fs::write(&temporary, record::encode(value)?)?;
     fs::rename(&temporary, path)
-}
-
-fn remove_if_there(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
 }
 
 #[cfg(test)]
@@ -256,8 +245,7 @@ mod tests {
         let id = launch.id.clone();
         let path = dir.path().join("web.v1.3.task");
         records.create(&launch).unwrap();
-        let text = fs::read_to_string(&path).unwrap().replace(&boot().unwrap(), "another");
-        fs::write(&path, text).unwrap();
+        write(&path, &TaskFile { boot: "another".into(), dir: None, launch }).unwrap();
         assert_eq!(records.load(&id).unwrap(), Some(Stored::Lost));
         fs::write(&path, "").unwrap();
         assert_eq!(records.load(&id).unwrap(), Some(Stored::Lost));
@@ -320,5 +308,63 @@ mod tests {
         assert_eq!(at("copy").load(&launch.id).unwrap(), Some(Stored::Lost));
         fs::rename(at("original").dir(), at("moved").dir()).unwrap();
         assert_eq!(at("moved").load(&launch.id).unwrap(), Some(Stored::Started(run)));
+    }
+
+    #[test]
+    fn a_damaged_record_is_never_believed_and_never_lets_a_task_start_again() {
+        let (dir, records, launch) = fixture();
+        let (id, run) = (&launch.id, Run { started_ms: 5, process: Some((9, 99)) });
+        let check = |kind: &str, expected: Stored| {
+            let path = records.path(id, kind);
+            let whole = fs::read(&path).unwrap();
+            for at in 0..whole.len() {
+                let mut flipped = whole.clone();
+                flipped[at] ^= 1;
+                for damaged in [&flipped, &whole[..at]] {
+                    fs::write(&path, damaged).unwrap();
+                    assert_eq!(records.load(id).unwrap().unwrap(), expected, "{kind} at {at}");
+                    assert_eq!(fs::read(record::damaged_path(&path)).unwrap(), damaged);
+                }
+            }
+            fs::write(&path, whole).unwrap();
+        };
+        records.create(&launch).unwrap();
+        check("task", Stored::Lost);
+        records.run(id, run).unwrap();
+        check("run", Stored::Lost);
+        records.exit(id, &ExitRecord::exited(3, 5, 6)).unwrap();
+        check("exit", Stored::Started(run));
+        records.remove(id).unwrap();
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
+    }
+
+    /// A `.task` file of commit 90ea89c9, the last one without checksums, with shorter lists and paths.
+    const UNCHECKED: &str = r#"{"boot":"BOOT","dir":"/gone/run/process/u","launch":{"id":{"pod":"u","name":"main",
+        "attempt":0},"argv":["/bin/sleep","3000"],"env":[["HOSTNAME","web"]],"cwd":"/",
+        "log":"/gone/pods/u/logs/main-0.log","console":{"stdin":false,"stdin_once":false,
+        "tty":false},"mounts":[{"host_path":"/gone/pods/u/etc-hosts","task_path":"/etc/hosts",
+        "read_only":false}],"security":{"user":null,"group":null,"groups":[],"non_root":false,
+        "read_only_root":false,"no_new_privileges":false,"privileged":false,
+        "add_capabilities":[],"drop_capabilities":[],"seccomp":"unspecified"},"writable":null,
+        "groups":[{"dir":"/sys/fs/cgroup/memory/quorate/u_main_0",
+        "settings":[{"file":"memory.limit_in_bytes","value":"67108864","optional":false,
+        "lenient":false},{"file":"memory.memsw.limit_in_bytes","value":"67108864",
+        "optional":true,"lenient":false}],"memory":{"kills":"memory.oom_control",
+        "limit_bytes":67108864}}],"host_name":"web","sandbox":false,"oom_score":998,
+        "stop_signal":null}}"#;
+
+    #[test]
+    fn what_a_running_shim_writes_without_checksums_is_read() {
+        let dir = tempfile::tempdir().unwrap();
+        let records = Records::new(dir.path().into(), Uid::from_stored("u"));
+        fs::write(dir.path().join("main.0.task"), UNCHECKED.replace("BOOT", &boot().unwrap()))
+            .unwrap();
+        let id = records.list().unwrap().remove(0);
+        let Some(Stored::Created(launch)) = records.load(&id).unwrap() else { panic!() };
+        assert_eq!((&launch.id, launch.groups.len(), launch.oom_score), (&id, 1, Some(998)));
+        let run = r#"{"started_ms":1798269242723,"process":[12118,189347]}"#;
+        fs::write(dir.path().join("main.0.run"), run).unwrap();
+        let run = Run { started_ms: 1_798_269_242_723, process: Some((12118, 189_347)) };
+        assert_eq!(records.load(&id).unwrap(), Some(Stored::Started(run)));
     }
 }

@@ -4,15 +4,15 @@
 //! `.run` (written before the task starts) and `.exit` (how it ended; durable). The first two must
 //! survive only the process, not the machine, so they are written without fsync. The `.task` file
 //! contains the id of the boot: after a crash of the machine, a task without an exit record counts
-//! as lost, whatever else the directory contains.
+//! as lost, whatever else the directory contains. So does a task whose records are damaged.
 
-use quorate_executor::{ExitCause, ExitRecord, TaskId, TaskSpec, is_plain_name};
+use quorate_executor::{ExitCause, ExitRecord, TaskId, TaskSpec, is_plain_name, record};
 use quorate_seams::disk::{OsDisk, replace};
 use quorate_types::Uid;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// The records of all tasks.
 #[derive(Clone, Debug)]
@@ -54,27 +54,27 @@ impl Records {
     pub(crate) fn create(&self, spec: &TaskSpec) -> io::Result<()> {
         fs::create_dir_all(self.pod_dir(&spec.id.pod))?;
         // An interrupted removal may have left these files.
-        remove_if_there(&self.path(&spec.id, "run"))?;
-        remove_if_there(&self.path(&spec.id, "exit"))?;
+        record::remove(&self.path(&spec.id, "run"))?;
+        record::remove(&self.path(&spec.id, "exit"))?;
         let file = TaskFile { boot: self.boot.clone(), spec: spec.clone() };
-        fs::write(self.path(&spec.id, "task"), serde_json::to_vec(&file)?)
+        fs::write(self.path(&spec.id, "task"), record::encode(&file)?)
     }
 
     /// Records that a task is about to run.
     pub(crate) fn run(&self, task: &TaskId, started_ms: i64) -> io::Result<()> {
-        fs::write(self.path(task, "run"), serde_json::to_vec(&RunFile { started_ms })?)
+        fs::write(self.path(task, "run"), record::encode(&RunFile { started_ms })?)
     }
 
     /// Durably records how a task ended.
     pub(crate) fn exit(&self, task: &TaskId, record: &ExitRecord) -> io::Result<()> {
-        replace(&OsDisk, &self.path(task, "exit"), &serde_json::to_vec(record)?)
+        replace(&OsDisk, &self.path(task, "exit"), &record::encode(record)?)
     }
 
     /// Deletes the records of a task. The `.task` file goes first, because it says that the task
     /// exists.
     pub(crate) fn remove(&self, task: &TaskId) -> io::Result<()> {
         for kind in ["task", "run", "exit"] {
-            remove_if_there(&self.path(task, kind))?;
+            record::remove(&self.path(task, kind))?;
         }
         match fs::remove_dir_all(self.staging(task)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -119,15 +119,15 @@ impl Records {
     }
 
     fn load(&self, task: &TaskId) -> io::Result<Stored> {
-        // An incomplete record counts as missing: the task is not running, and how it ended is
+        // A damaged record counts as missing: the task is not running, and how it ended is
         // unknown.
-        if let Some(record) = read(&self.path(task, "exit"))? {
+        if let Some(record) = record::read(&self.path(task, "exit"))? {
             return Ok(Stored::Exited(record));
         }
-        let file: Option<TaskFile> = read(&self.path(task, "task"))?;
+        let file: Option<TaskFile> = record::read(&self.path(task, "task"))?;
         let run = self.path(task, "run");
         if run.exists() {
-            let run: Option<RunFile> = read(&run)?;
+            let run: Option<RunFile> = record::read(&run)?;
             return Ok(Stored::Lost { started_ms: run.map_or(0, |run| run.started_ms) });
         }
         Ok(match file {
@@ -155,22 +155,6 @@ fn task_of(pod: &Uid, file: &str) -> Option<TaskId> {
     let (name, attempt) = file.strip_suffix(".task")?.rsplit_once('.')?;
     let attempt = attempt.parse().ok()?;
     is_plain_name(name, 128).then(|| TaskId { pod: pod.clone(), name: name.to_owned(), attempt })
-}
-
-/// Reads a record; `None` if it is missing or incomplete.
-fn read<T: serde::de::DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
-    match fs::read(path) {
-        Ok(bytes) => Ok(serde_json::from_slice(&bytes).ok()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error),
-    }
-}
-
-fn remove_if_there(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
 }
 
 #[cfg(test)]
@@ -214,12 +198,42 @@ mod tests {
         let (_dir, records, spec) = fixture();
         records.create(&spec).unwrap();
         let path = records.path(&spec.id, "task");
-        let text = fs::read_to_string(&path).unwrap().replace(&records.boot, "another");
-        fs::write(&path, text).unwrap();
+        Records { boot: "another".into(), ..records.clone() }.create(&spec).unwrap();
         assert_eq!(only(&records), Stored::Lost { started_ms: 0 });
         fs::write(&path, "").unwrap();
         assert_eq!(only(&records), Stored::Lost { started_ms: 0 });
         fs::write(records.path(&spec.id, "run"), "{").unwrap();
         assert_eq!(only(&records), Stored::Lost { started_ms: 0 });
+    }
+
+    #[test]
+    fn records_without_checksums_are_read() {
+        let (_dir, records, spec) = fixture();
+        let write = |kind, text: &str| fs::write(records.path(&spec.id, kind), text).unwrap();
+        fs::create_dir(records.pod_dir(&spec.id.pod)).unwrap();
+        write("task", &serde_json::json!({"boot": records.boot, "spec": spec}).to_string());
+        assert_eq!(only(&records), Stored::Created(Box::new(spec.clone())));
+        write("run", r#"{"started_ms":5}"#);
+        assert_eq!(only(&records), Stored::Lost { started_ms: 5 });
+        write(
+            "exit",
+            r#"{"code":3,"signal":null,"cause":"Normal","started_ms":5,"finished_ms":6}"#,
+        );
+        assert_eq!(only(&records), Stored::Exited(ExitRecord::exited(3, 5, 6)));
+    }
+
+    #[test]
+    fn a_flipped_exit_code_is_no_success_and_leaves_no_file() {
+        let (_dir, records, spec) = fixture();
+        records.create(&spec).unwrap();
+        records.run(&spec.id, 5).unwrap();
+        records.exit(&spec.id, &ExitRecord::exited(1, 5, 6)).unwrap();
+        let path = records.path(&spec.id, "exit");
+        let text = fs::read_to_string(&path).unwrap();
+        fs::write(&path, text.replace(r#""code":1"#, r#""code":0"#)).unwrap();
+        assert_eq!(only(&records), Stored::Lost { started_ms: 5 });
+        records.remove(&spec.id).unwrap();
+        records.remove_pod(&spec.id.pod).unwrap();
+        assert_eq!(fs::read_dir(&records.dir).unwrap().count(), 0);
     }
 }

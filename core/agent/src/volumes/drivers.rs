@@ -23,6 +23,7 @@ use crate::csi::{
 };
 use crate::guard::Panics;
 use crate::node::{Node, lock};
+use quorate_executor::record;
 use quorate_kinds::Secret;
 use quorate_kinds::k8s_openapi::api::core::v1::{CSIPersistentVolumeSource, Pod, SecretReference};
 use quorate_resources::Object;
@@ -284,7 +285,7 @@ impl Node {
 
     async fn unpublish_one(&self, held: PathBuf) -> Result<(), String> {
         let noted = held.clone();
-        let Some(data) = blocking(move || Ok(read(&noted))).await? else {
+        let Some(data) = blocking(move || read(&noted)).await? else {
             // The driver was never called for this volume.
             return blocking(move || forget(&held)).await;
         };
@@ -367,7 +368,7 @@ impl Paths {
         fs::create_dir_all(&self.pod)?;
         write(&self.pod, data)?;
         fs::create_dir_all(self.staging())?;
-        match read(&self.volume) {
+        match record::read::<Data>(&self.volume.join(DATA))? {
             Some(known) => Ok(known.capacity),
             None => write(&self.volume, data).map(|()| data.capacity),
         }
@@ -385,15 +386,24 @@ async fn blocking<T: Send + 'static>(
 fn write(dir: &Path, data: &Data) -> io::Result<()> {
     let next = dir.join(".next");
     let mut file = File::create(&next)?;
-    file.write_all(&serde_json::to_vec(data)?)?;
+    file.write_all(&record::encode(data)?)?;
     // Unpublishing depends on this file, even after a power failure.
     file.sync_all()?;
     fs::rename(next, dir.join(DATA))?;
     File::open(dir)?.sync_all()
 }
 
-fn read(dir: &Path) -> Option<Data> {
-    serde_json::from_slice(&fs::read(dir.join(DATA)).ok()?).ok()
+/// The record of a pod's volume. A damaged one is an error, because it could name the volume of
+/// another pod. Publishing the volume again replaces it.
+fn read(dir: &Path) -> io::Result<Option<Data>> {
+    let path = dir.join(DATA);
+    match record::read(&path)? {
+        None if path.try_exists()? => Err(io::Error::other(format!(
+            "{} is damaged: unmount the volume in that directory, then remove the file",
+            path.display()
+        ))),
+        data => Ok(data),
+    }
 }
 
 /// Removes the mount point of a volume after the driver has unmounted it. Never removes contents,
@@ -408,15 +418,16 @@ fn clear(mount: &Path) -> io::Result<()> {
 /// Removes a directory that only contains the agent's own records.
 fn forget(dir: &Path) -> io::Result<()> {
     gone(fs::remove_file(dir.join(".next")))?;
-    gone(fs::remove_file(dir.join(DATA)))?;
+    record::remove(&dir.join(DATA))?;
     gone(fs::remove_dir(dir))
 }
 
-/// Whether another pod on the node uses the volume.
+/// Whether another pod on the node uses the volume, or may do so.
 fn is_used(node_dir: &Path, volume: &str, own: &Path) -> io::Result<bool> {
     for pod in entries(&node_dir.join("csi/pods"))? {
         let mut others = entries(&pod)?.into_iter().filter(|held| held != own);
-        if others.any(|held| read(&held).is_some_and(|data| data.volume == volume)) {
+        let is_same = |data: Option<Data>| data.is_some_and(|data| data.volume == volume);
+        if others.any(|held| read(&held).map_or(true, is_same)) {
             return Ok(true);
         }
     }
@@ -437,5 +448,29 @@ fn gone(removed: io::Result<()>) -> io::Result<()> {
     match removed {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_record_names_no_other_volume_and_keeps_its_own_staged() {
+        let node = tempfile::tempdir().unwrap();
+        let paths = Paths::new(of_volume(node.path(), "pv"), of_pod(node.path(), "a").join("data"));
+        let file = paths.pod.join(DATA);
+        fs::create_dir_all(&paths.pod).unwrap();
+        let old = r#"{"driverName":"nfs","volumeHandle":"disk-2","specVolID":"pv","capacity":1}"#;
+        fs::write(&file, old).unwrap();
+        let data = read(&paths.pod).unwrap().unwrap();
+        paths.note(&data).unwrap();
+        fs::write(&file, fs::read_to_string(&file).unwrap().replace("disk-2", "disk-3")).unwrap();
+        let error = read(&paths.pod).unwrap_err().to_string();
+        assert!(error.contains("vol_data.json is damaged"), "{error}");
+        assert!(is_used(node.path(), "pv", &of_pod(node.path(), "b").join("data")).unwrap());
+        paths.note(&data).unwrap();
+        assert_eq!(read(&paths.pod).unwrap(), Some(data));
+        forget(&paths.pod).unwrap();
     }
 }

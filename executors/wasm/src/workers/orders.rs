@@ -4,7 +4,7 @@
 //! atomically.
 
 use crate::{Network, WasmOptions};
-use quorate_executor::{ExitRecord, TaskId, TaskSpec, is_plain_name};
+use quorate_executor::{ExitRecord, TaskId, TaskSpec, is_plain_name, record};
 use quorate_seams::disk::{OsDisk, replace};
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -84,15 +84,15 @@ impl Orders {
         self.remove(&order.spec.id)?;
         let dir = self.dir(&order.spec.id);
         fs::create_dir(&dir)?;
-        fs::write(dir.join("order"), serde_json::to_vec(order)?)
+        fs::write(dir.join("order"), record::encode(order)?)
     }
 
-    /// The last state that a worker has written; `None` if it is missing or unreadable.
+    /// The last state that a worker has written; `None` if it is missing, unreadable or damaged.
     pub(super) fn state(&self, task: &TaskId) -> Option<State> {
         if !is_plain_name(task.pod.as_str(), 64) || !is_plain_name(&task.name, 128) {
             return None;
         }
-        serde_json::from_slice(&fs::read(self.dir(task).join("state")).ok()?).ok()
+        record::read(&self.dir(task).join("state")).ok()?
     }
 
     pub(super) fn remove(&self, task: &TaskId) -> io::Result<()> {
@@ -108,10 +108,39 @@ impl Orders {
 
 /// Reads the order in a worker's directory.
 pub(super) fn read(dir: &Path) -> io::Result<Order> {
-    Ok(serde_json::from_slice(&fs::read(dir.join("order"))?)?)
+    let path = dir.join("order");
+    let order = fs::read(&path).and_then(|bytes| record::decode(&bytes));
+    order.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
 }
 
 /// Durably records the state of the guest.
 pub(super) fn tell(dir: &Path, state: &State) -> io::Result<()> {
-    replace(&OsDisk, &dir.join("state"), &serde_json::to_vec(state)?)
+    replace(&OsDisk, &dir.join("state"), &record::encode(state)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_types::Uid;
+
+    #[test]
+    fn states_are_read_with_and_without_a_checksum_unless_they_are_damaged() {
+        let root = tempfile::tempdir().unwrap();
+        let orders = Orders::open(root.path().to_owned()).unwrap();
+        let task = TaskId { pod: Uid::from_stored("pod"), name: "web".into(), attempt: 0 };
+        let (dir, file) = (orders.dir(&task), orders.dir(&task).join("state"));
+        fs::create_dir(&dir).unwrap();
+        let ended =
+            r#"{"Ended":{"code":1,"signal":null,"cause":"Normal","started_ms":5,"finished_ms":6}}"#;
+        let failed = State::Ended(ExitRecord::exited(1, 5, 6));
+        for (old, state) in [(r#""Runs""#, State::Runs), (ended, failed)] {
+            fs::write(&file, old).unwrap();
+            assert_eq!(orders.state(&task).as_ref(), Some(&state));
+            tell(&dir, &state).unwrap();
+            assert_eq!(orders.state(&task), Some(state));
+        }
+        let text = fs::read_to_string(&file).unwrap();
+        fs::write(&file, text.replace(r#""code":1"#, r#""code":0"#)).unwrap();
+        assert_eq!(orders.state(&task), None);
+    }
 }
