@@ -1,8 +1,10 @@
 //! Stops all tasks on a node, including those of earlier agents.
 
 use crate::Error;
+use crate::journal::Journal;
 use crate::node::Node;
 use quorate_executor::{Found, Observed, SharedExecutor, Stop, TaskId};
+use quorate_seams::Clock;
 use quorate_types::Uid;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -39,7 +41,7 @@ async fn stop_executor(
     let mut stopped = 0;
     loop {
         let found = executor.adopt().await?;
-        stopped += stop_found(node, executor, how, &found).await?;
+        stopped += stop_found(&node.journal, &*node.seams.clock, executor, how, &found).await?;
         // An aborted start may have created another task meanwhile. The next round finds it.
         if found.is_empty() || how != StopTasks::Kill {
             return Ok(stopped);
@@ -47,8 +49,10 @@ async fn stop_executor(
     }
 }
 
-async fn stop_found(
-    node: &Node,
+/// Stops these tasks and waits for their end. Returns how many had not ended yet.
+pub(crate) async fn stop_found(
+    journal: &Journal,
+    clock: &dyn Clock,
     executor: &SharedExecutor,
     how: StopTasks,
     found: &[Found],
@@ -73,10 +77,9 @@ async fn stop_found(
     }
     // Each record waits for the disk, so all containers get their signal first.
     for task in interrupted {
-        note_interruption(node, task).await;
+        note_interruption(journal, task).await;
     }
     asked?;
-    let clock = &node.seams.clock;
     let deadline = clock.now() + grace + SLACK;
     for Found { task, .. } in &alive {
         while !ended(&executor.observe(task).await) {
@@ -101,11 +104,11 @@ async fn stop_found(
 }
 
 /// Records for the next agent that a run had to stop before it had finished.
-async fn note_interruption(node: &Node, task: &TaskId) {
-    let noted = match node.journal.read(&task.pod).await {
+async fn note_interruption(journal: &Journal, task: &TaskId) {
+    let noted = match journal.read(&task.pod).await {
         Ok(Some(mut entry)) if entry.record.task(&task.name).as_ref() == Some(task) => {
             entry.notes.interrupt(&task.name);
-            node.journal.write(&entry).await
+            journal.write(&entry).await
         }
         read => read.map(drop),
     };

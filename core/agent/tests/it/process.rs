@@ -1,5 +1,8 @@
 //! An agent with real processes.
 
+mod damage;
+mod stop_pods;
+
 use crate::world::{NODE, condition, key};
 use quorate_agent::{Agent, AgentOptions, LogOptions, StopMode};
 use quorate_executor::SharedExecutor;
@@ -54,11 +57,20 @@ impl Machine {
         self.objects.create(serde_json::from_value(object).unwrap()).await.unwrap();
     }
 
-    async fn agent(&self, shim: &Path) -> Agent {
+    fn options(&self, shim: &Path) -> AgentOptions {
         let mut options = ProcessOptions::new(self.dir.path().join("run"));
         options.shim = ShimCommand::Program(shim.to_owned());
         let executor = ProcessExecutor::new(options, self.objects.seams().clone()).unwrap();
-        let options = AgentOptions::new(NODE, self.dir.path()).executor(executor as SharedExecutor);
+        AgentOptions::new(NODE, self.dir.path()).executor(executor as SharedExecutor)
+    }
+
+    fn uid(&self, name: &str) -> String {
+        let pod = self.cache.snapshot().get::<Pod>(&key(name)).unwrap();
+        pod.object.metadata.uid.as_ref().unwrap().to_string()
+    }
+
+    async fn agent(&self, shim: &Path) -> Agent {
+        let options = self.options(shim);
         Agent::builder(self.objects.clone(), self.cache.clone(), options).start().await.unwrap()
     }
 

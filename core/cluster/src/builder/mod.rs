@@ -16,6 +16,7 @@ mod process;
 mod restore;
 mod serving;
 mod start;
+mod stop_pods;
 mod timing;
 
 pub use backend::Backend;
