@@ -10,6 +10,7 @@ use quorate_seams::{Clock, Seams, Task, spawn, spawn_detached, timeout};
 use quorate_store::{SharedStore, auto_compact};
 use quorate_types::MemberId;
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,7 +71,37 @@ impl Formation for Durable {
 }
 
 pub(crate) fn failed(member: MemberId, error: &dyn std::error::Error) -> Error {
-    Error::Member { member, reason: error.to_string() }
+    let (text, subject) = (error.to_string(), format!("member {:x} ", member.0));
+    Error::Member { member, reason: text.strip_prefix(&subject).unwrap_or(&text).to_owned() }
+}
+
+/// Adds the name of the member to an error about it.
+pub(crate) fn named(name: &str, error: Error) -> Error {
+    match error {
+        Error::Member { member, reason } if !name.is_empty() => {
+            Error::Member { member, reason: format!("({name}): {reason}") }
+        }
+        other => other,
+    }
+}
+
+/// As [`failed`], for a member that does not start.
+fn not_started(id: MemberId, error: &quorate_member::Error) -> Error {
+    let listening = match error {
+        quorate_member::Error::Listen { addr, source } => Some((addr.to_string(), source)),
+        quorate_member::Error::ListenUrl(error) => Some((error.url.to_string(), &error.source)),
+        _ => None,
+    };
+    match listening.filter(|(_, source)| source.kind() == ErrorKind::AddrNotAvailable) {
+        Some((address, _)) => {
+            let reason = format!(
+                "cannot listen on {address}, which is not an address of this machine: if its address has \
+                 changed, start the member with the new one in its peers, and the others follow it there"
+            );
+            Error::Member { member: id, reason }
+        }
+        None => failed(id, error),
+    }
 }
 
 /// A member of the replicated store.
@@ -99,7 +130,7 @@ impl DurableMember {
         // If it is not, starting the member fails with the reason.
         is_released(&options.data_dir, &*seams.clock).await;
         let member = Member::start(options, seams.clone()).await;
-        let member = member.map_err(|error| failed(id, &error))?;
+        let member = member.map_err(|error| not_started(id, &error))?;
         let (core, clock) = (member.core().clone(), seams.clock.clone());
         let upkeep = async move {
             core.ask_for_vote().await;

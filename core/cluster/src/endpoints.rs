@@ -1,7 +1,7 @@
 //! One store handle for all members of the process: requests go to the preferred member for as long as it answers.
 //!
 //! Agents, the service proxy and the application use it, so that the loss of a member costs them a retry at most.
-//! Invariant: a request is only retried on the next member if the previous one has certainly not carried it out. If the
+//! Invariant: a write is only retried on the next member if the previous one has certainly not carried it out. If the
 //! outcome is unknown, the caller gets the error.
 
 use async_trait::async_trait;
@@ -128,11 +128,30 @@ impl Endpoints {
                         self.leave(id);
                         error
                     }
+                    Err(error @ Error::Fatal { .. }) => {
+                        self.leave(id);
+                        return Err(error);
+                    }
                     settled => return settled,
                 },
                 None => Error::unavailable("no member of the store runs in this process"),
             };
             self.pause(give_up).await.ok_or(error)?;
+        }
+    }
+
+    /// As [`Self::ask`], for a request that changes nothing: if a member has failed, the next one is asked.
+    async fn read<T, F, Fut>(&self, request: F) -> Result<T, Error>
+    where
+        F: Fn(SharedStore) -> Fut,
+        Fut: Future<Output = Result<T, Error>>,
+    {
+        let mut asked = 1;
+        loop {
+            match self.ask(&request).await {
+                Err(Error::Fatal { .. }) if asked < self.lock().stores.len() => asked += 1,
+                settled => return settled,
+            }
         }
     }
 
@@ -154,12 +173,12 @@ fn may_move_on(error: &Error) -> bool {
 impl Store for Endpoints {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         let request = &request;
-        self.ask(|store| async move { store.range(request.clone()).await }).await
+        self.read(|store| async move { store.range(request.clone()).await }).await
     }
 
     async fn page(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         let request = &request;
-        self.ask(|store| async move { store.page(request.clone()).await }).await
+        self.read(|store| async move { store.page(request.clone()).await }).await
     }
 
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
@@ -173,7 +192,7 @@ impl Store for Endpoints {
 
     async fn watch(&self, request: WatchRequest) -> Result<WatchStream, Error> {
         let request = &request;
-        self.ask(|store| async move { store.watch(request.clone()).await }).await
+        self.read(|store| async move { store.watch(request.clone()).await }).await
     }
 
     async fn lease_grant(&self, id: LeaseId, ttl: Duration) -> Result<LeaseGranted, Error> {
@@ -239,6 +258,17 @@ mod tests {
         let error = over([&one, &two]).txn(Txn::put("key", "value")).await.unwrap_err();
         assert_eq!(error, Error::Timeout);
         assert_eq!(two.range(RangeRequest::key("key")).await.unwrap().kvs.len(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_member_that_has_failed_is_left_and_the_write_is_not_repeated() {
+        let (one, two) = (member(), member());
+        let (endpoints, failed) =
+            (over([&one, &two]), Error::Fatal { reason: "damaged".to_owned() });
+        one.fail_next(failed.clone());
+        assert_eq!(endpoints.txn(Txn::put("key", "lost")).await.unwrap_err(), failed);
+        endpoints.txn(Txn::put("key", "value")).await.unwrap();
+        assert_eq!(two.range(RangeRequest::key("key")).await.unwrap().kvs[0].version, 1);
     }
 
     #[tokio::test]

@@ -38,12 +38,12 @@ pub enum Error {
         /// The error of the operating system.
         source: std::io::Error,
     },
-    /// A member of the store cannot run.
-    #[error("member {member}: {reason}")]
+    /// A member of the store cannot run. Its id is shown in hexadecimal, as in lists of members.
+    #[error("member {:x}{}{reason}", member.0, if reason.starts_with('(') { " " } else { ": " })]
     Member {
         /// The member.
         member: MemberId,
-        /// Why, and what to do.
+        /// Why, and what to do. It begins with the member's name in parentheses if that is known.
         reason: String,
     },
     /// A node cannot run.

@@ -2,16 +2,16 @@
 
 use crate::Error;
 use crate::builder::History;
-use crate::durable::{DurableMember, failed};
+use crate::durable::{DurableMember, failed, named};
 use crate::formation::{Formation, RunningMember};
 use crate::layout::Layout;
 use async_trait::async_trait;
 use quorate_member::net::{KeepAlive, TlsError, TlsOptions, Url, describe};
 use quorate_member::{
-    ClusterMember, Member, MemberOptions, PeerSockets, REVISION_BUMP, Restore, Role, Timing, owner,
-    restore_above,
+    ClusterMember, Member, MemberOptions, MemberStore, PeerSockets, REVISION_BUMP, Restore, Role,
+    Timing, owner, restore_above,
 };
-use quorate_seams::{Clock, Seams};
+use quorate_seams::{Clock, Seams, SharedClock, Task, spawn};
 use quorate_store::SharedStore;
 use quorate_types::{ClusterId, MemberId};
 use std::collections::BTreeMap;
@@ -23,6 +23,8 @@ use std::time::Duration;
 
 /// How often the log repeats that this member waits for the others.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// How often the log repeats that the others cannot follow this member to its new address.
+const REMIND: Duration = Duration::from_secs(60);
 /// The time limit for asking a member which cluster it belongs to.
 const ASK: Duration = Duration::from_secs(5);
 /// The number of bytes at the start of a backup that identify it.
@@ -34,7 +36,8 @@ const MAX_SUCCESSORS: u32 = 1000;
 ///
 /// Every process is given the same names and addresses, and its own name. A name identifies a member together with its
 /// data directory: to use it with another directory, replace the member
-/// ([`Maintenance::replace_member`](crate::Maintenance::replace_member)).
+/// ([`Maintenance::replace_member`](crate::Maintenance::replace_member)). A member that is started with a new address
+/// of its own tells the others, which call it there from then on.
 #[derive(Clone, Debug)]
 pub struct Peers {
     own: String,
@@ -212,7 +215,8 @@ impl Apart {
         self.peers.address()?;
         let dir = self.layout.own_member(&self.seams)?;
         let (name, first) = (&self.peers.own, Peers::id(&self.peers.own));
-        let before = owner(&self.seams.disk, &dir).map_err(|error| failed(first, &error))?;
+        let before =
+            owner(&self.seams.disk, &dir).map_err(|error| named(name, failed(first, &error)))?;
         Ok(match before {
             // If the directory belongs to a member of another name, opening it fails because of the id.
             Some((cluster, found)) => {
@@ -252,7 +256,7 @@ impl Formation for Apart {
         let members = self.peers.urls(id).into_iter().map(voter).collect();
         let to = Restore::new(cluster, id, members);
         let restored = restore_above(backup, REVISION_BUMP, dir, to, self.seams.clone()).await;
-        restored.map_err(|error| failed(id, &error))
+        restored.map_err(|error| named(&self.peers.own, failed(id, &error)))
     }
 
     async fn force_new_cluster(&self) -> Result<(), Error> {
@@ -261,7 +265,7 @@ impl Formation for Apart {
         let options = MemberOptions::new(cluster, id, dir, address);
         let url = self.peers.url(address);
         let forced = quorate_member::force_new_cluster(options, url, self.seams.clone()).await;
-        forced.map_err(|error| failed(id, &error))
+        forced.map_err(|error| named(&self.peers.own, failed(id, &error)))
     }
 
     async fn settle(&self) -> Result<(), Error> {
@@ -286,8 +290,46 @@ impl Formation for Apart {
         options.addresses.clone_from(&peers);
         options = if joins { options.join() } else { options.peers(peers) };
         options.sockets = self.peers.sockets(address)?;
-        let member = DurableMember::start(options, self.history, &self.seams).await?;
-        Ok(Arc::new(Patient { member, name: self.peers.own.clone() }))
+        let name = self.peers.own.clone();
+        let member = DurableMember::start(options, self.history, &self.seams).await;
+        let member = member.map_err(|error| named(&name, error))?;
+        // Others cannot call an address that stands for any.
+        let announcing = (!address.ip().is_unspecified() && address.port() != 0).then(|| {
+            let (store, url) = (member.member.core().clone(), self.peers.url(address));
+            spawn(announce(store, url, self.timing.election_max, self.seams.clock.clone()))
+        });
+        Ok(Arc::new(Patient { member, name, _announcing: announcing }))
+    }
+}
+
+/// Tells the others this member's address, again and again, since any of them may restart with outdated peers. Records
+/// a new address in the membership once another member calls it.
+async fn announce(store: MemberStore, url: String, every: Duration, clock: SharedClock) {
+    let mut remind = clock.now() + every;
+    loop {
+        let answers = store.consensus().announce(&url).await;
+        let recorded = store.members().into_iter().find(|member| member.id == store.id());
+        if let Some(own) = recorded.filter(|own| own.addr != url) {
+            let failures: Vec<String> = answers
+                .iter()
+                .filter_map(|answer| Some(answer.as_ref().err()?.to_string()))
+                .collect();
+            if answers.is_empty() || answers.iter().flatten().any(|called| *called == url) {
+                if let Err(error) = store.relocate(own.id, url.clone()).await {
+                    tracing::debug!(%error, "the new address of this member is not recorded yet");
+                }
+            } else if failures.len() == answers.len() && clock.now() >= remind {
+                remind = clock.now() + REMIND;
+                tracing::warn!(
+                    "member {} has moved from {} to {url}, but no other member follows it there: {}; check that \
+                     they run, that they can reach the new address, and that this member's peer certificate names it",
+                    own.label(),
+                    own.addr,
+                    failures.join("; ")
+                );
+            }
+        }
+        clock.sleep(every).await;
     }
 }
 
@@ -297,6 +339,7 @@ impl Formation for Apart {
 struct Patient {
     member: DurableMember,
     name: String,
+    _announcing: Option<Task<()>>,
 }
 
 impl Patient {
@@ -311,7 +354,7 @@ impl Patient {
                 Err(error) if error.is_transient() => {
                     tracing::warn!(%error, "waiting for a majority of the members");
                 }
-                Err(error) => return Err(error.into()),
+                Err(error) => return Err(failed(self.member.member.id(), &error)),
             }
         }
     }
@@ -357,10 +400,11 @@ impl RunningMember for Patient {
     }
 
     async fn ready(&self, _: Duration) -> Result<(), Error> {
-        tokio::select! {
+        let ready = tokio::select! {
             ready = self.majority() => ready,
             removed = self.removed() => Err(removed),
-        }
+        };
+        ready.map_err(|error| named(&self.name, error))
     }
 
     async fn all_read(&self, version: u8, clock: &dyn Clock) -> bool {
@@ -368,14 +412,15 @@ impl RunningMember for Patient {
     }
 
     async fn failed(&self) -> Error {
-        tokio::select! {
+        let failure = tokio::select! {
             failure = self.member.failed() => failure,
             removed = self.removed() => removed,
-        }
+        };
+        named(&self.name, failure)
     }
 
     async fn shut_down(&self) -> Result<(), Error> {
-        self.member.shut_down().await
+        self.member.shut_down().await.map_err(|error| named(&self.name, error))
     }
 
     async fn kill(&self) {

@@ -75,15 +75,16 @@ async fn record(
 ) -> Result<(), Error> {
     let (kind, reason, message) = if full {
         let message = format!(
-            "the store of member {member} has reached its quota: new objects are rejected, while pods keep \
-             running; delete objects that are not needed, or start the cluster with a larger quota"
+            "the store of member {:x} has reached its quota: new objects are rejected, while pods keep \
+             running; delete objects that are not needed, or start the cluster with a larger quota",
+            member.0
         );
         (EventType::Warning, "StoreFull", message)
     } else {
         (
             EventType::Normal,
             "StoreHasRoom",
-            format!("the store of member {member} is below its quota again"),
+            format!("the store of member {:x} is below its quota again", member.0),
         )
     };
     let time = timestamp::format(objects.seams().clock.wall());

@@ -108,7 +108,10 @@ impl Maintenance<'_> {
     }
 
     pub(super) async fn any(&self) -> Result<Arc<dyn RunningMember>, Error> {
-        let any = self.running().await.into_iter().next();
+        let mut running = self.running().await;
+        // One that has failed knows no leader.
+        running.sort_by_key(|member| member.store().status().leader.is_none());
+        let any = running.into_iter().next();
         let none =
             || quorate_store::Error::unavailable("no member of the store runs in this process");
         Ok(any.ok_or_else(none)?)

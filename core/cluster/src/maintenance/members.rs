@@ -2,7 +2,7 @@
 
 use super::Maintenance;
 use super::durable::durable;
-use crate::durable::failed;
+use crate::durable::{failed, named};
 use crate::{Error, Peers};
 use quorate_member::{ClusterMember, Member};
 use quorate_seams::timeout;
@@ -53,7 +53,7 @@ impl Maintenance<'_> {
         let id = self.member(name).await?.id;
         let running = self.any().await?;
         let promoted = durable(&running, "extended")?.promote(id).await;
-        promoted.map(drop).map_err(|error| failed(id, &error))
+        promoted.map(drop).map_err(|error| named(name, failed(id, &error)))
     }
 
     /// Removes a member permanently: its data directory cannot be used again. In its process,
@@ -67,7 +67,7 @@ impl Maintenance<'_> {
         // This comes first, because the removal may stop the only member in this process.
         running.reserve().txn(Txn::delete(format!("{REPLACED}{name}"))).await?;
         let removed = durable(&running, "reduced")?.remove(id).await;
-        removed.map(drop).map_err(|error| failed(id, &error))
+        removed.map(drop).map_err(|error| named(name, failed(id, &error)))
     }
 
     /// Replaces a member whose data directory is lost by a new member of the same name. Start its process afterwards,
@@ -84,7 +84,7 @@ impl Maintenance<'_> {
         let (lost, next, address) = self.replacement(name, address).await?;
         let running = self.any().await?;
         let replaced = durable(&running, "changed")?.core().replace(lost, next, address).await;
-        replaced.map_err(|error| failed(next, &error))?;
+        replaced.map_err(|error| named(name, failed(next, &error)))?;
         running.reserve().txn(Txn::delete(format!("{REPLACED}{name}"))).await?;
         Ok(())
     }
@@ -116,7 +116,7 @@ impl Maintenance<'_> {
             _ => {
                 let reason =
                     "did not take over in time: it may be down or lagging behind".to_owned();
-                Err(Error::Member { member: next.id, reason })
+                Err(named(name, Error::Member { member: next.id, reason }))
             }
         }
     }
@@ -197,7 +197,7 @@ impl Maintenance<'_> {
         };
         let running = self.any().await?;
         let added = durable(&running, "extended")?.core().add_joining(id, address).await;
-        added.map(drop).map_err(|error| failed(id, &error))
+        added.map(drop).map_err(|error| named(name, failed(id, &error)))
     }
 
     /// A number that no member with this name has had. The members that formed the cluster have number 0.

@@ -5,6 +5,7 @@
 
 mod backup;
 mod churn;
+mod damage;
 #[path = "../../../agent/tests/it/fake.rs"]
 #[allow(dead_code, reason = "tests of agents use the rest")]
 mod fake;

@@ -69,11 +69,47 @@ async fn a_removed_member_ends_and_does_not_start_again() {
     let (a, b, c) = (a.unwrap(), b.unwrap(), c.unwrap());
     a.maintenance().remove_member("c").await.unwrap();
     let reason = c.failed().await.to_string();
-    assert!(reason.contains("was removed from its cluster"), "{reason}");
+    assert!(reason.contains(" (c): was removed from its cluster"), "{reason}");
     c.shutdown().await.unwrap();
     let reason = start("c").await.unwrap_err().to_string();
     assert!(reason.contains("was removed from its cluster"), "{reason}");
     for cluster in [a, b] {
+        cluster.shutdown().await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_others_follow_a_member_to_its_new_address_whatever_their_peers_say() {
+    let _alone = crate::alone();
+    let dir = tempfile::tempdir().unwrap();
+    let addresses = quorate_seams::unused_loopback(4).unwrap();
+    let start = |name: &'static str, of_c: SocketAddr| {
+        let peers =
+            ["a", "b", "c"].map(str::to_owned).into_iter().zip([addresses[0], addresses[1], of_c]);
+        member(dir.path(), name, Peers::new(name, peers.collect())).start()
+    };
+    let (old, new) = (addresses[2], addresses[3]);
+    let (a, b, c) = tokio::join!(start("a", old), start("b", old), start("c", old));
+    let (a, b) = (a.unwrap(), b.unwrap());
+    c.unwrap().shutdown().await.unwrap();
+    // An address for documentation, which no machine has.
+    let error = start("c", "192.0.2.1:2380".parse().unwrap()).await.unwrap_err().to_string();
+    assert!(
+        error.contains("(c): cannot listen") && error.contains("the new one in its peers"),
+        "{error}"
+    );
+
+    let c = start("c", new).await.unwrap();
+    eventually("the new address is recorded", async || {
+        a.maintenance().members().await.iter().any(|member| member.addr == new.to_string())
+    })
+    .await;
+    b.shutdown().await.unwrap();
+    a.shutdown().await.unwrap();
+    // It starts only with a majority, so only if it finds c.
+    let a = start("a", old).await.unwrap();
+    a.store().txn(Txn::put("key", "value")).await.unwrap();
+    for cluster in [a, c] {
         cluster.shutdown().await.unwrap();
     }
 }
