@@ -62,7 +62,8 @@ impl DnsServer {
     /// Binds UDP and TCP sockets to an address and starts serving. Port 0 picks a free port.
     ///
     /// # Errors
-    /// The address is in use or does not belong to this machine, or the port requires privileges.
+    /// The address is in use or does not belong to this machine, the port requires privileges, or there is no tokio
+    /// runtime.
     pub async fn bind(
         address: SocketAddr,
         zone: LiveZone,
@@ -97,6 +98,8 @@ impl DnsServer {
 /// Binds the same port for both protocols. With port 0, the port that is free for UDP may be taken for TCP: try again.
 async fn sockets(address: SocketAddr) -> io::Result<(UdpSocket, TcpListener)> {
     const ATTEMPTS: usize = 16;
+    // A simulated world has no runtime, and no sockets.
+    tokio::runtime::Handle::try_current().map_err(io::Error::other)?;
     let mut attempt = 1;
     loop {
         let udp = UdpSocket::bind(address).await?;
