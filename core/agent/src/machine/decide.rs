@@ -3,7 +3,7 @@
 use super::stop::{next_stop, within};
 use super::{ContainerPlan, History, PodPlan, RestartBackOff, RestartPolicy};
 use quorate_executor::{ExitCause, ExitRecord, Observed, Stop, TaskId};
-use quorate_seams::Monotonic;
+use quorate_seams::{Monotonic, bug};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -109,6 +109,7 @@ fn note(history: &mut History, seen: &Observation, back_off: &RestartBackOff, no
         match history.record.task(name).and_then(|task| seen.tasks.get(&task)) {
             Some(Observed::Running(started)) => history.note_started(name, started),
             Some(Observed::Exited(exit)) => history.note_ended(name, exit, back_off, now),
+            Some(Observed::Absent) if bug("agent-forgets-a-lost-container") => {}
             Some(Observed::Absent) if let Some(started) = &record.started => {
                 let lost = lost(started.started_ms, seen.wall_ms);
                 history.note_ended(name, &lost, back_off, now);
@@ -171,7 +172,7 @@ fn wind_down(
     now: Monotonic,
 ) {
     end_all(decision, plan, seen, grace, now);
-    if nothing_left(decision, seen) {
+    if nothing_left(decision, seen) || bug("agent-confirms-a-deletion-at-once") {
         decision.actions.push(Action::Release);
     }
 }

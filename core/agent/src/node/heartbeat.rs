@@ -12,7 +12,7 @@ use crate::time::micro_time;
 use quorate_kinds::failover;
 use quorate_kinds::k8s_openapi::api::coordination::v1::LeaseSpec;
 use quorate_resources::{Error, Metadata, Object};
-use quorate_seams::{Monotonic, timeout};
+use quorate_seams::{Monotonic, bug, timeout};
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::Map;
 use std::sync::Arc;
@@ -50,6 +50,9 @@ impl Heartbeat {
                 None => beat / 8,
             };
             self.publish_status();
+            if bug("agent-stops-pods-without-servers") {
+                self.node.notify_all();
+            }
             timeout(&*clock, wait, intervals.changed()).await;
         }
     }

@@ -17,7 +17,7 @@ use quorate_executor::{Error, SharedExecutor, Started, TaskId};
 use quorate_kinds::failover::CONDITION;
 use quorate_kinds::k8s_openapi::api::core::v1::{Pod, PodCondition, PodStatus};
 use quorate_reconcile::EventType;
-use quorate_seams::{Clock, Monotonic, Task, spawn, timeout};
+use quorate_seams::{Clock, Monotonic, Task, bug, spawn, timeout};
 use quorate_types::{GroupKind, ObjectKey, Uid};
 use std::sync::Arc;
 use std::time::Duration;
@@ -182,9 +182,12 @@ impl Extender {
                 if previous.take().is_some() {
                     self.report_expiry();
                 }
-                if !self.is_wanted().await {
+                if !bug("agent-extends-the-deadline-of-a-removed-pod") && !self.is_wanted().await {
                     continue;
                 }
+            }
+            if bug("agent-extends-no-deadline") && previous.is_some() {
+                continue;
             }
             let deadline = renewal.sent + self.after;
             previous = Some(deadline);

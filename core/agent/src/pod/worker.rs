@@ -23,7 +23,7 @@ use crate::status::View;
 use quorate_executor::{SharedExecutor, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_resources::Object;
-use quorate_seams::{Monotonic, timeout};
+use quorate_seams::{Monotonic, bug, timeout};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -278,7 +278,10 @@ impl PodWorker {
     /// Set if the containers have to stop for now, because the pod's address belongs to a former
     /// range: the grace period.
     pub(super) fn stop_within(&self) -> Option<Duration> {
-        self.has_former_address().then(|| Duration::from_secs(self.history.record.grace_seconds))
+        let is_fenced = bug("agent-stops-pods-without-servers")
+            && self.node.status.borrow().lease == crate::LeaseState::Lost;
+        let stops = self.has_former_address() || is_fenced;
+        stops.then(|| Duration::from_secs(self.history.record.grace_seconds))
     }
 
     /// Decides what to do and writes the record to the journal. If writing fails, returns only what

@@ -8,6 +8,7 @@ use quorate_kinds::k8s_openapi::api::core::v1::{
     ContainerState, ContainerStateTerminated, ContainerStatus, Pod, PodStatus,
 };
 use quorate_resources::Object;
+use quorate_seams::bug;
 use quorate_types::Uid;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -56,10 +57,16 @@ pub(crate) async fn find_tasks(
     let tasks = found.into_iter().map(|Found { task, .. }| task).collect();
     // An error means that the agent has stopped.
     let _ = to.send(Message::Adopted { kind, tasks }).await;
+    if bug("agent-takes-an-unsynced-cache-for-empty") && node.cache.get().is_none() {
+        let _ = to.send(Message::Existing { kind, existing: BTreeSet::new() }).await;
+    }
 }
 
 /// Lists the pods of this node in the store, and retries until that succeeds.
 pub(crate) async fn find_pods(node: Arc<Node>, kind: &'static str, to: mpsc::Sender<Message>) {
+    if bug("agent-keeps-orphans") {
+        return;
+    }
     let mut wait = RETRY.0;
     let existing: BTreeSet<Uid> = loop {
         match node.objects.pods(&node.options.node_name).await {

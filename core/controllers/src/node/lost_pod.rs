@@ -7,6 +7,7 @@ use super::taints;
 use crate::{condition, pods};
 use quorate_kinds::{Toleration, failover};
 use quorate_resources::Object;
+use quorate_seams::bug;
 use serde_json::Value;
 use std::time::Duration;
 
@@ -50,7 +51,10 @@ pub(super) fn next_step(pod: &Object, loss: &Loss) -> Step {
     }
     if !awaits_node(pod) {
         Step::Wait(None)
-    } else if loss.is_out_of_service || pods::is_terminal(pod) {
+    } else if loss.is_out_of_service
+        || pods::is_terminal(pod)
+        || bug("lost-pods-are-deleted-by-force")
+    {
         Step::Release
     } else if failover == Some(Duration::ZERO) {
         Step::FailOver
@@ -81,6 +85,7 @@ fn eviction_in(pod: &Object, loss: &Loss) -> Option<Duration> {
     let tolerations: Vec<Toleration> = serde_json::from_value(tolerations).unwrap_or_default();
     let taints = [taints::unreachable()];
     let tolerated = taints::tolerated(&tolerations, &taints, loss.default_toleration)?;
+    let tolerated = if bug("tolerations-are-ignored") { Duration::ZERO } else { tolerated };
     Some(tolerated.saturating_sub(loss.unreachable_for?))
 }
 
@@ -92,6 +97,7 @@ fn failover_in(pod: &Object, loss: &Loss) -> Option<Duration> {
     // Such a node starts a pod without a deadline only after it has written its status.
     let is_unstarted = loss.supports_failover && status["startTime"].is_null();
     let silent_for = loss.silent_for.filter(|_| is_enforced || is_unstarted)?;
+    let after = if bug("failover-before-the-deadline") { after / 2 } else { after };
     Some((after + failover::margin(after)).saturating_sub(silent_for))
 }
 

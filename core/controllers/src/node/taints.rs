@@ -4,6 +4,7 @@ use crate::seconds::seconds;
 use crate::{edit, nodes};
 use quorate_kinds::{Taint, Toleration, tolerates};
 use quorate_resources::Object;
+use quorate_seams::bug;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -100,7 +101,9 @@ pub(super) fn is_unreachable(node: &Object) -> bool {
 
 /// Whether the node is declared out of service. As in Kubernetes, that counts only while it is not ready.
 pub(super) fn is_out_of_service(node: &Object) -> bool {
-    taints(node).any(|taint| mark(taint).0 == OUT_OF_SERVICE) && nodes::ready(node) != Some("True")
+    taints(node).any(|taint| mark(taint).0 == OUT_OF_SERVICE)
+        && nodes::ready(node) != Some("True")
+        && !bug("out-of-service-is-ignored")
 }
 
 /// The taints of a node that evict pods while its agent is working.

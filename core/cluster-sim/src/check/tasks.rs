@@ -1,0 +1,58 @@
+//! What has to hold whenever an agent starts or stops a container.
+
+use crate::cluster::State;
+use crate::executor::Task;
+use crate::history::phase;
+use crate::plan::CPUS;
+use crate::workload::Kind;
+use quorate_executor::TaskId;
+use quorate_seams::Host;
+use std::time::Duration;
+
+/// How long after the end of the last fault a failover deadline may still pass.
+const RECOVERY: Duration = Duration::from_secs(30);
+
+impl State {
+    /// The running tasks of all machines.
+    pub(crate) fn running(&self) -> impl Iterator<Item = (Host, &TaskId, &Task)> {
+        let all = self.machines.iter().flat_map(|(host, machine)| {
+            machine.tasks.iter().map(move |(id, task)| (*host, id, task))
+        });
+        all.filter(|(_, _, task)| task.is_running())
+    }
+
+    /// No two pods of one name run, no pod of a Job runs twice, and no machine runs more than fits.
+    pub(crate) fn check_start(&mut self, host: Host, id: &TaskId, pod: &str) {
+        let twin = self.running().find(|(_, _, task)| task.pod == pod).map(|(host, ..)| host);
+        if let Some(other) = twin {
+            self.violation(&format!("two copies of pod {pod} run, on {other:?} and on {host:?}"));
+        }
+        let Some(workload) = self.plan.workload_of(pod) else { return };
+        // After a power failure nobody can know whether a container had started, unless that was reported.
+        let has_run = self.machine(host).ran.contains(&id.pod)
+            || self.history.pod(&id.pod).is_some_and(|pod| phase(pod) != "Pending");
+        if workload.kind == Kind::Job && has_run {
+            self.violation(&format!("pod {pod} runs again, although it must never be restarted"));
+        }
+        let others = self.running().filter(|(on, _, task)| *on == host && workload.owns(&task.pod));
+        let others = others.count();
+        if workload.is_large() && others >= CPUS {
+            self.violation(&format!("pod {pod} starts on {host:?}, whose CPUs are all in use"));
+        }
+    }
+
+    /// A failover deadline passes only because of a fault.
+    pub(crate) fn check_expiry(&mut self, host: Host, id: &TaskId) {
+        if self.faults_end.is_none_or(|end| end + RECOVERY < self.control.now()) {
+            self.violation(&format!("{id} reaches its deadline on {host:?} without a cause"));
+        }
+    }
+
+    /// A container is stopped only because its pod is deleted.
+    pub(crate) fn check_stop(&mut self, host: Host, id: &TaskId) {
+        if let Some(pod) = self.history.pod(&id.pod).filter(|pod| !pod.metadata.is_deleting()) {
+            let text = format!("pod {} is stopped on {host:?} without a cause", pod.metadata.name);
+            self.violation(&text);
+        }
+    }
+}

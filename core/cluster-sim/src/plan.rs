@@ -1,0 +1,66 @@
+//! The plan of a run: nodes, workloads and kinds of faults, all determined by the seed.
+
+use crate::chaos::Fault;
+use crate::workload::Workload;
+use quorate_seams::{Host, Random};
+use std::time::Duration;
+
+/// Time between two renewals of a node's lease. The times of nodes are a quarter of their defaults, because a run costs
+/// more the longer it lasts.
+pub(crate) const HEARTBEAT: Duration = Duration::from_millis(2500);
+/// How long a node's lease is valid.
+pub(crate) const LEASE: Duration = Duration::from_secs(10);
+/// How long workloads change and faults are injected.
+pub(crate) const CHAOS: Duration = Duration::from_secs(60);
+/// The CPUs of a node.
+pub(crate) const CPUS: usize = 2;
+
+/// All parameters of a run.
+#[derive(Clone, Debug)]
+pub(crate) struct Plan {
+    pub(crate) nodes: Vec<Host>,
+    pub(crate) workloads: Vec<Workload>,
+    /// Each kind is enabled independently, so that there are runs with rare combinations.
+    pub(crate) faults: Vec<Fault>,
+    /// The longest time between two faults.
+    pub(crate) fault_gap: Duration,
+    /// Whether a machine fails for good when the other faults end.
+    pub(crate) loses_machine: bool,
+}
+
+impl Plan {
+    pub(crate) fn draw(random: &dyn Random) -> Self {
+        let percent = random.pick(&[0, 15, 15, 35, 35, 35, 35, 60, 60, 100]);
+        Self {
+            nodes: (11..random.pick(&[14, 14, 15])).map(Host).collect(),
+            workloads: Workload::draw_all(random),
+            faults: Fault::ALL.into_iter().filter(|_| random.chance(percent)).collect(),
+            fault_gap: Duration::from_secs(random.pick(&[5, 12, 25])),
+            loses_machine: random.chance(30),
+        }
+    }
+
+    /// The workload of a pod, whose name begins with that of the workload.
+    pub(crate) fn workload_of(&self, pod: &str) -> Option<Workload> {
+        self.workloads.iter().find(|workload| workload.owns(pod)).copied()
+    }
+}
+
+/// Random choices.
+pub(crate) trait Choices: Random {
+    fn chance(&self, percent: u64) -> bool {
+        self.below(100) < percent
+    }
+
+    /// One of the values, of which there must be at least one.
+    fn pick<T: Clone>(&self, values: &[T]) -> T {
+        values[usize::try_from(self.below(values.len() as u64)).unwrap_or(0)].clone()
+    }
+
+    /// A duration from a millisecond to the limit.
+    fn up_to(&self, limit: Duration) -> Duration {
+        Duration::from_millis(1 + self.below(u64::try_from(limit.as_millis()).unwrap_or(0)))
+    }
+}
+
+impl Choices for dyn Random {}

@@ -1,0 +1,38 @@
+//! The statistics of a run.
+
+/// Statistics of a run. They show whether the run did enough to prove anything.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Counts {
+    /// Faults injected.
+    pub faults: u64,
+    /// Containers started.
+    pub starts: u64,
+    /// Containers that agents have stopped.
+    pub stops: u64,
+    /// Pods deleted because their node was lost.
+    pub evictions: u64,
+    /// Containers killed at their failover deadline.
+    pub deadlines: u64,
+    /// Revisions of the store.
+    pub revisions: u64,
+    /// Virtual seconds.
+    pub seconds: u64,
+    /// Polls of tasks.
+    pub polls: u64,
+}
+
+impl Counts {
+    pub(crate) fn plus(self, other: Self) -> Self {
+        Self {
+            faults: self.faults + other.faults,
+            starts: self.starts + other.starts,
+            stops: self.stops + other.stops,
+            evictions: self.evictions + other.evictions,
+            deadlines: self.deadlines + other.deadlines,
+            revisions: self.revisions + other.revisions,
+            seconds: self.seconds + other.seconds,
+            polls: self.polls + other.polls,
+        }
+    }
+}

@@ -1,0 +1,31 @@
+//! A few seeds for every test run; `make sim-cluster SEEDS=10000` runs many.
+
+use quorate_cluster_sim::CLUSTER;
+use std::process::Command;
+
+#[test]
+fn the_first_seeds_are_clean() {
+    let (mut faults, mut starts) = (0, 0);
+    for seed in 1..=4 {
+        let report = CLUSTER.run(seed);
+        assert_eq!(
+            report.violations,
+            Vec::<String>::new(),
+            "replay with SEED={seed} make sim-cluster"
+        );
+        (faults, starts) = (faults + report.counts.faults, starts + report.counts.starts);
+    }
+    assert!(faults > 10 && starts > 30, "the runs did something: {faults} faults, {starts} starts");
+}
+
+#[test]
+fn a_seed_does_the_same_in_another_process_and_after_another_seed() {
+    let mut program = Command::new(env!("CARGO_BIN_EXE_quorate-cluster-sim"));
+    program.args(["--seeds", "2", "--from", "5", "--jobs", "1", "--hashes", "1"]);
+    let output = program.env_remove("RUST_LOG").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let text = String::from_utf8(output.stdout).unwrap();
+    let there: Vec<&str> = text.lines().take(2).collect();
+    let [six, five] = [6, 5].map(|seed| format!("{seed} {:016x}", CLUSTER.run(seed).hash));
+    assert_eq!(there, [five, six]);
+}
