@@ -180,7 +180,7 @@ mod tests {
 
     #[tokio::test]
     async fn all_is_told_first_and_then_what_changes() {
-        let (cache, feeder) = Cache::builder().fed(Arc::new(quorate_kinds::registry()));
+        let (cache, feeder) = Cache::builder().synced(Arc::new(quorate_kinds::registry()), []);
         let put = |kind: &str, name: &str| {
             let version = if kind == "NetworkPolicy" { "networking.k8s.io/v1" } else { "v1" };
             let metadata =

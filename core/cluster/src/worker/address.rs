@@ -5,7 +5,7 @@ use super::remote::Complaint;
 use crate::Error;
 use quorate_agent::{Agent, PodAddresses};
 use quorate_api_client::Client;
-use quorate_reconcile::Cache;
+use quorate_reconcile::SyncingCache;
 use quorate_resources::{Error as ObjectError, Metadata, Object};
 use quorate_seams::{Seams, SharedDisk, disk};
 use quorate_types::{GroupKind, ObjectKey, Revision};
@@ -16,6 +16,8 @@ use std::time::Duration;
 
 /// Pause between two attempts to reach a server.
 const RETRY: Duration = Duration::from_secs(1);
+const NO_ADDRESSES: &str =
+    "the cluster has no addresses left for its pods: configure some, or delete a node";
 
 /// The node's range of pod addresses: from its directory, or at the first start from the cluster, where this creates
 /// the node's object.
@@ -29,8 +31,12 @@ pub(super) async fn of_node(
     let io = |source| Error::Io { path: path.clone(), source };
     if seams.disk.exists(&path) {
         let text = disk::read(&*seams.disk, &path).map_err(io)?;
-        let text = String::from_utf8_lossy(&text);
-        return text.trim().parse().map_err(|reason| failed(name, reason));
+        match String::from_utf8_lossy(&text).trim().parse::<PodAddresses>() {
+            Ok(range) => return Ok(range),
+            Err(reason) => {
+                tracing::warn!(path = %path.display(), reason, "cannot read the node's pod addresses, asking a server");
+            }
+        }
     }
     let mut complaint = Complaint::new(&seams.clock);
     let range = loop {
@@ -43,12 +49,7 @@ pub(super) async fn of_node(
             Err(error) => return Err(failed(name, error)),
         }
     };
-    let range: String = range.ok_or_else(|| {
-        failed(
-            name,
-            "the cluster has no addresses left for its pods: configure some, or delete a node",
-        )
-    })?;
+    let range: String = range.ok_or_else(|| failed(name, NO_ADDRESSES))?;
     let addresses = range.parse().map_err(|reason: String| failed(name, reason))?;
     seams.disk.create_dir_all(dir).map_err(io)?;
     disk::replace(&*seams.disk, &path, range.as_bytes()).map_err(io)?;
@@ -56,20 +57,29 @@ pub(super) async fn of_node(
 }
 
 /// Gives the agent new addresses whenever the cluster assigns another range. Runs for as long as it is polled.
-pub(super) async fn follow(agent: Arc<Agent>, cache: Arc<Cache>, dir: PathBuf, disk: SharedDisk) {
+pub(super) async fn follow(agent: Arc<Agent>, cache: SyncingCache, dir: PathBuf, disk: SharedDisk) {
     let (path, key) = (dir.join("pod-addresses"), ObjectKey::cluster(agent.node_name()));
-    let (mut known, mut seen) = (None, Revision::NONE);
+    let (cache, mut known, mut seen) = (cache.wait_for_sync().await, None, Revision::NONE);
     loop {
         let snapshot = cache.wait_for(seen.next()).await;
         seen = snapshot.revision();
-        let range = snapshot.object(&GroupKind::new("", "Node"), &key).and_then(|it| given(&it));
-        let Some(range) = range.filter(|range| Some(range) != known.as_ref()) else { continue };
+        let Some(node) = snapshot.object(&GroupKind::new("", "Node"), &key) else { continue };
+        let range = given(&node);
+        if known.replace(range.clone()).as_ref() == Some(&range) {
+            continue;
+        }
+        let Some(range) = range else {
+            tracing::error!(
+                node = key.name,
+                "{NO_ADDRESSES}; then delete this node, so that it registers again"
+            );
+            continue;
+        };
         let Ok(addresses) = range.parse::<PodAddresses>() else { continue };
         if let Err(error) = disk::replace(&*disk, &path, range.as_bytes()) {
             tracing::warn!(path = %path.display(), %error, "cannot save the node's pod addresses");
         }
         agent.set_pod_addresses(addresses);
-        known = Some(range);
     }
 }
 

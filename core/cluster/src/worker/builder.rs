@@ -2,13 +2,13 @@
 
 use super::endpoint::{Callers, Endpoint};
 use super::remote::{Identity, Remote};
-use super::{CERTIFICATE, Worker, address, failed, follow, network, nodes, range};
+use super::{CERTIFICATE, Worker, address, duplicate, failed, follow, network, nodes, range};
 use crate::builder::{DirLock, NodeOptions, absolute, node_settings};
 use crate::{Error, NodeContext, NodeTiming};
 use quorate_agent::{Agent, AgentOptions, Capacity, NodeResources, PodAddresses};
 use quorate_api_client::{Client, ClientOptions, JoinToken};
 use quorate_network::{Proxy, ProxyOptions};
-use quorate_reconcile::Cache;
+use quorate_reconcile::{Cache, SyncingCache};
 use quorate_resources::{Object, Registry};
 use quorate_seams::{Seams, TaskSet, spawn_blocking};
 use std::collections::BTreeMap;
@@ -121,7 +121,8 @@ impl WorkerBuilder {
     /// node starts even if no server can be reached.
     ///
     /// # Errors
-    /// An invalid setting, a token that the cluster rejects, or a directory that cannot be used.
+    /// An invalid setting, a token that the cluster rejects, a directory that cannot be used, or an agent on another
+    /// machine that is running under the same name.
     pub async fn join<S: AsRef<str>>(
         mut self,
         servers: impl IntoIterator<Item = S>,
@@ -142,59 +143,62 @@ impl WorkerBuilder {
             Some(address) => address,
             None => IpAddr::V4(own_address(pods, own_addresses).await),
         };
+        let clock = self.seams.clock.clone();
+        duplicate::check(&client, &self.name, address, self.node.timing.heartbeat, &clock).await?;
         let endpoint = Endpoint::open(address).await.map_err(|error| {
             failed(&self.name, format!("cannot serve the logs of its pods at {address}: {error}"))
         })?;
-        let (cache, feeder) = Cache::builder().fed(Arc::clone(&registry));
+        let (cache, feeder) = Cache::builder().syncing(Arc::clone(&registry), follow::kinds());
         // Objects that concern all nodes.
-        let (common, common_feeder) = Cache::builder().fed(registry);
+        let kinds = [network::kind()].into_iter().chain((!own_addresses).then(nodes::kind));
+        let (common, common_feeder) = Cache::builder().syncing(registry, kinds);
         let common_feeder = Arc::new(common_feeder);
-        let clock = self.seams.clock.clone();
         let following = follow::start(&client, feeder, &self.name, &self.dir, &clock);
         let options = self.agent_options(pods, address, &endpoint).await?;
         let (journal, addresses) = (self.dir.join("journal"), TaskSet::new());
         addresses.spawn(identity.clone().keep(client.clone()));
         addresses.spawn(range::enter(
             client.clone(),
-            Arc::clone(&cache),
+            cache.clone(),
             pods.host(),
             journal,
             clock.clone(),
         ));
         let remote = Remote { client: client.clone(), seams: self.seams.clone() };
-        let agent = Agent::builder(remote, Arc::clone(&cache), options);
+        let agent = Agent::builder_syncing(remote, cache.clone(), options);
         let agent = agent.resources(self.node.resources.clone());
         let mut agent = self.node.equip(agent, &self.seams)?;
         if !own_addresses {
-            agent = agent.pod_networks().nodes(Arc::clone(&common)).policies(Arc::clone(&common));
+            agent =
+                agent.pod_networks().assigned_pod_addresses().nodes_and_policies(common.clone());
         }
         let agent = agent.start().await;
         let agent = Arc::new(agent.map_err(|error| failed(&self.name, error))?);
         let (told, told_clock) = (Arc::clone(&common_feeder), clock.clone());
         addresses.spawn(network::follow(client.clone(), told, told_clock));
         let (serving, seams) = (Arc::clone(&agent), self.seams.clone());
-        addresses.spawn(network::serve(serving, Arc::clone(&common), seams, address));
+        addresses.spawn(network::serve(serving, common.clone(), seams, address));
         if !own_addresses {
-            let (name, own) = (self.name.clone(), Arc::clone(&cache));
+            let (name, own) = (self.name.clone(), cache.clone());
             addresses.spawn(nodes::follow(client, common_feeder, own, name));
             let disk = self.seams.disk.clone();
-            let (agent, cache) = (Arc::clone(&agent), Arc::clone(&cache));
+            let (agent, cache) = (Arc::clone(&agent), cache.clone());
             addresses.spawn(address::follow(agent, cache, self.dir.clone(), disk));
         }
         let callers = Callers::new(&identity, token.secret());
-        let (telling, seams) = (Arc::clone(&agent), self.seams.clone());
-        let proxy = self.proxy.map(|options| {
-            let proxy = Proxy::start_apart(Arc::clone(&cache), common, seams, options);
-            let tell = move |service: Arc<Object>, reason, message| {
-                telling.warn(&service, reason, message);
-            };
-            proxy.tell_refusals(cache, tell)
-        });
+        if let Some(options) = self.proxy {
+            addresses.spawn(run_proxy(
+                Arc::clone(&agent),
+                cache,
+                common,
+                self.seams.clone(),
+                options,
+            ));
+        }
         Ok(Worker {
             _answering: endpoint.serve(Arc::clone(&agent), callers, clock),
             _following: following,
             _addresses: addresses,
-            _proxy: proxy,
             agent,
             _lock: lock,
         })
@@ -234,6 +238,21 @@ impl WorkerBuilder {
         (options.host_ip, options.port) = (Some(address), Some(endpoint.port()));
         Ok(options)
     }
+}
+
+/// Runs the service proxy once both caches have synced. Until then, the kernel's rules of an earlier agent stay in force.
+async fn run_proxy(
+    agent: Arc<Agent>,
+    cache: SyncingCache,
+    policies: SyncingCache,
+    seams: Seams,
+    options: ProxyOptions,
+) {
+    let (cache, policies) = (cache.wait_for_sync().await, policies.wait_for_sync().await);
+    let proxy = Proxy::start_apart(Arc::clone(&cache), policies, seams, options);
+    let tell = move |service: Arc<Object>, reason, message| agent.warn(&service, reason, message);
+    let _proxy = proxy.tell_refusals(cache, tell);
+    std::future::pending::<()>().await;
 }
 
 /// The address of a node for which none was configured: the first one of its pod range if this machine has it or may

@@ -6,7 +6,9 @@
 use super::remote::pods_of;
 use super::sources::{Source, Sources, volumes_in};
 use quorate_api_client::{Client, Reflected, Reflector, Selection};
+use quorate_kinds::{EndpointSlice, Node, Pod, Service};
 use quorate_reconcile::Feeder;
+use quorate_resources::Kind;
 use quorate_resources::pod::references;
 use quorate_seams::{SharedClock, TaskSet};
 use quorate_types::{GroupKind, ObjectKey};
@@ -14,6 +16,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::watch;
+
+/// The kinds that have to be listed before the cache has synced.
+pub(super) fn kinds() -> [GroupKind; 4] {
+    [Node::group_kind(), Service::group_kind(), EndpointSlice::group_kind(), Pod::group_kind()]
+}
 
 /// Starts all watches, which run until the set is dropped. `dir` is the node's directory: it may still contain volumes
 /// that no pod uses.
@@ -25,9 +32,9 @@ pub(super) fn start(
     clock: &SharedClock,
 ) -> TaskSet {
     let (feeder, tasks) = (Arc::new(feeder), TaskSet::new());
-    let own = Selection::of(GroupKind::new("", "Node")).field("metadata.name", node);
-    let services = Selection::of(GroupKind::new("", "Service"));
-    let slices = Selection::of(GroupKind::new("discovery.k8s.io", "EndpointSlice"));
+    let own = Selection::of(Node::group_kind()).field("metadata.name", node);
+    let services = Selection::of(Service::group_kind());
+    let slices = Selection::of(EndpointSlice::group_kind());
     for selection in [own, services, slices] {
         let (client, feeder) = (client.clone(), Arc::clone(&feeder));
         tasks.spawn(reflect(client, feeder, selection, |_| true, watch::Sender::default()));
@@ -67,7 +74,7 @@ async fn pods(
     mut sources: Sources,
     left: BTreeSet<Source>,
 ) {
-    let kind = GroupKind::new("", "Pod");
+    let kind = Pod::group_kind();
     sources.fetch(left).await;
     loop {
         let news = tokio::select! {

@@ -6,11 +6,12 @@
 //!
 //! Invariants: a node reads only what it needs: its own pods, the ConfigMaps, Secrets and claims that they refer to,
 //! volumes, Services with their endpoints, its own node object, and the objects behind policies and Ingresses
-//! ([`network`]); if servers fail, everything on the node keeps running; only the cluster's servers may read logs of
+//! ([`network`]); if servers fail, everything on the node keeps running; nothing reads a cache before it has synced; only the cluster's servers may read logs of
 //! pods and run commands in them.
 
 mod address;
 mod builder;
+mod duplicate;
 mod endpoint;
 mod follow;
 mod frame;
@@ -30,7 +31,6 @@ pub use reach::NodeEndpoints;
 use crate::Error;
 use crate::builder::{DirLock, absolute};
 use quorate_agent::{Agent, StopMode};
-use quorate_network::Proxy;
 use quorate_seams::{Task, TaskSet};
 use std::fmt;
 use std::path::PathBuf;
@@ -50,7 +50,6 @@ pub struct Worker {
     _answering: Task<()>,
     _following: TaskSet,
     _addresses: TaskSet,
-    _proxy: Option<Proxy>,
     /// Declared last, so that the directory stays locked until everything else has stopped.
     _lock: DirLock,
 }

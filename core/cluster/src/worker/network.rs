@@ -1,11 +1,12 @@
 //! The pods of other nodes and the objects behind Ingresses, which servers stream to this node (see `serve/network.rs`)
 //! and which have a cache of their own. Also runs the Ingress proxy.
 
+use hyper::StatusCode;
 use quorate_agent::Agent;
 use quorate_api_client::{Call, Client};
 use quorate_ingress::{CONDITION, IngressOptions, IngressProxy};
 use quorate_kinds::IngressClass;
-use quorate_reconcile::{Cache, Feeder, Snapshot};
+use quorate_reconcile::{Feeder, Snapshot, SyncingCache};
 use quorate_resources::Object;
 use quorate_seams::{Seams, SharedClock};
 use quorate_types::{GroupKind, ObjectKey};
@@ -23,6 +24,11 @@ const LOOK: Duration = Duration::from_secs(3600);
 
 type Place = (GroupKind, ObjectKey);
 
+/// The kind that stands for the whole stream: it is marked as synced once all objects have arrived.
+pub(super) fn kind() -> GroupKind {
+    GroupKind::new("networking.k8s.io", "NetworkPolicy")
+}
+
 /// Fills the cache from any server that answers. Runs for as long as it is polled.
 pub(super) async fn follow(client: Client, feeder: Arc<Feeder>, clock: SharedClock) {
     let mut told = Told { feeder, known: BTreeSet::new() };
@@ -35,7 +41,8 @@ pub(super) async fn follow(client: Client, feeder: Arc<Feeder>, clock: SharedClo
 }
 
 /// Serves Ingresses on the node's address, and reports in the node's object whether that works.
-pub(super) async fn serve(agent: Arc<Agent>, cache: Arc<Cache>, seams: Seams, address: IpAddr) {
+pub(super) async fn serve(agent: Arc<Agent>, cache: SyncingCache, seams: Seams, address: IpAddr) {
+    let cache = cache.wait_for_sync().await;
     // Without an IngressClass, Ingresses belong to another controller.
     let has_class = |known: &Snapshot| known.list::<IngressClass>().next().map(drop);
     while cache.until(&seams.clock, LOOK, has_class).await.is_none() {}
@@ -56,6 +63,11 @@ impl Told {
     async fn follow(&mut self, client: &Client) -> io::Result<()> {
         let answer = client.channel().download(&Call::get(PATH)).await;
         let mut answer = answer.map_err(io::Error::other)?;
+        if matches!(answer.status(), StatusCode::NOT_FOUND | StatusCode::FORBIDDEN) {
+            // Servers of earlier releases have no such stream, and nodes with their shared secret may not read it.
+            // Services must work nevertheless. Without namespaces in the cache, the rules of pods stay as they are.
+            self.feeder.mark_synced(&kind());
+        }
         if !answer.status().is_success() {
             return Err(io::Error::other(answer.status().to_string()));
         }
@@ -76,7 +88,10 @@ impl Told {
     fn take(&mut self, line: &[u8], missing: &mut BTreeSet<Place>) -> io::Result<()> {
         match line {
             [] => {}
-            b"." => std::mem::take(missing).into_iter().rev().for_each(|place| self.remove(place)),
+            b"." => {
+                std::mem::take(missing).into_iter().rev().for_each(|place| self.remove(place));
+                self.feeder.mark_synced(&kind());
+            }
             [b'-', name @ ..] => {
                 let object: Object = serde_json::from_slice(name)?;
                 self.remove((object.group_kind(), object.key()));
@@ -113,26 +128,30 @@ impl Told {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_reconcile::Cache;
 
     #[test]
     fn what_another_server_does_not_tell_again_is_gone() {
-        let (cache, feeder) = Cache::builder().fed(Arc::new(quorate_kinds::registry()));
+        let (cache, feeder) =
+            Cache::builder().syncing(Arc::new(quorate_kinds::registry()), [kind()]);
         let mut told = Told { feeder: Arc::new(feeder), known: BTreeSet::new() };
         let namespace = |name: &str, label: &str| {
             let metadata = format!(r#"{{"name":"{name}","labels":{{"is":"{label}"}}}}"#);
             format!(r#"{{"apiVersion":"v1","kind":"Namespace","metadata":{metadata}}}"#)
         };
+        told.take(namespace("a", "1").as_bytes(), &mut BTreeSet::new()).unwrap();
+        assert!(cache.snapshot().is_none(), "more objects may follow");
         let mut follow = |lines: &[String]| {
             let mut missing = told.known.clone();
             for line in lines {
                 told.take(line.as_bytes(), &mut missing).unwrap();
             }
-            let names = cache.snapshot();
+            let names = cache.snapshot().unwrap();
             let names = names.objects(&GroupKind::new("", "Namespace"));
             let names: Vec<_> = names
                 .map(|it| (it.metadata.name.clone(), it.metadata.labels["is"].clone()))
                 .collect();
-            (cache.snapshot().revision(), format!("{names:?}"))
+            (cache.snapshot().unwrap().revision(), format!("{names:?}"))
         };
         let all = [namespace("a", "1"), namespace("b", "1"), ".".to_owned()];
         let (first, names) = follow(&all);

@@ -4,25 +4,30 @@
 use super::follow::reflect;
 use quorate_agent::PodAddresses;
 use quorate_api_client::{Client, Selection};
-use quorate_reconcile::{Cache, Feeder};
-use quorate_types::{GroupKind, ObjectKey, Revision};
+use quorate_reconcile::{Feeder, SyncingCache};
+use quorate_types::{GroupKind, ObjectKey};
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// Fills a cache with all nodes, once the node's own object shows that its pods have more than loopback addresses.
-pub(super) async fn follow(client: Client, feeder: Arc<Feeder>, own: Arc<Cache>, name: String) {
-    let (kind, key) = (GroupKind::new("", "Node"), ObjectKey::cluster(name));
-    let mut seen = Revision::NONE;
+pub(super) fn kind() -> GroupKind {
+    GroupKind::new("", "Node")
+}
+
+/// Fills a cache with all nodes. As long as the node's pods have loopback addresses, it needs none of them.
+pub(super) async fn follow(client: Client, feeder: Arc<Feeder>, own: SyncingCache, name: String) {
+    let (own, key) = (own.wait_for_sync().await, ObjectKey::cluster(name));
+    let mut snapshot = own.snapshot();
     loop {
-        let snapshot = own.wait_for(seen.next()).await;
-        seen = snapshot.revision();
-        let node = snapshot.object(&kind, &key);
-        let range = node.as_ref().and_then(|node| node.pointer("/spec/podCIDR")?.as_str());
-        let range = range.and_then(|range| range.parse::<PodAddresses>().ok());
-        if range.is_some_and(|range| !range.is_loopback()) {
-            break;
+        if let Some(node) = snapshot.object(&kind(), &key) {
+            let range =
+                node.pointer("/spec/podCIDR").and_then(|range| range.as_str()?.parse().ok());
+            if !range.is_some_and(|range: PodAddresses| range.is_loopback()) {
+                break;
+            }
+            feeder.mark_synced(&kind());
         }
+        snapshot = own.wait_for(snapshot.revision().next()).await;
     }
-    let all = Selection::of(kind);
-    reflect(client, feeder, all, |_| true, watch::Sender::default()).await;
+    drop(snapshot);
+    reflect(client, feeder, Selection::of(kind()), |_| true, watch::Sender::default()).await;
 }

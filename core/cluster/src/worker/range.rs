@@ -7,13 +7,12 @@
 use quorate_api_client::Client;
 use quorate_kinds::{Namespace, Service};
 use quorate_network::{LoopbackRange, RangeOwner, RangeRegistry};
-use quorate_reconcile::{Cache, Snapshot};
+use quorate_reconcile::{Snapshot, SyncingCache};
 use quorate_resources::{Error, Kind};
 use quorate_seams::SharedClock;
 use quorate_types::{ObjectKey, Revision, Uid};
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// Pause between two attempts to reach a server.
@@ -23,14 +22,14 @@ const RETRY: Duration = Duration::from_secs(1);
 /// Runs for as long as it is polled.
 pub(super) async fn enter(
     client: Client,
-    cache: Arc<Cache>,
+    cache: SyncingCache,
     node: Ipv4Addr,
     file: PathBuf,
     clock: SharedClock,
 ) {
     let Some(cluster) = cluster(&client, &clock).await else { return };
     let (registry, owner) = (RangeRegistry::shared(), RangeOwner { file, cluster: Some(cluster) });
-    let mut entered = None;
+    let (cache, mut entered) = (cache.wait_for_sync().await, None);
     let mut seen = Revision::NONE;
     loop {
         if let Some(range) = range(&cache.snapshot(), node)

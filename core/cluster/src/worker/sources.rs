@@ -17,7 +17,7 @@ use tokio::sync::watch;
 
 const CLAIM: &str = "PersistentVolumeClaim";
 const VOLUME: &str = "PersistentVolume";
-/// How long a pod waits for these objects. If one cannot be read, the pod starts anyway and reports it in its status.
+/// How long a pod waits for these objects. After that the agent gets it anyway, and its status says what is missing.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// A ConfigMap, a Secret, a PersistentVolumeClaim or a PersistentVolume.
@@ -70,6 +70,7 @@ impl Sources {
 
     fn follow(&self, source: &Source) -> Followed {
         let (kind, key) = source.clone();
+        self.feeder.expect(kind.clone(), key.clone());
         let selection = Selection::of(kind).field("metadata.name", &key.name);
         let selection = selection.namespace(key.namespace.clone().unwrap_or_default());
         let (client, feeder) = (self.client.clone(), Arc::clone(&self.feeder));
@@ -98,10 +99,13 @@ impl Sources {
         }
     }
 
-    /// Whether a volume is a directory on the node. The node needs the object until it has removed the directory.
+    /// Whether a volume is or may be a directory on the node. The node needs the object until it has removed the
+    /// directory.
     fn is_kept(&self, (kind, key): &Source) -> bool {
-        let volume = self.feeder.snapshot().object(kind, key);
-        kind.kind == VOLUME && volume.is_some_and(|volume| volume.pointer("/spec/local").is_some())
+        let snapshot = self.feeder.snapshot();
+        let is_local = |volume: Arc<Object>| volume.pointer("/spec/local").is_some();
+        kind.kind == VOLUME
+            && (!snapshot.has_synced(kind, key) || snapshot.object(kind, key).is_some_and(is_local))
     }
 
     /// Stops watching all other objects.
@@ -138,6 +142,29 @@ pub(super) fn volumes_in(dir: &Path) -> BTreeSet<Source> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_api_client::ClientOptions;
+    use quorate_reconcile::Cache;
+    use quorate_seams::{Seams, unused_loopback};
+
+    #[tokio::test]
+    async fn a_volume_that_is_not_known_yet_stays_watched() {
+        let (clock, registry) = (Seams::system().clock, Arc::new(quorate_kinds::registry()));
+        let nobody = format!("http://{}", unused_loopback(1).unwrap()[0]);
+        let options = ClientOptions::new([nobody]).unwrap();
+        let client = Client::new(options, Arc::clone(&registry), clock.clone()).unwrap();
+        let (cache, feeder) = Cache::builder().synced(registry, []);
+        let feeder = Arc::new(feeder);
+        let (mut sources, left) =
+            (Sources::new(client, Arc::clone(&feeder), clock), volume("left"));
+        sources.followed.insert(left.clone(), sources.follow(&left));
+        sources.retain(&BTreeSet::new());
+        assert!(
+            sources.followed.contains_key(&left) && !cache.snapshot().has_synced(&left.0, &left.1)
+        );
+        feeder.replace(&left.0, |_| true, Vec::new());
+        sources.retain(&BTreeSet::new());
+        assert!(sources.followed.is_empty(), "it does not exist");
+    }
 
     #[test]
     fn volumes_that_no_pod_has_any_more_are_found_by_their_directories() {

@@ -5,7 +5,7 @@ use quorate_seams::{Monotonic, SharedClock};
 use std::time::Duration;
 
 /// The interval at which the message is repeated.
-const AGAIN: Duration = Duration::from_secs(10);
+const AGAIN: Duration = Duration::from_secs(60);
 
 /// Logs failed attempts: the first one at once, and later ones only from time to time.
 pub(in super::super) struct Complaint {
