@@ -5,7 +5,7 @@ export CARGO_TARGET_DIR ?= $(HOME)/.cache/quorate/target
 CARGO ?= .ci/cargo
 KEEP ?= 0
 
-.PHONY: demo showcase test install lint bench bench-api bench-scale bench-showcase bench-store sim mutants differential torture faults upgrade fuzz semver e2e prepare prepare-tests help
+.PHONY: demo showcase test install lint bench bench-api bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults upgrade fuzz semver e2e prepare prepare-tests help
 
 SEEDS ?= 200
 FROM ?= 1
@@ -22,7 +22,8 @@ help:
 	@echo "make install      installs mini-kube and quorate-etcd with cargo install"
 	@echo "make lint         formatting and clippy"
 	@echo "make sim          the store in a simulated world: SEEDS=10000 for many, SEED=123 replays one"
-	@echo "make mutants      deliberate bugs, and how many seeds find each"
+	@echo "make sim-cluster  servers, controllers, scheduler and agents in a simulated world: SEEDS and SEED likewise"
+	@echo "make mutants      deliberate bugs, and how many seeds find each; make mutants-cluster for those above the store"
 	@echo "make differential random operations on quorate-etcd and on a stock etcd, compared: OPS=200000 SEED=7"
 	@echo "make torture      real processes of the store, KILLS=500 killed and FAULTS=200 with failing disks"
 	@echo "make faults       servers, agents and networks of a whole cluster fail (as root): SCENARIOS='calm mixed:7' JOBS=2"
@@ -81,14 +82,17 @@ lint: prepare-tests
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets -- --deny warnings
 
-sim:
-	$(CARGO) build --quiet --profile sim --package quorate-sim
-	@$(CARGO_TARGET_DIR)/sim/quorate-sim $(if $(SEED),$(SEED),--seeds $(SEEDS) --from $(FROM))
+sim mutants: SIMULATION = quorate-sim
+sim-cluster mutants-cluster: SIMULATION = quorate-cluster-sim
+
+sim sim-cluster:
+	$(CARGO) build --quiet --profile sim --package $(SIMULATION)
+	@$(CARGO_TARGET_DIR)/sim/$(SIMULATION) $(if $(SEED),$(SEED),--seeds $(SEEDS) --from $(FROM))
 
 # Apart, so that the program with switches for bugs is never taken for the other.
-mutants:
-	$(CARGO) build --quiet --profile sim --package quorate-sim --features mutants --target-dir $(CARGO_TARGET_DIR)/mutants
-	@$(CARGO_TARGET_DIR)/mutants/sim/quorate-sim --mutants $(LIMIT) $(MUTANTS)
+mutants mutants-cluster:
+	$(CARGO) build --quiet --profile sim --package $(SIMULATION) --features mutants --target-dir $(CARGO_TARGET_DIR)/mutants
+	@$(CARGO_TARGET_DIR)/mutants/sim/$(SIMULATION) --mutants $(LIMIT) $(MUTANTS)
 
 differential: prepare-tests
 	OPS=$(or $(OPS),200000) SEED=$(or $(SEED),1) $(CARGO) test --package quorate-etcd-tests --test it -- --nocapture differential
