@@ -5,6 +5,7 @@ mod common;
 mod dev;
 mod help;
 mod server;
+mod stop_pods;
 mod token;
 mod upkeep;
 
@@ -12,6 +13,7 @@ pub(crate) use agent::Agent;
 pub(crate) use common::Common;
 pub(crate) use dev::Dev;
 pub(crate) use server::Server;
+pub(crate) use stop_pods::StopPods;
 pub(crate) use token::{Token, TokenCommand};
 pub(crate) use upkeep::{Upkeep, UpkeepCommand};
 
@@ -28,6 +30,7 @@ pub(crate) enum Command {
     Dev(Dev),
     Server(Server),
     Agent(Agent),
+    StopPods(StopPods),
     Token(Token),
     Upkeep(Upkeep),
     RestoreDev(PathBuf, Dev),
@@ -47,6 +50,7 @@ impl Command {
             Some("dev") => Dev::parse(rest).map(Self::Dev),
             Some("server") => Server::parse(rest).map(Self::Server),
             Some("agent") => Agent::parse(rest).map(Self::Agent),
+            Some("stop-pods") => StopPods::parse(rest).map(Self::StopPods),
             Some("token") => Token::parse(rest, usual()).map(Self::Token),
             Some("member") => Upkeep::member(rest, usual()).map(Self::Upkeep),
             Some("store") => Upkeep::store(rest, usual()).map(Self::Upkeep),
@@ -232,9 +236,13 @@ mod tests {
             let text = fs::read_to_string(&page).unwrap();
             let text = text.replace("cargo run -p mini-kube --", "mini-kube");
             for line in text.lines().filter_map(|line| line.strip_prefix("mini-kube ")) {
-                let words = line.split(" #").next().unwrap_or_default().trim_end_matches('&');
+                let words = line.split(['#', '>']).next().unwrap_or_default().trim_end_matches('&');
                 // Placeholders and files that readers replace by their own.
-                let tokens = ["--token …", "--token-file join-token", "--token-file a/join-token"];
+                let tokens = [
+                    "--token-file edge.token",
+                    "--token-file join-token",
+                    "--token-file a/join-token",
+                ];
                 let known = |all: String, one: &str| all.replace(one, &token);
                 let command = tokens.into_iter().fold(words.to_owned(), known);
                 let command = command
@@ -265,6 +273,7 @@ mod tests {
             ("dev --data-dir /d --metrics here", "--metrics here"),
             ("dev --data-dir /d --pod-networks --shared-network", "--shared-network"),
             ("serve", "serve"),
+            ("stop-pods", "--data-dir"),
             ("dev --data-dir /d --audit-policy-file p", "--audit-log-path"),
             ("dev --data-dir /d --audit-log-path l", "--audit-policy-file"),
             ("member add c --data-dir /d", "NAME=ADDRESS:PORT"),

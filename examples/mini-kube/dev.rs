@@ -13,8 +13,12 @@ pub(crate) async fn run(dev: &Dev) -> Result<()> {
     let begun = Instant::now();
     let cluster = start(dev).await?;
     let url = cluster.api_url().unwrap_or_default();
+    let open = match dev.tls {
+        true => "",
+        false => "without --tls, every user of this machine has full access to the cluster\n",
+    };
     let text = format!(
-        "mini-kube serves {url} after {} ms\nexport KUBECONFIG={}\ndashboard: {url}/dashboard/\n{}",
+        "mini-kube serves {url} after {} ms\nexport KUBECONFIG={}\ndashboard: {url}/dashboard/\n{}{open}",
         begun.elapsed().as_millis(),
         dev.common.kubeconfig().display(),
         network(&cluster)

@@ -5,7 +5,9 @@
 //! KUBECONFIG=DIR/kubeconfig kubectl get nodes
 //!
 //! mini-kube server --data-dir A --name a --listen 127.0.0.1:6443 --peers a=127.0.0.1:2380,b=…,c=…
-//! mini-kube agent --server https://127.0.0.1:6443 --name node-1 --token $(mini-kube token create --data-dir A)
+//! mini-kube agent --server https://127.0.0.1:6443 --name node-1 --token-file A/join-token
+//!
+//! mini-kube stop-pods --data-dir DIR
 //! ```
 //!
 //! It consists of the store, the controllers, the scheduler, nodes that run pods as plain
@@ -19,6 +21,7 @@ mod agent;
 mod arguments;
 mod dev;
 mod server;
+mod stop_pods;
 mod token;
 mod upkeep;
 
@@ -50,6 +53,7 @@ async fn main() -> quorate::Result<ExitCode> {
         Ok(Command::Dev(options)) => dev::run(&options).await?,
         Ok(Command::Server(options)) => server::run(&options).await?,
         Ok(Command::Agent(options)) => agent::run(&options).await?,
+        Ok(Command::StopPods(options)) => return stop_pods::run(&options).await,
         Ok(Command::Token(options)) => return token::run(&options).await,
         Ok(Command::Upkeep(options)) => return upkeep::run(&options).await,
         Ok(Command::RestoreDev(backup, options)) => {

@@ -6,6 +6,7 @@ pub(super) fn of(command: Option<&str>) -> String {
         Some("dev") => [DEV, CLUSTER, BACKENDS].join("\n"),
         Some("server") => [SERVER, CLUSTER].join("\n"),
         Some("agent") => [AGENT, BACKENDS].join("\n"),
+        Some("stop-pods") => STOP_PODS.to_owned(),
         Some("token") => TOKEN.to_owned(),
         Some("member") => MEMBER.to_owned(),
         Some("store") => STORE.to_owned(),
@@ -24,6 +25,7 @@ Commands:
   dev                Run a whole cluster in this process
   server             Run one of the servers of a cluster
   agent              Run a node, which joins a cluster and runs its pods
+  stop-pods          Stop the pods that a cluster or an agent has left running
   token              Create, list and delete join tokens for nodes
   member             List, add, remove and replace the servers of a cluster
   store              Inspect, back up, compact and verify the store of a cluster
@@ -42,7 +44,7 @@ Options:
   --data-dir DIR                     Directory of the store, nodes and volumes; the next start continues with it
   --port PORT                        Port of the API; 0 selects a free one [default: 8001]
   --listen ADDRESS                   Address of the API; only a loopback address without --tls [default: 127.0.0.1]
-  --tls                              Serve HTTPS with generated certificates, and enforce RBAC
+  --tls                              Serve HTTPS and enforce RBAC; without it, any user of the machine can run pods
   --members N                        Number of store members: 1, 3 or 5 [default: 1]
 
 Nodes:
@@ -102,12 +104,12 @@ Options:
 const AGENT: &str = "\
 Run a node, which joins a cluster and runs its pods
 
-Usage: mini-kube agent --server URL --token TOKEN --name NAME [OPTIONS]
+Usage: mini-kube agent --server URL --token-file FILE --name NAME [OPTIONS]
 
 Options:
   --server URL[,URL]...   Servers of the cluster; if one does not answer, the agent uses another
-  --token TOKEN           Join token for the node's first certificate, from 'mini-kube token create'
-  --token-file FILE       File with the join token, such as join-token in the data directory of a server
+  --token-file FILE       File with a join token, from 'mini-kube token create' or join-token of a server
+  --token TOKEN           The join token itself; other users of the machine can see it in the list of processes
   --name NAME             Name of the node, unique in the cluster
   --data-dir DIR          Directory of the node's data [default: ./NAME]
   --images DIR            Directory of images: NAME:TAG of a process pod is the program DIR/NAME/TAG
@@ -120,6 +122,19 @@ Options:
 
 Pods keep running when the agent stops, and the next agent with the same name adopts them. SIGPWR announces that the
 machine shuts down: the agent then terminates its pods first, critical ones last, and the cluster replaces them.
+";
+
+const STOP_PODS: &str = "\
+Stop the pods that a cluster or an agent has left running
+
+Usage: mini-kube stop-pods --data-dir DIR [OPTIONS]
+
+Options:
+  --data-dir DIR   Data directory of a cluster or an agent, which must not be running
+  --docker SOCKET  Docker Engine of the pods with runtimeClassName docker
+
+Containers get their stop signal, and are killed after their pod's grace period. Objects and volumes stay, so the next
+start runs the pods again.
 ";
 
 const BACKENDS: &str = "\
