@@ -5,6 +5,7 @@
 
 #![allow(clippy::print_stdout, reason = "an example speaks to a person")]
 
+use quorate::ServeOptions;
 use quorate::kinds::Deployment;
 use quorate::prelude::*;
 
@@ -14,7 +15,7 @@ async fn main() -> quorate::Result<()> {
         .data_dir("data") // the store, logs and volumes
         .images("images") // the image `hello` is the program images/hello/latest
         .agents(1) // nodes that run pods, in this process
-        .serve("127.0.0.1:0") // the Kubernetes API; port 0 takes a free port
+        .serve(ServeOptions::new("127.0.0.1:0").tls()) // the Kubernetes API, on a free port
         .start()
         .await?;
     cluster.apply_file("app.yaml").await?;

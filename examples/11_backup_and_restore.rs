@@ -5,9 +5,9 @@
 
 #![allow(clippy::print_stdout, reason = "an example speaks to a person")]
 
-use quorate::AdminClient;
 use quorate::kinds::ConfigMap;
 use quorate::prelude::*;
+use quorate::{AdminClient, ServeOptions};
 
 const NOTE: &str = "
 apiVersion: v1
@@ -41,7 +41,8 @@ async fn restore(backup: &str) -> quorate::Result<Cluster> {
 
 #[quorate::main]
 async fn main() -> quorate::Result<()> {
-    let cluster = Cluster::builder().data_dir("data").serve("127.0.0.1:0").start().await?;
+    let api = ServeOptions::new("127.0.0.1:0").tls();
+    let cluster = Cluster::builder().data_dir("data").serve(api).start().await?;
     cluster.apply("note.yaml", NOTE).await?;
     look_after(&cluster, "sunday.backup").await?;
     back_up("data/kubeconfig").await?;

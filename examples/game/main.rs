@@ -2,8 +2,9 @@
 //!
 //! Run it in this folder: `cargo run`. It applies `app.yaml`, whose game becomes a pod with the program
 //! `images/server/latest`, and runs until Ctrl-C. Meanwhile `KUBECONFIG=data/kubeconfig kubectl get games,pods` shows
-//! both. The pod keeps running, and the next start finds it again; it ends when the folder `data` is removed.
+//! both. The pod keeps running, and the next start finds it again; `mini-kube stop-pods --data-dir data` stops it.
 
+use quorate::ServeOptions;
 use quorate::kinds::Pod;
 use quorate::prelude::*;
 use quorate::reconcile::Error;
@@ -119,7 +120,7 @@ async fn main() -> quorate::Result<()> {
         .score(Packed, 10)
         .history(Duration::from_secs(3600))
         .quota(4 << 30)
-        .serve("127.0.0.1:0")
+        .serve(ServeOptions::new("127.0.0.1:0").tls())
         .start()
         .await?;
     cluster.apply_file("app.yaml").await?;

@@ -4,11 +4,11 @@
 //!
 //! ```sh
 //! rustup target add wasm32-wasip2
-//! rustc --edition 2024 --target wasm32-wasip2 -O examples/wasm/hello.rs -o /tmp/hello.wasm
+//! rustc --edition 2024 --target wasm32-wasip2 -O examples/wasm/hello.rs -o hello.wasm
 //! ```
 //!
-//! The quickstart's manifests run it once they say `runtimeClassName: wasm` and `image: file:///tmp/hello.wasm`. A
-//! guest has a single thread, which serves all clients in turn.
+//! The quickstart's manifests run it once they say `runtimeClassName: wasm` and `image: file:///PATH/hello.wasm`.
+//! A guest has a single thread, which serves all clients in turn.
 
 use std::env;
 use std::io::{self, ErrorKind, Read, Write};

@@ -1,11 +1,11 @@
 //! Runs the program as a user does: alone in a folder, without this repository and without `quorate-shim`.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+#![allow(clippy::print_stdout, reason = "says what it skips")]
 
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
@@ -13,11 +13,6 @@ use std::time::Duration;
 const FILES: [&str; 2] = ["app.yaml", "images/server/latest"];
 /// How often a condition is checked, every 20 ms.
 const LOOKS: usize = 3000;
-/// The requests of `kubectl logs` and `kubectl exec`, below the path of the game's pod; the latter over a WebSocket.
-const LOGS: &str = "log HTTP/1.1\r\nhost: localhost\r\nconnection: close";
-const EXEC: &str = "exec?stdout=true&command=/bin/echo&command=checkmate HTTP/1.1\r\nhost: localhost\r\n\
-     connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
-     sec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\nsec-websocket-protocol: v4.channel.k8s.io";
 
 /// A folder with the program and its files.
 fn folder() -> tempfile::TempDir {
@@ -95,22 +90,17 @@ fn logs(dir: &Path) -> Vec<(PathBuf, String)> {
     found
 }
 
-/// Sends a request about the game's pod to the API, like a client with the administrator's kubeconfig. Returns whether
-/// the response contains a text.
-fn answers(dir: &Path, request: &str, text: &str) -> bool {
-    let config = fs::read_to_string(dir.join("data/kubeconfig")).unwrap();
-    let (_, address) = config.split_once("http://").expect("the API has an address");
-    let mut api = TcpStream::connect(address.split_once('"').unwrap().0).unwrap();
-    api.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-    write!(api, "GET /api/v1/namespaces/default/pods/chess/{request}\r\n\r\n").unwrap();
-    let (mut answer, mut piece) = (Vec::new(), [0; 1024]);
-    while !String::from_utf8_lossy(&answer).contains(text) {
-        match api.read(&mut piece) {
-            Ok(0) | Err(_) => return false,
-            Ok(read) => answer.extend_from_slice(&piece[..read]),
+/// Runs kubectl with the administrator's kubeconfig. Returns whether its output contains a text.
+fn answers(dir: &Path, words: &str, text: &str) -> bool {
+    let mut kubectl = Command::new("kubectl");
+    kubectl.args(words.split(' ')).env("KUBECONFIG", dir.join("data/kubeconfig")).env("HOME", dir);
+    match kubectl.output() {
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            println!("SKIP: no kubectl on the path");
+            true
         }
+        output => String::from_utf8_lossy(&output.unwrap().stdout).contains(text),
     }
-    true
 }
 
 fn runs(process: &str) -> bool {
@@ -126,8 +116,9 @@ fn the_program_runs_and_serves_its_pod_ends_when_asked_and_finds_the_pod_again()
     let [(path, text)] = &found[..] else { panic!("one pod: {found:?}") };
     assert!(!path.starts_with(nodes.join("node-1")), "{path:?}");
     let process = text.trim_end().rsplit_once(' ').unwrap().1;
-    until("its log is read", || answers(dir.path(), LOGS, "game on").then_some(()));
-    until("a command runs in it", || answers(dir.path(), EXEC, "checkmate\n").then_some(()));
+    until("its log is read", || answers(dir.path(), "logs chess", "game on").then_some(()));
+    let exec = "exec chess -- /bin/echo checkmate";
+    until("a command runs in it", || answers(dir.path(), exec, "checkmate\n").then_some(()));
     game.signal(Signal::TERM);
     assert!(game.ended().success());
     assert!(runs(process));

@@ -10,5 +10,6 @@ mod first_release_types;
 mod history;
 mod manual;
 mod neighbours;
+mod readme;
 mod readoption;
 mod signals;

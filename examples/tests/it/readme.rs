@@ -1,0 +1,111 @@
+//! Examples are safe to copy: the README's pods serve no file of the machine, and can be stopped.
+
+use quorate::kinds::{Pod, Service};
+use quorate::prelude::*;
+use std::fs;
+use std::path::Path;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+const LIMIT: Duration = Duration::from_secs(120);
+const README: &str = include_str!("../../../README.md");
+
+fn builder(data: &Path) -> ClusterBuilder {
+    Cluster::builder().data_dir(data).agents(3).shim(env!("CARGO_BIN_EXE_host"))
+}
+
+/// Waits until three pods are ready after this many restarts. Returns their entries in `/proc`.
+async fn processes(cluster: &Cluster, restarts: i32) -> Vec<String> {
+    let process = |pod: Typed<Pod>| {
+        let status = pod.status.as_ref()?.container_statuses.as_ref()?.first()?;
+        let id = status.container_id.as_ref()?.replace("process://", "/proc/");
+        (status.ready && status.restart_count == restarts).then_some(id)
+    };
+    let ready = cluster.until(LIMIT, |objects| {
+        Some(objects.list::<Pod>().filter_map(process).collect::<Vec<_>>())
+            .filter(|it| it.len() == 3)
+    });
+    ready.await.expect("three pods are ready")
+}
+
+/// The response to a request, as soon as the Service has an endpoint.
+async fn get(address: &str, path: &str) -> String {
+    for _ in 0..1000 {
+        let mut response = String::new();
+        if let Ok(mut stream) = TcpStream::connect((address, 8080)).await
+            && stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await.is_ok()
+            && stream.read_to_string(&mut response).await.is_ok()
+            && !response.is_empty()
+        {
+            return response;
+        }
+        quorate::seams::SystemClock::shared().sleep(Duration::from_millis(100)).await;
+    }
+    panic!("{address} does not respond");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn its_pods_serve_no_file_of_the_machine_and_can_be_stopped() {
+    if !Path::new("/usr/bin/python3").exists() {
+        println!("SKIP: no /usr/bin/python3");
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let (data, private) = (dir.path().join("data"), dir.path().join("private"));
+    fs::write(&private, "for nobody else").unwrap();
+    let manifest = README.split_once("```yaml\n").unwrap().1.split_once("```").unwrap().0;
+    let cluster = builder(&data).start().await.unwrap();
+    cluster.apply("app.yaml", manifest).await.unwrap();
+    let first = processes(&cluster, 0).await;
+    let service = cluster.snapshot().get::<Service>(&ObjectKey::namespaced("default", "web"));
+    let address = service.unwrap().spec.clone().unwrap().cluster_ip.unwrap();
+    for path in ["/", "/etc/passwd", private.to_str().unwrap()] {
+        let response = get(&address, path).await;
+        let (_, body) = response.split_once("\r\n\r\n").unwrap();
+        assert!(body.starts_with("hello from web-") && body.lines().count() == 1, "{path}: {body}");
+    }
+
+    let refused = builder(&data).stop_pods().await.unwrap_err().to_string();
+    assert!(refused.contains("is in use"), "{refused}");
+    cluster.shutdown().await.unwrap();
+    let running = |all: &[String]| all.iter().filter(|it| Path::new(it).exists()).count();
+    assert_eq!(running(&first), 3);
+    assert_eq!(builder(&data).stop_pods().await.unwrap(), 3);
+    assert_eq!(running(&first), 0);
+    assert_eq!(builder(&data).stop_pods().await.unwrap(), 0);
+
+    let cluster = builder(&data).start().await.unwrap();
+    let second = processes(&cluster, 1).await;
+    cluster.shutdown().await.unwrap();
+    // A node in a process of its own has such a directory.
+    let mut stopped = 0;
+    for node in fs::read_dir(data.join("nodes")).unwrap() {
+        stopped += builder(&node.unwrap().path()).stop_pods().await.unwrap();
+    }
+    assert_eq!((stopped, running(&second)), (3, 0));
+    let refused = builder(dir.path()).stop_pods().await.unwrap_err().to_string();
+    assert!(refused.contains("contains no node"), "{refused}");
+}
+
+#[test]
+fn no_example_exposes_more_than_it_means_to() {
+    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let folders = ["..", "../docs", ".", "game"].map(|folder| fs::read_dir(here.join(folder)));
+    let paths = folders.into_iter().flat_map(Result::unwrap).map(|entry| entry.unwrap().path());
+    let mut count = 0;
+    for path in paths.filter(|path| path.extension().is_some_and(|it| it == "md" || it == "rs")) {
+        let (text, path) = (fs::read_to_string(&path).unwrap(), path.display());
+        for line in text.lines() {
+            let serves_root = line.contains("\"http.server\"") && !line.contains("--directory");
+            assert!(!serves_root, "{path} serves the machine's files: {line}");
+            let shows_token = line.starts_with("mini-kube ") && line.contains("--token ");
+            assert!(!shows_token, "{path} shows a token to `ps`: {line}");
+        }
+        for code in text.split("```").filter(|it| it.contains(".serve(") && it.contains(".agents("))
+        {
+            assert!(code.contains(".tls()"), "{path} lets every user run programs: {code}");
+            count += 1;
+        }
+    }
+    assert!(count > 3, "{count}");
+}
