@@ -16,6 +16,7 @@ pub(crate) const CATALOGUE: &[Mutant] = &[
     mutant("agent-takes-an-unsynced-cache-for-empty", "a restart without servers stops pods"),
     mutant("agent-confirms-a-deletion-at-once", "a pod is removed before its container has ended"),
     mutant("agent-forgets-a-lost-container", "after a power failure a container starts as if new"),
+    mutant("agent-trusts-an-outdated-journal", "a run that the journal has lost is repeated"),
     mutant("agent-keeps-orphans", "pods that were removed while the agent was down stay"),
     mutant("scheduler-frees-terminating-pods", "a terminating pod's resources count as free"),
     mutant("scheduler-starts-with-empty-nodes", "a new leader overlooks the pods that are bound"),

@@ -91,6 +91,24 @@ pub(crate) fn raise_attempts(record: &mut PodRecord, found: &[TaskId]) {
     }
 }
 
+/// Adds the starts and ends that a pod's status reports and its record lacks. The journal is not
+/// synced, so a power failure may set it back, and a container would then run a second time.
+pub(crate) fn catch_up(record: &mut PodRecord, pod: &Object) {
+    let Some(status) = pod.decode::<Pod>().ok().and_then(|pod| pod.status) else { return };
+    let progress =
+        |run: &ContainerRecord| (run.attempt, run.ended.is_some(), run.started.is_some());
+    for container in statuses(&status) {
+        // The status of a waiting container does not say whether its next run has begun.
+        let is_waiting = container.state.as_ref().is_none_or(|state| state.waiting.is_some());
+        if let Some(reported) = container_record(container).filter(|_| !is_waiting)
+            && record.containers.get(&container.name).map(progress) < Some(progress(&reported))
+            && !bug("agent-trusts-an-outdated-journal")
+        {
+            record.containers.insert(container.name.clone(), reported);
+        }
+    }
+}
+
 /// The eviction according to a pod's status. The journal may lack it, because the disk was full or
 /// has been replaced.
 pub(crate) fn eviction_of(pod: &Object) -> Option<Eviction> {

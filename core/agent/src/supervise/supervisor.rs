@@ -1,6 +1,8 @@
 //! The supervisor's loop.
 
-use super::adopt::{eviction_of, find_pods, find_tasks, raise_attempts, record_from_status};
+use super::adopt::{
+    catch_up, eviction_of, find_pods, find_tasks, raise_attempts, record_from_status,
+};
 use super::static_pods::{Manifests, StaticPods, mirrored};
 use crate::journal::Entry;
 use crate::machine::{Notes, PodRecord};
@@ -284,6 +286,9 @@ impl Supervisor {
         };
         let before = entry.clone();
         let Entry { record, notes } = &mut entry;
+        if journalled {
+            catch_up(record, object);
+        }
         raise_attempts(record, &found);
         notes.note_boot(&self.node.boot, record);
         record.eviction = record.eviction.take().or_else(|| eviction_of(object));

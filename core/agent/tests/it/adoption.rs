@@ -2,11 +2,11 @@
 
 use crate::world::{World, condition, key, ready, restarts, task};
 use quorate_agent::{PodAddresses, StopMode};
-use quorate_executor::{Executor, Observed, Resources, TaskId, TaskSpec};
+use quorate_executor::{Executor, Observed, Resources, TaskId, TaskSpec, record};
 use quorate_resources::DeleteOptions;
 use quorate_seams::spawn;
 use quorate_types::{GroupKind, ObjectKey, Uid};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -86,6 +86,27 @@ async fn tasks_are_adopted_even_without_the_journal() {
         world.passing(world.status("web", "restarted", second)).await;
     assert_eq!((status.pod_ip, status.start_time), (before.pod_ip, before.start_time));
     assert_eq!(world.executor.state().starts[&task(&uid, 0)], 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_container_does_not_run_again_because_a_power_failure_has_set_the_journal_back() {
+    let world = World::new().await;
+    let agent = world.agent().await;
+    let containers = json!([{"name": "main", "image": "app"}]);
+    let uid = world.pod("once", json!({"restartPolicy": "Never", "containers": containers})).await;
+    world.running("once").await;
+    agent.stop(StopMode::LeaveTasks).await.unwrap();
+    let path = world.dir.path().join(format!("journal/{uid}.json"));
+    let mut entry: Value = record::decode(&std::fs::read(&path).unwrap()).unwrap();
+    assert!(!entry["containers"]["main"]["started"].take().is_null());
+    std::fs::write(&path, record::encode(&entry).unwrap()).unwrap();
+    world.executor.state().tasks.clear();
+    let _agent = world.agent().await;
+    let has_failed = |status: &quorate_kinds::PodStatus| {
+        (status.phase.as_deref() == Some("Failed")).then_some(())
+    };
+    world.status("once", "failed", has_failed).await;
+    assert_eq!(world.executor.state().starts.values().sum::<u32>(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
