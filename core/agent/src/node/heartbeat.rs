@@ -7,6 +7,7 @@
 
 use super::lease::Renewal;
 use super::object::{Readiness, json};
+use super::throttle::LogThrottle;
 use super::{Node, lock};
 use crate::time::micro_time;
 use quorate_kinds::failover;
@@ -25,11 +26,14 @@ const NAMESPACE: &str = "kube-node-lease";
 pub(crate) struct Heartbeat {
     node: Arc<Node>,
     lease: Option<Object>,
+    warning: LogThrottle,
+    /// Whether the last log message was about a failure.
+    has_warned: bool,
 }
 
 impl Heartbeat {
     pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node, lease: None }
+        Self { node, lease: None, warning: LogThrottle::default(), has_warned: false }
     }
 
     /// Sends heartbeats until the future is dropped.
@@ -41,19 +45,30 @@ impl Heartbeat {
             let beat = intervals.borrow_and_update().values().copied().fold(usual, Ord::min);
             // A heartbeat that hangs must not delay the next one.
             let outcome = timeout(&*clock, beat, self.beat()).await;
-            let wait = match outcome {
-                Some(Ok(())) => beat,
-                Some(Err(error)) => {
-                    tracing::warn!(node = %self.node.options.node_name, %error, "heartbeat failed");
-                    beat / 8
-                }
-                None => beat / 8,
-            };
+            let outcome = outcome.unwrap_or(Err(Error::Store(quorate_store::Error::Timeout)));
+            let wait = if outcome.is_ok() { beat } else { beat / 8 };
+            self.log(outcome);
             self.publish_status();
             if bug("agent-stops-pods-without-servers") {
                 self.node.notify_all();
             }
             timeout(&*clock, wait, intervals.changed()).await;
+        }
+    }
+
+    /// Logs failures once a minute, and their end.
+    fn log(&mut self, outcome: Result<(), Error>) {
+        let node = &self.node.options.node_name;
+        match outcome {
+            Ok(()) if self.has_warned => {
+                tracing::info!(node, "heartbeats succeed again");
+                self.has_warned = false;
+            }
+            Err(error) if self.warning.allows(self.node.seams.clock.now()) => {
+                tracing::warn!(node, %error, "heartbeat failed, retrying");
+                self.has_warned = true;
+            }
+            _ => {}
         }
     }
 
