@@ -1,13 +1,18 @@
 //! The Node object and the lease.
 
+mod unsynced;
+
 use crate::severed::Severable;
 use crate::world::{NODE, World};
 use quorate_agent::{Agent, Capacity, Error, LeaseState, NodeResources};
 use quorate_kinds::k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use quorate_kinds::{Lease, Node};
+use quorate_network::{LoopbackRange, NodeAddresses};
+use quorate_resources::Object;
 use quorate_types::{GroupKind, ObjectKey, Quantity};
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 fn lease_key() -> ObjectKey {
@@ -102,6 +107,59 @@ async fn a_node_that_was_declared_dead_declares_itself_ready_again() {
     world.until("dead", |snapshot| ready(snapshot).filter(is("Unknown"))).await;
     let again = world.until("ready again", |snapshot| ready(snapshot).filter(is("True")));
     world.passing(again).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deleted_node_keeps_its_range_if_that_is_free_and_gets_another_if_not() {
+    let world = World::new().await;
+    let admission = Arc::new(NodeAddresses::new(LoopbackRange::new(10)));
+    let objects = world.objects.clone().with_admission(admission);
+    let start = async || {
+        let mut options = world.options();
+        options.pod_addresses = "127.10.1.0/24".parse().unwrap();
+        let builder = Agent::builder(objects.clone(), world.cache.clone(), options);
+        builder.assigned_pod_addresses().start().await.unwrap()
+    };
+    let (kind, key) = (GroupKind::new("", "Node"), ObjectKey::cluster(NODE));
+    let range = |snapshot: &quorate_reconcile::Snapshot| {
+        let node = snapshot.get::<Node>(&key).filter(|node| node.value.status.is_some())?;
+        node.value.spec.as_ref()?.pod_cidr.clone()
+    };
+    let agent = start().await;
+    let former = world.until("registered", range).await;
+    assert_eq!(former, "127.10.1.0/24");
+    agent.stop(quorate_agent::StopMode::LeaveTasks).await.unwrap();
+    assert!(objects.delete(&kind, &key, Default::default()).await.unwrap().is_removed());
+    let other = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "other"},
+        "spec": {"podCIDR": former}});
+    objects.create(Object::from_value(other).unwrap()).await.unwrap();
+    let _agent = start().await;
+    let again = world.until("registered again", |all| range(all).filter(|it| *it != former));
+    assert!(world.passing(again).await.starts_with("127.10."));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_takes_its_object_back_from_a_clone_and_reports_it() {
+    let world = World::new().await;
+    // Events of nodes are in this namespace.
+    world
+        .create(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}}))
+        .await;
+    let agent = world.agent().await;
+    world.eventually("registered", || agent.status().lease == LeaseState::Held).await;
+    let (kind, key) = (GroupKind::new("", "Node"), ObjectKey::cluster(NODE));
+    let mut node = world.objects.get(&kind, &key).await.unwrap();
+    let own = node.body["status"]["addresses"].clone();
+    node.body["status"]["addresses"][0]["address"] = "192.0.2.9".into();
+    node.metadata.resource_version = None;
+    world.objects.update_status(node).await.unwrap();
+    let corrected = world.until("corrected and reported", |snapshot| {
+        let mut events = snapshot.objects(&GroupKind::new("", "Event"));
+        let event = events.find(|event| event.body["reason"] == "DuplicateNodeName")?;
+        (snapshot.object(&kind, &key)?.body["status"]["addresses"] == own).then_some(event)
+    });
+    let message = world.passing(corrected).await.body["message"].to_string();
+    assert!(message.contains("192.0.2.9") && message.contains("another name"), "{message}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

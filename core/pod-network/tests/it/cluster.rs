@@ -47,7 +47,7 @@ pub(crate) fn pod(
     )
 }
 
-const WEB: &str = "apiVersion: v1\nkind: Service\nmetadata: {name: web}\n\
+pub(crate) const WEB: &str = "apiVersion: v1\nkind: Service\nmetadata: {name: web}\n\
                    spec: {type: NodePort, selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}\n---\n";
 
 /// An HTTP server that responds with the host name.

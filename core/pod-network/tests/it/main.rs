@@ -13,6 +13,7 @@ mod pods;
 mod policies;
 mod ports;
 mod programs;
+mod restarts;
 mod rolling;
 mod shim;
 mod two_machines;

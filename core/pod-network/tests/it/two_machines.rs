@@ -6,7 +6,7 @@ use quorate::client::JoinToken;
 use quorate::ingress_proxy::IngressOptions;
 use quorate::kinds::Pod;
 use quorate::types::GroupKind;
-use quorate::{Cluster, NodeTiming, ServeOptions, Worker};
+use quorate::{Cluster, NodeTiming, ServeOptions, Worker, WorkerBuilder};
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::AsRawFd;
@@ -29,10 +29,18 @@ const QUICK: NodeTiming = NodeTiming {
     evict_after: Duration::from_secs(3600),
 };
 
+/// Work on the second machine.
+pub(crate) type Work = Box<dyn FnOnce(&Runtime, WorkerAt<'_>, &mut Option<Worker>) + Send>;
+
+/// Returns a builder for the node `far` with an address and a directory of this name.
+pub(crate) type WorkerAt<'a> = &'a dyn Fn(Ipv4Addr, &str) -> WorkerBuilder;
+
 /// An order for the second machine.
 pub(crate) enum Order {
     /// Join a cluster.
     Join(String, JoinToken),
+    /// Do anything with the node, which is `None` while it is stopped.
+    With(Work),
     /// Connect to an address until all of these pods have answered.
     Hear(SocketAddr, BTreeSet<&'static str>),
     /// Connect to an address until the flag is set. After the first answer, every connection must succeed.
@@ -46,14 +54,14 @@ pub(crate) struct TwoMachines {
     orders: Sender<Order>,
     is_done: Receiver<()>,
     far: Host,
-    _dir: TempDir,
+    pub(crate) dir: TempDir,
 }
 
 impl TwoMachines {
     pub(crate) fn start(shim: &Path) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let ((orders, ordered), (done, is_done)) = (channel(), channel());
-        let (far_dir, far_shim) = (dir.path().join("far"), shim.to_owned());
+        let (far_dir, far_shim) = (dir.path().to_owned(), shim.to_owned());
         let far = Host::run(move || second(&far_dir, &far_shim, &ordered, &done)).unwrap();
         let there = format!("/proc/{}/fd/{}", std::process::id(), far.namespace.as_raw_fd());
         run(&format!("ip link add far type veth peer name near netns {there}"));
@@ -70,7 +78,7 @@ impl TwoMachines {
             cluster.api_url().unwrap().to_owned(),
             cluster.join_token().unwrap().clone(),
         );
-        let both = Self { cluster, runtime, orders, is_done, far, _dir: dir };
+        let both = Self { cluster, runtime, orders, is_done, far, dir };
         both.order(join);
         both
     }
@@ -114,14 +122,17 @@ impl TwoMachines {
 fn second(dir: &Path, shim: &Path, orders: &Receiver<Order>, done: &Sender<()>) {
     let runtime = runtime();
     let mut worker = None;
+    let far = |address: Ipv4Addr, name: &str| {
+        Worker::builder("far", dir.join(name)).shim(shim).address(address.into()).timing(QUICK)
+    };
     while let Ok(order) = orders.recv() {
         match order {
             Order::Join(url, token) => {
                 run(&format!("ip address add {FAR}/24 dev near"));
                 run("ip link set near up");
-                let far = Worker::builder("far", dir).shim(shim).address(FAR.into()).timing(QUICK);
-                worker = Some(runtime.block_on(far.join([url], &token)).unwrap());
+                worker = Some(runtime.block_on(far(FAR, "far").join([url], &token)).unwrap());
             }
+            Order::With(work) => work(&runtime, &far, &mut worker),
             Order::Hear(address, names) => answers(address, &names),
             Order::Ask(address, is_over) => {
                 while ask(address).is_err() && !is_over.load(Ordering::Relaxed) {
