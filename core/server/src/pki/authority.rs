@@ -60,7 +60,7 @@ pub(super) fn new_key() -> Result<String, PkiError> {
 }
 
 impl Authority {
-    /// Creates an authority, valid for ten years. Its validity begins in 1970 and ends no earlier than in December 2035, so
+    /// Creates an authority, valid for ten years. Its validity begins in 1970 and lasts until 2035 at least, so
     /// that it remains usable if the clock turns out to be wrong.
     ///
     /// # Errors

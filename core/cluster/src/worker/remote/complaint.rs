@@ -35,5 +35,8 @@ fn explain(error: &Error) -> String {
             "{text} (the server has another authority than the join token: use a join token of this cluster)"
         );
     }
+    if text.contains("certificate expired") || text.contains("certificate not valid yet") {
+        return format!("{text} (check the clocks of this machine and of the server)");
+    }
     text
 }
