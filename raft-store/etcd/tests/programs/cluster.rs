@@ -1,12 +1,13 @@
 //! Three server processes, as an operator sees them when the leader is lost, a member is removed,
-//! or a disk is emptied.
+//! or a disk is emptied or damaged.
 
 use crate::etcd::{Server, free_url};
-use quorate_seams::SystemClock;
+use quorate_seams::{Random, SeededRandom, SystemClock};
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::path::PathBuf;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -150,6 +151,49 @@ async fn alarms_silent_members_and_what_they_cost_are_in_the_logs() {
     let before = three.log(second).len();
     servers[leader].kill();
     three.tells(second, before, "lost leader").await;
+}
+
+/// Flips a bit in each large table file below a directory.
+fn flip(dir: &Path) {
+    for entry in std::fs::read_dir(dir).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            flip(&path);
+        } else if path.extension().is_some_and(|extension| extension == "sst")
+            && let Some(byte) = std::fs::read(&path).unwrap().get(100_000)
+        {
+            let file = std::fs::File::options().write(true).open(path).unwrap();
+            file.write_all_at(&[byte ^ 1], 100_000).unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_member_with_a_damaged_state_ends_is_missed_by_name_and_starts_again() {
+    let three = Three::new();
+    let [_first, _second, mut third] = three.start_all().await;
+    let random = SeededRandom::new(1);
+    let value: String = (0..25_000).map(|_| format!("{:016x}", random.next_u64())).collect();
+    let key = json!({ "key": "a2V5" });
+    for (path, body) in [
+        ("/v3/kv/put", json!({ "key": "a2V5", "value": value })),
+        ("/v3/maintenance/defragment", json!({})),
+    ] {
+        until(path, || ask(&third, path, &body).filter(|it| it.get("message").is_none())).await;
+    }
+    flip(&three.dir(2));
+    ask(&third, "/v3/kv/range", &key);
+    assert!(!until("its process ends", || third.ended()).await.success());
+    let log = three.log(2);
+    assert!(log.contains("(m2) no longer takes part") && log.contains(".sst"), "{log}");
+
+    let others = || three.log(0) + &three.log(1);
+    until("it is missed", || others().contains("(m2) have failed for").then_some(())).await;
+    assert!(!others().contains("openraft"), "{}", others());
+
+    let third = three.start(2);
+    let found = until("it serves", || ask(&third, "/v3/kv/range", &key)?.get("kvs").cloned()).await;
+    assert!(found[0]["value"] == value);
 }
 
 #[tokio::test]

@@ -17,10 +17,8 @@ use tracing_subscriber::registry::LookupSpan;
 /// Starts logging for the whole process.
 pub(crate) fn start(options: &LogOptions) -> io::Result<()> {
     let outputs = Outputs::open(&options.outputs)?;
-    // Libraries log only warnings and errors. openraft's messages about membership changes are off,
-    // because the client that requested the change gets them, and often they only say that it is
-    // too early.
-    let libraries = "warn,openraft=error,openraft::raft::api::management=off";
+    // Libraries log only warnings and errors.
+    let libraries = format!("warn,{}", quorate_member::LOG_DIRECTIVES);
     let filter = format!("{libraries},quorate={0},{1}", options.level, own(&options.level));
     tracing_subscriber::fmt()
         .with_env_filter(EnvFilter::new(filter))
