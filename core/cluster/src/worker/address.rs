@@ -5,15 +5,20 @@ use super::remote::Complaint;
 use crate::Error;
 use quorate_agent::{Agent, PodAddresses};
 use quorate_api_client::Client;
+use quorate_executor::record;
 use quorate_reconcile::SyncingCache;
 use quorate_resources::{Error as ObjectError, Metadata, Object};
-use quorate_seams::{Seams, SharedDisk, disk};
+use quorate_seams::{Disk, Seams, SharedDisk, disk};
 use quorate_types::{GroupKind, ObjectKey, Revision};
 use serde_json::{Map, Value};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The range is kept twice: in a record with a checksum, and in the plain file that earlier releases read.
+const CHECKED: &str = "pod-addresses.json";
+const PLAIN: &str = "pod-addresses";
 /// Pause between two attempts to reach a server.
 const RETRY: Duration = Duration::from_secs(1);
 const NO_ADDRESSES: &str =
@@ -27,16 +32,9 @@ pub(super) async fn of_node(
     dir: &Path,
     seams: &Seams,
 ) -> Result<PodAddresses, Error> {
-    let path = dir.join("pod-addresses");
-    let io = |source| Error::Io { path: path.clone(), source };
-    if seams.disk.exists(&path) {
-        let text = disk::read(&*seams.disk, &path).map_err(io)?;
-        match String::from_utf8_lossy(&text).trim().parse::<PodAddresses>() {
-            Ok(range) => return Ok(range),
-            Err(reason) => {
-                tracing::warn!(path = %path.display(), reason, "cannot read the node's pod addresses, asking a server");
-            }
-        }
+    let io = |source| Error::Io { path: dir.join(PLAIN), source };
+    if let Some(range) = load(&*seams.disk, dir).map_err(io)? {
+        return Ok(range);
     }
     let mut complaint = Complaint::new(&seams.clock);
     let range = loop {
@@ -52,13 +50,13 @@ pub(super) async fn of_node(
     let range: String = range.ok_or_else(|| failed(name, NO_ADDRESSES))?;
     let addresses = range.parse().map_err(|reason: String| failed(name, reason))?;
     seams.disk.create_dir_all(dir).map_err(io)?;
-    disk::replace(&*seams.disk, &path, range.as_bytes()).map_err(io)?;
+    save(&*seams.disk, dir, &range).map_err(io)?;
     Ok(addresses)
 }
 
 /// Gives the agent new addresses whenever the cluster assigns another range. Runs for as long as it is polled.
 pub(super) async fn follow(agent: Arc<Agent>, cache: SyncingCache, dir: PathBuf, disk: SharedDisk) {
-    let (path, key) = (dir.join("pod-addresses"), ObjectKey::cluster(agent.node_name()));
+    let key = ObjectKey::cluster(agent.node_name());
     let (cache, mut known, mut seen) = (cache.wait_for_sync().await, None, Revision::NONE);
     loop {
         let snapshot = cache.wait_for(seen.next()).await;
@@ -76,11 +74,35 @@ pub(super) async fn follow(agent: Arc<Agent>, cache: SyncingCache, dir: PathBuf,
             continue;
         };
         let Ok(addresses) = range.parse::<PodAddresses>() else { continue };
-        if let Err(error) = disk::replace(&*disk, &path, range.as_bytes()) {
-            tracing::warn!(path = %path.display(), %error, "cannot save the node's pod addresses");
+        if let Err(error) = save(&*disk, &dir, &range) {
+            tracing::warn!(dir = %dir.display(), %error, "cannot save the node's pod addresses");
         }
         agent.set_pod_addresses(addresses);
     }
+}
+
+/// The range from the first file that is intact. With another range, all pods would be restarted.
+fn load(disk: &dyn Disk, dir: &Path) -> io::Result<Option<PodAddresses>> {
+    for file in [CHECKED, PLAIN].into_iter().filter(|file| disk.exists(&dir.join(file))) {
+        let path = dir.join(file);
+        let bytes = disk::read(disk, &path)?;
+        let text = match file {
+            CHECKED => record::decode::<String>(&bytes).map_err(|error| error.to_string()),
+            _ => Ok(String::from_utf8_lossy(&bytes).into_owned()),
+        };
+        match text.and_then(|text| text.trim().parse::<PodAddresses>()) {
+            Ok(range) => return Ok(Some(range)),
+            Err(reason) => {
+                tracing::warn!(path = %path.display(), reason, "ignoring a damaged record of the node's pod addresses");
+            }
+        }
+    }
+    Ok(None)
+}
+
+fn save(disk: &dyn Disk, dir: &Path, range: &str) -> io::Result<()> {
+    disk::replace(disk, &dir.join(CHECKED), &record::encode(&range)?)?;
+    disk::replace(disk, &dir.join(PLAIN), range.as_bytes())
 }
 
 /// The range in the node's object, which is created if there is none.
@@ -99,4 +121,26 @@ async fn register(client: &Client, name: &str) -> Result<Option<String>, ObjectE
 
 fn given(node: &Object) -> Option<String> {
     node.pointer("/spec/podCIDR").and_then(Value::as_str).map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_seams::OsDisk;
+    use std::fs;
+
+    #[test]
+    fn a_node_keeps_its_range_when_a_bit_flips() {
+        let (dir, range) = (tempfile::tempdir().unwrap(), "10.20.2.0/24");
+        let found = || load(&OsDisk, dir.path()).unwrap().map(|range| range.to_string());
+        assert_eq!(found(), None);
+        fs::write(dir.path().join(PLAIN), range).unwrap();
+        assert_eq!(found().as_deref(), Some(range), "as earlier releases wrote it");
+        for file in [CHECKED, PLAIN] {
+            save(&OsDisk, dir.path(), range).unwrap();
+            let path = dir.path().join(file);
+            fs::write(&path, fs::read_to_string(&path).unwrap().replace(".2.", ".3.")).unwrap();
+            assert_eq!(found().as_deref(), Some(range), "{file}");
+        }
+    }
 }
