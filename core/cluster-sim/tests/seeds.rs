@@ -18,6 +18,15 @@ fn the_first_seeds_are_clean() {
     assert!(faults > 10 && starts > 30, "the runs did something: {faults} faults, {starts} starts");
 }
 
+/// After a power failure had set the journal back, these seeds made pods that had ended run again.
+#[test]
+fn seeds_that_found_something_are_clean() {
+    for seed in [22, 41] {
+        let violations = CLUSTER.run(seed).violations;
+        assert_eq!(violations, Vec::<String>::new(), "replay with SEED={seed} make sim-cluster");
+    }
+}
+
 #[test]
 fn a_seed_does_the_same_in_another_process_and_after_another_seed() {
     let mut program = Command::new(env!("CARGO_BIN_EXE_quorate-cluster-sim"));
