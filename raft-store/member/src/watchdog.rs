@@ -15,10 +15,10 @@ use std::time::Duration;
 const PAUSE: Duration = Duration::from_millis(500);
 /// Bytes that are scrubbed with each check: 2 MiB a second, a few milliseconds of work.
 const SCRUB_BYTES: usize = 1024 * 1024;
-/// Time after the start before the first scrub, during which clients read everything anyway.
-const FIRST_SCRUB: Duration = Duration::from_secs(60);
-/// Time between the end of a scrub and the next one.
-const NEXT_SCRUB: Duration = Duration::from_secs(24 * 3600);
+/// Time before the first scrub.
+const FIRST_SCRUB: Duration = Duration::from_secs(10);
+/// Time before another attempt, after a failure that is no damage.
+const RETRY: Duration = Duration::from_secs(60);
 
 /// Runs for the life of a member.
 pub(crate) async fn run(store: MemberStore) {
@@ -40,10 +40,18 @@ pub(crate) async fn run(store: MemberStore) {
     }
 }
 
+/// The time until the next scrub, after one of this many steps. The smaller a state, the cheaper it
+/// is to find damage early: 5 s up to 10 MiB, minutes for 100 MiB, a day from 1.3 GiB on.
+fn rest(steps: u32) -> Duration {
+    let rest = Duration::from_millis(50) * steps.saturating_mul(steps);
+    rest.clamp(Duration::from_secs(5), Duration::from_secs(24 * 3600))
+}
+
 /// Waits until the state has failed.
 async fn state_failure(store: &MemberStore) -> Error {
     let clock = &store.inner.seams.clock;
     let (mut position, mut due) = (ScrubPosition::default(), clock.now() + FIRST_SCRUB);
+    let mut steps = 0;
     loop {
         clock.sleep(PAUSE).await;
         // The member is stopping.
@@ -54,14 +62,15 @@ async fn state_failure(store: &MemberStore) -> Error {
         if clock.now() < due {
             continue;
         }
+        steps += 1;
         match store.inner.maintenance.scrub(state, std::mem::take(&mut position), SCRUB_BYTES).await
         {
             Ok(Some(next)) => position = next,
-            Ok(None) => due = clock.now() + NEXT_SCRUB,
+            Ok(None) => due = clock.now() + rest(std::mem::take(&mut steps)),
             Err(error @ Error::Corrupt { .. }) => return error,
             Err(error) => {
                 tracing::warn!(%error, "cannot verify the checksums of the state");
-                due = clock.now() + FIRST_SCRUB;
+                (due, steps) = (clock.now() + RETRY, 0);
             }
         }
     }
