@@ -42,9 +42,12 @@ const LOG: &str = "error,quorate=warn,quorate::encryption=info";
 
 #[quorate::main]
 async fn main() -> quorate::Result<ExitCode> {
-    let log = EnvFilter::try_from_default_env();
+    let asked = std::env::var("RUST_LOG").ok().filter(|asked| !asked.is_empty());
+    let asked = asked.unwrap_or_else(|| LOG.to_owned());
+    // Whoever names openraft wants to see what it says.
+    let quiet = if asked.contains("openraft") { "" } else { quorate::member::LOG_DIRECTIVES };
     tracing_subscriber::fmt()
-        .with_env_filter(log.unwrap_or_else(|_| EnvFilter::new(LOG)))
+        .with_env_filter(EnvFilter::new(format!("{asked},{quiet}")))
         .with_writer(std::io::stderr)
         .init();
     let _shown = show_progress();
