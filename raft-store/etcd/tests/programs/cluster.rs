@@ -146,11 +146,20 @@ async fn alarms_silent_members_and_what_they_cost_are_in_the_logs() {
     servers[second].kill();
     three.tells(leader, before, "lost the quorum").await;
     servers[second] = three.start(second);
-    three.tells(leader, before, "became active").await;
-    three.tells(leader, before, "the quorum is back").await;
-    let before = three.log(second).len();
+    // The member that returns may also win an election before it hears from the leader.
+    let (leader, follower) = until("the quorum is back, or another member leads", || {
+        let told = three.log(leader).split_off(before);
+        if told.contains("became active") && told.contains("the quorum is back") {
+            return Some((leader, second));
+        }
+        let (own, leads) = status(&servers[second])?;
+        (own == leads).then_some((second, leader))
+    })
+    .await;
+    until("the follower is healthy", || is_healthy(&servers[follower]).then_some(())).await;
+    let before = three.log(follower).len();
     servers[leader].kill();
-    three.tells(second, before, "lost leader").await;
+    three.tells(follower, before, "lost leader").await;
 }
 
 /// Flips a bit in each large table file below a directory.
