@@ -103,15 +103,20 @@ def _expect_eviction_without_successor(
     toleration = bed.options.toleration
     if toleration is None:
         toleration = DEFAULT_TOLERATION_SECONDS
-    bed.note(f"node {node} is silent")
+    lasting = [one for app in ("one", "web") for one in _pods_on(bed, node, app)]
+    bed.note(f"node {node} is silent; it has {[one['metadata']['name'] for one in lasting]}")
     wait_for(
-        "the eviction of the StatefulSet's pod",
-        lambda: is_terminating(_same_singleton(bed, pod)),
+        "the first eviction",
+        lambda: (
+            is_terminating(_same_singleton(bed, pod))
+            or any(map(is_terminating, _pods_on(bed, node, "web")))
+        ),
         LEASE_SECONDS + toleration + 30,
     )
     evicted = now()
-    bed.note(f"the StatefulSet's pod is Terminating after {evicted - began:.0f} s")
+    bed.note(f"the first pod is Terminating after {evicted - began:.0f} s")
     bed.expect(evicted - began >= toleration, f"evicted within its toleration of {toleration} s")
+    wait_for("the eviction of one-0", lambda: is_terminating(_same_singleton(bed, pod)), 30)
     wait_for("the replacement of the Deployment's pods", lambda: _web_has_left(bed, node), 30)
     bed.note(f"the Deployment is complete after {now() - began:.0f} s")
     time.sleep(max(0, evicted + observed_seconds - now()))
@@ -134,8 +139,9 @@ def _web_has_left(bed: Testbed, node: str) -> bool:
     return len(ready) == 3 and ready == bed.cluster.api.ready_endpoints("web")
 
 
-def _pods_on(bed: Testbed, node: str) -> list[Object]:
-    return [pod for pod in bed.cluster.api.items("pods") if pod["spec"].get("nodeName") == node]
+def _pods_on(bed: Testbed, node: str, app: str | None = None) -> list[Object]:
+    pods = bed.cluster.api.items("pods", app)
+    return [pod for pod in pods if pod["spec"].get("nodeName") == node]
 
 
 def _set_out_of_service(bed: Testbed, agent: Daemon, is_out: bool) -> None:
