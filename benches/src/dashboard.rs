@@ -8,7 +8,7 @@
     dead_code,
     reason = "it is written for tests, which do more with it"
 )]
-#[path = "../../core/server/tests/dashboard/chromium.rs"]
+#[path = "../../core/api/server/tests/dashboard/chromium.rs"]
 mod chromium;
 
 use crate::api::{MiniKube, Outcome};

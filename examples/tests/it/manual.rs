@@ -153,7 +153,7 @@ fn uses(program: &str, name: &str) -> bool {
 #[test]
 fn the_page_of_the_crate_begins_with_the_program_of_the_readme() {
     let readme = fs::read_to_string(here("../README.md")).unwrap();
-    let page = fs::read_to_string(here("../core/cluster/README.md")).unwrap();
+    let page = fs::read_to_string(here("../core/quorate/README.md")).unwrap();
     for opening in ["```toml\n", "```rust,no_run\n"] {
         assert_eq!(blocks(&page, opening)[0], blocks(&readme, opening)[0]);
     }
@@ -164,7 +164,7 @@ const FOLDERS: [&str; 8] = [
     "..",
     "../benches",
     "../core",
-    "../core/cluster",
+    "../core/quorate",
     "../docs",
     ".",
     "../executors",

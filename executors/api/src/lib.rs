@@ -1,7 +1,7 @@
 //! The interface between a node agent and the executors that run its tasks: plain processes,
 //! containers or WebAssembly.
 //!
-//! `core/agent` decides what should run, an [`Executor`] does it. The only crate of Quorate that
+//! `core/node/agent` decides what should run, an [`Executor`] does it. The only crate of Quorate that
 //! this one depends on is `quorate-types`, so an executor can be written without linking the
 //! control plane.
 //!

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
 
-#[path = "../../../../core/server/tests/dashboard/chromium.rs"]
+#[path = "../../../../core/api/server/tests/dashboard/chromium.rs"]
 mod chromium;
 mod guest;
 mod monitoring;

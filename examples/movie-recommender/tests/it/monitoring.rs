@@ -15,7 +15,7 @@ const OURS: [&str; 5] = ["quorate_", "apiserver_", "controller_runtime_", "workq
 const ELSEWHERE: [&str; 2] = ["quorate_member_info", "quorate_is_leader"];
 
 fn file(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../core/metrics/monitoring").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../core/base/metrics/monitoring").join(name)
 }
 
 /// The queries of the Grafana dashboard.

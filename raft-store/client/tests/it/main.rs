@@ -8,6 +8,6 @@ mod conformance;
 mod jobs;
 mod leader;
 mod servers;
-#[path = "../../../../core/store-tests/suite.rs"]
+#[path = "../../../../core/test/store-tests/suite.rs"]
 mod suite;
 mod watching;

@@ -19,7 +19,7 @@ mod reads;
 mod refusals;
 mod restart;
 mod snapshots;
-#[path = "../../../../core/store-tests/suite.rs"]
+#[path = "../../../../core/test/store-tests/suite.rs"]
 mod suite;
 mod torture;
 mod trial;

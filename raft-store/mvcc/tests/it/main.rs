@@ -13,6 +13,6 @@ mod install;
 mod overlap;
 mod script;
 mod single;
-#[path = "../../../../core/store-tests/suite.rs"]
+#[path = "../../../../core/test/store-tests/suite.rs"]
 mod suite;
 mod twins;
