@@ -1,19 +1,10 @@
 //! `quorate-bench dashboard`: how fast the page loads, how soon it shows a change, and how smoothly
 //! it scrolls, in a headless Chromium.
 
-#[allow(
-    clippy::expect_used,
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    dead_code,
-    reason = "it is written for tests, which do more with it"
-)]
-#[path = "../../core/api/server/tests/dashboard/chromium.rs"]
-mod chromium;
-
 use crate::api::{MiniKube, Outcome};
 use crate::figure::{Figure, at};
 use chromium::Page;
+use quorate_test_support::chromium;
 use serde_json::{Value, json};
 
 const VISITS: usize = 9;

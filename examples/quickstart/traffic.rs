@@ -1,8 +1,9 @@
 //! Clients that send requests to the Service all the time and count the answers by pod and version.
 
+use quorate_seams::sync::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -39,12 +40,12 @@ impl Traffic {
 
     /// Returns the counts and starts again from zero.
     pub(crate) fn take(&self) -> Tally {
-        std::mem::take(&mut *self.tally.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.tally.lock())
     }
 
     /// The counts so far.
     pub(crate) fn peek(&self) -> Tally {
-        self.tally.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.tally.lock().clone()
     }
 }
 
@@ -54,7 +55,7 @@ async fn ask(address: SocketAddr, tally: Arc<Mutex<Tally>>) {
         let outcome = tokio::time::timeout(LIMIT, request(address)).await;
         let outcome = outcome.unwrap_or_else(|_| Err("no answer in 5 s".to_owned()));
         {
-            let mut tally = tally.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut tally = tally.lock();
             match outcome {
                 Ok((pod, version)) => {
                     tally.answered += 1;

@@ -1,7 +1,8 @@
 //! A client that writes to the store and remembers every acknowledged write, to check that none is lost.
 
 use quorate::store::{Certainty, RangeRequest, SharedStore, Txn};
-use std::sync::{Arc, Mutex, PoisonError};
+use quorate_seams::sync::Mutex;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
@@ -38,15 +39,14 @@ impl Writes {
     }
 
     pub(crate) fn acknowledged(&self) -> usize {
-        self.journal.lock().unwrap_or_else(PoisonError::into_inner).acknowledged.len()
+        self.journal.lock().acknowledged.len()
     }
 
     /// Stops writing, then reads every acknowledged write back.
     pub(crate) async fn finish(self) -> Result<Verdict, quorate::store::Error> {
         self.writer.abort();
         let found = self.store.range(RangeRequest::prefix(PREFIX)).await?;
-        let journal =
-            std::mem::take(&mut *self.journal.lock().unwrap_or_else(PoisonError::into_inner));
+        let journal = std::mem::take(&mut *self.journal.lock());
         let is_lost = |number: &&u64| {
             let key = key(**number);
             !found.kvs.iter().any(|kv| kv.key == key.as_bytes() && kv.value == key.as_bytes())
@@ -69,7 +69,7 @@ async fn write(store: SharedStore, journal: Arc<Mutex<Journal>>) {
     for number in 0.. {
         let outcome = store.txn(Txn::put(key(number), key(number))).await;
         {
-            let mut journal = journal.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut journal = journal.lock();
             match outcome {
                 Ok(_) => {
                     let now = Instant::now();

@@ -5,6 +5,7 @@
 //! outcome is unknown, the caller gets the error.
 
 use async_trait::async_trait;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, Seams, Task, spawn};
 use quorate_store::{
     Certainty, Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, SharedStore,
@@ -13,7 +14,7 @@ use quorate_store::{
 use quorate_types::{LeaseId, MemberId, Revision};
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -76,7 +77,7 @@ impl Endpoints {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Members> {
-        self.members.lock().unwrap_or_else(PoisonError::into_inner)
+        self.members.lock()
     }
 
     /// Sends requests to this member from now on, and forwards its status.
@@ -92,7 +93,7 @@ impl Endpoints {
                 }
             }
         };
-        let mut follower = self.follower.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut follower = self.follower.lock();
         *follower = Some(spawn(follow));
     }
 

@@ -4,11 +4,12 @@
 
 use crate::report::{Failure, time};
 use movie_recommender::web::Line;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{SystemClock, spawn_blocking};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -64,7 +65,7 @@ impl Load {
     }
 
     fn lock(&self) -> MutexGuard<'_, Tally> {
-        self.tally.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tally.lock()
     }
 
     /// The number of responses since the last count.
@@ -83,7 +84,7 @@ impl Load {
         let (tally, thread) = (self.tally, self.thread);
         let ended = spawn_blocking(move || thread.join()).await;
         ended.and_then(Result::ok).ok_or("the clients have panicked")??;
-        let tally = tally.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let tally = tally.lock().clone();
         Ok(tally)
     }
 }
@@ -115,7 +116,7 @@ impl Client {
             let viewer = request % self.viewers;
             let answer = self.line.get(&format!("/recommendations/viewer-{viewer:04}")).await;
             let took = clock.now() - asked;
-            let mut tally = tally.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut tally = tally.lock();
             match answer.map(|answer| (model(&answer.body), answer)) {
                 Ok((Some(model), _)) => {
                     tally.models.insert(model);

@@ -4,9 +4,10 @@ use crate::report::Failure;
 use movie_recommender::web::Caller;
 use movie_recommender::{Catalogue, FilmId, Viewers};
 use quorate::json;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{SystemClock, Task, spawn};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 const RATERS: u32 = 4;
@@ -36,13 +37,13 @@ impl Raters {
 
     /// How many ratings have been acknowledged.
     pub(crate) fn acknowledged(&self) -> usize {
-        self.journal.lock().unwrap_or_else(PoisonError::into_inner).count
+        self.journal.lock().count
     }
 
     /// Compares the ratings acknowledged so far with those in the store.
     pub(crate) async fn check(&self, viewers: &Viewers) -> Result<String, Failure> {
         let (acknowledged, count, failed) = {
-            let journal = self.journal.lock().unwrap_or_else(PoisonError::into_inner);
+            let journal = self.journal.lock();
             (journal.acknowledged.clone(), journal.count, journal.failed)
         };
         let all = viewers.all().await?.into_iter();
@@ -72,7 +73,7 @@ async fn rate(address: String, number: u32, journal: Arc<Mutex<Journal>>) {
             let answer = caller.send(hyper::Method::PUT, &url, body.clone()).await;
             let done = answer.is_ok_and(|answer| answer.status.is_success());
             {
-                let mut journal = journal.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut journal = journal.lock();
                 if done {
                     journal.acknowledged.insert((viewer.clone(), film.id), stars);
                     journal.count += 1;

@@ -11,9 +11,10 @@ use quorate::kinds::Pod;
 use quorate::reconcile::Cache;
 use quorate::resources::{Metadata, Typed};
 use quorate::types::{Quantity, Selector};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SystemClock, Task, spawn};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 const METRIC: &str = "http_requests_per_second";
@@ -53,7 +54,7 @@ impl Rates {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<(Metadata, PodSample)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -10,11 +10,12 @@ use movie_recommender_model::{Features, Knowledge, Lacking, Model, Ratings, Shel
 use quorate_api_client::Reflected;
 use quorate_metrics::{Page, Type};
 use quorate_resources::Object;
+use quorate_seams::sync::RwLock;
 use quorate_seams::{SharedClock, SystemClock, spawn_blocking, timeout};
 use quorate_types::Revision;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -52,11 +53,11 @@ impl Default for Serving {
 
 impl Serving {
     fn read(&self) -> RwLockReadGuard<'_, Knowledge> {
-        self.known.read().unwrap_or_else(PoisonError::into_inner)
+        self.known.read()
     }
 
     fn write(&self) -> RwLockWriteGuard<'_, Knowledge> {
-        self.known.write().unwrap_or_else(PoisonError::into_inner)
+        self.known.write()
     }
 
     /// Follows the ratings, models and features. Never ends.

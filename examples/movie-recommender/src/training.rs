@@ -6,10 +6,11 @@
 use crate::viewers::{Viewer, Viewers};
 use movie_recommender_model::{Model, Ratings, Shelf, TrainError, Training};
 use quorate_api_client::Reflected;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{SystemClock, spawn_blocking};
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::Duration;
 use thiserror::Error;
 use tokio::sync::Notify;
@@ -45,7 +46,7 @@ fn named(viewer: Viewer) -> (String, Ratings) {
 
 impl Known {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Ratings>> {
-        self.ratings.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ratings.lock()
     }
 
     /// Follows the ratings. Never ends.

@@ -4,6 +4,7 @@ use crate::Error;
 use bytes::Bytes;
 use futures::sink::{Sink, SinkExt, drain};
 use futures::stream::BoxStream;
+pub use quorate_types::TerminalSize;
 use std::convert::Infallible;
 use std::fmt;
 use std::pin::Pin;
@@ -32,15 +33,6 @@ pub enum ExecEvent {
     /// The command has exited. If the backend cannot tell a signal from an exit code, this is 128 +
     /// n, as in a shell.
     Exited(i32),
-}
-
-/// The size of a terminal in characters.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct TerminalSize {
-    /// Characters per line.
-    pub columns: u16,
-    /// Lines.
-    pub rows: u16,
 }
 
 /// The sink for a session's standard input. Closing it ends the input.

@@ -6,7 +6,8 @@
 use crate::{Event, TaskId};
 use futures::channel::mpsc;
 use futures::stream::{BoxStream, StreamExt};
-use std::sync::{Arc, Mutex, PoisonError};
+use quorate_seams::sync::Mutex;
+use std::sync::Arc;
 
 /// Hints that are buffered for a listener.
 const CAPACITY: usize = 1024;
@@ -35,13 +36,13 @@ impl Hints {
     #[must_use]
     pub fn events(&self) -> BoxStream<'static, Event> {
         let (sender, receiver) = mpsc::channel(CAPACITY);
-        self.listeners.lock().unwrap_or_else(PoisonError::into_inner).push(sender);
+        self.listeners.lock().push(sender);
         receiver.boxed()
     }
 
     /// Tells all listeners that a task may have changed.
     pub fn send(&self, task: &TaskId) {
-        let mut listeners = self.listeners.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut listeners = self.listeners.lock();
         listeners.retain_mut(|listener| {
             let sent = listener.try_send(Event { task: task.clone() });
             !sent.is_err_and(|error| error.is_disconnected())
@@ -70,7 +71,7 @@ mod tests {
         assert!(slow.next().now_or_never().flatten().is_some(), "it hears of what comes then");
         drop(slow);
         hints.send(&task(5001));
-        assert_eq!(hints.listeners.lock().unwrap().len(), 1, "who is gone is forgotten");
+        assert_eq!(hints.listeners.lock().len(), 1, "who is gone is forgotten");
         drop(hints);
         let rest = quick.map(|event| event.task).collect::<Vec<_>>().now_or_never();
         assert_eq!(rest, Some(vec![task(5000), task(5001)]), "with the executor hints end");

@@ -10,8 +10,8 @@ use crate::{
     Error, Event, ExitCause, ExitRecord, Found, Hints, Observed, Started, TaskId, TaskSpec,
 };
 use futures::stream::BoxStream;
+use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The states of an executor's tasks.
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ impl Ledger {
     /// Registers a task. If it is registered already, nothing changes.
     pub fn create(&self, spec: &TaskSpec) {
         let new = || (spec.clone(), Observed::Created);
-        locked(&self.tasks).entry(spec.id.clone()).or_insert_with(new);
+        self.tasks.lock().entry(spec.id.clone()).or_insert_with(new);
         self.hints.send(&spec.id);
     }
 
@@ -40,7 +40,7 @@ impl Ledger {
         now_ms: i64,
         launch: impl FnOnce(&TaskSpec) -> Result<Started, String>,
     ) -> Result<Started, Error> {
-        let mut tasks = locked(&self.tasks);
+        let mut tasks = self.tasks.lock();
         let (spec, state) = tasks.get_mut(task).ok_or_else(|| Error::Absent(task.clone()))?;
         let command = spec.command.iter().chain(&spec.args).map(String::as_str);
         let command = command.collect::<Vec<_>>().join(" ");
@@ -67,7 +67,7 @@ impl Ledger {
 
     /// Records that a running task has exited.
     pub fn exited(&self, task: &TaskId, code: Option<i32>, signal: Option<i32>, finished_ms: i64) {
-        let mut tasks = locked(&self.tasks);
+        let mut tasks = self.tasks.lock();
         if let Some((_, state @ Observed::Running(_))) = tasks.get_mut(task) {
             let Observed::Running(Started { started_ms, .. }) = *state else { return };
             let cause = ExitCause::Normal;
@@ -80,7 +80,7 @@ impl Ledger {
     /// The state of a task.
     #[must_use]
     pub fn observe(&self, task: &TaskId) -> Observed {
-        locked(&self.tasks).get(task).map_or(Observed::Absent, |(_, state)| state.clone())
+        self.tasks.lock().get(task).map_or(Observed::Absent, |(_, state)| state.clone())
     }
 
     /// When and how a task was started, if it is running.
@@ -94,7 +94,7 @@ impl Ledger {
     /// # Errors
     /// The task is running.
     pub fn remove(&self, task: &TaskId) -> Result<(), Error> {
-        let mut tasks = locked(&self.tasks);
+        let mut tasks = self.tasks.lock();
         if matches!(tasks.get(task), Some((_, Observed::Running(_)))) {
             return Err(Error::still_runs(task));
         }
@@ -105,7 +105,7 @@ impl Ledger {
     /// All tasks.
     #[must_use]
     pub fn list(&self) -> Vec<Found> {
-        let tasks = locked(&self.tasks);
+        let tasks = self.tasks.lock();
         let each = tasks.iter().map(|(task, (_, observed))| (task.clone(), observed.clone()));
         each.map(|(task, observed)| Found { task, observed }).collect()
     }
@@ -120,8 +120,4 @@ impl Ledger {
 fn never_ran(reason: String, finished_ms: i64) -> ExitRecord {
     let cause = ExitCause::StartFailed(reason);
     ExitRecord { code: None, signal: None, cause, started_ms: 0, finished_ms }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -4,11 +4,11 @@
 //! oldest is deleted. So the log of a task that never stops writing stays bounded.
 
 use crate::CriLines;
+use quorate_seams::sync::Mutex;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 /// Size at which a log file is rotated, the default of a kubelet.
 const FILE_BYTES: u64 = 10 << 20;
@@ -71,7 +71,7 @@ impl LogFile {
     /// # Errors
     /// They cannot be written.
     pub fn append(&self, lines: &[u8]) -> io::Result<()> {
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         let more = u64::try_from(lines.len()).unwrap_or(u64::MAX);
         let is_full = open.length > 0 && open.length.saturating_add(more) > FILE_BYTES;
         let next = match open.is_deleted() {

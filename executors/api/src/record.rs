@@ -83,6 +83,17 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
     Ok(decode(&bytes).inspect_err(|error| set_aside(path, &bytes, error)).ok())
 }
 
+/// Replaces a record atomically, as seen by other processes. It is not synced: this is for records
+/// of running tasks, which do not outlive the machine either.
+///
+/// # Errors
+/// The operating system's error.
+pub fn write<T: Serialize>(path: &Path, value: &T) -> io::Result<()> {
+    let temporary = path.with_added_extension("new");
+    fs::write(&temporary, encode(value)?)?;
+    fs::rename(&temporary, path)
+}
+
 /// Removes the record in a file and its damaged copy, as far as they exist.
 ///
 /// # Errors

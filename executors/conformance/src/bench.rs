@@ -6,12 +6,12 @@ use crate::{Subject, Verdict};
 use quorate_executor::{
     Error, ExitRecord, Mount, Observed, SharedExecutor, Started, Stop, TaskId, TaskSpec,
 };
+use quorate_seams::sync::Mutex;
 use quorate_seams::{OsRandom, Random};
 use quorate_types::Uid;
 use std::collections::BTreeSet;
 use std::future::Future;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Interval between two checks of a condition.
@@ -47,14 +47,14 @@ impl<'s> Bench<'s> {
     /// The executor.
     #[must_use]
     pub fn executor(&self) -> SharedExecutor {
-        locked(&self.executor).clone()
+        self.executor.lock().clone()
     }
 
     /// Drops the executor and opens a new one over the same state, like an agent that restarts.
     pub(crate) async fn restart(&self) -> Verdict {
         let open = || async { (self.subject.open)().await.map_err(Failure::call("opening again")) };
         let executor = open().await?;
-        *locked(&self.executor) = executor;
+        *self.executor.lock() = executor;
         Ok(())
     }
 
@@ -109,7 +109,7 @@ impl<'s> Bench<'s> {
 
     /// Marks a task for removal at the end of the case.
     pub(crate) fn keep(&self, task: &TaskId) {
-        locked(&self.tasks).insert(task.clone());
+        self.tasks.lock().insert(task.clone());
     }
 
     pub(crate) async fn start(&self, task: &TaskId) -> Result<Started, Failure> {
@@ -243,7 +243,7 @@ impl<'s> Bench<'s> {
 
     /// Kills and removes all tasks of the case.
     pub(crate) async fn clean_up(&self) -> Verdict {
-        let tasks: Vec<TaskId> = locked(&self.tasks).iter().cloned().collect();
+        let tasks: Vec<TaskId> = self.tasks.lock().iter().cloned().collect();
         for task in &tasks {
             self.stop(task, Stop::Kill).await?;
         }
@@ -266,8 +266,4 @@ impl<'s> Bench<'s> {
 fn tail(lines: &[Line]) -> String {
     let tail: Vec<&str> = lines.iter().rev().take(5).rev().map(|line| line.text.as_str()).collect();
     format!("{} lines, ending in {tail:?}", lines.len())
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -58,10 +58,7 @@ impl Journal {
         let mut note = self.read(task).unwrap_or_default();
         change(&mut note);
         let path = self.path(task);
-        let temporary = path.with_added_extension("new");
-        let written = record::encode(&note)
-            .and_then(|bytes| fs::write(&temporary, bytes))
-            .and_then(|()| fs::rename(&temporary, &path));
+        let written = record::write(&path, &note);
         written.map_err(|error| Error::io(format!("writing {}", path.display()), error))?;
         Ok(note)
     }

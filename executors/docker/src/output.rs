@@ -11,10 +11,11 @@ use crate::stream::{Cursor, Reading};
 use futures::stream::StreamExt;
 use quorate_executor::{LogFile, TaskId};
 use quorate_seams::TaskSet;
+use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Maximum number of messages per write.
@@ -58,7 +59,7 @@ impl Outputs {
     /// Follows the output of a running container, unless it is already being followed.
     pub(crate) fn follow(&self, task: &TaskId, path: PathBuf) {
         let output = self.output(task, path);
-        let mut state = output.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = output.state.lock();
         if std::mem::replace(&mut state.followed, true) || state.drained {
             return;
         }
@@ -80,17 +81,17 @@ impl Outputs {
             Err(fault) => tracing::warn!(%task, %fault, "output may be incomplete"),
             Ok(()) => {}
         }
-        output.state.lock().unwrap_or_else(PoisonError::into_inner).drained = true;
+        output.state.lock().drained = true;
         Ok(())
     }
 
     /// Forgets a task.
     pub(crate) fn forget(&self, task: &TaskId) {
-        self.tasks.lock().unwrap_or_else(PoisonError::into_inner).remove(task);
+        self.tasks.lock().remove(task);
     }
 
     fn output(&self, task: &TaskId, path: PathBuf) -> Arc<Output> {
-        let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tasks = self.tasks.lock();
         let new = || Output { path, file: Mutex::default(), state: Mutex::default() };
         tasks.entry(task.clone()).or_insert_with(|| Arc::new(new())).clone()
     }
@@ -98,7 +99,7 @@ impl Outputs {
 
 impl Output {
     fn progress(&self) -> Progress {
-        *self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.state.lock()
     }
 
     async fn follow(&self, calls: &Calls, name: &str) {
@@ -157,7 +158,7 @@ impl Output {
 
     /// Whether the last use of the file failed.
     fn has_failed(&self) -> bool {
-        self.file.lock().unwrap_or_else(PoisonError::into_inner).is_none()
+        self.file.lock().is_none()
     }
 
     /// Calls `act` with the log file, which is opened on first use. After a failure, the file is
@@ -166,7 +167,7 @@ impl Output {
         &self,
         act: impl FnOnce(&mut Cursor, &LogFile) -> io::Result<T>,
     ) -> io::Result<T> {
-        let mut open = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.file.lock();
         let (mut cursor, file) = match open.take() {
             Some(known) => known,
             None => (Cursor::of_file(&self.path)?, LogFile::open(&self.path)?),

@@ -9,7 +9,7 @@ use crate::executor::Shared;
 use crate::{image, names, state};
 use quorate_executor::{Error, ExitCause, Observed, Pull, Started, TaskId, TaskSpec};
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
@@ -20,7 +20,7 @@ pub(crate) const APART: Duration = Duration::from_millis(20);
 /// Locks that serialize this process's operations on a task or image. Each has its own, because a
 /// pull can take minutes.
 #[derive(Debug, Default)]
-pub(crate) struct Turns(std::sync::Mutex<HashMap<String, Weak<Mutex<()>>>>);
+pub(crate) struct Turns(quorate_seams::sync::Mutex<HashMap<String, Weak<Mutex<()>>>>);
 
 impl Turns {
     pub(crate) async fn take(&self, what: &str) -> OwnedMutexGuard<()> {
@@ -28,7 +28,7 @@ impl Turns {
     }
 
     fn of(&self, what: &str) -> Arc<Mutex<()>> {
-        let mut turns = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut turns = self.0.lock();
         turns.retain(|_, turn| turn.strong_count() > 0);
         let known = turns.get(what).and_then(Weak::upgrade);
         known.unwrap_or_else(|| {

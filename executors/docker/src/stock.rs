@@ -7,10 +7,11 @@
 
 use quorate_executor::record;
 use quorate_seams::disk::{OsDisk, replace};
+use quorate_seams::sync::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 /// Precision of the recorded time of use. Without it, every start of a container would write the
 /// file.
@@ -71,7 +72,7 @@ impl Stock {
     }
 
     fn images(&self) -> MutexGuard<'_, BTreeMap<String, Entry>> {
-        self.images.lock().unwrap_or_else(PoisonError::into_inner)
+        self.images.lock()
     }
 
     /// Saves the records. An image without one would never be deleted after a restart.

@@ -4,13 +4,14 @@ use crate::keep::Keep;
 use crate::registry::{Manifest, Part, Registries, Visit};
 use crate::{Blobs, Digest, Failure, Reference, Remote};
 use quorate_executor::{Pull, PullPolicy};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, spawn_blocking};
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::future::Future;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 /// The platform that a program runs on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -159,7 +160,7 @@ impl Images {
     }
 
     fn turn(&self, digest: &Digest) -> Arc<tokio::sync::Mutex<()>> {
-        let mut under_way = self.under_way.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut under_way = self.under_way.lock();
         under_way.retain(|_, turn| turn.strong_count() > 0);
         let known = under_way.get(digest).and_then(Weak::upgrade);
         known.unwrap_or_else(|| {

@@ -6,12 +6,12 @@
 
 use crate::{Digest, make_room, mark_used};
 use quorate_seams::disk::{OsDisk, replace};
+use quorate_seams::sync::Mutex;
 use std::collections::HashSet;
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
 
 /// Only this user can enter the directory. The files are executable by everybody, because a task
 /// may run as another user.
@@ -80,7 +80,7 @@ impl Keep {
     }
 
     fn whole(&self) -> std::sync::MutexGuard<'_, HashSet<Digest>> {
-        self.whole.lock().unwrap_or_else(PoisonError::into_inner)
+        self.whole.lock()
     }
 }
 

@@ -1,13 +1,11 @@
 //! TLS connections to servers with a trusted certificate.
 
-use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
 use std::fmt;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 /// The certificate authorities to trust.
@@ -32,9 +30,7 @@ impl Trust {
     }
 
     fn with(roots: RootCertStore) -> io::Result<Self> {
-        let versions = ClientConfig::builder_with_provider(quorate_tls::provider())
-            .with_safe_default_protocol_versions()
-            .map_err(io::Error::other)?;
+        let versions = quorate_tls::client_builder().map_err(io::Error::other)?;
         Ok(Self(Arc::new(versions.with_root_certificates(roots).with_no_client_auth())))
     }
 
@@ -43,8 +39,7 @@ impl Trust {
     /// # Errors
     /// The server's certificate is not valid for this host, or the connection failed.
     pub async fn shake(&self, host: &str, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
-        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        TlsConnector::from(Arc::clone(&self.0)).connect(name, stream).await
+        quorate_http::tls(stream, Arc::clone(&self.0), host).await
     }
 }
 

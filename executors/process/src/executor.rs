@@ -16,13 +16,14 @@ use quorate_executor::{
     Pull, Started, Stop, TaskExtras, TaskId, TaskSpec, Usage, is_plain_name,
 };
 use quorate_images::Images;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{OsDisk, Seams, spawn_blocking};
 use quorate_types::Uid;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::os::fd::OwnedFd;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The `runtimeClassName` of this executor.

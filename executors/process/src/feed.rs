@@ -6,10 +6,11 @@ use crate::pod::{Pod, read_reply};
 use crate::wire::Reply;
 use futures::stream::BoxStream;
 use quorate_executor::{Event, Hints};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, TaskSet};
 use std::collections::HashSet;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::UnixStream;
 
@@ -56,12 +57,12 @@ struct Watch {
 
 impl Watch {
     fn claim(&self, pod: &Pod) -> bool {
-        let mut watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut watched = self.watched.lock();
         watched.insert(pod.records().dir().to_owned())
     }
 
     fn release(&self, pod: &Pod) {
-        let mut watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut watched = self.watched.lock();
         watched.remove(pod.records().dir());
     }
 

@@ -17,7 +17,7 @@ use quorate_seams::{Monotonic, SystemClock, spawn_blocking, timeout};
 use quorate_types::Uid;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::UnixStream;
@@ -280,7 +280,7 @@ impl Pod {
         blocking(move || {
             // Within this process, only one caller starts the shim of a pod. Later ones find it
             // running.
-            let _turn = shared.turn(&uid).lock().unwrap_or_else(PoisonError::into_inner);
+            let _turn = shared.turn(&uid).lock();
             ensure(&records, &shared.options.shim.program(), &*shared.seams.clock)
         })
         .await
@@ -295,7 +295,7 @@ impl Pod {
         let (shared, records) = (self.shared.clone(), self.records.clone());
         let uid = self.uid.clone();
         blocking(move || {
-            let _turn = shared.turn(&uid).lock().unwrap_or_else(PoisonError::into_inner);
+            let _turn = shared.turn(&uid).lock();
             let offline = Offline::take(records.clone(), &*shared.seams.clock)?;
             act(offline, &records)
         })

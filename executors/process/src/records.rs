@@ -87,7 +87,7 @@ impl Records {
         record::remove(&self.path(&launch.id, "exit"))?;
         let dir = Some(self.dir.clone());
         let file = TaskFile { boot: boot()?, dir, launch: launch.clone() };
-        write(&self.path(&launch.id, "task"), &file)
+        record::write(&self.path(&launch.id, "task"), &file)
     }
 
     /// Records that a task is about to start, and again when it is running. This does not use a
@@ -187,13 +187,6 @@ fn boot() -> io::Result<String> {
     Ok(fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())
 }
 
-/// Replaces a file atomically, as seen by other processes.
-fn write<T: Serialize>(path: &Path, value: &T) -> io::Result<()> {
-    let temporary = path.with_added_extension("new");
-    fs::write(&temporary, record::encode(value)?)?;
-    fs::rename(&temporary, path)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -245,7 +238,7 @@ mod tests {
         let id = launch.id.clone();
         let path = dir.path().join("web.v1.3.task");
         records.create(&launch).unwrap();
-        write(&path, &TaskFile { boot: "another".into(), dir: None, launch }).unwrap();
+        record::write(&path, &TaskFile { boot: "another".into(), dir: None, launch }).unwrap();
         assert_eq!(records.load(&id).unwrap(), Some(Stored::Lost));
         fs::write(&path, "").unwrap();
         assert_eq!(records.load(&id).unwrap(), Some(Stored::Lost));

@@ -17,8 +17,8 @@ use quorate_seams::disk::{OsDisk, replace};
 use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
 use std::fs;
-use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::io::{self};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 const KEY_BYTES: usize = 32;
@@ -106,13 +106,7 @@ fn key(path: &Path) -> io::Result<Vec<u8>> {
         let mut key = [0; KEY_BYTES];
         let drawn = SystemRandom::new().fill(&mut key);
         drawn.map_err(|_| io::Error::other("cannot read random bytes from the system"))?;
-        let temporary = path.with_extension("tmp");
-        let mut options = fs::OpenOptions::new();
-        let mut file =
-            options.create(true).truncate(true).write(true).mode(0o600).open(&temporary)?;
-        file.write_all(&key)?;
-        file.sync_all()?;
-        fs::rename(&temporary, path)?;
+        replace(&OsDisk, path, &key)?;
     }
     let meta = fs::metadata(path)?;
     let mine = meta.uid() == rustix::process::geteuid().as_raw() && meta.mode() & 0o077 == 0;

@@ -19,6 +19,7 @@ use quorate_executor::{
     TaskSpec, Usage, is_plain_name,
 };
 use quorate_images::{ImageOptions, Images, Platform};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{OsDisk, Seams, SharedClock, TaskSet, spawn_blocking};
 use quorate_types::Uid;
 use rustix::fs::{FlockOperation, flock};
@@ -26,7 +27,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 /// The `runtimeClassName` of this executor.
@@ -109,7 +110,7 @@ impl WasmExecutor {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<File>> {
-        self.shared.lock.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.lock.lock()
     }
 
     pub(crate) fn options(&self) -> &WasmOptions {

@@ -19,10 +19,11 @@ use crate::ticker::Ticker;
 use crate::{image, mounts};
 use quorate_executor::{Error, Pull, Started, TaskId, TaskSpec};
 use quorate_images::Images;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, TaskSet, spawn_blocking};
 use std::fs::File;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::RwLock;
 

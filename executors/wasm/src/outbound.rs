@@ -8,20 +8,18 @@ use crate::network::Reach;
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
-use hyper::client::conn::http1;
 use hyper::http::uri::{PathAndQuery, Scheme};
 use hyper::{Request, Response, Uri};
+use quorate_http::{Connection, Io};
 use quorate_images::Trust;
-use quorate_seams::{SharedClock, spawn, timeout};
+use quorate_seams::{SharedClock, timeout};
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use wasmtime_wasi_http::io::TokioIo;
 use wasmtime_wasi_http::{Error, RequestOptions, WasiBody, WasiHttpHooks};
 
 /// Time limit for each step, unless the guest sets one.
@@ -92,26 +90,23 @@ fn without_address(reason: Unresolved) -> Error {
     Error::DnsError { rcode, info_code: None }
 }
 
-async fn talk<S>(
+async fn talk(
     clock: &SharedClock,
-    stream: S,
+    stream: impl Io,
     mut request: Request<WasiBody>,
     options: RequestOptions,
-) -> Answer
-where
-    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
+) -> Answer {
     // Only a request to a proxy contains the full URL.
     let path = request.uri().path_and_query().cloned();
     *request.uri_mut() = Uri::from(path.unwrap_or_else(|| PathAndQuery::from_static("/")));
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    let running = spawn(connection);
+    let mut connection = Connection::http1(stream).await?;
     let first = options.first_byte_timeout.unwrap_or(PATIENCE);
-    let answer = timeout(&**clock, first, sender.send_request(request)).await;
+    let answer = timeout(&**clock, first, connection.send(request)).await;
     let answer = answer.ok_or(Error::ConnectionReadTimeout)??;
     let limit = options.between_bytes_timeout.unwrap_or(PATIENCE);
     let clock = Arc::clone(clock);
     let answer = answer.map(|body| Patient { body, limit, clock, silence: None }.boxed_unsync());
+    let running = connection.task;
     let rest = async move { running.join().await.unwrap_or(Ok(())).map_err(Error::from) };
     Ok((answer, Box::new(rest)))
 }
@@ -156,6 +151,7 @@ mod tests {
     use crate::names::Names;
     use crate::network::Network;
     use http_body_util::Empty;
+    use quorate_seams::spawn;
     use quorate_seams::{Seams, Task};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;

@@ -10,10 +10,11 @@
 use bytes::Bytes;
 use quorate_executor::{CriLines, LogFile, rfc3339};
 use quorate_seams::SharedClock;
+use quorate_seams::sync::Mutex;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::io::AsyncWrite;
 use wasmtime_wasi::cli::{IsTerminal, StdoutStream};
@@ -77,12 +78,12 @@ impl Log {
 
     /// Closes the log: nothing is written from now on.
     pub(crate) fn close(&self) {
-        *self.closed.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        *self.closed.lock() = true;
     }
 
     /// Writes to the standard streams of this process.
     fn pass(&self, name: Name, bytes: &[u8]) {
-        let closed = self.closed.lock().unwrap_or_else(PoisonError::into_inner);
+        let closed = self.closed.lock();
         if *closed {
             return;
         }
@@ -94,7 +95,7 @@ impl Log {
     }
 
     fn append(&self, form: impl FnOnce(&str, &mut Vec<u8>)) {
-        let closed = self.closed.lock().unwrap_or_else(PoisonError::into_inner);
+        let closed = self.closed.lock();
         let (stamp, mut lines) = (rfc3339(self.clock.wall().0), Vec::new());
         form(&stamp, &mut lines);
         if !*closed && !lines.is_empty() {
@@ -125,7 +126,7 @@ impl Output {
         if self.log.sink == Sink::Streams {
             return self.log.pass(name, bytes);
         }
-        let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lines = self.lines.lock();
         self.log.append(|stamp, out| lines[name as usize].push(bytes, stamp, out));
     }
 }
@@ -136,7 +137,7 @@ impl Drop for Output {
         if self.log.sink == Sink::Streams {
             return;
         }
-        let lines = self.lines.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let lines = self.lines.get_mut();
         self.log.append(|stamp, out| lines.iter_mut().for_each(|lines| lines.finish(stamp, out)));
     }
 }

@@ -10,8 +10,9 @@ use crate::failure::Failure;
 use crate::image::Image;
 use crate::program::{Kind, Program, compile, load};
 use quorate_images::Digest;
+use quorate_seams::sync::Mutex;
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 /// Number of programs that stay loaded without a task, because another task is likely to need them
 /// soon.
@@ -39,22 +40,22 @@ impl Programs {
     pub(crate) fn of(&self, image: &Image) -> Result<Arc<Program>, Failure> {
         let kind = Kind::of(&image.bytes)?;
         let slot = self.slot(&image.digest);
-        let mut slot = locked(&slot);
+        let mut slot = slot.lock();
         if let Some(program) = slot.upgrade() {
             return Ok(program);
         }
         let program = Arc::new(self.make(kind, image)?);
         *slot = Arc::downgrade(&program);
-        let mut recent = locked(&self.recent);
+        let mut recent = self.recent.lock();
         recent.truncate(RECENT - 1);
         recent.push_front(Arc::clone(&program));
         Ok(program)
     }
 
     fn slot(&self, digest: &Digest) -> Slot {
-        let mut slots = locked(&self.slots);
+        let mut slots = self.slots.lock();
         slots.retain(|_, slot| {
-            let used = slot.try_lock().map_or(true, |program| program.strong_count() > 0);
+            let used = slot.try_lock().is_none_or(|program| program.strong_count() > 0);
             used || Arc::strong_count(slot) > 1
         });
         slots.entry(*digest).or_default().clone()
@@ -71,7 +72,7 @@ impl Programs {
             }
         }
         let code = {
-            let _one = locked(&self.compiling);
+            let _one = self.compiling.lock();
             compile(&self.host, kind, &image.bytes)?
         };
         // SAFETY: it comes from `compile` with this engine.
@@ -85,8 +86,4 @@ impl std::fmt::Debug for Programs {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Programs").field("cache", &self.cache).finish_non_exhaustive()
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -12,11 +12,12 @@
 
 use crate::ticker::Ticker;
 use futures::future::BoxFuture;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock};
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -89,7 +90,7 @@ impl Meter {
     /// Charges a poll. Returns how long to pause before the next one.
     fn charge(&self, used: Duration) -> Duration {
         let charged = |bucket: &Arc<Mutex<Bucket>>| {
-            let mut bucket = bucket.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut bucket = bucket.lock();
             bucket.charge(self.clock.now(), used)
         };
         self.bucket.as_ref().map_or(Duration::ZERO, charged)

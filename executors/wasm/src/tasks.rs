@@ -12,9 +12,10 @@ use futures::stream::BoxStream;
 use quorate_executor::{
     Error, Event, ExitCause, ExitRecord, Found, Hints, Observed, Started, TaskId, TaskSpec,
 };
+use quorate_seams::sync::Mutex;
 use quorate_types::Uid;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 /// A created task: its specification, and its program if that is already loaded.
 #[derive(Clone)]
@@ -213,7 +214,7 @@ impl Tasks {
     }
 
     fn table(&self) -> MutexGuard<'_, BTreeMap<TaskId, State>> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock()
     }
 }
 

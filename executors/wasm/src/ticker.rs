@@ -4,9 +4,10 @@
 //! never wakes up.
 
 use quorate_seams::Thread;
+use quorate_seams::sync::{Condvar, Mutex};
 use std::fmt;
 use std::io;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use wasmtime::Engine;
 
@@ -44,7 +45,7 @@ impl Ticker {
 
     /// Call this before polling a guest.
     pub(crate) fn enter(&self) -> Turn<'_> {
-        let mut state = locked(&self.shared.0);
+        let mut state = self.shared.0.lock();
         state.turns += 1;
         if std::mem::take(&mut state.asleep) {
             self.shared.1.notify_one();
@@ -55,28 +56,28 @@ impl Ticker {
 
 fn tick(shared: &(Mutex<State>, Condvar), engine: &Engine) {
     let (state, woken) = shared;
-    let mut state = locked(state);
+    let mut state = state.lock();
     while !state.ended {
         state = if state.turns == 0 {
             state.asleep = true;
-            woken.wait(state).unwrap_or_else(PoisonError::into_inner)
+            woken.wait(state)
         } else {
             let waited = woken.wait_timeout(state, TICK);
             engine.increment_epoch();
-            waited.unwrap_or_else(PoisonError::into_inner).0
+            waited
         };
     }
 }
 
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
-        locked(&self.0.shared.0).turns -= 1;
+        self.0.shared.0.lock().turns -= 1;
     }
 }
 
 impl Drop for Ticker {
     fn drop(&mut self) {
-        locked(&self.shared.0).ended = true;
+        self.shared.0.lock().ended = true;
         self.shared.1.notify_one();
         self.thread.join();
     }
@@ -86,8 +87,4 @@ impl fmt::Debug for Ticker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Ticker")
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

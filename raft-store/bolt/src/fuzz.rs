@@ -65,16 +65,12 @@ fn seal(data: &mut [u8], page: usize) {
 }
 
 #[cfg(test)]
-#[path = "../../../fuzz/seeded.rs"]
-mod seeded;
-
-#[cfg(test)]
 mod tests {
-    use super::seeded::feed;
     use super::{file, walk};
     use crate::{Error, Layout, WriteError, Writer};
     use proptest::collection::{btree_map, vec};
     use proptest::prelude::*;
+    use quorate_test_support::fuzz::feed;
     use std::collections::BTreeMap;
     use std::io::Write;
 

@@ -111,7 +111,7 @@ impl Level {
             true => Some(self.page.branch(self.next)?.0.to_vec()),
             false => self.to.clone(),
         };
-        if key < self.from.as_slice() || after.as_ref().is_some_and(|after| key >= after) {
+        if key < self.from.as_slice() || after.as_deref().is_some_and(|after| key >= after) {
             return Err(self.page.damaged("key", "keys of a branch are out of order"));
         }
         Ok((child, key.to_vec(), after))

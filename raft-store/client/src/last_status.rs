@@ -1,10 +1,10 @@
 //! The store's status, as this handle has seen it.
 
 use quorate_seams::Monotonic;
+use quorate_seams::sync::Mutex;
 use quorate_store::Status;
 use quorate_types::{MemberId, Revision, Term};
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use tokio::sync::watch;
 
 /// The latest status seen in any response. Revisions never decrease.
@@ -54,13 +54,13 @@ impl LastStatus {
 
     /// Records how long this handle leads unless it renews its lease.
     pub(crate) fn lead_until(&self, boot_time: Option<Monotonic>) {
-        *self.leads_until.lock().unwrap_or_else(PoisonError::into_inner) = boot_time;
+        *self.leads_until.lock() = boot_time;
     }
 
     /// The status at a boot time. A handle whose machine slept longer than its lease no longer
     /// leads, even before a task has noticed that.
     pub(crate) fn status_at(&self, boot_time: Monotonic) -> Status {
-        let until = *self.leads_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let until = *self.leads_until.lock();
         let status = self.status();
         match until {
             Some(until) if boot_time >= until => Status { leader: None, ..status },

@@ -77,15 +77,11 @@ fn sealed(data: &[u8], mut chain: u32) -> (Vec<u8>, u32) {
 }
 
 #[cfg(test)]
-#[path = "../../../fuzz/seeded.rs"]
-mod seeded;
-
-#[cfg(test)]
 mod tests {
     use super::frames;
-    use super::seeded::feed;
     use proptest::collection::vec;
     use proptest::prelude::*;
+    use quorate_test_support::fuzz::feed;
 
     #[test]
     fn frames_and_their_like_break_no_promise() {

@@ -8,11 +8,12 @@ use crate::types::{Done, LogId, LogState, MAX_CALL_BYTES, MAX_QUEUED_BYTES, Stat
 use crate::view::LogView;
 use bytes::Bytes;
 use quorate_seams::DiskFile;
+use quorate_seams::sync::Mutex;
 use quorate_types::LogIndex;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Poll, Waker};
 
 /// One call on its way to disk.
@@ -133,7 +134,7 @@ impl SharedLog {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, LogContents> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     /// Applies a call to the view and queues it for the log's thread.

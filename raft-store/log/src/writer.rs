@@ -11,12 +11,13 @@ use crate::error::{DiskError, Error};
 use crate::format::{Carried, Frame, FrameLocation};
 use crate::segments::Segments;
 use crate::shared_log::{QueuedCall, SharedLog};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Moment, bug};
 use quorate_types::LogIndex;
 use std::fmt;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 /// Callers write by themselves only if the last group took less time than this.
@@ -48,7 +49,7 @@ impl SharedWriter {
     pub(crate) async fn run(self) {
         loop {
             self.shared.wanted().await;
-            let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut writer = self.writer.lock();
             // There is nothing to write if a caller has written it meanwhile.
             if !writer.next_group() && self.shared.is_closing() {
                 return writer.guarded(Writer::finish);
@@ -58,11 +59,7 @@ impl SharedWriter {
 
     /// Locks the writer if no write is in progress and the disk is fast.
     pub(crate) fn idle(&self) -> Option<MutexGuard<'_, Writer>> {
-        let writer = match self.writer.try_lock() {
-            Ok(writer) => writer,
-            Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
-            Err(TryLockError::WouldBlock) => return None,
-        };
+        let writer = self.writer.try_lock()?;
         (writer.took < QUICK && self.shared.is_idle()).then_some(writer)
     }
 }

@@ -5,10 +5,10 @@
 //! reporting a leader that is gone.
 
 use quorate_raft::{Leadership, Timing};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock};
 use quorate_types::{MemberId, Term};
 use std::future::pending;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -35,7 +35,7 @@ impl LeaderContact {
 
     /// Records a message from the leader.
     pub(crate) fn hear(&self) {
-        *self.heard.lock().unwrap_or_else(PoisonError::into_inner) = self.clock.now();
+        *self.heard.lock() = self.clock.now();
         self.lost.send_if_modified(|lost| lost.take().is_some());
     }
 
@@ -56,7 +56,7 @@ impl LeaderContact {
             return pending().await;
         }
         loop {
-            let heard = *self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+            let heard = *self.heard.lock();
             if self.clock.now() - heard >= self.patience {
                 break;
             }

@@ -15,10 +15,11 @@ use bytes::Bytes;
 use quorate_mvcc::lease::LeaseKeeper;
 use quorate_mvcc::{Command, LeaseChange, LeaseChanges, LeaseUpdate, Mvcc};
 use quorate_raft::{Attempt, Consensus, Method};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock, bug};
 use quorate_types::{LeaseId, MemberId, Term};
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// Most leases that one log entry revokes.
@@ -263,14 +264,14 @@ impl Leases {
     }
 
     fn with_leading<T>(&self, term: Term, step: impl FnOnce(&mut Leading) -> T) -> Option<T> {
-        let mut leading = self.leading.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut leading = self.leading.lock();
         leading.as_mut().filter(|leading| leading.term == term).map(step)
     }
 
     /// Renews a lease, or only reads its remaining time; `None` if the lease does not exist.
     fn answer(&self, method: Method, id: LeaseId, term: Term) -> Attempt<Option<Duration>> {
         let now = self.now();
-        let mut leading = self.leading.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut leading = self.leading.lock();
         let Some(leading) = leading.as_mut().filter(|leading| leading.term == term) else {
             return Attempt::Refused("the new leader has not taken over the leases yet".to_owned());
         };
@@ -297,8 +298,7 @@ impl Leases {
         let changes = state.lease_changes();
         let mut keeper = LeaseKeeper::new();
         keeper.promote(state.leases()?, self.now(), self.extend);
-        *self.leading.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(Leading { term, keeper, changes, waiting: BTreeSet::new() });
+        *self.leading.lock() = Some(Leading { term, keeper, changes, waiting: BTreeSet::new() });
         Ok(())
     }
 
@@ -310,14 +310,14 @@ impl Leases {
     }
 
     fn demote(&self) {
-        *self.leading.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.leading.lock() = None;
     }
 
     /// The expired leases, and when to look again.
     fn due(&self) -> Result<(Vec<LeaseId>, Monotonic), quorate_mvcc::Error> {
         let now = self.now();
         let latest = now + LOOK_AGAIN;
-        let mut leading = self.leading.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut leading = self.leading.lock();
         let (Some(leading), Some(state)) = (leading.as_mut(), self.state.upgrade()) else {
             return Ok((Vec::new(), latest));
         };

@@ -11,13 +11,14 @@ use futures::future::BoxFuture;
 use quorate_log::RaftLog;
 use quorate_mvcc::{HashKv, History, Inspection, Mvcc, RocksDb, RocksOptions};
 use quorate_raft::Parts;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, SharedClock, Task, spawn, spawn_blocking};
 use quorate_store::{SharedStore, Status};
 use quorate_transport::{GrpcTransport, Identity, KeepAlive, Listener, Server};
 use quorate_types::{ClusterId, LogIndex, MemberId, Revision};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Bytes of state up to which a start verifies every checksum, which takes a fraction of a second.
@@ -302,7 +303,7 @@ impl Member {
     fn take_running(&self) -> Option<Running> {
         // From here on, requests are refused.
         self.inner.core.refuse();
-        self.inner.running.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.inner.running.lock().take()
     }
 
     /// Stops everything that runs; the directory stays locked until the result is dropped.

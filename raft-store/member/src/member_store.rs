@@ -22,11 +22,12 @@ use quorate_auth::SimpleTokens;
 use quorate_log::RaftLog;
 use quorate_mvcc::{AuthGate, HashKv, History, Mvcc};
 use quorate_raft::{Consensus, Follower, Inbound, Options, Parts};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, TaskSet, spawn_blocking, timeout};
 use quorate_store::{Error, Status, Store};
 use quorate_types::{MemberId, Revision};
 use std::cmp::Reverse;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -204,7 +205,7 @@ impl MemberStore {
     /// [`Status`].
     #[must_use]
     pub fn revision(&self) -> Revision {
-        let state = self.inner.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.inner.state.lock();
         let revision = state.as_ref().map(|state| state.revision());
         revision.unwrap_or_else(|| self.inner.status.borrow().revision)
     }
@@ -289,7 +290,7 @@ impl MemberStore {
 
     /// Takes the state out, so that every later request is refused.
     pub(crate) fn refuse(&self) {
-        let state = self.inner.state.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let state = self.inner.state.lock().take();
         if let Some(state) = state {
             state.stop_defragmenting();
             state.stop_watching();
@@ -333,7 +334,7 @@ fn heir(voters: impl Iterator<Item = MemberId>, followers: &[Follower]) -> Optio
 impl Drop for Inner {
     /// Stops a defragmentation in progress, which would keep the state open.
     fn drop(&mut self) {
-        if let Ok(Some(state)) = self.state.get_mut() {
+        if let Some(state) = self.state.get_mut() {
             state.stop_defragmenting();
         }
     }
@@ -342,7 +343,7 @@ impl Drop for Inner {
 impl Inner {
     /// The state, while the member runs.
     pub(crate) fn state(&self) -> Result<Arc<Mvcc>, Error> {
-        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.state.lock();
         match &*state {
             Some(state) => Ok(Arc::clone(state)),
             None => Err(match self.failure.get() {

@@ -2,9 +2,10 @@
 //! the state open.
 
 use futures::{Stream, StreamExt};
+use quorate_seams::sync::Mutex;
 use quorate_store::{Error, WatchBatch, WatchStream};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 
 /// The open watches of a member.
@@ -29,7 +30,7 @@ impl Watches {
     /// Wraps a watch so that it ends when the member stops.
     pub(crate) fn guard(&self, stream: WatchStream) -> WatchStream {
         let slot = Arc::new(Mutex::new(Slot { stream: Some(stream), waker: None }));
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         if open.len() == open.capacity() {
             open.retain(|slot| slot.strong_count() > 0);
         }
@@ -39,9 +40,9 @@ impl Watches {
 
     /// Ends every watch.
     pub(crate) fn end(&self) {
-        let open = std::mem::take(&mut *self.open.lock().unwrap_or_else(PoisonError::into_inner));
+        let open = std::mem::take(&mut *self.open.lock());
         for slot in open.iter().filter_map(Weak::upgrade) {
-            let mut slot = slot.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut slot = slot.lock();
             let ended = slot.stream.take();
             let waker = slot.waker.take();
             drop(slot);
@@ -65,7 +66,7 @@ impl Stream for Guarded {
         if self.ended {
             return Poll::Ready(None);
         }
-        let mut slot = self.slot.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = self.slot.lock();
         let polled = match &mut slot.stream {
             Some(stream) => stream.poll_next_unpin(cx),
             None => {

@@ -250,13 +250,9 @@ impl Tape<'_> {
 }
 
 #[cfg(test)]
-#[path = "../../../fuzz/seeded.rs"]
-mod seeded;
-
-#[cfg(test)]
 mod tests {
-    use super::seeded::feed;
     use super::*;
+    use quorate_test_support::fuzz::feed;
 
     /// Rewrites the committed corpora, except the short programs of `txn`; they change only with
     /// the format.

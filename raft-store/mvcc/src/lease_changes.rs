@@ -3,8 +3,9 @@
 //! [`crate::Mvcc`] publishes, and the leader's lease keeper subscribes. Apply never waits: a
 //! subscriber that falls behind by more than [`LIMIT`] changes has to read all leases again.
 
+use quorate_seams::sync::Mutex;
 use quorate_types::LeaseId;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use tokio::sync::Notify;
 
 /// Most changes queued for one subscriber.
@@ -62,7 +63,7 @@ impl LeaseChanges {
 
     /// The next update, if there is one already.
     pub fn try_next(&mut self) -> Option<LeaseUpdate> {
-        self.inbox.pending.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.inbox.pending.lock().take()
     }
 }
 
@@ -75,7 +76,7 @@ pub(crate) struct LeaseFeed {
 impl LeaseFeed {
     pub(crate) fn follow(&self) -> LeaseChanges {
         let inbox = Arc::new(Inbox::default());
-        self.inboxes.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(&inbox));
+        self.inboxes.lock().push(Arc::downgrade(&inbox));
         LeaseChanges { inbox }
     }
 
@@ -90,9 +91,9 @@ impl LeaseFeed {
     }
 
     fn deliver(&self, update: &LeaseUpdate) {
-        self.inboxes.lock().unwrap_or_else(PoisonError::into_inner).retain(|inbox| {
+        self.inboxes.lock().retain(|inbox| {
             let Some(inbox) = inbox.upgrade() else { return false };
-            let mut pending = inbox.pending.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut pending = inbox.pending.lock();
             *pending = Some(merged(pending.take(), update));
             drop(pending);
             inbox.arrived.notify_one();

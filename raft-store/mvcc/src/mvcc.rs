@@ -26,6 +26,7 @@ use crate::{Alarm, Applied, Error, Options, StoredLease, db, page, read};
 use bytes::Bytes;
 use quorate_auth::{AuthState, TokenSink};
 use quorate_seams::bug;
+use quorate_seams::sync::{Mutex, RwLock};
 use quorate_store::{
     Error as Refusal, RangeRequest, RangeResponse, Txn, TxnResponse, WatchRequest, WatchStream,
 };
@@ -33,7 +34,7 @@ use quorate_types::{ClusterId, LeaseId, LogIndex, Revision};
 use stages::Newest;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, TryLockError};
+use std::sync::{Arc, MutexGuard, RwLockReadGuard};
 
 /// Most revisions that a watcher takes from the ring at once.
 const PULL_REVISIONS: usize = 256;
@@ -121,7 +122,7 @@ impl Mvcc {
     /// In that case call it from a thread that may block.
     #[must_use]
     pub fn is_held_up(&self) -> bool {
-        matches!(self.writer.try_lock(), Err(TryLockError::WouldBlock)) || self.db.is_held_up()
+        self.writer.try_lock().is_none() || self.db.is_held_up()
     }
 
     /// Removes what a compaction has made unreadable, independently of any entry. Visits at most
@@ -438,7 +439,7 @@ impl Mvcc {
     pub fn flush(&self) -> Result<Option<LogIndex>, Error> {
         let applied = self.now().meta.applied.index;
         self.db.flush()?;
-        let mut durable = self.durable.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut durable = self.durable.lock();
         *durable = (*durable).max(applied);
         Ok(*durable)
     }
@@ -446,7 +447,7 @@ impl Mvcc {
     /// The last index that is known to be durable.
     #[must_use]
     pub fn durable_index(&self) -> Option<LogIndex> {
-        *self.durable.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.durable.lock()
     }
 
     /// Makes a durable copy of the state in a directory that does not exist yet, with hard links if
@@ -460,7 +461,7 @@ impl Mvcc {
         let _writer = self.writer();
         self.db.checkpoint(dir)?;
         let applied = self.applied();
-        *self.durable.lock().unwrap_or_else(PoisonError::into_inner) = applied.index;
+        *self.durable.lock() = applied.index;
         Ok(applied)
     }
 
@@ -488,7 +489,7 @@ impl Mvcc {
         self.auth.replace(auth);
         let applied = installed.applied.clone();
         let revision = installed.revision;
-        *self.durable.lock().unwrap_or_else(PoisonError::into_inner) = applied.index;
+        *self.durable.lock() = applied.index;
         self.publish(installed);
         self.leases.reload();
         self.space.replaced();
@@ -514,7 +515,7 @@ impl Mvcc {
         self.db.write(&founding(&meta, cluster))?;
         self.db.flush()?;
         self.publish(meta);
-        *self.durable.lock().unwrap_or_else(PoisonError::into_inner) = index;
+        *self.durable.lock() = index;
         Ok(())
     }
 
@@ -552,7 +553,7 @@ impl Mvcc {
     }
 
     fn writer(&self) -> MutexGuard<'_, ()> {
-        self.writer.lock().unwrap_or_else(PoisonError::into_inner)
+        self.writer.lock()
     }
 
     fn now(&self) -> Arc<Now> {
@@ -561,14 +562,14 @@ impl Mvcc {
 
     /// What readers see, for a short look under the lock.
     fn shown(&self) -> RwLockReadGuard<'_, Arc<Now>> {
-        self.now.read().unwrap_or_else(PoisonError::into_inner)
+        self.now.read()
     }
 
     /// Publishes what was written to readers; the state now stands at `meta`.
     fn publish(&self, meta: Meta) {
         self.full.store(meta.is_full(), Ordering::Relaxed);
         let now = Arc::new(Now { view: self.db.view(), meta });
-        let mut shown = self.now.write().unwrap_or_else(PoisonError::into_inner);
+        let mut shown = self.now.write();
         let before = std::mem::replace(&mut *shown, now);
         drop(shown);
         // This may be the last reference, and dropping a view can take time in the database, so it

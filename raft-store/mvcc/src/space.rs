@@ -5,8 +5,8 @@
 //! exceeds its quota always comes from the database.
 
 use crate::Error;
+use quorate_seams::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 /// Number of written bytes after which the database is asked again, whatever the quota.
 const ASK_AGAIN: u64 = 64 * 1024 * 1024;
@@ -58,7 +58,7 @@ impl Space {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 
     /// Records that `bytes` were written and thereby `outdated` bytes overwritten or deleted.

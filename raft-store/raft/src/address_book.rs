@@ -7,8 +7,8 @@
 //! recorded later, would still be called with the old values.
 
 use crate::types::Node;
+use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 /// The members' addresses and the incarnations of their logs.
 #[derive(Debug, Default)]
@@ -17,7 +17,7 @@ pub(crate) struct AddressBook(Mutex<BTreeMap<u64, Node>>);
 impl AddressBook {
     /// Adopts the nodes of a membership. A known incarnation is never forgotten.
     pub(crate) fn update<'a>(&self, nodes: impl Iterator<Item = (&'a u64, &'a Node)>) {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         for (id, node) in nodes {
             let entry = known.entry(*id).or_default();
             let incarnation =
@@ -28,7 +28,7 @@ impl AddressBook {
 
     /// The node of a member; `otherwise` if no membership has contained it yet.
     pub(crate) fn get(&self, id: u64, otherwise: &Node) -> Node {
-        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.0.lock();
         known.get(&id).unwrap_or(otherwise).clone()
     }
 }

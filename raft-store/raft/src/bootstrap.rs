@@ -12,6 +12,7 @@ use crate::leadership::LeadershipWatch;
 use crate::raft_node::RaftNode;
 use crate::types::Node;
 use crate::wire::HelloRequest;
+use quorate_seams::Backoff;
 use quorate_seams::{TaskSet, timeout};
 use quorate_types::MemberId;
 use std::collections::BTreeMap;
@@ -69,7 +70,8 @@ async fn form_with_peers(node: Arc<RaftNode>, own: u64, leadership: LeadershipWa
     let mut known = leadership.subscribe();
     let wait = if first { Duration::ZERO } else { timing.election_max * 4 };
     let earliest = clock.now() + wait;
-    let mut pause = timing.heartbeat.min(Duration::from_millis(20));
+    let base = timing.heartbeat.min(Duration::from_millis(20));
+    let (retry, mut pause) = (Backoff { base, limit: timing.election_min }, base);
     loop {
         let view = known.borrow_and_update().clone();
         let initialized = raft.is_initialized().await.unwrap_or(true);
@@ -84,7 +86,7 @@ async fn form_with_peers(node: Arc<RaftNode>, own: u64, leadership: LeadershipWa
         }
         // A new leader ends the pause early.
         let _ = timeout(&**clock, pause, known.changed()).await;
-        pause = (pause * 2).min(timing.election_min);
+        pause = retry.after(pause);
     }
 }
 

@@ -93,15 +93,11 @@ pub fn snapshot(data: &[u8], scratch: &Path) {
 }
 
 #[cfg(test)]
-#[path = "../../../fuzz/seeded.rs"]
-mod seeded;
-
-#[cfg(test)]
 mod tests {
-    use super::seeded::feed;
     use super::*;
     use crate::types::{Payload, Proposal, Vote};
     use crate::wire::{Chunk, File, Header, LogIdMsg};
+    use quorate_test_support::fuzz::feed;
     use std::path::PathBuf;
 
     fn corpus(target: &str) -> PathBuf {

@@ -14,8 +14,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
+use quorate_seams::sync::Mutex;
 use quorate_types::ClusterId;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 #[async_trait]
 impl Inbound for Consensus {
@@ -78,7 +79,7 @@ impl Inbound for Consensus {
                 Ok(request) => Some(request),
                 Err(reason) => {
                     tracing::error!(reason, "ending an append stream after an invalid request");
-                    *refusal.lock().unwrap_or_else(PoisonError::into_inner) = Some(reason);
+                    *refusal.lock() = Some(reason);
                     None
                 }
             })
@@ -88,9 +89,7 @@ impl Inbound for Consensus {
         let replies = stream_with_tasks(|| raft.stream_append(decoded));
         let replies = replies.map(|reply| Ok(wire::encode_append_reply(&reply.map_err(text)?)));
         // The last item, so that the caller does not mistake the end for success.
-        let end = stream::once(async move {
-            refused.lock().unwrap_or_else(PoisonError::into_inner).take().map(Err)
-        });
+        let end = stream::once(async move { refused.lock().take().map(Err) });
         replies.chain(end.filter_map(std::future::ready)).boxed()
     }
 

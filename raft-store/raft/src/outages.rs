@@ -3,8 +3,8 @@
 
 use crate::transport::Lane;
 use quorate_seams::Moment;
+use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Directives for `tracing_subscriber::EnvFilter` that leave out what openraft logs about every
@@ -34,7 +34,7 @@ impl Outages {
     /// Records a failed call. Returns how long the outage has lasted if a line is due.
     pub(crate) fn failure(&self, member: u64, lane: Lane, now: Moment) -> Option<Duration> {
         let new = Outage { first: now, last: now, due: now + FIRST };
-        let mut outages = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut outages = self.0.lock();
         let outage = outages.entry((member, lane)).or_insert(new);
         // Followers call nobody, so they do not see an outage end.
         if now - outage.last > AGAIN {
@@ -49,7 +49,7 @@ impl Outages {
 
     /// Records a successful call.
     pub(crate) fn end(&self, member: u64, lane: Lane) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&(member, lane));
+        self.0.lock().remove(&(member, lane));
     }
 }
 

@@ -11,9 +11,9 @@
 //! Invariant: a reply counts for the request that it answers, never for a later one.
 
 use crate::types::Membership;
+use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use tokio::sync::Notify;
 
 /// The number of a request or a read: whatever begins later has a greater one.
@@ -37,7 +37,7 @@ impl QuorumAcks {
 
     /// Records that a member has accepted a request: at that moment, it knew of no newer leader.
     pub(crate) fn record(&self, member: u64, request: SequenceNumber) {
-        let mut accepted = self.accepted.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut accepted = self.accepted.lock();
         let newest = accepted.entry(member).or_default();
         *newest = request.max(*newest);
         drop(accepted);
@@ -63,7 +63,7 @@ impl QuorumAcks {
 
     /// In joint consensus, both a majority of the old voters and one of the new voters are needed.
     fn has_majority_since(&self, since: SequenceNumber, own: u64, members: &Membership) -> bool {
-        let accepted = self.accepted.lock().unwrap_or_else(PoisonError::into_inner);
+        let accepted = self.accepted.lock();
         let follows =
             |id: &&u64| **id == own || accepted.get(*id).is_some_and(|last| *last > since);
         let groups = members.get_joint_config();

@@ -28,10 +28,10 @@ use openraft::StorageHelper;
 use quorate_log::RaftLog;
 use quorate_mvcc::Applied;
 use quorate_seams::bug;
+use quorate_seams::sync::Mutex;
 use quorate_types::MemberId;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
 
 /// How much a log holds durably. For a given log, this never decreases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,7 +74,7 @@ impl RollbackDetector {
         if incarnation == 0 {
             return;
         }
-        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.0.lock();
         let known = seen.entry(member).or_insert((incarnation, progress));
         if known.0 != incarnation || known.1 < progress {
             *known = (incarnation, progress);
@@ -89,7 +89,7 @@ impl RollbackDetector {
 
     /// The highest progress that was recorded for a member's log.
     pub(crate) fn seen(&self, member: u64, incarnation: u64) -> Option<LogProgress> {
-        let seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let seen = self.0.lock();
         seen.get(&member).filter(|(known, _)| *known == incarnation).map(|(_, progress)| *progress)
     }
 }

@@ -100,9 +100,10 @@ mod tests {
     use futures::FutureExt;
     use futures::future::join;
     use quorate_seams::ManualClock;
+    use quorate_seams::sync::Mutex;
     use quorate_types::LogIndex;
+    use std::sync::Arc;
     use std::sync::atomic::{AtomicU64, Ordering};
-    use std::sync::{Arc, Mutex};
     use std::time::Duration;
 
     #[tokio::test]
@@ -143,10 +144,10 @@ mod tests {
         let (reads, drive) = SharedRequest::new(ManualClock::new(), move || {
             let number = count.fetch_add(1, Ordering::Relaxed) + 1;
             let (open, opened) = oneshot::channel::<()>();
-            doors.lock().unwrap().push(open);
+            doors.lock().push(open);
             opened.map(move |_| Some(Ok(LogIndex(number))))
         });
-        let open = |number: usize| gates.lock().unwrap().remove(number).send(()).unwrap();
+        let open = |number: usize| gates.lock().remove(number).send(()).unwrap();
         let play = async {
             let late = Monotonic(Duration::from_secs(1));
             let first = reads.get(late);

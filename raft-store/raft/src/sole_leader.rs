@@ -10,9 +10,9 @@
 
 use crate::types::{Membership, Vote};
 use quorate_seams::bug;
+use quorate_seams::sync::Mutex;
 use quorate_types::Term;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 /// See the module.
 #[derive(Debug)]
@@ -81,7 +81,7 @@ impl SoleLeader {
     }
 
     fn learn(&self, change: impl FnOnce(&mut Known)) {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         change(&mut known);
         let Known { is_alone, leads, caught_up } = *known;
         let term = if is_alone && leads == caught_up { leads } else { 0 };

@@ -9,8 +9,9 @@ use crate::attempt::Attempt;
 use crate::proposal_queue::{Answer, Proposer};
 use quorate_mvcc::Reply;
 use quorate_seams::Monotonic;
+use quorate_seams::sync::Mutex;
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 /// See the module.
 pub(crate) struct Waiting {
@@ -64,7 +65,7 @@ impl Waiting {
     }
 
     fn lock(&self) -> MutexGuard<'_, VecDeque<Proposer>> {
-        self.proposers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.proposers.lock()
     }
 }
 

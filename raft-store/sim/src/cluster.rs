@@ -8,6 +8,7 @@ use quorate_log::{Identity, RaftLog};
 use quorate_member::MemberStore;
 use quorate_mvcc::{MemoryDb, Mvcc};
 use quorate_raft::{Parts, Retention};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{
     Control, Crash, Host, Random, Seams, SharedClock, SharedDisk, SharedRandom, SimDisk,
 };
@@ -16,7 +17,7 @@ use quorate_types::{ClusterId, LogIndex, MemberId, Term};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 const CLUSTER: ClusterId = ClusterId(7);
 
@@ -134,7 +135,7 @@ impl Cluster {
     }
 
     pub(crate) fn nodes(&self) -> MutexGuard<'_, BTreeMap<MemberId, Node>> {
-        self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.nodes.lock()
     }
 
     /// All members that have not been removed.
@@ -354,7 +355,7 @@ impl Cluster {
     }
 
     fn led(&self, term: Term, leader: MemberId, seen_by: MemberId) {
-        let mut leaders = self.leaders.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut leaders = self.leaders.lock();
         let first = *leaders.entry(term).or_insert(leader);
         drop(leaders);
         if first != leader {
@@ -382,7 +383,7 @@ impl Cluster {
 
     /// The number of terms that had a leader.
     pub(crate) fn terms(&self) -> usize {
-        self.leaders.lock().unwrap_or_else(PoisonError::into_inner).len()
+        self.leaders.lock().len()
     }
 
     fn gave_up(self: &Arc<Self>, id: MemberId, reason: &str) {

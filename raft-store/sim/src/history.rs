@@ -1,10 +1,11 @@
 //! The history of a run: requests and responses of all clients, in one total order.
 
 use bytes::Bytes;
+use quorate_seams::sync::Mutex;
 use quorate_store::{Error, Event, KeyRange, RangeRequest, RangeResponse, Txn, TxnResponse};
 use quorate_types::{LeaseId, MemberId, Revision};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 /// A position in the total order of everything that clients have sent and received.
@@ -96,7 +97,7 @@ pub(crate) struct History(Arc<Mutex<Recorded>>);
 
 impl History {
     pub(crate) fn lock(&self) -> MutexGuard<'_, Recorded> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Records a request, and returns the number of the operation.
@@ -153,17 +154,17 @@ pub(crate) struct Findings(Arc<Mutex<Vec<String>>>);
 impl Findings {
     /// Records a violation, up to a limit.
     pub(crate) fn violation(&self, text: String) {
-        let mut found = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut found = self.0.lock();
         if found.len() < 40 {
             found.push(text);
         }
     }
 
     pub(crate) fn any(&self) -> bool {
-        !self.0.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
+        !self.0.lock().is_empty()
     }
 
     pub(crate) fn take(&self) -> Vec<String> {
-        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.0.lock())
     }
 }

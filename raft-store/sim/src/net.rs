@@ -11,11 +11,12 @@ mod transport;
 pub(crate) use transport::SimTransport;
 
 use quorate_raft::{Inbound, Peer};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Control, Host, SharedClock, SharedRandom};
 use quorate_types::MemberId;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 /// The host of a member.
@@ -72,7 +73,7 @@ impl Net {
     }
 
     fn lock(&self) -> MutexGuard<'_, NetworkState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Connects a member to the network.

@@ -13,12 +13,13 @@ use futures::future::{BoxFuture, Either, select};
 use futures::stream::BoxStream;
 use futures::{FutureExt, Stream, StreamExt};
 use quorate_raft::{CallError, ClusterMember, Lane, Method, Peer, Transport, decode_description};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, timeout};
 use quorate_types::{ClusterId, MemberId};
 use std::collections::{BTreeMap, HashMap};
 use std::error::Error as _;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -87,7 +88,7 @@ impl GrpcTransport {
     /// it have ended.
     pub fn disconnect(&self) {
         self.ended.send_replace(());
-        self.links.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.links.lock().clear();
     }
 
     /// Completes with the next [`GrpcTransport::disconnect`].
@@ -122,7 +123,7 @@ impl GrpcTransport {
     }
 
     fn client(&self, to: &Peer) -> Result<Client, CallError> {
-        let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut links = self.links.lock();
         let channel = match links.get(&(to.id, to.lane)) {
             Some((addr, channel)) if *addr == to.addr => channel.clone(),
             _ => {
@@ -273,14 +274,14 @@ impl Transport for GrpcTransport {
     }
 
     fn address(&self, to: &Peer) -> String {
-        let addresses = self.addresses.lock().unwrap_or_else(PoisonError::into_inner);
+        let addresses = self.addresses.lock();
         addresses.get(&to.id).unwrap_or(&to.addr).clone()
     }
 
     async fn relocate(&self, to: &Peer, limit: Duration) -> Result<(), CallError> {
         let client = PeerClient::new(self.connect(to)?);
         self.ask(client, to, Method::Hello, Bytes::new(), limit).await?;
-        let mut addresses = self.addresses.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut addresses = self.addresses.lock();
         addresses.insert(to.id, to.addr.clone());
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Sends requests to one of several servers, with failover.
 
-use crate::connection::{Connection, Sender, Sent};
+use crate::connection::{self, Connection, Sender, Sent};
 use crate::{Call, ClientIdentity, ClientOptions, OptionsError, Trust};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Collected, Full};
@@ -69,7 +69,7 @@ struct PooledConnection {
     load: Arc<()>,
     /// How often the client's certificate had changed when the connection was opened.
     identity: u64,
-    _runs: Task<()>,
+    _runs: Task<hyper::Result<()>>,
 }
 
 /// One request's share of a connection.
@@ -84,7 +84,7 @@ struct Slot {
 #[derive(Debug)]
 pub(crate) struct ConnectionGuard {
     _load: Option<Arc<()>>,
-    _runs: Option<Task<()>>,
+    _runs: Option<Task<hyper::Result<()>>>,
 }
 
 /// A response whose body has not been read yet.
@@ -197,7 +197,7 @@ impl Channel {
         let options = &self.shared.options;
         let server = &options.servers[at];
         let sent = Sent { name: &options.name, token: options.token.as_ref() };
-        let asked = sender.ask(server, call, &sent);
+        let asked = connection::send(&mut sender, server, call, &sent);
         let lost = |reason: String, sent| Unanswered { server: server.to_string(), reason, sent };
         let outcome = match timeout(&*self.shared.clock, call.timeout, asked).await {
             Some(Ok(response)) => Ok(Answer { response, guard }),
@@ -219,7 +219,7 @@ impl Channel {
             return Ok(slot);
         }
         let server = &self.shared.options.servers[state.at];
-        let opened = Connection::open(server, self.shared.tls.clone());
+        let opened = connection::open(server, self.shared.tls.clone());
         let reason = match timeout(&*self.shared.clock, CONNECT, opened).await {
             Some(Ok(connection)) => return Ok(state.insert(connection, identity)),
             Some(Err(error)) => error.to_string(),
@@ -269,15 +269,15 @@ impl State {
         Some(Slot {
             server: self.at,
             generation: self.generation,
-            sender: Sender::Many(open.sender.clone()),
+            sender: Sender::Http2(open.sender.clone()),
             guard: ConnectionGuard { _load: Some(Arc::clone(&open.load)), _runs: None },
         })
     }
 
-    fn insert(&mut self, Connection { sender, runs }: Connection, identity: u64) -> Slot {
+    fn insert(&mut self, Connection { sender, task: runs, .. }: Connection, identity: u64) -> Slot {
         let guard = match &sender {
-            Sender::One(_) => ConnectionGuard { _load: None, _runs: Some(runs) },
-            Sender::Many(sender) => {
+            Sender::Http1(_) => ConnectionGuard { _load: None, _runs: Some(runs) },
+            Sender::Http2(sender) => {
                 let load = Arc::default();
                 let guard = ConnectionGuard { _load: Some(Arc::clone(&load)), _runs: None };
                 self.pool.push(PooledConnection {

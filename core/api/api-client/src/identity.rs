@@ -1,13 +1,14 @@
 //! The client's certificate.
 
 use crate::OptionsError;
+use quorate_seams::sync::RwLock;
 use rustls::client::{ResolvesClientCert, Resumption};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, SignatureScheme};
 use std::fmt;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 /// A client certificate that can be replaced at any time: the next request uses the new one, and
 /// requests in progress continue. Clones share the certificate.
@@ -46,7 +47,7 @@ impl ClientIdentity {
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|error| fault(&error))?;
         let certified = CertifiedKey::from_der(chain, key, &quorate_tls::provider());
         let certified = certified.map_err(|error| fault(&error))?;
-        let mut shown = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut shown = self.0.write();
         shown.certificate = Some(Arc::new(certified));
         shown.changes += 1;
         Ok(())
@@ -54,7 +55,7 @@ impl ClientIdentity {
 
     /// How often the certificate has changed. A connection keeps the one with which it was opened.
     pub(crate) fn changes(&self) -> u64 {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).changes
+        self.0.read().changes
     }
 
     /// Makes new connections use this certificate.
@@ -65,7 +66,7 @@ impl ClientIdentity {
     }
 
     fn certificate(&self) -> Option<Arc<CertifiedKey>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).certificate.clone()
+        self.0.read().certificate.clone()
     }
 }
 

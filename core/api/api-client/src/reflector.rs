@@ -2,11 +2,12 @@
 
 use crate::{Client, Selection, Watch, WatchEvent};
 use quorate_resources::{Error, Object, ObjectList};
+use quorate_seams::Backoff;
 use quorate_types::Revision;
 use std::time::Duration;
 
 /// The shortest and the longest wait before a retry.
-const RETRY: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(2));
+const RETRY: Backoff = Backoff { base: Duration::from_millis(20), limit: Duration::from_secs(2) };
 
 /// What a reflector reports.
 #[derive(Clone, Debug, PartialEq)]
@@ -36,7 +37,7 @@ impl Reflector {
     /// A reflector that sends its first request in [`Reflector::next`].
     #[must_use]
     pub fn new(client: Client, selection: Selection) -> Self {
-        Self { client, selection, told: None, watch: None, wait: RETRY.0 }
+        Self { client, selection, told: None, watch: None, wait: RETRY.base }
     }
 
     /// Waits for the next change, however long it takes. Dropping the future loses nothing.
@@ -44,10 +45,10 @@ impl Reflector {
         loop {
             match self.step().await {
                 Ok(Some(news)) => {
-                    self.wait = RETRY.0;
+                    self.wait = RETRY.base;
                     return news;
                 }
-                Ok(None) if self.watch.is_some() => self.wait = RETRY.0,
+                Ok(None) if self.watch.is_some() => self.wait = RETRY.base,
                 // A server may end every watch at once, for example because it has no leader.
                 Ok(None) => self.back_off().await,
                 Err(Error::Store(quorate_store::Error::Compacted { .. })) => {
@@ -65,7 +66,7 @@ impl Reflector {
 
     async fn back_off(&mut self) {
         self.client.channel().clock().sleep(self.wait).await;
-        self.wait = self.wait.saturating_mul(2).min(RETRY.1);
+        self.wait = RETRY.after(self.wait);
     }
 
     async fn step(&mut self) -> Result<Option<Reflected>, Error> {

@@ -4,22 +4,15 @@
 //! enough for a command line and as secure as the certificate itself.
 
 use crate::OptionsError;
-use rustls::client::WebPkiServerVerifier;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use quorate_tls::{HTTP1, HTTP2, ca_verifier, client_config, roots_in_pem};
+use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::ring::cipher_suite::TLS13_AES_128_GCM_SHA256;
-use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
-    SupportedCipherSuite,
-};
+use rustls::{CertificateError, ClientConfig, Error, RootCertStore, SupportedCipherSuite};
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
-
-/// The HTTP versions to negotiate, the preferred one first.
-const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
 /// Which server certificates are trusted.
 #[derive(Clone, Debug)]
@@ -81,24 +74,15 @@ impl FromStr for Fingerprint {
 impl Trust {
     /// The TLS configuration of a client.
     pub(crate) fn config(&self) -> Result<ClientConfig, OptionsError> {
-        let provider = quorate_tls::provider();
         let fault = |error: &dyn fmt::Display| OptionsError::Trust(error.to_string());
-        let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
-            .with_safe_default_protocol_versions()
-            .map_err(|error| fault(&error))?;
-        let mut config = match self {
+        let verifier: Arc<dyn ServerCertVerifier> = match self {
             Self::Authority(text) => {
-                let roots = quorate_tls::roots_in_pem(text.as_bytes());
-                let roots = roots.map_err(|error| fault(&error))?;
-                builder.with_root_certificates(roots).with_no_client_auth()
+                let roots = roots_in_pem(text.as_bytes()).map_err(|error| fault(&error))?;
+                ca_verifier(roots).map_err(|error| fault(&error))?
             }
-            Self::Certificate(known) => builder
-                .dangerous()
-                .with_custom_certificate_verifier(Arc::new(Known { known: *known, provider }))
-                .with_no_client_auth(),
+            Self::Certificate(known) => Arc::new(Known { known: *known }),
         };
-        config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).to_vec();
-        Ok(config)
+        client_config(verifier, &[HTTP2, HTTP1]).map_err(|error| fault(&error))
     }
 }
 
@@ -106,7 +90,6 @@ impl Trust {
 #[derive(Debug)]
 struct Known {
     known: Fingerprint,
-    provider: Arc<CryptoProvider>,
 }
 
 impl ServerCertVerifier for Known {
@@ -125,35 +108,10 @@ impl ServerCertVerifier for Known {
         let authority = authority.ok_or(CertificateError::UnknownIssuer)?;
         let mut roots = RootCertStore::empty();
         roots.add(authority.clone().into_owned())?;
-        let provider = Arc::clone(&self.provider);
-        let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider).build();
-        let verifier = verifier.map_err(|error| Error::General(error.to_string()))?;
-        verifier.verify_server_cert(own, others, name, ocsp, now)
+        ca_verifier(roots)?.verify_server_cert(own, others, name, ocsp, now)
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls12_signature(message, certificate, signed, algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls13_signature(message, certificate, signed, algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
-    }
+    quorate_tls::signature_methods!();
 }
 
 #[cfg(test)]

@@ -44,9 +44,10 @@ async fn lost(mut status: watch::Receiver<Status>, term: Term) {
 mod tests {
     use super::*;
     use crate::testing::{LIMIT, World};
+    use quorate_seams::sync::Mutex;
     use quorate_seams::timeout;
     use quorate_store::MemoryStore;
-    use std::sync::{Arc, Mutex};
+    use std::sync::Arc;
 
     #[tokio::test]
     async fn while_leading_runs_once_per_term() {
@@ -55,12 +56,12 @@ mod tests {
         let seen = Arc::clone(&terms);
         let store: SharedStore = world.store.clone();
         let _task = while_leading(store, move |term| {
-            seen.lock().unwrap().push(term);
+            seen.lock().push(term);
             async {}
         });
         let reach = async |count: usize| {
             let reached = async {
-                while terms.lock().unwrap().len() < count {
+                while terms.lock().len() < count {
                     tokio::task::yield_now().await;
                 }
             };
@@ -73,6 +74,6 @@ mod tests {
         }
         world.store.set_leadership(Some(MemoryStore::MEMBER), Term(3));
         reach(2).await;
-        assert_eq!(*terms.lock().unwrap(), [Term(1), Term(3)]);
+        assert_eq!(*terms.lock(), [Term(1), Term(3)]);
     }
 }

@@ -35,7 +35,6 @@
 //! }
 //! ```
 
-mod backoff;
 mod cache;
 mod context;
 mod error;
@@ -52,7 +51,6 @@ mod snapshot;
 mod testing;
 mod watch;
 
-pub use backoff::Backoff;
 pub use cache::{Cache, CacheBuilder, Changes, Feeder, SyncingCache, Update};
 pub use context::Context;
 pub use error::Error;
@@ -63,6 +61,7 @@ pub use event_recorder::EventRecorder;
 #[expect(deprecated, reason = "the former names stay usable")]
 pub use event_recorder::{News, Recorder};
 pub use leading::while_leading;
+pub use quorate_seams::Backoff;
 pub use reconciler::{Next, Reconciler};
 pub use runtime::{Running, Runtime, RuntimeBuilder, RuntimeMetrics};
 pub use snapshot::{CacheChange, Snapshot};

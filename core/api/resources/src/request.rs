@@ -1,8 +1,9 @@
 //! The API request behind a write, for admission plugins that call webhooks.
 
+use quorate_seams::sync::Mutex;
 use serde_json::Value;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// A request that writes objects.
 #[derive(Clone, Default)]
@@ -26,7 +27,7 @@ impl Request {
 
     /// Adds a warning to the response, unless it has the same one already.
     pub fn warn(&self, text: String) {
-        let mut warnings = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut warnings = self.warnings.lock();
         if !warnings.contains(&text) {
             warnings.push(text);
         }
@@ -35,7 +36,7 @@ impl Request {
     /// The warnings for the response.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
-        self.warnings.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.warnings.lock().clone()
     }
 }
 

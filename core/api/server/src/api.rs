@@ -29,11 +29,12 @@ use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, Version};
 use quorate_resources::Objects;
 use quorate_seams::SharedClock;
+use quorate_seams::sync::RwLock;
 use serde_json::json;
 use std::fmt;
 use std::net::IpAddr;
 use std::num::NonZero;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The minor version of Kubernetes whose API this is.
@@ -466,14 +467,14 @@ impl Api {
     }
 
     fn served(&self) -> Served {
-        self.inner.served.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.inner.served.read().clone()
     }
 
     /// The kinds that are served now, updated if CustomResourceDefinitions have changed since the last request.
     async fn current(&self) -> Result<Served, Failure> {
         let served = self.served();
         let Some(renewed) = served.renewed(&self.inner.objects).await? else { return Ok(served) };
-        let mut place = self.inner.served.write().unwrap_or_else(PoisonError::into_inner);
+        let mut place = self.inner.served.write();
         place.clone_from(&renewed);
         Ok(renewed)
     }

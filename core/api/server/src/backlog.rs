@@ -19,11 +19,12 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Frame, SizeHint};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -125,11 +126,11 @@ impl Backlog {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, Held> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+        self.held.lock()
     }
 
     fn rate_limit(&self) -> MutexGuard<'_, RateLimit> {
-        self.rate_limit.lock().unwrap_or_else(PoisonError::into_inner)
+        self.rate_limit.lock()
     }
 }
 

@@ -9,9 +9,10 @@ use futures::stream::{Stream, StreamExt, once};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::Response;
+use quorate_seams::sync::Mutex;
 use std::future::ready;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 /// The body that is sent.
 pub(crate) type SentBody = UnsyncBoxBody<Bytes, io::Error>;
@@ -39,7 +40,7 @@ pub(crate) struct BodyError(Arc<Mutex<Option<io::Error>>>);
 
 impl BodyError {
     fn lock(&self) -> MutexGuard<'_, Option<io::Error>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(crate) fn is_recorded(&self) -> bool {

@@ -8,8 +8,9 @@
 //! most connections loses the one that has been idle for longest.
 
 use crate::backlog::Client;
+use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 
 /// All open connections. Clones share them.
@@ -37,10 +38,6 @@ pub(crate) struct ConnectionPermit {
     _permit: OwnedSemaphorePermit,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Taken {
     fn add(&mut self, client: Client) -> Row {
         let (user, number) = (Arc::clone(client.user()), self.next);
@@ -61,13 +58,13 @@ impl Taken {
 impl ConnectionTable {
     /// Adds a new connection.
     pub(crate) fn insert(&self, client: Client, permit: OwnedSemaphorePermit) -> ConnectionPermit {
-        let row = Mutex::new(lock(&self.0).add(client.clone()));
+        let row = Mutex::new(self.0.lock().add(client.clone()));
         ConnectionPermit { table: self.clone(), client, row, _permit: permit }
     }
 
     /// Closes one connection if a user has too many of this limit.
     pub(crate) fn disconnect_one(&self, places: usize) {
-        let mut taken = lock(&self.0);
+        let mut taken = self.0.lock();
         let Some(own) = taken.users.values_mut().max_by_key(|own| own.len()) else { return };
         if own.len() > (places / 10).max(1)
             && let Some((_, client)) = own.pop_first()
@@ -80,8 +77,8 @@ impl ConnectionTable {
 impl ConnectionPermit {
     /// Records a response on the connection; its user is known by now.
     pub(crate) fn touch(&self, client: &Client) {
-        let mut row = lock(&self.row);
-        let mut taken = lock(&self.table.0);
+        let mut row = self.row.lock();
+        let mut taken = self.table.0.lock();
         taken.remove(&row);
         *row = taken.add(client.clone());
     }
@@ -94,8 +91,8 @@ impl ConnectionPermit {
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        let row = self.row.get_mut().unwrap_or_else(PoisonError::into_inner);
-        lock(&self.table.0).remove(row);
+        let row = self.row.get_mut();
+        self.table.0.lock().remove(row);
     }
 }
 
@@ -136,7 +133,7 @@ mod tests {
         table.disconnect_one(5);
         assert!(!is_cut(&many[0].0) && !is_cut(&alice.0));
         drop((alice, many));
-        assert!(lock(&table.0).users.is_empty());
+        assert!(table.0.lock().users.is_empty());
         assert_eq!(places.available_permits(), 5);
     }
 }

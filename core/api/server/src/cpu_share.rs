@@ -9,10 +9,11 @@
 
 use crate::wakeups::Wakeups;
 use futures::future::{BoxFuture, FutureExt};
+use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::num::NonZero;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 use tokio::sync::{MutexGuard, OwnedSemaphorePermit, Semaphore};
 
@@ -69,7 +70,7 @@ impl CpuShares {
 
     /// A user's share.
     pub(crate) fn of(&self, user: &Arc<str>) -> CpuShare {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         if let Some(permits) = known.users.get(user).and_then(Weak::upgrade) {
             return CpuShare(permits);
         }
@@ -165,7 +166,7 @@ mod tests {
         for number in 0..10 * FEW {
             shares.of(&number.to_string().into());
         }
-        assert!(shares.known.lock().unwrap().users.len() <= FEW);
+        assert!(shares.known.lock().users.len() <= FEW);
         assert!(Arc::ptr_eq(&stays.0, &shares.of(&"alice".into()).0));
     }
 }

@@ -7,8 +7,9 @@ use crate::failure::Failure;
 use crate::large_body::LARGE_BYTES;
 use bytes::Bytes;
 use hyper::Method;
+use quorate_seams::sync::Mutex;
 use serde_json::Value;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// The decoded body of a request, if it was large and has not been taken yet. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -34,13 +35,13 @@ impl DecodedBody {
 
     /// A copy of the decoded body, for code that inspects it before the request is handled.
     pub(crate) fn copy(&self) -> Option<Value> {
-        let content = self.0.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner);
+        let content = self.0.as_ref()?.lock();
         content.as_ref()?.as_ref().ok().cloned()
     }
 
     /// Takes the decoded body; `None` if it was taken before.
     pub(crate) fn take(&self) -> Option<Decoded> {
-        self.0.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.0.as_ref()?.lock().take()
     }
 }
 

@@ -7,9 +7,10 @@
 //! Invariants: a user gets another permit only while more are free than it holds; a permit is never lost, whatever
 //! happens to the request that holds it or waits for it; requests of one user stay in order.
 
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, timeout};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -93,7 +94,7 @@ impl FairSemaphore {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn permit(&self, user: &str) -> Permit {
@@ -181,12 +182,12 @@ pub(crate) struct SharedPermit(Arc<Mutex<Option<Permit>>>);
 impl SharedPermit {
     /// Stores the permit.
     pub(crate) fn set(&self, permit: Option<Permit>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = permit;
+        *self.0.lock() = permit;
     }
 
     /// Releases the permit.
     pub(crate) fn release(&self) {
-        let permit = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let permit = self.0.lock().take();
         drop(permit);
     }
 }

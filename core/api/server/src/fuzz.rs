@@ -254,13 +254,9 @@ pub fn websocket(data: &[u8]) {
 }
 
 #[cfg(test)]
-#[path = "../../../../fuzz/seeded.rs"]
-mod seeded;
-
-#[cfg(test)]
 mod tests {
-    use super::seeded::feed;
     use super::*;
+    use quorate_test_support::fuzz::feed;
 
     /// Pieces of JSON, and of Kubernetes' patches and objects.
     const JSON: &[&str] = &[

@@ -2,9 +2,10 @@
 
 use crate::range_watcher::RangeWatcher;
 use quorate_resources::Error;
+use quorate_seams::sync::Mutex;
 use quorate_store::{Consistency, KeyRange, RangeRequest, SharedStore, Sort, SortTarget};
 use quorate_types::Revision;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 /// The number of objects in a range of keys, and the revision of their last change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,7 +29,7 @@ impl RangeVersionCache {
     }
 
     fn latest(&self) -> MutexGuard<'_, (Revision, RangeVersion)> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+        self.latest.lock()
     }
 
     /// The current version, as this server's member of the store knows it.

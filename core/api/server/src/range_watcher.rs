@@ -8,12 +8,13 @@
 //! its status may be stale, so a change takes effect as soon as its event arrives.
 
 use futures::{FutureExt, StreamExt};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Task, spawn};
 use quorate_store::{KeyRange, ProgressBell, SharedStore, WatchRequest, WatchStream};
 use quorate_types::Revision;
 use std::fmt;
+use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// A range of keys in a store.
 #[derive(Debug)]
@@ -61,7 +62,7 @@ impl RangeWatcher {
     }
 
     fn lock(&self) -> MutexGuard<'_, Watch> {
-        self.watch.lock().unwrap_or_else(PoisonError::into_inner)
+        self.watch.lock()
     }
 
     /// Whether the store is remote, so that its latest changes may be unknown here.

@@ -6,17 +6,14 @@
 //! key of its certificate.
 
 use crate::access::{CertificateError, verifier};
-use rustls::client::danger::HandshakeSignatureValid;
+use quorate_seams::sync::RwLock;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{
-    DigitallySignedStruct, DistinguishedName, Error, ServerConfig, ServerConnection,
-    SignatureScheme,
-};
+use rustls::{DistinguishedName, Error, ServerConfig, ServerConnection};
 use std::fmt;
 use std::io;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use thiserror::Error as ThisError;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
@@ -74,8 +71,7 @@ impl ServerTls {
         let chain = chain.map_err(|error| fault("certificate")(error.to_string()))?;
         let key = PrivateKeyDer::from_pem_slice(key);
         let key = key.map_err(|error| fault("key")(error.to_string()))?;
-        let builder = ServerConfig::builder_with_provider(quorate_tls::provider())
-            .with_safe_default_protocol_versions()
+        let builder = quorate_tls::server_builder()
             .map_err(|error| fault("TLS version")(error.to_string()))?;
         let builder = match client_authorities {
             None => builder.with_no_client_auth(),
@@ -92,11 +88,11 @@ impl ServerTls {
     /// Uses the certificate and settings of `next` for new connections, also in servers that already run.
     pub fn replace(&self, next: &Self) {
         let next = next.config();
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = next;
+        *self.0.write() = next;
     }
 
     fn config(&self) -> Arc<ServerConfig> {
-        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.0.read())
     }
 
     /// Performs the handshake.
@@ -143,27 +139,7 @@ impl ClientCertVerifier for AcceptAnyClientCertificate {
         Ok(ClientCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls12_signature(message, certificate, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls13_signature(message, certificate, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_verify_schemes()
-    }
+    quorate_tls::signature_methods!();
 }
 
 #[cfg(test)]

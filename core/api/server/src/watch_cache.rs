@@ -6,9 +6,10 @@
 
 use bytes::Bytes;
 use quorate_resources::{KindInfo, Object, write_stored};
+use quorate_seams::sync::Mutex;
 use quorate_store::{Event, EventKind, KeyValue};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 /// The most changes that are kept.
 const MOST: usize = 64;
@@ -49,7 +50,7 @@ pub(crate) struct CachedEvent {
 impl WatchCache {
     /// The change of an event, shared by all watches that ask for it soon.
     pub(crate) fn of(&self, event: &Event) -> Arc<CachedEvent> {
-        let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.0.lock();
         if let Some(known) = recent.iter().rev().find(|change| change.is_of(event)) {
             return Arc::clone(known);
         }
@@ -217,7 +218,7 @@ mod tests {
     #[test]
     fn no_more_is_kept_than_the_latest_or_a_few_short_ones() {
         let changes = WatchCache::default();
-        let kept = |changes: &WatchCache| changes.0.lock().unwrap().len();
+        let kept = |changes: &WatchCache| changes.0.lock().len();
         for revision in 1..=100 {
             changes.of(&put(revision, "short"));
         }

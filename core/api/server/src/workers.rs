@@ -10,8 +10,9 @@
 #[cfg(target_os = "linux")]
 use crate::time_slice::{self, lengthened};
 use quorate_seams::Thread;
+use quorate_seams::sync::Mutex;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::mpsc::error::SendError;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -60,7 +61,7 @@ impl Workers {
 
     /// Passes a job to the threads. Returns it if there are none and none can be started.
     fn give(&self, job: Job) -> Option<Job> {
-        let mut jobs = self.jobs.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut jobs = self.jobs.lock();
         let is_first = jobs.is_none();
         let SendError(job) = match &*jobs {
             Some(jobs) => jobs.send(job).err()?,

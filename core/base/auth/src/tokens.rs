@@ -8,10 +8,10 @@
 //! A token consists of its secret part, a dot, and the index of the log entry that assigned it, so a
 //! member that has not applied that entry yet knows that it has to wait.
 
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, Random, SharedClock};
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// How long a token stays valid after its last use.
@@ -118,7 +118,7 @@ impl SimpleTokens {
     }
 
     fn table(&self) -> std::sync::MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock()
     }
 }
 

@@ -3,6 +3,11 @@
 //! The code that does the work only counts, which costs next to nothing. The program decides
 //! whether progress is shown: see [`show_progress`].
 
+#![allow(
+    clippy::disallowed_methods,
+    reason = "WebAssembly guests use this crate, so it has no seams"
+)]
+
 use std::fmt::Write as _;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};

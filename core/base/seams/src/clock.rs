@@ -1,11 +1,12 @@
 //! Time: monotonic time for durations and deadlines, wall time only for timestamps that people
 //! read.
 
+use crate::sync::Mutex;
 use futures::future::BoxFuture;
 use std::fmt;
 use std::future::Future;
 use std::ops::{Add, Sub};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::oneshot;
 
@@ -154,7 +155,7 @@ impl ManualClock {
 
     /// Moves time forward and wakes every sleeper whose deadline has come.
     pub fn advance(&self, by: Duration) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         state.now = state.now.saturating_add(by);
         let now = Monotonic(state.now);
         let (mut due, rest): (Vec<_>, Vec<_>) =
@@ -171,7 +172,7 @@ impl ManualClock {
     /// The earliest deadline of all sleepers; a driver of virtual time can jump to it.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Monotonic> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         state.sleepers.retain(|(_, wake)| !wake.is_closed());
         state.sleepers.iter().map(|(deadline, _)| *deadline).min()
     }
@@ -179,16 +180,16 @@ impl ManualClock {
 
 impl Clock for ManualClock {
     fn now(&self) -> Monotonic {
-        Monotonic(self.state.lock().unwrap_or_else(PoisonError::into_inner).now)
+        Monotonic(self.state.lock().now)
     }
 
     fn wall(&self) -> WallTime {
-        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.state.lock();
         WallTime(state.wall_offset.saturating_add(state.now))
     }
 
     fn sleep_until(&self, deadline: Monotonic) -> BoxFuture<'static, ()> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         if deadline.0 <= state.now {
             return Box::pin(std::future::ready(()));
         }

@@ -16,6 +16,7 @@
 //! assert_eq!(clock.now() - before, Duration::from_secs(3600));
 //! ```
 
+mod backoff;
 mod clock;
 pub mod disk;
 mod moment;
@@ -23,10 +24,12 @@ mod mutant;
 mod ports;
 mod random;
 mod runtime_clock;
+pub mod sync;
 mod task;
 mod thread;
 mod world;
 
+pub use backoff::Backoff;
 pub use clock::{Clock, ManualClock, Monotonic, SharedClock, SystemClock, WallTime, timeout};
 pub use disk::{Crash, Disk, DiskFile, OsDisk, SharedDisk, SimDisk};
 pub use moment::{Moment, Sleep, entropy, sleep_until};

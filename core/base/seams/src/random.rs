@@ -1,10 +1,11 @@
 //! Randomness: the machine's entropy in production, a seed in tests and simulation.
 
+use crate::sync::Mutex;
 use rustix::io::Errno;
 use rustix::rand::{GetRandomFlags, getrandom};
 use std::cell::RefCell;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// A source of random numbers.
 pub trait Random: Send + Sync + fmt::Debug + 'static {
@@ -90,7 +91,7 @@ impl SeededRandom {
 
 impl Random for SeededRandom {
     fn next_u64(&self) -> u64 {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = *state;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -1,12 +1,12 @@
 //! Tasks that live no longer than their owner.
 
+use crate::sync::Mutex;
 use crate::world::{self, WorldHandle, WorldSleep};
 use std::cell::Cell;
 use std::fmt;
 use std::future::Future;
 use std::panic::resume_unwind;
 use std::pin::Pin;
-use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use thiserror::Error;
@@ -217,7 +217,7 @@ impl TaskSet {
 
     /// Starts a task in the set.
     pub fn spawn(&self, future: impl Future<Output = ()> + Send + 'static) {
-        let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tasks = self.tasks.lock();
         if tasks.running.len() >= tasks.tidy_at {
             tasks.running.retain(|task| !task.is_finished());
             tasks.tidy_at = (2 * tasks.running.len()).max(64);
@@ -227,7 +227,7 @@ impl TaskSet {
 
     /// Stops every task and waits until none runs any more.
     pub async fn stop(&self) {
-        let tasks = std::mem::take(&mut *self.tasks.lock().unwrap_or_else(PoisonError::into_inner));
+        let tasks = std::mem::take(&mut *self.tasks.lock());
         for task in tasks.running {
             task.stop().await;
         }

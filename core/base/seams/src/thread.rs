@@ -3,6 +3,7 @@
 //! Invariant: the future blocks only in disk calls and awaits only messages of other threads. In a
 //! world it is a task, which waits for the host's latency of blocking work each time it is woken.
 
+use crate::sync::Mutex;
 use crate::task::{Detached, blocking_takes_time, spawn_detached};
 use crate::world;
 use futures::future::BoxFuture;
@@ -10,7 +11,7 @@ use std::fmt;
 use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread;
 use std::time::Duration;
@@ -49,7 +50,7 @@ impl Thread {
     pub fn join(&self) {
         match &self.0 {
             Runs::Machine { id, handle } => {
-                let mut handle = handle.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut handle = handle.lock();
                 if *id != thread::current().id()
                     && let Some(handle) = handle.take()
                 {
@@ -59,7 +60,7 @@ impl Thread {
             }
             Runs::World { slot, .. } => {
                 // If it is locked, the caller is the thread itself.
-                if let Ok(mut slot) = slot.try_lock() {
+                if let Some(mut slot) = slot.try_lock() {
                     // If it is still pending, it never ends: its owner is gone.
                     let _ = poll_work(&mut slot, &mut Context::from_waker(Waker::noop()));
                 }
@@ -88,8 +89,7 @@ fn in_world(work: BoxFuture<'static, ()>) -> Runs {
                 if polled_once {
                     return Poll::Ready(Poll::Pending);
                 }
-                let polled =
-                    poll_work(&mut work.lock().unwrap_or_else(PoisonError::into_inner), cx);
+                let polled = poll_work(&mut work.lock(), cx);
                 polled_once = polled.is_pending();
                 if polled_once { Poll::Pending } else { Poll::Ready(polled) }
             });

@@ -1,14 +1,15 @@
-//! What all TLS connections of Quorate share: the crypto provider, the certificate authorities that this machine
-//! trusts, and a verifier for servers whose identity does not matter.
+//! What all TLS connections of Quorate share: the crypto provider, the configurations built on it, the
+//! certificate authorities that this machine trusts, and the common parts of certificate verifiers.
 
+mod config;
 mod roots;
+mod verifier;
 
+pub use config::{HTTP1, HTTP2, client_builder, client_config, server_builder};
 pub use roots::{roots_in, roots_in_pem, system_roots};
+pub use verifier::{AnyServer, ca_verifier};
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{DigitallySignedStruct, Error, SignatureScheme};
+use rustls::crypto::{CryptoProvider, ring};
 use std::sync::Arc;
 
 /// The crypto provider of every connection: the one that the application has installed with
@@ -29,56 +30,6 @@ fn with_ring() -> CryptoProvider {
     // Clients offer the first group first, so it is the fastest. The default order of rustls 0.23.48 and later starts
     // with the slowest.
     CryptoProvider { kx_groups: vec![X25519, SECP256R1, SECP384R1], ..provider }
-}
-
-/// Accepts any certificate whose private key the server holds. The connection is encrypted, but the server is not
-/// authenticated: anybody could be at the other end.
-#[derive(Debug)]
-pub struct AnyServer(Arc<CryptoProvider>);
-
-impl AnyServer {
-    /// Checks the server's signatures with this provider.
-    #[must_use]
-    pub fn new(provider: Arc<CryptoProvider>) -> Self {
-        Self(provider)
-    }
-}
-
-impl ServerCertVerifier for AnyServer {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.0.signature_verification_algorithms;
-        verify_tls12_signature(message, certificate, signed, algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.0.signature_verification_algorithms;
-        verify_tls13_signature(message, certificate, signed, algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.signature_verification_algorithms.supported_schemes()
-    }
 }
 
 #[cfg(test)]

@@ -22,8 +22,10 @@ pub mod limits;
 pub mod name;
 mod quantity;
 mod selector;
+mod terminal;
 
 pub use id::{ClusterId, LeaseId, LogIndex, MemberId, Revision, Term, Uid};
 pub use key::{GroupKind, ObjectKey};
 pub use quantity::{Quantity, QuantityError};
 pub use selector::{Requirement, Selector, SelectorError};
+pub use terminal::TerminalSize;

@@ -35,7 +35,6 @@ mod ingress;
 mod job;
 mod limits;
 mod local_read;
-mod lock;
 mod namespace;
 mod namespaces;
 mod node;

@@ -4,10 +4,10 @@
 //! Invariant: a caller that takes the names has a snapshot with the changes, because the cache
 //! publishes the snapshot before it reports them.
 
-use crate::lock::lock;
+use quorate_seams::sync::Mutex;
 use quorate_types::ObjectKey;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 type Names = BTreeMap<ObjectKey, BTreeSet<String>>;
 
@@ -18,7 +18,7 @@ pub(crate) struct Outdated(Arc<Mutex<Names>>);
 impl Outdated {
     /// Drops all names, because every object is about to be reported again.
     pub(crate) fn clear(&self) {
-        lock(&self.0).clear();
+        self.0.lock().clear();
     }
 
     pub(crate) fn add<'n>(
@@ -29,7 +29,7 @@ impl Outdated {
         if workloads.is_empty() {
             return;
         }
-        let mut all = lock(&self.0);
+        let mut all = self.0.lock();
         for workload in workloads {
             all.entry(workload.clone()).or_default().extend(names.clone().into_iter().cloned());
         }
@@ -37,6 +37,6 @@ impl Outdated {
 
     /// Takes the changed names of a workload.
     pub(crate) fn take(&self, workload: &ObjectKey) -> BTreeSet<String> {
-        lock(&self.0).remove(workload).unwrap_or_default()
+        self.0.lock().remove(workload).unwrap_or_default()
     }
 }

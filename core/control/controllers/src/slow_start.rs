@@ -3,10 +3,9 @@
 //! rejection probably applies to all. With different pods, one that is always rejected would block
 //! the others.
 
-use crate::lock::lock;
+use quorate_seams::sync::Mutex;
 use quorate_types::ObjectKey;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
 /// The most pods that a workload creates or deletes in one call.
 pub(crate) const BATCH: usize = 500;
@@ -19,12 +18,12 @@ pub(crate) struct SlowStart(Mutex<BTreeMap<ObjectKey, usize>>);
 impl SlowStart {
     /// The most pods to create now.
     pub(crate) fn limit(&self, key: &ObjectKey) -> usize {
-        lock(&self.0).get(key).copied().unwrap_or(BATCH)
+        self.0.lock().get(key).copied().unwrap_or(BATCH)
     }
 
     /// Records how many pods were created, and whether any was rejected.
     pub(crate) fn note(&self, key: &ObjectKey, created: usize, refused: bool) {
-        let mut all = lock(&self.0);
+        let mut all = self.0.lock();
         if refused {
             all.insert(key.clone(), 1);
         } else if let Some(limit) = all.get_mut(key).filter(|_| created > 0) {
@@ -37,7 +36,7 @@ impl SlowStart {
 
     /// Removes a deleted workload.
     pub(crate) fn forget(&self, key: &ObjectKey) {
-        lock(&self.0).remove(key);
+        self.0.lock().remove(key);
     }
 }
 

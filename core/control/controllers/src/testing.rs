@@ -5,6 +5,7 @@ use quorate_reconcile::{Cache, Reconciler, Running, Runtime, Snapshot, Watch};
 use quorate_resources::{
     Admission, Claims, DeleteOptions, Object, Objects, Operation, Propagation,
 };
+use quorate_seams::sync::Mutex;
 use quorate_seams::{
     Clock, ManualClock, OsDisk, Seams, SeededRandom, SharedClock, SystemClock, Task, spawn,
 };
@@ -12,8 +13,8 @@ use quorate_store::{MemoryStore, Store};
 use quorate_types::{GroupKind, ObjectKey, Revision};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// How long a test waits for something that must happen.
@@ -247,7 +248,7 @@ pub(crate) struct Fleet {
 impl Fleet {
     /// Stops the agent of the node.
     pub(crate) fn kill(&self, node: &str) {
-        self.dead.lock().unwrap().push(node.to_owned());
+        self.dead.lock().push(node.to_owned());
     }
 }
 
@@ -282,7 +283,7 @@ impl Worker {
             drop(self.objects.update(bound).await);
             return;
         };
-        if self.dead.lock().unwrap().iter().any(|dead| dead == node) {
+        if self.dead.lock().iter().any(|dead| dead == node) {
             return;
         }
         if pod.metadata.is_deleting() {
@@ -300,7 +301,7 @@ impl Worker {
 
     fn emptiest(&self, snapshot: &Snapshot) -> Option<String> {
         let mut load: BTreeMap<&str, usize> = BTreeMap::new();
-        let dead = self.dead.lock().unwrap().clone();
+        let dead = self.dead.lock().clone();
         for node in self.nodes.iter().filter(|node| !dead.contains(node)) {
             load.insert(node, 0);
         }

@@ -3,12 +3,11 @@
 //!
 //! If an entry is lost, all pods of its workload are evaluated again.
 
-use crate::lock::lock;
 use crate::outdated::Outdated;
 use quorate_resources::Object;
+use quorate_seams::sync::Mutex;
 use quorate_types::{ObjectKey, Uid};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
 
 /// An entry for each workload, and the names of the pods that have changed since it was computed.
 #[derive(Debug, Default)]
@@ -34,14 +33,14 @@ impl<T> WorkloadCache<T> {
     /// names of changed pods to the result.
     pub(crate) fn restart(&self) -> Outdated {
         self.outdated.clear();
-        lock(&self.entries).clear();
+        self.entries.lock().clear();
         self.outdated.clone()
     }
 
     /// Removes the entry of a workload, and returns it with the names that have changed since it
     /// was computed.
     pub(crate) fn take(&self, key: &ObjectKey) -> (Option<T>, BTreeSet<String>) {
-        let entry = lock(&self.entries).remove(key);
+        let entry = self.entries.lock().remove(key);
         (entry, self.outdated.take(key))
     }
 
@@ -54,7 +53,7 @@ impl<T> WorkloadCache<T> {
         written: impl IntoIterator<Item = &'n String> + Clone,
     ) {
         self.outdated.add(std::slice::from_ref(key), written);
-        lock(&self.entries).insert(key.clone(), entry);
+        self.entries.lock().insert(key.clone(), entry);
     }
 }
 

@@ -4,8 +4,9 @@
 //! several records are not cached, because each client gets them in another order. The size of the cache is bounded.
 
 use crate::respond::TRUNCATED;
+use quorate_seams::sync::Mutex;
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 /// Limit on the total size of requests and responses, including `EACH` bytes of overhead for each pair.
 const ROOM: usize = 4 << 20;
@@ -61,7 +62,7 @@ impl Answers {
     }
 
     fn lock(&self) -> MutexGuard<'_, Kept> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

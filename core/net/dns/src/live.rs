@@ -2,9 +2,10 @@
 
 use crate::Zone;
 use quorate_reconcile::{Cache, Changes, SyncingCache};
+use quorate_seams::sync::RwLock;
 use quorate_seams::{Task, spawn};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 
 /// The current DNS names of a cluster. Clones share the same zone.
 #[derive(Clone, Debug)]
@@ -49,7 +50,7 @@ impl LiveZone {
 
     /// Calls `look` with the current zone, which is locked for reading meanwhile.
     pub fn with<T>(&self, look: impl FnOnce(&Zone) -> T) -> T {
-        look(&self.shared.zone.read().unwrap_or_else(PoisonError::into_inner))
+        look(&self.shared.zone.read())
     }
 }
 
@@ -78,7 +79,7 @@ impl Shared {
     }
 
     fn change(&self, change: impl FnOnce(&mut Zone)) {
-        let mut zone = self.zone.write().unwrap_or_else(PoisonError::into_inner);
+        let mut zone = self.zone.write();
         change(&mut zone);
         // Incremented before the write lock is released: a reader of the new names sees the new edition, too.
         self.edition.fetch_add(1, Ordering::Release);

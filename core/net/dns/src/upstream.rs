@@ -4,11 +4,11 @@ use crate::ResolvConf;
 use crate::respond::{TRUNCATED, Transport};
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::Record;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, Seams, timeout};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
@@ -107,7 +107,7 @@ impl Forwarder {
 
     fn machine_servers(&self) -> Vec<SocketAddr> {
         let now = self.seams.clock.now();
-        let mut known = self.machine.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.machine.lock();
         match &*known {
             Some((read, servers)) if now < *read + FRESH => servers.clone(),
             _ => {

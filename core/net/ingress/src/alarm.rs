@@ -3,11 +3,12 @@
 
 use hyper::rt::{Sleep, Timer};
 use hyper_util::rt::TokioTimer;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Monotonic, SharedClock};
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
@@ -96,7 +97,7 @@ impl Future for HeadLimit {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let Heads { clock, alarm, .. } = &*self.heads;
-        alarm.lock().unwrap_or_else(PoisonError::into_inner).poll(cx, &**clock, self.due)
+        alarm.lock().poll(cx, &**clock, self.due)
     }
 }
 

@@ -12,11 +12,12 @@ use quorate_kinds::{EndpointSlice, Ingress as IngressObject, IngressClass, Node,
 use quorate_network::{bind_when_free, open_files};
 use quorate_reconcile::{Cache, Changes, EventRecorder, EventType, Snapshot};
 use quorate_resources::{Change, Kind, Object, Objects};
+use quorate_seams::sync::RwLock;
 use quorate_seams::{Seams, Task, TaskSet, spawn};
 use quorate_types::{GroupKind, ObjectKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr, UdpSocket};
-use std::sync::{Arc, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};

@@ -12,13 +12,14 @@ use hyper::rt::Executor;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use quorate_network::{Connection, keep_alive};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Monotonic, SharedClock, TaskSet, timeout};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -117,17 +118,17 @@ impl Pool {
             .await;
         let (sender, connection) = shaken.map_err(io::Error::other)?;
         self.tasks.execute(connection);
-        lock(&self.shared).insert(pod, sender.clone());
+        self.shared.lock().insert(pod, sender.clone());
         Ok(Sender::Many(sender))
     }
 
     async fn known(&self, pod: SocketAddr, http2: bool) -> Option<Sender> {
         if http2 {
-            let shared = lock(&self.shared).get(&pod).cloned();
+            let shared = self.shared.lock().get(&pod).cloned();
             return shared.filter(|sender| !sender.is_closed()).map(Sender::Many);
         }
         loop {
-            let Idle { mut connection, since } = take(lock(&self.idle).get_mut(&pod)?)?;
+            let Idle { mut connection, since } = take(self.idle.lock().get_mut(&pod)?)?;
             if self.clock.now() - since >= IDLE {
                 continue;
             }
@@ -144,7 +145,7 @@ impl Pool {
         if connection.is_closed() {
             return;
         }
-        let mut idle = lock(&self.idle);
+        let mut idle = self.idle.lock();
         if idle.is_empty() {
             let (clock, pool) = (Arc::clone(&self.clock), Arc::downgrade(self));
             self.tasks.execute(clear_away(clock, pool));
@@ -157,7 +158,7 @@ impl Pool {
 
     /// Forgets the HTTP/2 connections to all pods but these.
     pub(crate) fn keep(&self, pods: &BTreeSet<SocketAddr>) {
-        lock(&self.shared).retain(|pod, sender| pods.contains(pod) && !sender.is_closed());
+        self.shared.lock().retain(|pod, sender| pods.contains(pod) && !sender.is_closed());
     }
 }
 
@@ -178,7 +179,7 @@ async fn clear_away(clock: SharedClock, pool: Weak<Pool>) {
     loop {
         clock.sleep(IDLE).await;
         let Some(pool) = pool.upgrade() else { return };
-        let (mut idle, now) = (lock(&pool.idle), clock.now());
+        let (mut idle, now) = (pool.idle.lock(), clock.now());
         idle.retain(|_, waiting| {
             waiting.retain(|it| !it.connection.is_closed() && now - it.since < IDLE);
             !waiting.is_empty()
@@ -187,10 +188,6 @@ async fn clear_away(clock: SharedClock, pool: Weak<Pool>) {
             return;
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Sender {

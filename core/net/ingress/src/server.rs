@@ -19,15 +19,15 @@ use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use quorate_network::keep_alive;
+use quorate_seams::sync::RwLock;
 use quorate_seams::{Seams, timeout};
-use rustls::ServerConfig;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use std::convert::Infallible;
 use std::fmt;
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -73,17 +73,17 @@ impl fmt::Debug for Server {
 
 impl Server {
     fn live(&self) -> Arc<Live> {
-        Arc::clone(&self.live.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.live.read())
     }
 
     /// Finds the backend of a request: `None` if no rule matches, and `Some(None)` if its backend is not supported.
     fn find(&self, host: &str, path: &str) -> Option<Option<Arc<Upstream>>> {
-        let live = self.live.read().unwrap_or_else(PoisonError::into_inner);
+        let live = self.live.read();
         live.routes.find(host, path).cloned()
     }
 
     pub(crate) fn replace(&self, live: Live) {
-        *self.live.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(live);
+        *self.live.write() = Arc::new(live);
     }
 
     /// Accepts connections for as long as it is polled. Open connections outlive it.
@@ -115,8 +115,7 @@ impl Server {
     }
 
     fn acceptor(self: &Arc<Self>) -> Option<TlsAcceptor> {
-        let builder = ServerConfig::builder_with_provider(quorate_tls::provider());
-        let builder = builder.with_safe_default_protocol_versions().ok()?.with_no_client_auth();
+        let builder = quorate_tls::server_builder().ok()?.with_no_client_auth();
         let mut config = builder.with_cert_resolver(Arc::new(Resolver(Arc::clone(self))));
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Some(TlsAcceptor::from(Arc::new(config)))

@@ -6,10 +6,11 @@
 use crate::pool::Sent;
 use http_body_util::Either;
 use hyper::body::{Body, Bytes, Frame, Incoming, SizeHint};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Monotonic, SharedClock, timeout};
 use std::future::Future;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -36,7 +37,7 @@ impl Body for Upload {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
         let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
-        *self.sent.lock().unwrap_or_else(PoisonError::into_inner) = self.clock.now();
+        *self.sent.lock() = self.clock.now();
         Poll::Ready(frame)
     }
 
@@ -70,7 +71,7 @@ impl Deadline {
 
     /// When the time is up, unless more of the body is sent until then.
     pub(crate) fn at(&self) -> Monotonic {
-        let sent = self.sent.as_ref().map(|it| *it.lock().unwrap_or_else(PoisonError::into_inner));
+        let sent = self.sent.as_ref().map(|it| *it.lock());
         sent.map_or(self.begun, |sent| sent.max(self.begun)) + self.limit
     }
 

@@ -4,8 +4,9 @@ use crate::affinity::Affinity;
 use crate::policy::Ranges;
 use crate::table::Backing;
 use quorate_seams::Monotonic;
+use quorate_seams::sync::Mutex;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 /// How long a backend that refused a connection is skipped while others are available.
@@ -152,7 +153,7 @@ impl Backends {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -6,8 +6,9 @@
 use crate::table::service_at;
 use quorate_reconcile::Cache;
 use quorate_resources::Object;
+use quorate_seams::sync::Mutex;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 /// The most addresses in the queue for events; any others are only logged.
@@ -39,7 +40,7 @@ impl Refusals {
 
     /// The queue, including earlier addresses; `None` if it was already taken.
     pub(crate) fn take(&self) -> Option<Receiver<SocketAddr>> {
-        self.receiver.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.receiver.lock().take()
     }
 }
 

@@ -1,9 +1,10 @@
 //! Counts the connections at each address of a Service.
 
+use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 /// The connections at one address of a Service since its proxy started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -63,7 +64,7 @@ impl ServiceTraffic {
     /// The current counts. Addresses stay listed after their Service was deleted.
     #[must_use]
     pub fn read(&self) -> BTreeMap<SocketAddr, Connections> {
-        let flows = self.flows.lock().unwrap_or_else(PoisonError::into_inner);
+        let flows = self.flows.lock();
         let read = |flow: &Flow| {
             // `ended` is read first, so that a connection that ends meanwhile counts as open for a
             // moment, and the difference is never negative.
@@ -86,7 +87,7 @@ impl ServiceTraffic {
     }
 
     pub(crate) fn at(&self, address: SocketAddr) -> Arc<Flow> {
-        let mut flows = self.flows.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut flows = self.flows.lock();
         Arc::clone(flows.entry(address).or_default())
     }
 }

@@ -8,6 +8,7 @@ use crate::{
     Error, Exception, Restrictions, Subnet, Way, filter, guard, restrict, route, services, sysctl,
     tunnel, wireguard,
 };
+use quorate_seams::sync::Mutex;
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with};
 use rustix::thread::{CapabilitySet, LinkNameSpaceType, capabilities, move_into_link_name_space};
@@ -18,7 +19,6 @@ use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
 use std::slice;
-use std::sync::{Mutex, PoisonError};
 
 /// The prefix of the names of bridges.
 const BRIDGE: &str = "quorate-";
@@ -129,7 +129,7 @@ impl PodNetwork {
     /// The kernel refuses.
     pub fn connect(&self, namespace: impl AsFd, address: Ipv4Addr) -> Result<(), Error> {
         let namespace = namespace.as_fd();
-        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.turn.lock();
         let connect = || on_own_thread(|| self.plug(namespace, address));
         let doing = format!("connecting the pod at {address}");
         // Somebody may have removed the bridge: create it again and retry.

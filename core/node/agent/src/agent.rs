@@ -16,11 +16,12 @@ use futures::stream::BoxStream;
 use quorate_executor::{ExecSession, ExecSpec};
 use quorate_reconcile::{Cache, EventType, SyncingCache};
 use quorate_resources::Object;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Task, spawn, spawn_blocking, timeout};
 use quorate_types::ObjectKey;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
@@ -415,7 +416,7 @@ impl Agent {
     /// With [`StopMode::StopTasks`] or [`StopMode::ShutDown`], an executor could not stop its
     /// tasks. The agent has stopped nevertheless.
     pub async fn stop(&self, mode: StopMode) -> Result<(), Error> {
-        let Some(running) = crate::node::lock(&self.running).take() else { return Ok(()) };
+        let Some(running) = self.running.lock().take() else { return Ok(()) };
         running.heartbeat.stop().await;
         let clock = self.node.seams.clock.clone();
         if mode != StopMode::LeaveTasks
@@ -452,7 +453,7 @@ impl Agent {
 
     /// Stops immediately and without notice, like a crash of the agent. Tasks keep running.
     pub fn kill(&self) {
-        crate::node::lock(&self.running).take();
+        self.running.lock().take();
         self.node.close_backends();
     }
 
@@ -464,7 +465,7 @@ impl Agent {
     /// [`Error::Option`] while the agent is running, because it would restart the tasks; or an
     /// executor failed.
     pub async fn kill_workloads(&self) -> Result<usize, Error> {
-        if crate::node::lock(&self.running).is_some() {
+        if self.running.lock().is_some() {
             let reason =
                 "the agent is running and would restart the pods, stop it first".to_owned();
             return Err(Error::Option { option: "kill_workloads", reason });

@@ -1,9 +1,6 @@
 //! Fuzzing of journal records: a record that can be parsed survives a round trip, and the agent can
 //! continue from it.
 
-#[path = "../../../../fuzz/seeded.rs"]
-mod seeded;
-
 use crate::machine::{
     ContainerPlan, History, Observation, PodPlan, PodRecord, RestartBackOff, decide,
 };
@@ -53,5 +50,5 @@ fn records_and_their_like_break_no_promise() {
         "{}",
         ",",
     ];
-    seeded::feed("journal", 20_000, &words, record);
+    quorate_test_support::fuzz::feed("journal", 20_000, &words, record);
 }

@@ -16,10 +16,11 @@ use quorate_kinds::k8s_openapi::api::core::v1::PodStatus;
 use quorate_reconcile::{Backoff, SyncingCache};
 use quorate_resources::{Error, Object};
 use quorate_seams::Monotonic;
+use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey, Uid};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -29,9 +30,9 @@ pub(crate) const MIRROR: &str = "kubernetes.io/config.mirror";
 /// Maximum number of statuses in one transaction. (etcd's default limit is 128 operations.)
 const BATCH: usize = 32;
 /// First and longest wait after a failed write.
-const RETRY: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(5));
+const RETRY: Backoff = Backoff { base: Duration::from_millis(20), limit: Duration::from_secs(5) };
 /// The wait before a rejected status is retried.
-const REFUSED: Backoff = Backoff { base: RETRY.0, limit: Duration::from_secs(60) };
+const REFUSED: Backoff = Backoff { base: RETRY.base, limit: Duration::from_secs(60) };
 
 #[derive(Clone, Debug)]
 struct Pending {
@@ -88,7 +89,7 @@ impl StatusManager {
     }
 
     fn pending(&self) -> std::sync::MutexGuard<'_, BTreeMap<Uid, Pending>> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pending.lock()
     }
 
     /// The next statuses to write, and when the next rejected one is due. They stay in the queue
@@ -124,7 +125,7 @@ impl StatusManager {
     /// Writes statuses until the future is dropped.
     pub(crate) async fn run(self: Arc<Self>, objects: Arc<dyn ControlPlane>, cache: SyncingCache) {
         let clock = objects.seams().clock.clone();
-        let mut wait = RETRY.0;
+        let mut wait = RETRY.base;
         loop {
             let (batch, later) = self.next_batch(clock.now());
             if batch.is_empty() {
@@ -144,13 +145,13 @@ impl StatusManager {
             }
             match self.write(&*objects, &cache, &batch).await {
                 Ok(()) => {
-                    wait = RETRY.0;
+                    wait = RETRY.base;
                     self.settled.notify_waiters();
                 }
                 Err(error) => {
                     tracing::debug!(%error, "cannot write pod statuses, trying again");
                     clock.sleep(wait).await;
-                    wait = wait.saturating_mul(2).min(RETRY.1);
+                    wait = RETRY.after(wait);
                 }
             }
         }

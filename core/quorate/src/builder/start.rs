@@ -217,9 +217,9 @@ mod tests {
     use crate::formation::RunningMember;
     use async_trait::async_trait;
     use quorate_seams::SystemClock;
+    use quorate_seams::sync::Mutex;
     use quorate_store::{MemoryStore, SharedStore};
     use quorate_types::MemberId;
-    use std::sync::Mutex;
 
     type Log = Arc<Mutex<Vec<MemberId>>>;
 
@@ -265,7 +265,7 @@ mod tests {
         }
 
         async fn shut_down(&self) -> Result<(), Error> {
-            self.stopped.lock().unwrap().push(self.id);
+            self.stopped.lock().push(self.id);
             Ok(())
         }
 
@@ -282,7 +282,7 @@ mod tests {
             builder.apart = Some(Arc::new(move |_, _, _, _| Arc::new(made.clone())));
             let error = builder.start().await.unwrap_err().to_string();
             assert_eq!(error, "member 2: is broken");
-            let stopped = formation.stopped.lock().unwrap().clone();
+            let stopped = formation.stopped.lock().clone();
             assert_eq!(stopped, expected.into_iter().map(MemberId).collect::<Vec<_>>());
         }
     }

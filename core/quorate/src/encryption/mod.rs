@@ -21,12 +21,13 @@ use quorate_auth::encryption::Encryption;
 use quorate_member::Member;
 use quorate_reconcile::while_leading;
 use quorate_resources::manifest;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Seams, Task, timeout};
 use quorate_store::SharedStore;
 use quorate_types::MemberId;
 use rewrite::Marker;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use store::EncryptedStore;
 
@@ -159,12 +160,12 @@ impl EncryptedMember {
         let rewriting = while_leading(store.clone(), move |_| {
             rewrite::all(store.clone(), Arc::clone(&with), seams.clone())
         });
-        *self.rewriting.lock().unwrap_or_else(PoisonError::into_inner) = Some(rewriting);
+        *self.rewriting.lock() = Some(rewriting);
         Ok(())
     }
 
     fn end(&self) {
-        drop(self.rewriting.lock().unwrap_or_else(PoisonError::into_inner).take());
+        drop(self.rewriting.lock().take());
     }
 }
 

@@ -225,8 +225,8 @@ fn exec_spec(command: &PodCommand) -> ExecSpec {
     ExecSpec { command, tty, stdin, size: size.map(terminal_size) }
 }
 
-fn terminal_size(TerminalSize { columns, rows }: TerminalSize) -> quorate_executor::TerminalSize {
-    quorate_executor::TerminalSize { columns, rows }
+fn terminal_size(TerminalSize { columns, rows }: TerminalSize) -> TerminalSize {
+    TerminalSize { columns, rows }
 }
 
 /// Converts an executor's session for the API.

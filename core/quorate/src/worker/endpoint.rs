@@ -24,13 +24,14 @@ use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use quorate_agent::Agent;
 use quorate_api_client::Fingerprint;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, Task, TaskSet, spawn, timeout};
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use std::convert::Infallible;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
@@ -126,7 +127,7 @@ impl Handler {
             let (handler, place) = (Arc::clone(&self), Arc::clone(&place));
             async move {
                 let (reply, session) = handler.answer(request, is_server).await;
-                *place.lock().unwrap_or_else(PoisonError::into_inner) = session;
+                *place.lock() = session;
                 Ok::<_, Infallible>(reply)
             }
         });
@@ -138,7 +139,7 @@ impl Handler {
         if let Err(error) = connection.await {
             tracing::debug!(%error, "a server's connection ended");
         }
-        let session = session.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let session = session.lock().take();
         if let Some(session) = session {
             session.await;
         }

@@ -6,14 +6,12 @@
 mod backup;
 mod churn;
 mod damage;
-#[path = "../../../node/agent/tests/it/fake.rs"]
-#[allow(dead_code, reason = "tests of agents use the rest")]
-mod fake;
 mod full;
 mod members;
 
 use quorate::store::SharedStore;
 use quorate_seams::{Random, SeededRandom, SystemClock, timeout};
+use quorate_test_support::fake_executor as fake;
 use std::path::Path;
 use std::time::Duration;
 

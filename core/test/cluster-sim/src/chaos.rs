@@ -5,10 +5,11 @@ use crate::executor::Exit;
 use crate::plan::{CHAOS, Choices};
 use crate::user::User;
 use crate::{node, server};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Crash, Host, spawn_detached};
 use quorate_sim::Members;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 /// A kind of fault.
@@ -88,7 +89,7 @@ impl Chaos {
     }
 
     fn busy(&self) -> MutexGuard<'_, BTreeSet<Host>> {
-        self.busy.lock().unwrap_or_else(PoisonError::into_inner)
+        self.busy.lock()
     }
 
     /// A server; mostly the leader, because the controllers run there.

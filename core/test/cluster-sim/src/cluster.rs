@@ -6,12 +6,13 @@ use crate::plan::Plan;
 use crate::report::Counts;
 use crate::server::Request;
 use quorate_resources::Registry;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Control, Host, Seams, SharedClock, SharedDisk, SharedRandom, World};
 use quorate_sim::Members;
 use quorate_types::Revision;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
@@ -70,7 +71,7 @@ impl Cluster {
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// The seams of a process on this host.

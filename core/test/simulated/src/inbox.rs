@@ -7,8 +7,9 @@
 use quorate_reconcile::queue::{Outcome, WorkQueue};
 use quorate_reconcile::{Context, Error, Next};
 use quorate_resources::Change;
+use quorate_seams::sync::Mutex;
 use quorate_types::ObjectKey;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 /// Most objects that one call takes.
 const MOST: usize = 2048;
@@ -85,6 +86,6 @@ impl Inbox {
     }
 
     fn lock(&self) -> MutexGuard<'_, WorkQueue<ObjectKey>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

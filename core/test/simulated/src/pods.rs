@@ -10,10 +10,11 @@ use quorate_kinds::{Node, Pod};
 use quorate_reconcile::queue::Outcome;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Change, DeleteOptions, Kind, Object, timestamp};
+use quorate_seams::sync::Mutex;
 use quorate_types::ObjectKey;
 use serde_json::{Map, Value};
 use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The simulated agents.
@@ -72,7 +73,7 @@ impl Pods {
         let host = node.as_deref().and_then(internal_address);
         let on_host = pod.pointer("/spec/hostNetwork").and_then(Value::as_bool) == Some(true);
         let range = Range::of_node(node.as_deref());
-        let own = || lock(&self.addresses).take(&pod.key(), range);
+        let own = || self.addresses.lock().take(&pod.key(), range);
         Place { pod: if on_host { host } else { own() }, host }
     }
 }
@@ -85,12 +86,12 @@ impl Reconciler for Pods {
 
     fn watches(&self) -> Vec<Watch> {
         self.inbox.clear();
-        *lock(&self.addresses) = Addresses::default();
+        *self.addresses.lock() = Addresses::default();
         let (scope, inbox, addresses) =
             (self.scope, self.inbox.clone(), Arc::clone(&self.addresses));
         let fates = self.fates.clone();
         vec![Watch::map(Pod::group_kind(), move |snapshot, change| {
-            let ours = notice(&mut lock(&addresses), scope, snapshot, change);
+            let ours = notice(&mut addresses.lock(), scope, snapshot, change);
             let pod = change.new.as_deref().filter(|_| ours);
             let due = pod.is_some_and(|pod| may_be_due(&fates, snapshot, pod));
             if due {
@@ -183,10 +184,6 @@ fn internal_address(node: &Object) -> Option<Ipv4Addr> {
     let addresses = node.pointer("/status/addresses").and_then(Value::as_array)?;
     let found = addresses.iter().find(|address| address["type"] == "InternalIP")?;
     found["address"].as_str()?.parse().ok()
-}
-
-fn lock(addresses: &Mutex<Addresses>) -> MutexGuard<'_, Addresses> {
-    addresses.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -8,13 +8,14 @@ use quorate_executor::{
     Capabilities, Error, Event, ExecSession, ExecSpec, Executor, ExitCause, ExitRecord, Found,
     Health, Observed, SharedExecutor, Started, Stop, TaskId, TaskSpec,
 };
+use quorate_seams::sync::Mutex;
 use quorate_types::Uid;
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Disconnects the executors that were created with it from their backend.
 #[derive(Clone, Debug, Default)]
@@ -63,7 +64,7 @@ impl Faulty {
     }
 
     fn spec(&self, task: &TaskId) -> Option<TaskSpec> {
-        locked(&self.specs).get(task).cloned()
+        self.specs.lock().get(task).cloned()
     }
 
     fn forgets(&self, task: &TaskId) -> bool {
@@ -84,7 +85,7 @@ impl Faulty {
         let mut command = Command::new(&self.program);
         command.args(token).arg("hang").stdin(Stdio::null());
         let child = command.spawn().map_err(|error| Error::io("starting a stray", error))?;
-        locked(&self.strays).push(child);
+        self.strays.lock().push(child);
         Ok(())
     }
 
@@ -98,7 +99,7 @@ impl Faulty {
 
 impl Drop for Faulty {
     fn drop(&mut self) {
-        for stray in locked(&self.strays).iter_mut() {
+        for stray in self.strays.lock().iter_mut() {
             // The process may have exited already.
             let _ = stray.kill();
             let _ = stray.wait();
@@ -140,7 +141,7 @@ impl Executor for Faulty {
             let _ = self.inner.remove(&spec.id).await;
         }
         self.inner.create(spec).await?;
-        locked(&self.specs).insert(spec.id.clone(), spec.clone());
+        self.specs.lock().insert(spec.id.clone(), spec.clone());
         if self.has(Fault::StartsOnCreate) {
             self.inner.start(&spec.id).await?;
         }
@@ -291,8 +292,4 @@ fn no_start() -> Started {
 fn guessed() -> ExitRecord {
     let cause = ExitCause::ExecutorLost;
     ExitRecord { code: None, signal: None, cause, started_ms: 0, finished_ms: 0 }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -20,11 +20,12 @@ use futures::channel::mpsc;
 use futures::sink::SinkExt;
 use futures::stream::{BoxStream, StreamExt, TryStreamExt, once};
 use quorate_executor::{Error, ExecInput, Login, TerminalSize, Usage};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Moment, sleep_until, spawn_detached};
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
@@ -60,7 +61,7 @@ impl Client {
     }
 
     async fn docker(&self) -> Result<Docker, Fault> {
-        let known = *self.version.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = *self.version.lock();
         match known {
             Some(version) => self.connect(&version),
             None => self.negotiate().await,
@@ -72,7 +73,7 @@ impl Client {
     async fn negotiate(&self) -> Result<Docker, Fault> {
         let docker = self.connect(API_DEFAULT_VERSION)?.negotiate_version().await.map_err(fault)?;
         let version = docker.client_version();
-        *self.version.lock().unwrap_or_else(PoisonError::into_inner) = Some(version);
+        *self.version.lock() = Some(version);
         Ok(docker)
     }
 

@@ -9,8 +9,9 @@ use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::stream::{BoxStream, StreamExt, iter, once, pending};
 use quorate_executor::{Login, TerminalSize, Usage};
+use quorate_seams::sync::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 
 /// How one call fails.
 #[derive(Clone, Debug)]
@@ -55,7 +56,7 @@ pub(crate) struct FakeEngine(Arc<Mutex<World>>);
 
 impl FakeEngine {
     pub(crate) fn world(&self) -> MutexGuard<'_, World> {
-        self.0.lock().unwrap()
+        self.0.lock()
     }
 
     /// Makes the next call of this operation fail.

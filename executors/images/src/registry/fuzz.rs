@@ -1,8 +1,5 @@
 //! Fuzzes the responses of registries: any bytes are either parsed or rejected.
 
-#[path = "../../../../fuzz/seeded.rs"]
-mod seeded;
-
 use super::{Manifest, auth};
 use crate::{Platform, Reference};
 
@@ -39,5 +36,5 @@ fn answers_and_their_like_break_no_promise() {
         "\"platform\":null",
         "null",
     ];
-    seeded::feed("registry", 20_000, &words, answer);
+    quorate_test_support::fuzz::feed("registry", 20_000, &words, answer);
 }

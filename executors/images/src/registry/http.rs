@@ -4,17 +4,15 @@ use crate::Trust;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty};
 use hyper::body::Body as _;
-use hyper::client::conn::http1;
 use hyper::header::{AUTHORIZATION, HOST, HeaderName, LOCATION, USER_AGENT, WWW_AUTHENTICATE};
 use hyper::{HeaderMap, Request, Uri};
-use hyper_util::rt::TokioIo;
+use quorate_http::{Connection, Io};
 use quorate_metrics::Progress;
-use quorate_seams::{SharedClock, spawn, timeout};
+use quorate_seams::{SharedClock, timeout};
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
 /// Time limit for connecting and for the TLS handshake.
@@ -97,24 +95,16 @@ impl Client {
         self.talk(shaken.ok_or_else(late)??, request, limit).await
     }
 
-    async fn talk<S>(
+    async fn talk(
         &self,
-        stream: S,
+        stream: impl Io,
         request: Request<Empty<Bytes>>,
         limit: u64,
-    ) -> io::Result<Answer>
-    where
-        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    {
+    ) -> io::Result<Answer> {
         let silent = || io::Error::new(io::ErrorKind::TimedOut, "timed out waiting for data");
         let pulling = Progress::new(format!("pulling {}", request.uri().path()));
-        let shaken = http1::handshake(TokioIo::new(stream)).await;
-        let (mut sender, connection) = shaken.map_err(io::Error::other)?;
-        let _running = spawn(async move {
-            // The caller that waits for the response sees this error as well.
-            let _ = connection.await;
-        });
-        let answer = timeout(&*self.clock, SILENCE, sender.send_request(request)).await;
+        let mut connection = Connection::http1(stream).await.map_err(io::Error::other)?;
+        let answer = timeout(&*self.clock, SILENCE, connection.send(request)).await;
         let answer = answer.ok_or_else(silent)?.map_err(io::Error::other)?;
         let (head, mut body) = answer.into_parts();
         let total = body.size_hint().exact().unwrap_or(0);
@@ -179,6 +169,7 @@ fn beside(url: &Uri, location: &str) -> io::Result<Uri> {
 mod tests {
     use super::*;
     use quorate_seams::SystemClock;
+    use quorate_seams::spawn;
     use rustls::ServerConfig;
     use rustls::pki_types::{CertificateDer, PrivateKeyDer};
     use std::sync::Arc;

@@ -8,6 +8,6 @@ mod conformance;
 mod jobs;
 mod leader;
 mod servers;
-#[path = "../../../../core/test/store-tests/suite.rs"]
-mod suite;
 mod watching;
+
+use quorate_test_support::store_suite as suite;

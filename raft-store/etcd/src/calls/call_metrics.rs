@@ -3,9 +3,9 @@
 use crate::descriptors::{Descriptors, Kind};
 use crate::metrics::durations;
 use quorate_metrics::Histogram;
+use quorate_seams::sync::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Names of the gRPC status codes by number, as Go prints them.
@@ -123,7 +123,7 @@ impl CallMetrics {
 
     /// Counts a call by a client with this version.
     pub(crate) fn client(&self, streams: bool, version: &str) {
-        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clients = self.clients.lock();
         // Copies the version only for its first call.
         let known =
             clients.iter_mut().find(|((kind, name), _)| *kind == streams && name == version);
@@ -138,7 +138,7 @@ impl CallMetrics {
 
     /// Number of calls, by whether the call is a stream and by client version.
     pub(crate) fn clients(&self) -> BTreeMap<(bool, String), u64> {
-        self.clients.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.clients.lock().clone()
     }
 
     /// The start time of a call, if the method has a duration metric.

@@ -20,10 +20,11 @@ use crate::{Listener, Server, ServerOptions, TokenKind};
 use bootstrap::Bootstrap;
 use quorate_member::net::{ClientTls, ServerTls, TlsError, TlsOptions, Url, self_signed};
 use quorate_member::{Member, MemberOptions, PeerSockets, Timing, force_new_cluster, owner};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, SharedClock, Task, spawn};
 use quorate_store::{AutoCompaction, auto_compact};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -121,7 +122,7 @@ impl Etcd {
                     );
                 }
             }
-            if let Some(server) = &mut *begun.lock().unwrap_or_else(PoisonError::into_inner) {
+            if let Some(server) = &mut *begun.lock() {
                 server.serve_clients(clients, &context);
             }
             tell.send_replace(true);
@@ -163,7 +164,7 @@ impl Etcd {
         for task in self.tasks {
             task.stop().await;
         }
-        let server = self.serving.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let server = self.serving.lock().take();
         if let Some(server) = server {
             server.stop().await;
         }

@@ -6,9 +6,10 @@ use crate::proto::{etcdserverpb as pb, mvccpb};
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message;
 use prost::encoding::{int64, message};
+use quorate_seams::sync::Mutex;
 use quorate_store::{Event, EventKind};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use tonic::Status;
 
 /// Field numbers of the watch's id and of the events in etcd's `WatchResponse`.
@@ -143,7 +144,7 @@ impl Encoder {
     }
 
     fn recent(&self) -> std::sync::MutexGuard<'_, VecDeque<Encoded>> {
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
+        self.recent.lock()
     }
 }
 

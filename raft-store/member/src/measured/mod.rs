@@ -14,9 +14,10 @@ pub(crate) use state::MeasuredState;
 pub(crate) use transport::MeasuredTransport;
 
 use quorate_metrics::{Buckets, Histogram};
+use quorate_seams::sync::Mutex;
 use quorate_types::MemberId;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Upper bounds for disks: 1 ms and 13 doublings of it (etcd's).
@@ -60,7 +61,7 @@ impl Default for Stopwatches {
 
 impl Stopwatches {
     pub(crate) fn read(&self) -> Durations {
-        let trips = self.round_trips.lock().unwrap_or_else(PoisonError::into_inner);
+        let trips = self.round_trips.lock();
         Durations {
             log_syncs: self.log_syncs.read(),
             state_writes: self.state_writes.read(),
@@ -69,7 +70,7 @@ impl Stopwatches {
     }
 
     fn round_trip(&self, to: MemberId, took: Duration) {
-        let mut trips = self.round_trips.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut trips = self.round_trips.lock();
         let times = trips.entry(to).or_insert_with(|| Arc::new(Histogram::new(&NETWORK_MICROS)));
         let times = Arc::clone(times);
         drop(trips);

@@ -19,8 +19,8 @@ mod reads;
 mod refusals;
 mod restart;
 mod snapshots;
-#[path = "../../../../core/test/store-tests/suite.rs"]
-mod suite;
 mod torture;
 mod trial;
 mod upgrade;
+
+use quorate_test_support::store_suite as suite;

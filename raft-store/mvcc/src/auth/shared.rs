@@ -2,8 +2,9 @@
 
 use super::AuthEffects;
 use quorate_auth::{AuthState, TokenChange, TokenSink};
+use quorate_seams::sync::RwLock;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 
 /// The published users and roles.
 #[derive(Debug, Default)]
@@ -35,7 +36,7 @@ impl SharedAuth {
     }
 
     pub(crate) fn state(&self) -> Arc<AuthState> {
-        Arc::clone(&self.state.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.state.read())
     }
 
     pub(crate) fn gate(&self) -> &AuthGate {
@@ -83,7 +84,7 @@ impl SharedAuth {
 
     fn set(&self, state: Arc<AuthState>) {
         let gate = if state.is_enabled() { state.revision() } else { 0 };
-        *self.state.write().unwrap_or_else(PoisonError::into_inner) = state;
+        *self.state.write() = state;
         self.gate.0.store(gate, Ordering::Release);
     }
 }

@@ -6,10 +6,11 @@
 use crate::Error;
 use crate::db::{Batch, Family, SharedView, StateDb, Step, View, Visit};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use quorate_seams::sync::Mutex;
 use rpds::RedBlackTreeMapSync;
 use std::ops::Bound;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 type Map = RedBlackTreeMapSync<(Family, Bytes), Bytes>;
 
@@ -58,7 +59,7 @@ impl MemoryDb {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -14,9 +14,10 @@
 //! ```
 
 use crate::Error;
+use quorate_seams::{OsDisk, disk};
 use std::fs::{self, DirBuilder, File};
-use std::io::{ErrorKind, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::io::ErrorKind;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 const MARK: &str = "quorate-state 1\n";
@@ -131,17 +132,7 @@ impl Place {
     /// Writes a file atomically.
     fn publish(&self, file: &str, text: &str) -> Result<(), Error> {
         let path = self.root.join(file);
-        let new = self.root.join(format!("{file}.new"));
-        let write = || {
-            let mut private = File::options();
-            private.write(true).create(true).truncate(true).mode(0o600);
-            let mut out = private.open(&new)?;
-            out.write_all(text.as_bytes())?;
-            out.sync_all()?;
-            fs::rename(&new, &path)?;
-            File::open(&self.root)?.sync_all()
-        };
-        write().map_err(Error::io("write", &path))
+        disk::replace(&OsDisk, &path, text.as_bytes()).map_err(Error::io("write", &path))
     }
 
     fn foreign(&self, found: String) -> Error {

@@ -15,6 +15,7 @@ use super::stall::{Waiting, is_held_up, watched};
 use super::{free, inspect};
 use crate::Error;
 use crate::db::{Batch, Family, SharedView, StateDb, View};
+use quorate_seams::sync::{Mutex, RwLock};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::properties::BACKGROUND_ERRORS;
 use rocksdb::{
@@ -22,8 +23,8 @@ use rocksdb::{
     ErrorKind, FlushOptions, LogLevel, Options, WriteBatch, WriteOptions,
 };
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 /// Memory and thread limits of the engine.
 #[derive(Clone, Debug)]
@@ -101,7 +102,7 @@ impl RocksDb {
     }
 
     fn opened(&self) -> Arc<Opened> {
-        Arc::clone(&self.active.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.active.read())
     }
 
     fn adopt(
@@ -154,7 +155,7 @@ impl StateDb for RocksDb {
         dir: &Path,
         accept: &mut dyn FnMut(&dyn View) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let _one = self.replacing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one = self.replacing.lock();
         if !dir.join("CURRENT").exists() {
             return Err(Error::Format {
                 path: dir.to_owned(),
@@ -167,7 +168,7 @@ impl StateDb for RocksDb {
         // After a failure, the next replacement or open removes the directory.
         let opened = self.adopt(&path, accept)?;
         self.place.advance()?;
-        let mut active = self.active.write().unwrap_or_else(PoisonError::into_inner);
+        let mut active = self.active.write();
         let old = std::mem::replace(&mut *active, opened);
         drop(active);
         old.remains.replaced.store(true, Ordering::Relaxed);

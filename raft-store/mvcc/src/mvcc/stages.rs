@@ -182,13 +182,7 @@ impl Mvcc {
 
     /// Held while entries are computed and while the state is replaced. Lock this before `writer`.
     pub(super) fn newest(&self) -> MutexGuard<'_, Newest> {
-        self.newest.lock().unwrap_or_else(|poisoned| {
-            // After a panic, the last computed batch may not be recorded. So the cached data is
-            // discarded, once.
-            self.newest.clear_poison();
-            let mut newest = poisoned.into_inner();
-            *newest = Newest::default();
-            newest
-        })
+        // After a panic, the last computed batch may not be recorded.
+        self.newest.lock_or_reset()
     }
 }

@@ -4,11 +4,12 @@ use super::waking::wake;
 use super::watchers::{DueWatcher, Watchers};
 use super::{Published, Pulled};
 use quorate_seams::bug;
+use quorate_seams::sync::Mutex;
 use quorate_store::{Error as Refusal, Event, KeyRange};
 use quorate_types::Revision;
 use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::Poll;
 
 /// Bytes that an event takes besides its keys and values.
@@ -149,7 +150,7 @@ impl Ring {
     }
 
     fn lock(&self) -> MutexGuard<'_, Recent> {
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
+        self.recent.lock()
     }
 }
 

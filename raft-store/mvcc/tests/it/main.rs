@@ -13,6 +13,6 @@ mod install;
 mod overlap;
 mod script;
 mod single;
-#[path = "../../../../core/test/store-tests/suite.rs"]
-mod suite;
 mod twins;
+
+use quorate_test_support::store_suite as suite;

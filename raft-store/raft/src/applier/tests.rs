@@ -8,11 +8,11 @@ use quorate_mvcc::{
     Command, Machine, MachineEffects, MachineError, MachineView, Machines, MemoryDb, Options,
     StateDb,
 };
+use quorate_seams::sync::Mutex;
 use quorate_seams::{SimDisk, World};
 use quorate_store::{Op, RangeRequest, Txn};
 use quorate_types::{ClusterId, MemberId, Revision};
 use std::path::Path;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
@@ -71,7 +71,7 @@ struct Behind {
 impl StateDb for Behind {
     fn write(&self, batch: &db::Batch) -> Result<(), Error> {
         if self.is_behind.load(Ordering::Relaxed) {
-            self.go_on.lock().unwrap().recv().unwrap();
+            self.go_on.lock().recv().unwrap();
         }
         self.db.write(batch)
     }

@@ -1,12 +1,13 @@
 //! A cache of whole-file checksums. The files of a state never change once written, so each is read
 //! only once, however often it is offered.
 
+use quorate_seams::sync::Mutex;
 use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// Shorter files are read every time.
 const REMEMBERED_BYTES: u64 = 1024 * 1024;
@@ -43,7 +44,7 @@ impl Checksums {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<Identity, u32>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -12,11 +12,12 @@ use crate::wire::{self, FetchRequest};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, Task, spawn, timeout};
 use quorate_types::LogIndex;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
@@ -64,7 +65,7 @@ impl Fetches {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Transfer>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

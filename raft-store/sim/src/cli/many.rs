@@ -2,10 +2,10 @@
 
 use super::progress::Progress;
 use crate::{Report, Simulation};
+use quorate_seams::sync::Mutex;
 use std::fmt::Debug;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 /// The number of violations printed for each seed; replaying the seed prints all of them.
 const VIOLATIONS: usize = 3;
@@ -40,8 +40,7 @@ pub(crate) fn run<C: Copy + Debug + Default + Send>(
             scope.spawn(|| work(simulation, wanted, &next, &total, &progress));
         }
     });
-    let Total { seeds, counts, mut failed } =
-        total.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let Total { seeds, counts, mut failed } = total.into_inner();
     println!("{counts:?}");
     if !failed.is_empty() {
         failed.sort_unstable();
@@ -70,7 +69,7 @@ fn work<C: Copy + Default + Send>(
             return;
         }
         let report = simulation.run(seed);
-        let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut total = total.lock();
         total.seeds += 1;
         total.counts = (simulation.sum)(total.counts, report.counts);
         if !report.violations.is_empty() {

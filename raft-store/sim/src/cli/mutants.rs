@@ -2,9 +2,10 @@
 
 use super::progress::Progress;
 use crate::{Mutant, Simulation};
+use quorate_seams::sync::Mutex;
 use std::process::ExitCode;
+use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The number of characters that are printed of a violation.
 const WIDTH: usize = 100;
@@ -79,7 +80,7 @@ impl<'a, C: Default + Send> Hunt<'a, C> {
     }
 
     fn found(&self) -> MutexGuard<'_, Option<(u64, String)>> {
-        self.found.lock().unwrap_or_else(PoisonError::into_inner)
+        self.found.lock()
     }
 
     /// Whether this seed and all later ones are unnecessary. The lowest seed that finds the bug counts, no matter which

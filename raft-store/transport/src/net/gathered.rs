@@ -8,9 +8,10 @@
 //! [`Gathered::poll_send`] each time after the writer has run.
 
 use super::Socket;
+use quorate_seams::sync::Mutex;
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -79,7 +80,7 @@ impl<S: AsyncWrite + Unpin> Gathered<S> {
     }
 
     fn lock(&self) -> MutexGuard<'_, Shared<S>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

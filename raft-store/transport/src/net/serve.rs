@@ -19,12 +19,13 @@ use hyper::rt::Executor;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use quorate_seams::spawn_detached;
+use quorate_seams::sync::Mutex;
 use std::error::Error;
 use std::fmt;
 use std::io;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 use tonic::body::Body;
@@ -200,7 +201,7 @@ struct Calls(Arc<Mutex<Vec<BoxFuture<'static, ()>>>>);
 
 impl Calls {
     fn take(&self) -> Vec<BoxFuture<'static, ()>> {
-        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.0.lock())
     }
 }
 
@@ -215,7 +216,7 @@ where
                 tracing::error!("a call panicked");
             }
         });
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(contained.boxed());
+        self.0.lock().push(contained.boxed());
     }
 }
 

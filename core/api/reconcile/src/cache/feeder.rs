@@ -3,9 +3,10 @@
 use super::Publisher;
 use crate::{CacheChange, Snapshot};
 use quorate_resources::Object;
+use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey};
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 /// Puts objects into a [`Cache`](super::Cache) and takes them out.
 ///
@@ -96,7 +97,7 @@ impl Feeder {
     }
 
     fn lock(&self) -> MutexGuard<'_, Snapshot> {
-        self.snapshot.lock().unwrap_or_else(PoisonError::into_inner)
+        self.snapshot.lock()
     }
 }
 

@@ -4,13 +4,13 @@ use crate::testing::{LIMIT, Parent, World, child, child_kind, parent, parent_kin
 use async_trait::async_trait;
 use futures::StreamExt;
 use quorate_resources::{Change, DeleteOptions, KindInfo};
+use quorate_seams::sync::Mutex;
 use quorate_store::{
     Error as StoreError, LeaseGranted, LeaseTimeToLive, Op, RangeRequest, RangeResponse,
     SharedStore, Status, Store, Txn, TxnResponse, WatchRequest, WatchStream,
 };
 use quorate_types::{GroupKind, LeaseId, ObjectKey};
 use serde_json::json;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::Notify;
 
@@ -300,7 +300,7 @@ struct Cuts {
 
 impl Cuts {
     async fn cut(&self) {
-        for cut in self.open.lock().unwrap().drain(..) {
+        for cut in self.open.lock().drain(..) {
             cut.notify_one();
         }
         tokio::task::yield_now().await;
@@ -344,7 +344,7 @@ impl Store for Cut {
         let mut held = self.cuts.held.subscribe();
         held.wait_for(|held| !held).await.map_err(|_| StoreError::Timeout)?;
         let cut = Arc::new(Notify::new());
-        self.cuts.open.lock().unwrap().push(Arc::clone(&cut));
+        self.cuts.open.lock().push(Arc::clone(&cut));
         let stream = self.inner.watch(request).await?;
         let end = Box::pin(async move { cut.notified().await });
         Ok(stream.take_until(end).boxed())

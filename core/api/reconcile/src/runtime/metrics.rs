@@ -2,10 +2,11 @@
 
 use crate::{Error, Next};
 use quorate_metrics::{Histogram, Page, Type};
+use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 /// Upper bounds of the histogram in microseconds, as in controller-runtime.
@@ -108,7 +109,7 @@ impl RuntimeMetrics {
     }
 
     fn lock(&self) -> MutexGuard<'_, ByName> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn depths(&self) -> BTreeMap<&'static str, usize> {

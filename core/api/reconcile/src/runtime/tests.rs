@@ -3,11 +3,11 @@ use crate::testing::{Child, LIMIT, Parent, World, child, child_kind, parent, par
 use crate::{Context, Error, Next, Watch};
 use async_trait::async_trait;
 use quorate_resources::{Change, Kind};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Monotonic, timeout};
 use quorate_store::MemoryStore;
 use quorate_types::ObjectKey;
 use std::collections::BTreeSet;
-use std::sync::Mutex;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
@@ -106,7 +106,7 @@ async fn all_reconcilers_see_everything_that_exists_and_what_comes_after_that() 
     world.create(parent("late", 0)).await;
     for probe in &probes {
         probe.reach(&world, 601).await;
-        let passes = probe.passes.lock().unwrap();
+        let passes = probe.passes.lock();
         let keys: BTreeSet<&ObjectKey> = passes.iter().map(|(key, _)| key).collect();
         assert_eq!((keys.len(), passes.len()), (601, 601), "each of them once");
     }
@@ -121,17 +121,17 @@ struct Busy {
 
 impl Busy {
     fn note(&self, step: &'static str) {
-        self.steps.lock().unwrap().push(step);
+        self.steps.lock().push(step);
     }
 
     async fn reach(&self, world: &World, steps: usize) -> Vec<&'static str> {
         let reached = async {
-            while self.steps.lock().unwrap().len() < steps {
+            while self.steps.lock().len() < steps {
                 tokio::task::yield_now().await;
             }
         };
         timeout(&*world.real, LIMIT, reached).await.expect("it goes on");
-        self.steps.lock().unwrap().clone()
+        self.steps.lock().clone()
     }
 }
 
@@ -149,7 +149,7 @@ impl Reconciler for Busy {
     async fn reconcile(&self, _: &Context, _: &ObjectKey) -> Result<Next, Error> {
         self.note("computes");
         // An error means that the test has dropped the other end.
-        let _ = tokio::task::block_in_place(|| self.gate.lock().unwrap().recv());
+        let _ = tokio::task::block_in_place(|| self.gate.lock().recv());
         self.note("has computed");
         Ok(Next::Done)
     }
@@ -212,15 +212,15 @@ enum Answer {
 
 impl Probe {
     fn passes(&self) -> usize {
-        self.passes.lock().unwrap().len()
+        self.passes.lock().len()
     }
 
     fn say(&self, answer: Answer) {
-        *self.answer.lock().unwrap() = answer;
+        *self.answer.lock() = answer;
     }
 
     fn times(&self) -> Vec<Monotonic> {
-        self.passes.lock().unwrap().iter().map(|(_, at)| *at).collect()
+        self.passes.lock().iter().map(|(_, at)| *at).collect()
     }
 
     /// Lets the runtime run until this number of calls has been made.
@@ -247,7 +247,7 @@ impl Reconciler for Probe {
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
         let before = {
-            let mut active = self.active.lock().unwrap();
+            let mut active = self.active.lock();
             let count = active.entry(key.clone()).or_default();
             *count += 1;
             *count
@@ -258,9 +258,9 @@ impl Reconciler for Probe {
         for _ in 0..5 {
             tokio::task::yield_now().await;
         }
-        *self.active.lock().unwrap().get_mut(key).unwrap() -= 1;
-        self.passes.lock().unwrap().push((key.clone(), cx.clock().now()));
-        let answer = *self.answer.lock().unwrap();
+        *self.active.lock().get_mut(key).unwrap() -= 1;
+        self.passes.lock().push((key.clone(), cx.clock().now()));
+        let answer = *self.answer.lock();
         match answer {
             Answer::Done => Ok(Next::Done),
             Answer::After(delay) => Ok(Next::After(delay)),
@@ -369,10 +369,10 @@ async fn a_panic_ends_one_pass_and_no_more_and_is_counted() {
     probe.say(Answer::Done);
     world.create(parent("b", 0)).await;
     probe.reach(&world, 2).await;
-    assert_eq!(probe.passes.lock().unwrap()[1].0, ObjectKey::cluster("b"));
+    assert_eq!(probe.passes.lock()[1].0, ObjectKey::cluster("b"));
     leap(&world, Monotonic::default()).await;
     probe.reach(&world, 3).await;
-    assert_eq!(probe.passes.lock().unwrap()[2].0, ObjectKey::cluster("a"), "it is tried again");
+    assert_eq!(probe.passes.lock()[2].0, ObjectKey::cluster("a"), "it is tried again");
     let counted = async {
         loop {
             let page = running.metrics().to_string();
@@ -417,7 +417,7 @@ async fn a_key_without_end_is_slowed_down_and_counted_while_the_others_go_on() {
     probe.say(Answer::Done);
     world.create(parent("calm", 0)).await;
     probe.reach(&world, before + 1).await;
-    let last = probe.passes.lock().unwrap().last().unwrap().0.clone();
+    let last = probe.passes.lock().last().unwrap().0.clone();
     assert_eq!((probe.passes(), last), (before + 1, ObjectKey::cluster("calm")));
     leap(&world, Monotonic::default()).await;
     probe.reach(&world, before + 2).await;
@@ -453,7 +453,7 @@ async fn a_watch_that_panics_skips_one_change() {
     let _running = world.runtime().reconciler(squeamish.clone()).start();
     world.create(parent("cat", 0)).await;
     squeamish.0.reach(&world, 1).await;
-    assert_eq!(squeamish.0.passes.lock().unwrap()[0].0, ObjectKey::cluster("cat"));
+    assert_eq!(squeamish.0.passes.lock()[0].0, ObjectKey::cluster("cat"));
 }
 
 #[tokio::test]
@@ -506,7 +506,7 @@ struct Held {
 impl Held {
     async fn context(&self) -> Context {
         loop {
-            if let Some(cx) = self.contexts.lock().unwrap().pop() {
+            if let Some(cx) = self.contexts.lock().pop() {
                 return cx;
             }
             tokio::task::yield_now().await;
@@ -526,7 +526,7 @@ impl Reconciler for Held {
 
     async fn reconcile(&self, cx: &Context, _: &ObjectKey) -> Result<Next, Error> {
         self.begun.fetch_add(1, Ordering::SeqCst);
-        self.contexts.lock().unwrap().push(cx.clone());
+        self.contexts.lock().push(cx.clone());
         std::future::pending().await
     }
 }

@@ -5,13 +5,14 @@
 
 use super::working_set::Woken;
 use quorate_resources::{Excerpt, Kind, Object, Typed, decode_excerpt};
+use quorate_seams::sync::Mutex;
 use quorate_store::KeyValue;
 use quorate_types::{GroupKind, ObjectKey, Revision};
 use std::any::{Any, TypeId};
 use std::cmp;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 /// The first type that was requested, and the decoded value if the object fits the type.
 type Decoded = (TypeId, Option<Arc<dyn Any + Send + Sync>>);
@@ -190,7 +191,7 @@ impl CachedObject {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Whole>> {
-        self.whole.lock().unwrap_or_else(PoisonError::into_inner)
+        self.whole.lock()
     }
 
     fn id(&self) -> (&GroupKind, &ObjectKey) {

@@ -6,11 +6,12 @@
 
 use super::cached_object::{CachedObject, Packing};
 use quorate_resources::Object;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Monotonic};
 use quorate_store::KeyValue;
 use quorate_types::{GroupKind, ObjectKey};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, MutexGuard, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -46,7 +47,7 @@ impl Woken {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<(Weak<CachedObject>, bool)>> {
-        self.objects.lock().unwrap_or_else(PoisonError::into_inner)
+        self.objects.lock()
     }
 }
 

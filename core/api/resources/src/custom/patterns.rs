@@ -1,8 +1,8 @@
 //! The regular expressions of a schema, each compiled when it is first needed.
 
+use quorate_seams::sync::Mutex;
 use regex::Regex;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 /// Memory limit of a compiled expression, because definitions come from users.
 const SIZE: usize = 1 << 20;
@@ -15,7 +15,7 @@ impl Patterns {
     /// Whether a text contains a match. Invalid expressions match nothing.
     pub(super) fn matches(&self, pattern: &str, text: &str) -> bool {
         let found = {
-            let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut known = self.0.lock();
             if !known.contains_key(pattern) {
                 known.insert(pattern.to_owned(), compile(pattern).ok());
             }

@@ -5,10 +5,11 @@
 
 use super::Objects;
 use crate::Error;
+use quorate_seams::sync::Mutex;
 use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use tokio::sync::OnceCell;
 
 type Found = Arc<dyn Any + Send + Sync>;
@@ -25,7 +26,7 @@ impl Memo {
     }
 
     fn lock(&self) -> MutexGuard<'_, Cells> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

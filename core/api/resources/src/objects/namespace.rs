@@ -9,9 +9,9 @@ use super::plan::PlannedChange;
 use super::refusal::Refused;
 use crate::pod::security::{Level, PodView, Policy, Standard};
 use crate::{Error, Excerpt, GroupKind, ObjectKey, Operation, Revision, decode_excerpt};
+use quorate_seams::sync::RwLock;
 use quorate_store::{Consistency, RangeRequest};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{PoisonError, RwLock};
 
 /// Most namespaces in the cache.
 const MOST: usize = 10_000;
@@ -31,11 +31,11 @@ struct Known {
 
 impl Namespaces {
     fn get(&self, key: &str) -> Option<Known> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).get(key).copied()
+        self.0.read().get(key).copied()
     }
 
     fn keep(&self, key: &str, known: Option<Known>) {
-        let mut all = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.write();
         all.remove(key);
         if all.len() >= MOST {
             all.clear();

@@ -1,7 +1,8 @@
 //! Warnings and audit annotations of a request.
 
+use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 /// Notes on a request. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -15,7 +16,7 @@ struct Noted {
 
 impl Notes {
     fn noted(&self) -> MutexGuard<'_, Noted> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Adds a warning for the user to the response.

@@ -8,9 +8,10 @@ use quorate_kinds::{
     ValidatingWebhookConfiguration,
 };
 use quorate_resources::{Error, Kind, Object, Objects, PageRequest};
+use quorate_seams::sync::RwLock;
 use quorate_store::{Consistency, KeyRange};
 use serde_json::Value;
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 
 /// All webhooks and policies, in the order in which they are called.
 #[derive(Debug, Default)]
@@ -45,13 +46,12 @@ impl Configured {
             RangeVersionCache::new(KeyRange::prefix(group.to_owned()))
         });
         let version = version_cache.now(objects.store()).await?;
-        let (known, hooks) = self.latest.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let (known, hooks) = self.latest.read().clone();
         if known == version {
             return Ok(hooks);
         }
         let hooks = Arc::new(read(objects).await?);
-        *self.latest.write().unwrap_or_else(PoisonError::into_inner) =
-            (version, Arc::clone(&hooks));
+        *self.latest.write() = (version, Arc::clone(&hooks));
         Ok(hooks)
     }
 }

@@ -2,11 +2,11 @@
 
 use quorate_resources::timestamp;
 use quorate_seams::WallTime;
+use quorate_seams::sync::Mutex;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
 /// The default of Kubernetes.
@@ -72,7 +72,7 @@ impl AuditLog {
     /// The operating system's error.
     pub fn check(&self) -> io::Result<()> {
         if !self.is_stdout() {
-            *self.open.lock().unwrap_or_else(PoisonError::into_inner) = Some(self.begin()?);
+            *self.open.lock() = Some(self.begin()?);
         }
         Ok(())
     }
@@ -98,7 +98,7 @@ impl AuditLog {
         if self.is_stdout() {
             return io::stdout().lock().write_all(line);
         }
-        let mut place = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut place = self.open.lock();
         let full = |open: &Open| open.bytes > 0 && open.bytes + line.len() as u64 > self.max_bytes;
         if place.as_ref().is_some_and(full) {
             *place = None;

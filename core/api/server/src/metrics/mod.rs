@@ -12,10 +12,11 @@ pub(crate) use request::{Labels, labels};
 use crate::reply::Reply;
 use http_body_util::BodyExt;
 use quorate_metrics::Histogram;
+use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Upper bounds of the histogram in microseconds, as in Kubernetes.
@@ -69,15 +70,11 @@ impl Drop for InFlight {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Metrics {
     /// Counts a request as in progress. Long-running ones are counted separately.
     pub(crate) fn begin(&self, labels: &Labels) -> InFlight {
         if labels.is_long_running() {
-            let mut long = lock(&self.long);
+            let mut long = self.long.lock();
             return InFlight::begin(long.entry(labels.clone()).or_default());
         }
         InFlight::begin(if labels.is_reading() { &self.reading } else { &self.writing })
@@ -87,7 +84,7 @@ impl Metrics {
     /// because their duration depends on the client.
     pub(crate) fn end(&self, labels: Labels, code: u16, took: Duration) {
         let long = labels.is_long_running();
-        let mut requests = lock(&self.requests);
+        let mut requests = self.requests.lock();
         let counts = requests.entry(labels).or_insert_with(|| Counts {
             by_code: BTreeMap::new(),
             took: Arc::new(Histogram::new(&BOUNDS_MICROS)),

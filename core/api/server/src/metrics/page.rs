@@ -1,6 +1,6 @@
 //! The response to `/metrics`.
 
-use super::{Counts, Labels, Metrics, MoreMetrics, lock};
+use super::{Counts, Labels, Metrics, MoreMetrics};
 use crate::backlog::Backlog;
 use crate::cpu_pool::CpuPool;
 use crate::failure::Failure;
@@ -59,7 +59,7 @@ fn common(labels: &Labels) -> [(&'static str, &str); 7] {
 
 fn requests(page: &mut Page, metrics: &Metrics) {
     // A copy: requests that end meanwhile would wait for the lock.
-    let requests = lock(&metrics.requests).clone();
+    let requests = metrics.requests.lock().clone();
     let dry_run = |labels: &Labels| ("dry_run", if labels.dry_run { "All" } else { "" });
     let name = "apiserver_request_total";
     page.head(name, Type::Counter, "Number of requests by verb, resource and status code.");
@@ -89,7 +89,7 @@ fn in_flight(page: &mut Page, metrics: &Metrics) {
         Type::Gauge,
         "Number of active long-running requests: watches, followed logs and connections to pods.",
     );
-    let long = lock(&metrics.long).clone();
+    let long = metrics.long.lock().clone();
     for (labels, gauge) in &long {
         page.value(name, &common(labels), read(gauge));
     }

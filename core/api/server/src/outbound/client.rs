@@ -6,20 +6,17 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1;
 use hyper::header::{ACCEPT, CONTENT_TYPE, HOST};
 use hyper::{Request, Uri};
-use hyper_util::rt::TokioIo;
+use quorate_http::Connection;
 use quorate_resources::{ObjectKey, Objects};
-use quorate_seams::{spawn, timeout};
+use quorate_seams::timeout;
 use quorate_types::limits::MAX_MANIFEST_BYTES;
 use rustls::ClientConfig;
-use rustls::pki_types::ServerName;
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
 
 /// The port of HTTPS.
 const PORT: u16 = 443;
@@ -108,8 +105,7 @@ impl WebhookClient {
         path: &str,
         question: &Value,
     ) -> Result<Value, String> {
-        let tls = TlsConnector::from(self.tls.clone()?);
-        let name = ServerName::try_from(self.host.clone()).map_err(|error| error.to_string())?;
+        let tls = self.tls.clone()?;
         let stream: PodConnection = match &self.target {
             Target::Host(port) => {
                 let stream = TcpStream::connect((self.host.as_str(), *port)).await;
@@ -120,18 +116,13 @@ impl WebhookClient {
                 stream.map_err(|error| error.to_string())?
             }
         };
-        let stream = tls.connect(name, stream).await.map_err(|error| match self.is_public {
+        let opened = Connection::open(stream, Some((tls, &self.host))).await;
+        let mut connection = opened.map_err(|error| match self.is_public {
             true => format!(
                 "{error}; clientConfig.caBundle is empty: set it to the webhook's certificate authority"
             ),
             false => error.to_string(),
         })?;
-        let shaken = http1::handshake(TokioIo::new(stream)).await;
-        let (mut sender, connection) = shaken.map_err(|error| error.to_string())?;
-        let _runs = spawn(async move {
-            // Errors of the connection also reach the code that waits for the response.
-            let _ = connection.await;
-        });
         let json = "application/json";
         let request = Request::post(path)
             .header(HOST, &self.host)
@@ -139,7 +130,7 @@ impl WebhookClient {
             .header(CONTENT_TYPE, json)
             .body(Full::new(Bytes::from(question.to_string())))
             .map_err(|error| error.to_string())?;
-        let response = sender.send_request(request).await.map_err(|error| error.to_string())?;
+        let response = connection.send(request).await.map_err(|error| error.to_string())?;
         let status = response.status();
         let body = Limited::new(response.into_body(), MAX_MANIFEST_BYTES).collect().await;
         let body = body.map_err(|error| error.to_string())?.to_bytes();

@@ -14,23 +14,19 @@ use bytes::Bytes;
 use futures::stream::{StreamExt, unfold};
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Incoming;
-use hyper::client::conn::http1;
 use hyper::header::{
     ACCEPT_ENCODING, AUTHORIZATION, CONNECTION, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, COOKIE,
     HOST, HeaderMap, HeaderName, HeaderValue, LOCATION, SET_COOKIE, TRANSFER_ENCODING, UPGRADE,
 };
 use hyper::{Request, Response};
-use hyper_util::rt::TokioIo;
+use quorate_http::Connection;
 use quorate_kinds::Pod;
 use quorate_resources::{Error, GroupKind, Kind, ObjectKey};
-use quorate_seams::{Task, spawn, timeout};
-use quorate_tls::AnyServer;
-use rustls::ClientConfig;
-use rustls::pki_types::ServerName;
+use quorate_seams::{Task, timeout};
+use quorate_tls::{AnyServer, client_config};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio_rustls::TlsConnector;
 
 /// How long it may take until the response begins.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -155,19 +151,13 @@ async fn ask(
     query: Option<&str>,
     headers: &HeaderMap,
     target: &ProxyTarget,
-) -> io::Result<(Response<Incoming>, Task<()>)> {
+) -> io::Result<(Response<Incoming>, Task<hyper::Result<()>>)> {
     let stream = target.connect(api, call).await?;
     let host = target.key.name.clone();
-    let stream: PodConnection = match target.secure {
-        false => stream,
-        true => Box::new(tls()?.connect(name(&host)?, stream).await?),
-    };
-    let (mut sender, connection) =
-        http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-    let runs = spawn(async move {
-        // Errors of the connection also reach the code that waits for the response.
-        let _ = connection.await;
-    });
+    // As in Kubernetes, the certificates of pods are not verified: whoever may use the proxy chooses the destination.
+    let tls = target.secure.then(|| client_config(Arc::new(AnyServer::default()), &[]));
+    let tls = tls.transpose().map_err(io::Error::other)?;
+    let mut connection = Connection::open(stream, tls.map(|tls| (tls.into(), &*host))).await?;
     let path = match query {
         Some(query) => format!("{}?{query}", target.path),
         None => target.path.clone(),
@@ -182,24 +172,8 @@ async fn ask(
         }
     }
     request.headers_mut().insert(HOST, HeaderValue::from_str(&host).map_err(io::Error::other)?);
-    let response = sender.send_request(request).await.map_err(io::Error::other)?;
-    Ok((response, runs))
-}
-
-fn name(host: &str) -> io::Result<ServerName<'static>> {
-    ServerName::try_from(host.to_owned()).map_err(io::Error::other)
-}
-
-/// As in Kubernetes, the certificates of pods are not verified: whoever may use the proxy chooses the destination.
-fn tls() -> io::Result<TlsConnector> {
-    let provider = quorate_tls::provider();
-    let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
-        .with_safe_default_protocol_versions()
-        .map_err(io::Error::other)?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(AnyServer::new(provider)))
-        .with_no_client_auth();
-    Ok(TlsConnector::from(Arc::new(config)))
+    let response = connection.send(request).await.map_err(io::Error::other)?;
+    Ok((response, connection.task))
 }
 
 #[cfg(test)]

@@ -1,30 +1,24 @@
 //! Which certificates of webhooks are trusted.
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use quorate_tls::{HTTP1, ca_verifier, client_config};
+use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
+use rustls::{CertificateError, ClientConfig, Error};
+use std::fmt::Display;
 use std::sync::Arc;
 
 /// A TLS client configuration that accepts servers whose certificate is in the bundle (in PEM format), or was signed
 /// by one in it.
 pub(super) fn config(bundle: &[u8]) -> Result<Arc<ClientConfig>, String> {
-    let text = |error: Error| error.to_string();
-    let roots = quorate_tls::roots_in_pem(bundle).map_err(|error| format!("caBundle: {error}"))?;
+    let invalid = |error: &dyn Display| format!("caBundle: {error}");
+    let roots = quorate_tls::roots_in_pem(bundle).map_err(|error| invalid(&error))?;
     let known = CertificateDer::pem_slice_iter(bundle).flatten().collect();
-    let provider = quorate_tls::provider();
-    let signed = WebPkiServerVerifier::builder_with_provider(roots.into(), Arc::clone(&provider));
-    let signed = signed.build().map_err(|error| format!("caBundle: {error}"))?;
-    let mut config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(text)?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(CaBundleVerifier { known, signed }))
-        .with_no_client_auth();
-    config.alpn_protocols = vec![b"http/1.1".to_vec()];
-    Ok(Arc::new(config))
+    let signed = ca_verifier(roots).map_err(|error| invalid(&error))?;
+    let config = client_config(Arc::new(CaBundleVerifier { known, signed }), &[HTTP1]);
+    config.map(Arc::new).map_err(|error| error.to_string())
 }
 
 /// The same for servers whose certificate was signed by one of the system's authorities.
@@ -35,13 +29,8 @@ pub(super) fn public() -> Result<Arc<ClientConfig>, String> {
         )
     };
     let roots = quorate_tls::system_roots().map_err(|error| text(error.to_string()))?;
-    let mut config = ClientConfig::builder_with_provider(quorate_tls::provider())
-        .with_safe_default_protocol_versions()
-        .map_err(|error| text(error.to_string()))?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    config.alpn_protocols = vec![b"http/1.1".to_vec()];
-    Ok(Arc::new(config))
+    let config = ca_verifier(roots).and_then(|verifier| client_config(verifier, &[HTTP1]));
+    config.map(Arc::new).map_err(|error| text(error.to_string()))
 }
 
 /// Accepts certificates by the usual rules. Also accepts a certificate authority that serves with its own
@@ -75,25 +64,5 @@ impl ServerCertVerifier for CaBundleVerifier {
         Ok(ServerCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.signed.verify_tls12_signature(message, certificate, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.signed.verify_tls13_signature(message, certificate, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.signed.supported_verify_schemes()
-    }
+    quorate_tls::signature_methods!();
 }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use futures::sink::Sink;
 use futures::stream::BoxStream;
 use quorate_resources::ObjectKey;
+pub use quorate_types::TerminalSize;
 use std::fmt;
 use std::pin::Pin;
 use thiserror::Error;
@@ -33,15 +34,6 @@ pub struct PodCommand {
     pub tty: bool,
     /// The initial size of its terminal, if the client has sent one.
     pub size: Option<TerminalSize>,
-}
-
-/// The size of a terminal in characters.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct TerminalSize {
-    /// Width.
-    pub columns: u16,
-    /// Height.
-    pub rows: u16,
 }
 
 /// Output of a command.

@@ -2,7 +2,6 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
 
-mod chromium;
 mod cluster;
 mod logic;
 mod many;
@@ -10,3 +9,5 @@ mod page;
 mod session;
 mod sockets;
 mod spike;
+
+use quorate_test_support::chromium;

@@ -12,9 +12,9 @@ use quorate_seams::{Clock, ManualClock, OsDisk, Seams, SeededRandom};
 use quorate_server::pki::Pki;
 use quorate_server::{Api, Server, ServerOptions, ServerTls};
 use quorate_store::MemoryStore;
+use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::sync::Arc;
@@ -33,10 +33,7 @@ async fn connect(
 ) -> TlsStream<TcpStream> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(home.join("pki/ca.crt")).unwrap()).unwrap();
-    let builder = ClientConfig::builder_with_provider(quorate_tls::provider())
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_root_certificates(roots);
+    let builder = quorate_tls::client_builder().unwrap().with_root_certificates(roots);
     let mut config = match user {
         None => builder.with_no_client_auth(),
         Some(user) => {

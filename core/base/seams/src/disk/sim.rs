@@ -15,6 +15,7 @@ mod names;
 
 use super::{Disk, DiskFile, Open, SharedDisk};
 use crate::random::{Random, SeededRandom};
+use crate::sync::{Condvar, Mutex};
 use faults::Faults;
 use image::Image;
 use names::{FileId, Names};
@@ -22,7 +23,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 /// What a crash does to changes that no sync has covered.
@@ -96,7 +97,7 @@ impl SimDisk {
             }
         }
         let fs = SimFileSystem { names, files, next_file: fs.next_file, faults: Faults::default() };
-        Self { inner: Arc::new(Inner { fs: Mutex::new(fs), gate: Condvar::new() }) }
+        Self { inner: Arc::new(Inner { fs: Mutex::new(fs), gate: Condvar::default() }) }
     }
 
     /// Lets `count` more changes (writes, syncs, names) succeed. The next one takes effect but
@@ -148,9 +149,9 @@ impl SimDisk {
     /// Waits until a sync is held; false if none is within the limit.
     #[must_use]
     pub fn wait_for_held_sync(&self, limit: Duration) -> bool {
-        let waiting =
+        let fs =
             self.inner.gate.wait_timeout_while(self.lock(), limit, |fs| !fs.faults.someone_held());
-        waiting.map_or_else(|poisoned| !poisoned.into_inner().1.timed_out(), |it| !it.1.timed_out())
+        fs.faults.someone_held()
     }
 
     /// Syncs of file bytes so far, the failed ones included.
@@ -160,7 +161,7 @@ impl SimDisk {
     }
 
     fn lock(&self) -> MutexGuard<'_, SimFileSystem> {
-        self.inner.fs.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.fs.lock()
     }
 
     fn change<T>(&self, work: impl FnOnce(&mut SimFileSystem) -> io::Result<T>) -> io::Result<T> {
@@ -182,7 +183,7 @@ impl SimDisk {
             self.inner.gate.notify_all();
         }
         while fs.faults.held() {
-            fs = self.inner.gate.wait(fs).unwrap_or_else(PoisonError::into_inner);
+            fs = self.inner.gate.wait(fs);
         }
         fs.faults.leave();
     }

@@ -8,11 +8,12 @@ use super::context::Entered;
 use super::model::{Choice, Host, Latency, Panicked, Stuck};
 use super::timer::TimerKey;
 use super::waker::TaskWaker;
+use crate::sync::Mutex;
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::hash::{BuildHasherDefault, Hasher};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -123,7 +124,7 @@ impl Scheduler {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, SchedulerState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     pub(super) fn now(&self) -> Duration {
@@ -164,7 +165,7 @@ impl Scheduler {
     }
 
     pub(super) fn woken(&self, id: u64) {
-        self.woken.lock().unwrap_or_else(PoisonError::into_inner).push(id);
+        self.woken.lock().push(id);
     }
 
     pub(super) fn panicked(&self, host: Host, message: String) {
@@ -205,7 +206,7 @@ impl Scheduler {
     pub(super) fn next(&self) -> Result<Next, Stuck> {
         let mut state = self.lock();
         {
-            let mut woken = self.woken.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut woken = self.woken.lock();
             std::mem::swap(&mut *woken, &mut state.woken);
         }
         state.make_ready();

@@ -1,6 +1,6 @@
 use super::*;
+use crate::sync::Mutex;
 use crate::{spawn, spawn_blocking, start_blocking};
-use std::sync::Mutex;
 use std::sync::atomic::AtomicU32;
 use tokio::sync::{oneshot, watch};
 
@@ -29,13 +29,13 @@ fn a_seed_decides_the_order_and_the_hash() {
                 let (order, clock) = (Arc::clone(&seen), Arc::clone(&clock));
                 drop(crate::spawn_detached(async move {
                     clock.sleep(Duration::from_millis(5)).await;
-                    order.lock().unwrap().push(id);
+                    order.lock().push(id);
                 }));
             }
             clock.sleep(Duration::from_millis(10)).await;
         });
         assert_eq!(ran, Ok(()));
-        let order = order.lock().unwrap().clone();
+        let order = order.lock().clone();
         (order, world.event_hash())
     };
     assert_eq!(run(7), run(7));

@@ -8,9 +8,10 @@ use crate::{
     TxnResponse, WatchRequest, WatchStream,
 };
 use async_trait::async_trait;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock};
 use quorate_types::{LeaseId, MemberId, Revision, Term};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -25,7 +26,7 @@ pub(super) struct SharedState {
 impl SharedState {
     /// Ends the leases that are due, then runs a step on the state.
     pub(super) fn with<T>(&self, step: impl FnOnce(&mut MemoryState, Monotonic) -> T) -> T {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         let before = state.history.current();
         let now = self.clock.now();
         state.expire(now);

@@ -15,7 +15,6 @@ mod status;
 
 pub use metrics::{AgentMetrics, Metrics, MetricsError, PodSample};
 
-use crate::lock::lock;
 use crate::{budget, edit};
 use async_trait::async_trait;
 use behavior::{Memory, Paced, limit};
@@ -23,13 +22,14 @@ use measure::{Measured, Subject, Unmeasured, measure};
 use quorate_kinds::{HorizontalPodAutoscaler, LabelSelector, Pod};
 use quorate_reconcile::{CacheChange, Context, Error, EventType, Next, Reconciler, Watch};
 use quorate_resources::{Change, Object, Typed};
+use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey, Selector};
 use serde_json::{Value, json};
 use status::Report;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The shortest time between two evaluations, whatever the source of metrics specifies.
@@ -87,7 +87,7 @@ impl Reconciler for Autoscalers {
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
         let Some(scaler) = cx.snapshot().get::<HorizontalPodAutoscaler>(key) else {
-            lock(&self.memories).remove(key);
+            self.memories.lock().remove(key);
             return Ok(Next::Done);
         };
         if scaler.object.metadata.is_deleting() {
@@ -138,7 +138,7 @@ impl Autoscalers {
         match cx.commit(changes).await {
             Ok(_) => {
                 let (by, now) = (replicas - target.current, cx.clock().now());
-                lock(&self.memories).entry((*key).clone()).or_default().changed(by, now);
+                self.memories.lock().entry((*key).clone()).or_default().changed(by, now);
                 cx.event(object, EventType::Normal, "SuccessfulRescale", size).await;
                 Ok(())
             }
@@ -175,7 +175,7 @@ impl Autoscalers {
         }
         let Some(proposed) = self.proposed(this, report).await else { return stay(current) };
         let now = this.cx.clock().now();
-        let mut memories = lock(&self.memories);
+        let mut memories = self.memories.lock();
         let memory = memories.entry(this.key.clone()).or_default();
         let paced = limit(memory, spec.behavior.as_ref(), current, proposed.replicas, now);
         drop(memories);

@@ -193,12 +193,12 @@ impl Metrics for Table {
         _: &str,
         _: Option<&str>,
     ) -> Result<BTreeMap<String, PodSample>, MetricsError> {
-        if *self.1.lock().unwrap() {
+        if *self.1.lock() {
             let (what, reason) = ("cpu".to_owned(), "away".to_owned());
             return Err(MetricsError::Unavailable { what, reason });
         }
         let sample = |value: &Quantity| PodSample { value: *value, time: i64::MAX / 2, window: 15 };
-        let all = self.0.lock().unwrap();
+        let all = self.0.lock();
         Ok(all.iter().map(|(name, value)| (name.clone(), sample(value))).collect())
     }
 }
@@ -206,7 +206,7 @@ impl Metrics for Table {
 impl Table {
     fn all_use(&self, snapshot: &Snapshot, milli: i128) {
         let value = Quantity::from_milli(milli);
-        *self.0.lock().unwrap() =
+        *self.0.lock() =
             pods(snapshot).iter().map(|pod| (pod.metadata.name.clone(), value)).collect();
     }
 }
@@ -320,7 +320,7 @@ async fn a_deployment_grows_with_its_load_and_shrinks_after_it() {
 async fn without_figures_nothing_is_done_and_it_says_so() {
     let world = world().await;
     let table = Arc::new(Table::default());
-    *table.1.lock().unwrap() = true;
+    *table.1.lock() = true;
     let _running = world.start(controllers(table));
     world.create(scaler(json!({}))).await;
     let inactive = |status: &Value| {

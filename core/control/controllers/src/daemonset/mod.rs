@@ -12,7 +12,6 @@ mod desired;
 mod plan;
 mod status;
 
-use crate::lock::lock;
 use crate::pod_writes::{self, Written};
 use crate::revision::{self, History};
 use crate::separate_commits::commit_separately;
@@ -29,10 +28,11 @@ use quorate_reconcile::{
 };
 use quorate_resources::{Change, Object};
 use quorate_seams::Monotonic;
+use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Back-off before ended pods are replaced.
@@ -81,7 +81,7 @@ impl Reconciler for DaemonSets {
         let snapshot = cx.snapshot();
         let Some(set) = snapshot.get::<DaemonSet>(key) else {
             self.nodes.take(key);
-            lock(&self.retries).remove(key);
+            self.retries.lock().remove(key);
             return Ok(Next::Done);
         };
         let namespace = key.namespace.as_deref().unwrap_or_default();
@@ -152,7 +152,7 @@ impl DaemonSets {
 
     /// Records that ended pods were replaced.
     fn replaced(&self, key: &ObjectKey, now: Monotonic) {
-        let mut retries = lock(&self.retries);
+        let mut retries = self.retries.lock();
         let retry = retries.entry(key.clone()).or_default();
         retry.replaced = retry.replaced.saturating_add(1);
         retry.next = now + REPLACE.ceiling(retry.replaced);
@@ -167,7 +167,7 @@ impl DaemonSets {
         daemon_nodes: &DaemonNodes,
         now: Monotonic,
     ) -> Option<Duration> {
-        let mut retries = lock(&self.retries);
+        let mut retries = self.retries.lock();
         if plan.ended.is_empty() {
             if daemon_nodes.is_complete() {
                 retries.remove(key);

@@ -11,7 +11,6 @@ mod diff;
 mod rollout;
 mod status;
 
-use crate::lock::lock;
 use crate::seconds::seconds;
 use crate::{condition, edit, namespaces, owned, select, workload_events};
 use async_trait::async_trait;
@@ -22,12 +21,12 @@ use quorate_reconcile::{
 };
 use quorate_resources::{Change, Typed};
 use quorate_seams::Monotonic;
+use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey};
 use rollout::{Limits, Size, Sizes};
 use serde_json::json;
 use status::{Failure, StatusInput};
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::time::Duration;
 
 /// Kubernetes' default of `progressDeadlineSeconds`.
@@ -63,7 +62,7 @@ impl Reconciler for Deployments {
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
         let snapshot = cx.snapshot();
         let Some(deployment) = snapshot.get::<Deployment>(key) else {
-            lock(&self.progress).remove(key);
+            self.progress.lock().remove(key);
             return Ok(Next::Done);
         };
         let namespace = key.namespace.as_deref().unwrap_or_default();
@@ -121,7 +120,7 @@ impl Deployments {
     /// Whether the rollout has made no progress within its deadline, and when to check again.
     fn deadline(&self, key: &ObjectKey, rollout: &Rollout, now: Monotonic) -> (bool, Next) {
         let facts = rollout.facts(false);
-        let mut all = lock(&self.progress);
+        let mut all = self.progress.lock();
         if facts.is_settled() || rollout.is_paused() {
             all.remove(key);
             return (false, Next::Done);

@@ -6,15 +6,15 @@
 mod ages;
 
 use crate::edit;
-use crate::lock::lock;
 use crate::separate_commits::commit_separately;
 use ages::Ages;
 use async_trait::async_trait;
 use quorate_kinds::Event;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
 use quorate_resources::{Kind, Object, timestamp};
+use quorate_seams::sync::Mutex;
 use quorate_types::ObjectKey;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long events are kept, in seconds.
@@ -35,23 +35,23 @@ impl Reconciler for Events {
     }
 
     fn watches(&self) -> Vec<Watch> {
-        *lock(&self.ages) = Ages::default();
+        *self.ages.lock() = Ages::default();
         let ages = Arc::clone(&self.ages);
         vec![Watch::map(Event::group_kind(), move |_, change| {
-            let is_oldest = lock(&ages).note(&change.key, change.new.as_deref().map(seen));
+            let is_oldest = ages.lock().note(&change.key, change.new.as_deref().map(seen));
             is_oldest.then(|| ObjectKey::cluster("events")).into_iter().collect()
         })]
     }
 
     async fn reconcile(&self, cx: &Context, _: &ObjectKey) -> Result<Next, Error> {
         let (now, kind) = (cx.now().as_secs(), Event::group_kind());
-        let due = lock(&self.ages).until(now - KEPT, PORTION);
+        let due = self.ages.lock().until(now - KEPT, PORTION);
         let mut changes = Vec::new();
         for key in &due {
             // The event may have been seen again or deleted, which is not reported yet.
             let event = cx.snapshot().object(&kind, key);
             let seen = event.as_deref().map(seen);
-            lock(&self.ages).note(key, seen);
+            self.ages.lock().note(key, seen);
             let ended = event.filter(|_| seen.is_some_and(|seen| seen <= now - KEPT));
             changes.extend(ended.map(|event| edit::deletion(&event)));
         }
@@ -59,7 +59,7 @@ impl Reconciler for Events {
         if due.len() == PORTION {
             return Ok(Next::After(Duration::ZERO));
         }
-        let next = lock(&self.ages).after(now - KEPT).map(|seen| seen + KEPT - now);
+        let next = self.ages.lock().after(now - KEPT).map(|seen| seen + KEPT - now);
         let next = next.and_then(|left| u64::try_from(left).ok());
         Ok(next.map_or(Next::Done, |left| Next::After(Duration::from_secs(left))))
     }

@@ -4,13 +4,12 @@
 //! leader.
 
 use super::pod_counts::PodCounts;
-use crate::lock::lock;
 use quorate_kinds::JobSpec;
 use quorate_reconcile::Backoff;
 use quorate_seams::Monotonic;
+use quorate_seams::sync::Mutex;
 use quorate_types::ObjectKey;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::time::Duration;
 
 /// Back-off after failures, as in Kubernetes: 10 s, doubling up to six minutes.
@@ -52,7 +51,7 @@ impl Retries {
         failed: &BTreeMap<i32, u32>,
         now: Monotonic,
     ) -> Delays {
-        let mut all = lock(&self.0);
+        let mut all = self.0.lock();
         if !failed.is_empty() {
             all.entry(key.clone()).or_default();
         }
@@ -84,7 +83,7 @@ impl Retries {
         if !has_news || spec.backoff_limit_per_index.is_some() {
             return;
         }
-        let mut all = lock(&self.0);
+        let mut all = self.0.lock();
         let row = &mut all.entry(key.clone()).or_default().row;
         if pod_counts.new_success {
             *row = Failures::default();
@@ -97,6 +96,6 @@ impl Retries {
 
     /// Removes a job that has finished or is gone.
     pub(super) fn forget(&self, key: &ObjectKey) {
-        lock(&self.0).remove(key);
+        self.0.lock().remove(key);
     }
 }

@@ -2,7 +2,6 @@
 
 use super::lost_pod::{self, Loss, Step};
 use super::{Nodes, disruption, health, lease_key, lease_kind, renewal, stored_lease, taints};
-use crate::lock::lock;
 use crate::separate_commits::commit_separately;
 use crate::{edit, nodes, pods};
 use quorate_kinds::failover;
@@ -35,7 +34,7 @@ impl Nodes {
             .as_ref()
             .is_some_and(|it| it.metadata.annotations.contains_key(failover::SUPPORTED));
         let (is_disrupted, renewed) = {
-            let mut health = lock(&self.health);
+            let mut health = self.health.lock();
             let (silent, all) = health.silent(now);
             let is_disrupted = health::is_disrupted((silent, all));
             if is_disrupted {
@@ -77,7 +76,7 @@ impl Nodes {
 
     /// Updates the arrivals of a node. Pods that are there when it is lost have always been there.
     fn arrivals(&self, node: &str, pods: &[Arc<Object>], now: Monotonic) -> Arrivals {
-        let mut all = lock(&self.arrivals);
+        let mut all = self.arrivals.lock();
         let known = all.get(node);
         let arrival = |pod: &Arc<Object>| {
             let uid = pod.metadata.uid.clone();

@@ -27,7 +27,6 @@ pub use default_tolerations::DefaultTolerationSeconds;
 pub(crate) use stale_disruption::StaleDisruptions;
 pub(crate) use taint_eviction::TaintEvictions;
 
-use crate::lock::lock;
 use crate::{edit, nodes, pods};
 use async_trait::async_trait;
 use health::{Health, NodeHealth};
@@ -35,10 +34,11 @@ use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
 use quorate_resources::{Change, Object};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock};
 use quorate_types::{GroupKind, ObjectKey};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The namespace of node leases.
@@ -81,8 +81,8 @@ impl Reconciler for Nodes {
     }
 
     fn watches(&self) -> Vec<Watch> {
-        *lock(&self.health) = Health::default();
-        lock(&self.arrivals).clear();
+        *self.health.lock() = Health::default();
+        self.arrivals.lock().clear();
         let (health, clock) = (Arc::clone(&self.health), Arc::clone(&self.clock));
         let grace = self.options.grace;
         vec![
@@ -92,7 +92,7 @@ impl Reconciler for Nodes {
                 let heard = || {
                     let (lease, clock) = (change.new.as_deref()?, clock.get()?);
                     let (renewal, limit) = (renewal(Some(lease))?, silence(Some(lease), grace));
-                    Some(lock(&health).renew(name, renewal, limit, clock.now()))
+                    Some(health.lock().renew(name, renewal, limit, clock.now()))
                 };
                 let is_ours = change.key.namespace.as_deref() == Some(LEASES);
                 let is_open = is_ours && heard() != Some(true);
@@ -105,11 +105,11 @@ impl Reconciler for Nodes {
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
         self.clock.get_or_init(|| cx.clock().clone());
         let Some(node) = cx.snapshot().object(&nodes::kind(), key) else {
-            lock(&self.health).forget(&key.name);
-            lock(&self.arrivals).remove(&key.name);
+            self.health.lock().forget(&key.name);
+            self.arrivals.lock().remove(&key.name);
             return self.without_object(cx, &key.name).await;
         };
-        lock(&self.missing).remove(&key.name);
+        self.missing.lock().remove(&key.name);
         let standing = self.standing(cx, &node).await?;
         let lost = matches!(standing, NodeHealth::Lost(_));
         if let Some(change) = marks(&node, lost, &quorate_resources::timestamp::format(cx.now())) {
@@ -123,7 +123,7 @@ impl Reconciler for Nodes {
         }
         match standing {
             NodeHealth::Healthy(left) => {
-                lock(&self.arrivals).remove(&key.name);
+                self.arrivals.lock().remove(&key.name);
                 if taints::is_out_of_service(&node) {
                     let pods = nodes::pods_on(cx.snapshot(), &key.name);
                     let pods = pods.filter(|pod| lost_pod::awaits_node(pod)).collect();
@@ -147,14 +147,14 @@ impl Nodes {
         let name = &node.metadata.name;
         let mut lease = cx.snapshot().object(&lease_kind(), &lease_key(name));
         let overdue =
-            lock(&self.health).is_overdue(name, renewal(lease.as_deref()), cx.clock().now());
+            self.health.lock().is_overdue(name, renewal(lease.as_deref()), cx.clock().now());
         if overdue {
             lease = stored_lease(cx, name).await?;
         }
         let limit = silence(lease.as_deref(), self.options.grace);
         let marked = taints::is_unreachable(node) || nodes::ready(node) == Some("Unknown");
         let now = cx.clock().now();
-        Ok(lock(&self.health).observe(name, renewal(lease.as_deref()), limit, marked, now))
+        Ok(self.health.lock().observe(name, renewal(lease.as_deref()), limit, marked, now))
     }
 
     /// Deletes the pods of a node that does not exist. Waits for the grace period first, because
@@ -162,11 +162,11 @@ impl Nodes {
     async fn without_object(&self, cx: &Context, node: &str) -> Result<Next, Error> {
         let pods: Vec<Arc<Object>> = nodes::pods_on(cx.snapshot(), node).collect();
         if pods.is_empty() {
-            lock(&self.missing).remove(node);
+            self.missing.lock().remove(node);
             return Ok(Next::Done);
         }
         let now = cx.clock().now();
-        let since = *lock(&self.missing).entry(node.to_owned()).or_insert(now);
+        let since = *self.missing.lock().entry(node.to_owned()).or_insert(now);
         let left = (since + self.options.grace) - now;
         if !left.is_zero() {
             return Ok(Next::After(left));

@@ -9,15 +9,15 @@
 use super::disruption::TYPE;
 use crate::condition::{self, Condition};
 use crate::edit;
-use crate::lock::lock;
 use async_trait::async_trait;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Watch};
 use quorate_resources::{Change, Object, timestamp};
 use quorate_seams::Monotonic;
+use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey, Uid};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long to wait for the deletion.
@@ -38,7 +38,7 @@ impl Reconciler for StaleDisruptions {
     }
 
     fn watches(&self) -> Vec<Watch> {
-        lock(&self.since).clear();
+        self.since.lock().clear();
         vec![Watch::map(GroupKind::new("", "Pod"), |_, change: &CacheChange| {
             let waits = |pod: &Option<Arc<Object>>| pod.as_deref().is_some_and(is_threatened);
             let concerned = waits(&change.old) || waits(&change.new);
@@ -49,7 +49,7 @@ impl Reconciler for StaleDisruptions {
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
         let pod = cx.snapshot().object(&GroupKind::new("", "Pod"), key);
         let Some(pod) = pod.filter(|pod| is_threatened(pod)) else {
-            lock(&self.since).remove(key);
+            self.since.lock().remove(key);
             return Ok(Next::Done);
         };
         let left = self.time_left(key, &pod, cx.clock().now());
@@ -63,7 +63,7 @@ impl Reconciler for StaleDisruptions {
 
 impl StaleDisruptions {
     fn time_left(&self, key: &ObjectKey, pod: &Object, now: Monotonic) -> Duration {
-        let mut since = lock(&self.since);
+        let mut since = self.since.lock();
         let seen = since.entry(key.clone()).or_insert_with(|| (pod.metadata.uid.clone(), now));
         if seen.0 != pod.metadata.uid {
             *seen = (pod.metadata.uid.clone(), now);

@@ -8,7 +8,6 @@
 //! do not trigger this controller.
 
 use super::{NodeLifecycleOptions, disruption, taints};
-use crate::lock::lock;
 use crate::{nodes, pods};
 use async_trait::async_trait;
 use quorate_kinds::Pod;
@@ -17,9 +16,10 @@ use quorate_reconcile::{
 };
 use quorate_resources::Object;
 use quorate_seams::Monotonic;
+use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey, Uid};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The time since which each pod has been on a node with a taint that it tolerates only
@@ -40,12 +40,12 @@ impl Reconciler for TaintEvictions {
     }
 
     fn watches(&self) -> Vec<Watch> {
-        lock(&self.since).clear();
+        self.since.lock().clear();
         let since = Arc::clone(&self.since);
         vec![
             Watch::map(GroupKind::new("", "Pod"), move |snapshot, change| {
                 if change.new.is_none() {
-                    lock(&since).remove(&change.key);
+                    since.lock().remove(&change.key);
                 }
                 beside_taint(snapshot, change)
             }),
@@ -61,7 +61,7 @@ impl Reconciler for TaintEvictions {
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
         let pod = cx.snapshot().object(&GroupKind::new("", "Pod"), key);
         let Some(left) = self.time_left(cx, key) else {
-            let waited = lock(&self.since).remove(key).is_some();
+            let waited = self.since.lock().remove(key).is_some();
             if let Some(pod) = pod.filter(|pod| waited && !pod.metadata.is_deleting()) {
                 let message = format!("Cancelling deletion of Pod {key}");
                 cx.event(&pod, EventType::Normal, "TaintManagerEviction", message).await;
@@ -87,7 +87,7 @@ impl TaintEvictions {
         let tolerations = pod.spec.as_ref().and_then(|spec| spec.tolerations.as_deref());
         let tolerated = taints::tolerated(tolerations.unwrap_or_default(), &taints, self.default)?;
         let (uid, now) = (pod.metadata().uid.clone(), cx.clock().now());
-        let mut since = lock(&self.since);
+        let mut since = self.since.lock();
         let begun = since.entry(key.clone()).or_insert_with(|| (uid.clone(), now));
         if begun.0 != uid {
             *begun = (uid, now);

@@ -10,15 +10,15 @@
 mod ended_pods;
 
 use crate::edit;
-use crate::lock::lock;
 use crate::separate_commits::commit_separately;
 use async_trait::async_trait;
 use ended_pods::{EndedPods, has_ended};
 use quorate_kinds::Pod;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
 use quorate_resources::Kind;
+use quorate_seams::sync::Mutex;
 use quorate_types::ObjectKey;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// How many ended pods are kept: the default of `--terminated-pod-gc-threshold`.
 pub(crate) const THRESHOLD: usize = 12_500;
@@ -45,10 +45,10 @@ impl Reconciler for PodGarbageCollector {
     }
 
     fn watches(&self) -> Vec<Watch> {
-        *lock(&self.ended) = EndedPods::default();
+        *self.ended.lock() = EndedPods::default();
         let (ended, threshold) = (Arc::clone(&self.ended), self.threshold);
         vec![Watch::map(Pod::group_kind(), move |_, change| {
-            let mut ended = lock(&ended);
+            let mut ended = ended.lock();
             ended.note(&change.key, change.new.as_deref());
             let too_many = ended.len() > threshold;
             too_many.then(|| ObjectKey::cluster("pods")).into_iter().collect()
@@ -56,7 +56,7 @@ impl Reconciler for PodGarbageCollector {
     }
 
     async fn reconcile(&self, cx: &Context, _: &ObjectKey) -> Result<Next, Error> {
-        let surplus = lock(&self.ended).surplus(self.threshold, PORTION);
+        let surplus = self.ended.lock().surplus(self.threshold, PORTION);
         let kind = Pod::group_kind();
         // A pod may have been deleted or replaced by another of its name, which is not reported yet.
         let pods = surplus.iter().filter_map(|key| cx.snapshot().object(&kind, key));

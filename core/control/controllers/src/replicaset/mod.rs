@@ -15,7 +15,6 @@ mod plan;
 mod status;
 mod timing;
 
-use crate::lock::lock;
 use crate::pod_view::{PodView, Seen};
 use crate::pod_writes::{self, Written};
 use crate::slow_start::{BATCH, SlowStart};
@@ -27,10 +26,11 @@ use plan::Scale;
 use quorate_kinds::ReplicaSet;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Change, Object, Typed, timestamp};
+use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey};
 use status::Counts;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use timing::Timing;
 
@@ -114,13 +114,13 @@ impl ReplicaSets {
     }
 
     fn with<T>(&self, key: &ObjectKey, f: impl FnOnce(&mut Timing) -> T) -> T {
-        f(lock(&self.timing).entry(key.clone()).or_default())
+        f(self.timing.lock().entry(key.clone()).or_default())
     }
 
     fn forget(&self, key: &ObjectKey) {
         self.slow.forget(key);
         self.pods.take(key);
-        lock(&self.timing).remove(key);
+        self.timing.lock().remove(key);
     }
 
     /// Plans the changes of the number of pods.

@@ -4,8 +4,6 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 #![allow(clippy::print_stdout, reason = "says what it skips")]
 
-#[path = "../../../pod-network/tests/it/machine.rs"]
-mod machine;
 mod pod;
 mod ranges;
 mod refused;
@@ -13,3 +11,5 @@ mod rules;
 mod segment;
 mod services;
 mod world;
+
+use quorate_test_support::netns as machine;

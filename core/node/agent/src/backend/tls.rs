@@ -18,21 +18,21 @@ mod verifier;
 
 use super::{NetworkBackend, PeerNode};
 use crate::PodAddresses;
-use crate::node::lock;
 use async_trait::async_trait;
 use peer::Peer;
 use quorate_kinds::k8s_openapi::ByteString;
 use quorate_pod_network::Tunnel;
+use quorate_seams::Backoff;
+use quorate_seams::sync::{Mutex, RwLock};
 use quorate_seams::{SharedClock, Task, TaskSet, spawn, spawn_blocking, timeout};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName};
-use rustls::{ClientConfig, ServerConfig};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::unix::AsyncFd;
 use tokio::net::{TcpListener, TcpStream};
@@ -45,7 +45,7 @@ const HANDSHAKES: usize = 64;
 /// Timeout for opening a connection.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// First and longest wait before the next attempt to connect to a node.
-const RETRY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
+const RETRY: Backoff = Backoff { base: Duration::from_millis(100), limit: Duration::from_secs(2) };
 /// The maximum length of an IP packet.
 const LONGEST: usize = u16::MAX as usize;
 
@@ -99,8 +99,7 @@ impl Tls {
 
     fn server(&self, verifier: &PeerVerifier) -> Result<TlsAcceptor, rustls::Error> {
         let (chain, key) = self.identity();
-        let config = ServerConfig::builder_with_provider(quorate_tls::provider())
-            .with_safe_default_protocol_versions()?
+        let config = quorate_tls::server_builder()?
             .with_client_cert_verifier(Arc::new(verifier.clone()))
             .with_single_cert(chain, key)?;
         Ok(TlsAcceptor::from(Arc::new(config)))
@@ -108,8 +107,7 @@ impl Tls {
 
     fn client(&self, verifier: &PeerVerifier) -> Result<TlsConnector, rustls::Error> {
         let (chain, key) = self.identity();
-        let config = ClientConfig::builder_with_provider(quorate_tls::provider())
-            .with_safe_default_protocol_versions()?
+        let config = quorate_tls::client_builder()?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier.clone()))
             .with_client_auth_cert(chain, key)?;
@@ -152,27 +150,27 @@ impl NetworkBackend for Tls {
         self.close();
         let started = self.start(own).await.map_err(|error| error.to_string())?;
         let (running, port) = started;
-        *lock(&self.running) = Some(running);
+        *self.running.lock() = Some(running);
         let backend_data = BackendData { certificate: ByteString(self.certificate.clone()), port };
         serde_json::to_string(&backend_data).map_err(|error| error.to_string())
     }
 
     async fn reach(&self, peers: &[PeerNode]) -> Result<Option<String>, String> {
-        let carrier = lock(&self.running).as_ref().map(|running| Arc::clone(&running.carrier));
+        let carrier = self.running.lock().as_ref().map(|running| Arc::clone(&running.carrier));
         let carrier = carrier.ok_or("the backend is not open")?;
         // Something else may have deleted the interface.
         let keep = move || Tunnel::keep(carrier.packets.get_ref(), carrier.pods.subnet());
         let kept = spawn_blocking(keep).await;
         let kept = kept.ok_or("checking the tunnel interface failed, see the agent's log")?;
         kept.map_err(|error| error.to_string())?;
-        let mut running = lock(&self.running);
+        let mut running = self.running.lock();
         let running = running.as_mut().ok_or("the backend is not open")?;
         running.reach(peers);
         Ok(Some(running.interface.clone()))
     }
 
     fn close(&self) {
-        lock(&self.running).take();
+        self.running.lock().take();
     }
 }
 
@@ -208,7 +206,7 @@ impl Running {
         let peers = self.peers.values().map(|(peer, _)| peer);
         self.carrier.verifier.replace(peers.clone().map(|peer| peer.certificate.clone()).collect());
         let peers = peers.map(|peer| (peer.node.pods.subnet().first(), Arc::clone(peer)));
-        *self.carrier.peers.write().unwrap_or_else(PoisonError::into_inner) = peers.collect();
+        *self.carrier.peers.write() = peers.collect();
     }
 }
 
@@ -245,7 +243,7 @@ impl Carrier {
                 }
                 Err(error) => {
                     tracing::debug!(%error, "cannot accept a connection from another node");
-                    self.clock.sleep(RETRY.0).await;
+                    self.clock.sleep(RETRY.base).await;
                 }
             }
         }
@@ -263,13 +261,13 @@ impl Carrier {
     }
 
     fn peer_with(&self, certificate: &[u8]) -> Option<Arc<Peer>> {
-        let peers = self.peers.read().unwrap_or_else(PoisonError::into_inner);
+        let peers = self.peers.read();
         peers.values().find(|peer| peer.certificate == certificate).cloned()
     }
 
     /// Connects to a node whenever there is no connection to it.
     async fn keep_connected(self: Arc<Self>, peer: Arc<Peer>) {
-        let mut wait = RETRY.0;
+        let mut wait = RETRY.base;
         loop {
             if !peer.is_connected() {
                 match timeout(&*self.clock, PATIENCE, self.call(&peer)).await {
@@ -278,8 +276,8 @@ impl Carrier {
                         self.carry(stream, &peer).await;
                         // A peer that does not know this node yet closes the connection at once.
                         // The back-off continues then.
-                        if self.clock.now() - began > RETRY.1 {
-                            wait = RETRY.0;
+                        if self.clock.now() - began > RETRY.limit {
+                            wait = RETRY.base;
                         }
                     }
                     Some(Err(error)) => {
@@ -292,7 +290,7 @@ impl Carrier {
                 }
             }
             self.clock.sleep(wait).await;
-            wait = wait.saturating_mul(2).min(RETRY.1);
+            wait = RETRY.after(wait);
         }
     }
 
@@ -334,7 +332,7 @@ impl Carrier {
                 Ok(Ok(length)) => self.send(&packet[..length]),
                 Ok(Err(error)) => {
                     tracing::warn!(%error, "cannot read packets from the tunnel interface");
-                    self.clock.sleep(RETRY.1).await;
+                    self.clock.sleep(RETRY.limit).await;
                 }
                 // The wake-up was spurious.
                 Err(_) => {}
@@ -344,7 +342,7 @@ impl Carrier {
 
     fn send(&self, packet: &[u8]) {
         let Some((_, to)) = peer::ends(packet) else { return };
-        let peers = self.peers.read().unwrap_or_else(PoisonError::into_inner);
+        let peers = self.peers.read();
         let peer = peers.range(..=to).next_back().map(|(_, peer)| peer);
         if let Some(peer) = peer.filter(|peer| peer.node.pods.subnet().contains(to)) {
             peer.send(packet);

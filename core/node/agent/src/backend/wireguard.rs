@@ -1,15 +1,14 @@
 //! A network backend based on the kernel's WireGuard. Its interface outlives the agent, as pods do.
 
 use super::{NetworkBackend, PeerNode};
-use crate::node::lock;
 use async_trait::async_trait;
 use quorate_kinds::k8s_openapi::ByteString;
 use quorate_pod_network::{WireGuard as Interface, WireGuardPeer};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedRandom, spawn_blocking};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddrV4;
-use std::sync::Mutex;
 
 /// A backend in which the kernel encrypts the packets. All nodes on a machine share one interface
 /// and its private key, which never leaves the machine.
@@ -52,12 +51,12 @@ impl NetworkBackend for WireGuard {
         let interface = opened.map_err(|error| error.to_string())?;
         let public_key = ByteString(interface.public_key().to_vec());
         let backend_data = BackendData { public_key, port: interface.port() };
-        *lock(&self.interface) = Some(interface);
+        *self.interface.lock() = Some(interface);
         serde_json::to_string(&backend_data).map_err(|error| error.to_string())
     }
 
     async fn reach(&self, peers: &[PeerNode]) -> Result<Option<String>, String> {
-        let interface = lock(&self.interface).clone().ok_or("the backend is not open")?;
+        let interface = self.interface.lock().clone().ok_or("the backend is not open")?;
         let (name, machines) = (interface.name().to_owned(), machines(peers));
         let set = spawn_blocking(move || interface.set_peers(&machines)).await;
         let set = set.ok_or("setting the WireGuard peers failed, see the agent's log")?;

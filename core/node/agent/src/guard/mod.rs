@@ -5,13 +5,13 @@
 
 mod executor;
 
-use crate::node::lock;
 use futures::FutureExt;
 use quorate_executor::SharedExecutor;
+use quorate_seams::sync::Mutex;
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// The number of panics by component and call. Clones share their counts.
 #[derive(Clone, Debug, Default)]
@@ -25,7 +25,7 @@ impl Panics {
 
     /// The counts so far.
     pub(crate) fn read(&self) -> BTreeMap<(String, &'static str), u64> {
-        lock(&self.0).clone()
+        self.0.lock().clone()
     }
 
     /// Awaits a call. If it panics, returns the panic's message as the error.
@@ -44,7 +44,7 @@ impl Panics {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let said = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
         tracing::error!(whose, call, said, "a call has panicked");
-        *lock(&self.0).entry((whose.to_owned(), call)).or_default() += 1;
+        *self.0.lock().entry((whose.to_owned(), call)).or_default() += 1;
         format!("{call} has panicked: {said}")
     }
 }

@@ -5,7 +5,7 @@
 //! backends, no packet for a pod leaves it unencrypted, even while the pod's node is still unknown.
 
 use super::network::is_here;
-use super::{Networks, Node, lock};
+use super::{Networks, Node};
 use crate::PodAddresses;
 use crate::backend::{HostGateway, NetworkBackend, PeerNode};
 use crate::guard::Panics;
@@ -13,10 +13,11 @@ use quorate_pod_network::{Subnet, Way};
 use quorate_reconcile::Snapshot;
 use quorate_resources::Object;
 use quorate_seams::spawn_blocking;
+use quorate_seams::sync::Mutex;
 use quorate_types::GroupKind;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// Prefix of the Node annotations that publish a node's backends. A node without such annotations
 /// uses plain routes.
@@ -55,12 +56,12 @@ impl Backends {
     }
 
     fn data(&self) -> BTreeMap<&'static str, String> {
-        lock(&self.open).as_ref().map(|open| open.backend_data.clone()).unwrap_or_default()
+        self.open.lock().as_ref().map(|open| open.backend_data.clone()).unwrap_or_default()
     }
 
     /// Opens the backends for a node, unless they are open already.
     async fn open(&self, own: &PeerNode) -> Result<(), String> {
-        if lock(&self.open).as_ref().is_some_and(|open| open.pods == own.pods) {
+        if self.open.lock().as_ref().is_some_and(|open| open.pods == own.pods) {
             return Ok(());
         }
         let (mut backend_data, mut missing) = (BTreeMap::new(), Vec::new());
@@ -78,7 +79,7 @@ impl Backends {
         if !missing.is_empty() {
             tracing::info!(missing, "some network backends are not available, using the others");
         }
-        *lock(&self.open) = Some(Open { pods: own.pods, backend_data });
+        *self.open.lock() = Some(Open { pods: own.pods, backend_data });
         Ok(())
     }
 

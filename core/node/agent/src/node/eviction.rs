@@ -4,8 +4,8 @@
 //! long. As in Kubernetes, pods that use more than they request are evicted first; among them those
 //! with the lowest priority, then those that exceed their request the most.
 
+use super::Node;
 use super::pressure::FullDisk;
-use super::{Node, lock};
 use crate::machine::Eviction;
 use crate::options::MemoryPressure;
 use crate::status_manager::MIRROR;
@@ -105,7 +105,7 @@ impl Node {
 
     /// The disk usage of pods: their output, and the volumes that are deleted with them.
     async fn writers(&self) -> Vec<Candidate> {
-        let runs = lock(&self.pods.runs).clone();
+        let runs = self.pods.runs.lock().clone();
         let Some(snapshot) = self.cache.snapshot() else { return Vec::new() };
         let pods = runs.values().filter(|runs| !runs.over);
         let pods = pods.filter_map(|runs| candidate(&snapshot, &runs.key, 0, "ephemeral-storage"));
@@ -122,8 +122,8 @@ impl Node {
     }
 
     fn is_evicting(&self) -> bool {
-        let ending = lock(&self.pods.evictions);
-        let runs = lock(&self.pods.runs);
+        let ending = self.pods.evictions.lock();
+        let runs = self.pods.runs.lock();
         ending.keys().any(|pod| runs.get(pod).is_some_and(|runs| !runs.over))
     }
 }

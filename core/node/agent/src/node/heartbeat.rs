@@ -5,10 +5,10 @@
 //! that were evicted as soon as it learns of that. [`AgentStatus`](crate::AgentStatus) shows that the
 //! lease is lost.
 
+use super::Node;
 use super::lease::Renewal;
 use super::object::{Readiness, json};
 use super::throttle::LogThrottle;
-use super::{Node, lock};
 use crate::time::micro_time;
 use quorate_kinds::failover;
 use quorate_kinds::k8s_openapi::api::coordination::v1::LeaseSpec;
@@ -75,7 +75,7 @@ impl Heartbeat {
     fn publish_status(&self) {
         let now = self.node.seams.clock.boot_time();
         let lease = self.node.lease.state(self.node.options.lease_duration, now);
-        let pods = lock(&self.node.pods.runs).len();
+        let pods = self.node.pods.runs.lock().len();
         self.node.status.send_if_modified(|status| {
             let changed = status.lease != lease || status.pods != pods;
             status.lease = lease;

@@ -1,7 +1,7 @@
 //! Lists the node's images in its Node object, so that the scheduler prefers the node for pods that
 //! need them.
 
-use super::{Node, lock};
+use super::Node;
 use quorate_kinds::k8s_openapi::api::core::v1::ContainerImage;
 use quorate_resources::Object;
 use serde_json::Value;
@@ -32,7 +32,7 @@ impl Node {
             // images in the Node object stay.
             if !is_first || known.len() == self.options.executors.len() {
                 let all = known.values().flatten().map(|(name, bytes)| (name.clone(), *bytes));
-                *lock(&self.images) = Some(largest(all.collect()));
+                *self.images.lock() = Some(largest(all.collect()));
             }
             is_first = false;
             self.seams.clock.sleep(PERIOD).await;
@@ -44,7 +44,7 @@ impl Node {
         &self,
         before: Option<&Vec<ContainerImage>>,
     ) -> Option<Vec<ContainerImage>> {
-        let known = lock(&self.images).clone();
+        let known = self.images.lock().clone();
         known.or_else(|| before.cloned()).filter(|images| !images.is_empty())
     }
 

@@ -37,13 +37,14 @@ use pressure::Pressure;
 use quorate_executor::{SharedExecutor, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::ContainerImage;
 use quorate_reconcile::SyncingCache;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, spawn_blocking};
 use quorate_types::{Quantity, Uid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::watch;
 
 /// State that all parts of the agent share.
@@ -149,13 +150,13 @@ impl Node {
 
     /// The current range of pod addresses.
     pub(crate) fn pod_addresses(&self) -> PodAddresses {
-        lock(&self.addresses).range()
+        self.addresses.lock().range()
     }
 
     /// Changes the range of pod addresses.
     pub(crate) fn set_pod_addresses(&self, range: PodAddresses) {
         let range = self.reconnect(range);
-        lock(&self.addresses).move_to(range);
+        self.addresses.lock().move_to(range);
         self.connections.range_changed.send_replace(());
         self.notify_all();
     }
@@ -211,7 +212,7 @@ impl Node {
     /// Drops all state of a pod that is gone.
     pub(crate) fn forget(&self, pod: &Uid) {
         self.pods.forget(pod);
-        lock(&self.addresses).free(pod);
+        self.addresses.lock().free(pod);
         self.connections.rules.forget(pod);
         self.status_manager.remove_pod(pod);
     }
@@ -240,8 +241,4 @@ fn amounts(options: &AgentOptions, resources: &NodeResources) -> (Amounts, Amoun
         amounts.entry("ephemeral-storage".to_owned()).or_insert(bytes);
     }
     (all, left)
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

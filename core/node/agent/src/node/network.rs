@@ -4,19 +4,20 @@
 //! Routes to pods on other machines follow from the Node objects; see
 //! [`backends`](super::backends).
 
+use super::Node;
 use super::backends::Backends;
 use super::pods::Runs;
 use super::policies::PodRules;
-use super::{Node, lock};
 use crate::PodAddresses;
 use quorate_executor::SharedExecutor;
 use quorate_network::{ClusterRange, RangeRegistry};
 use quorate_pod_network::{Error, PodNetwork, Subnet};
 use quorate_reconcile::{Changes, Snapshot, SyncingCache};
 use quorate_seams::spawn_blocking;
+use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, Uid};
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpSocket;
 use tokio::sync::watch;
@@ -91,7 +92,7 @@ impl Node {
     }
 
     pub(crate) fn networks(&self) -> Networks {
-        lock(&self.connections.networks).clone()
+        self.connections.networks.lock().clone()
     }
 
     /// Connects pods with another address range. Returns the range that they get.
@@ -100,13 +101,13 @@ impl Node {
             return range;
         }
         let (range, networks) = Networks::open(range);
-        let former = std::mem::replace(&mut *lock(&self.connections.networks), networks);
+        let former = std::mem::replace(&mut *self.connections.networks.lock(), networks);
         let (old, new) = (self.pod_addresses().subnet(), range.subnet());
         if let Networks::Own(former) = former
             && old != new
             && Subnet::new(new.first(), 16).overlaps(old)
         {
-            lock(&self.connections.former).push(former);
+            self.connections.former.lock().push(former);
         }
         range
     }
@@ -199,7 +200,7 @@ impl Node {
     /// Repairs the network and sets the routes. While the nodes are not known, the routes of an
     /// earlier agent stay, and so do the peers of the backends.
     async fn keep_networks(&self, nodes: Option<&Snapshot>) -> Result<(), String> {
-        let former = std::mem::take(&mut *lock(&self.connections.former));
+        let former = std::mem::take(&mut *self.connections.former.lock());
         let Networks::Own(network) = self.networks() else { return Ok(()) };
         let opened = self.open_backends().await;
         let is_synced = nodes.is_some();
@@ -224,8 +225,8 @@ impl Node {
     pub(crate) async fn close_networks(&self) {
         self.close_backends();
         let Networks::Own(network) = self.networks() else { return };
-        let has_workers = !lock(&self.pods.runs).is_empty();
-        if has_workers || !lock(&self.addresses).is_unused() {
+        let has_workers = !self.pods.runs.lock().is_empty();
+        if has_workers || !self.addresses.lock().is_unused() {
             return;
         }
         if let Some(Err(error)) = spawn_blocking(move || network.close()).await {

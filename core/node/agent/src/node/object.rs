@@ -1,8 +1,8 @@
 //! The Node object. It is written only when it changes.
 
+use super::Node;
 use super::backends::backend_data_of;
 use super::throttle::LogThrottle;
-use super::{Node, lock};
 use crate::capacity::Amounts;
 use crate::status::ContainerEvent;
 use crate::time::time;
@@ -14,10 +14,10 @@ use quorate_kinds::k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use quorate_network::policy;
 use quorate_reconcile::EventType;
 use quorate_resources::{Error, Metadata, Object};
+use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The value of the `Ready` condition.
@@ -103,7 +103,7 @@ impl Node {
             return;
         };
         if !self.registration.is_done.load(Ordering::Relaxed)
-            || !lock(&self.registration.duplicate_warning).allows(self.seams.clock.now())
+            || !self.registration.duplicate_warning.lock().allows(self.seams.clock.now())
         {
             return;
         }
@@ -144,7 +144,7 @@ impl Node {
 
     /// Sets the condition for a task that the node performs. `fault` says why it fails.
     pub(crate) fn set_condition(&self, type_: &'static str, fault: Option<String>) {
-        lock(&self.extra_conditions).insert(type_, fault);
+        self.extra_conditions.lock().insert(type_, fault);
     }
 
     pub(crate) fn identity(&self) -> (GroupKind, ObjectKey) {
@@ -285,7 +285,7 @@ impl Node {
             new("PIDPressure", pids),
         ];
         all.extend(self.policy_condition().map(|condition| new(policy::CONDITION, condition)));
-        all.extend(lock(&self.extra_conditions).iter().map(|(type_, fault)| {
+        all.extend(self.extra_conditions.lock().iter().map(|(type_, fault)| {
             let (status, reason) = done(fault);
             new(*type_, (status, reason, fault.as_deref().unwrap_or("no problem found")))
         }));

@@ -1,15 +1,16 @@
 //! The shared view of this node's pods: how to wake their workers, their latest runs, and
 //! evictions.
 
-use super::{Node, lock};
+use super::Node;
 use crate::machine::{Eviction, PodRecord};
 use crate::pod::PodSignal;
 use quorate_resources::Object;
 use quorate_resources::pod::references;
+use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey, Uid};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// The runs of one pod, for logs, exec and metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,44 +38,44 @@ pub(super) struct Pods {
 
 impl Pods {
     pub(super) fn forget(&self, pod: &Uid) {
-        lock(&self.signals).remove(pod);
-        lock(&self.runs).remove(pod);
-        lock(&self.evictions).remove(pod);
+        self.signals.lock().remove(pod);
+        self.runs.lock().remove(pod);
+        self.evictions.lock().remove(pod);
     }
 }
 
 impl Node {
     /// Registers the signal of a pod's worker.
     pub(crate) fn register_worker(&self, pod: &Uid, namespace: &str, signal: Arc<PodSignal>) {
-        lock(&self.pods.signals).insert(pod.clone(), (namespace.to_owned(), signal));
+        self.pods.signals.lock().insert(pod.clone(), (namespace.to_owned(), signal));
     }
 
     /// Notifies a pod's worker that a task may have changed.
     pub(crate) fn notify(&self, pod: &Uid) {
-        if let Some((_, signal)) = lock(&self.pods.signals).get(pod) {
+        if let Some((_, signal)) = self.pods.signals.lock().get(pod) {
             signal.tasks_changed();
         }
     }
 
     /// Notifies every pod worker that something may have changed.
     pub(crate) fn notify_all(&self) {
-        lock(&self.pods.signals).values().for_each(|(_, signal)| signal.tasks_changed());
+        self.pods.signals.lock().values().for_each(|(_, signal)| signal.tasks_changed());
     }
 
     /// Evicts a pod: its containers are stopped and never restarted.
     pub(super) fn evict(&self, pod: &Uid, eviction: Eviction) {
-        lock(&self.pods.evictions).insert(pod.clone(), eviction);
+        self.pods.evictions.lock().insert(pod.clone(), eviction);
         self.notify(pod);
     }
 
     /// The reason and the grace period of a pod's eviction, if it is being evicted.
     pub(crate) fn eviction(&self, pod: &Uid) -> Option<Eviction> {
-        lock(&self.pods.evictions).get(pod).cloned()
+        self.pods.evictions.lock().get(pod).cloned()
     }
 
     /// Notifies a pod's worker that sources of its volumes may have changed.
     pub(crate) fn notify_of_sources(&self, pod: &Uid) {
-        if let Some((_, signal)) = lock(&self.pods.signals).get(pod) {
+        if let Some((_, signal)) = self.pods.signals.lock().get(pod) {
             signal.sources_changed();
         }
     }
@@ -89,7 +90,7 @@ impl Node {
             // Volumes behind a claim may refer to Secrets, too.
             named.contains(&source) || (kind.kind == "Secret" && named.iter().any(is_claim))
         };
-        for (pod, (namespace, signal)) in &*lock(&self.pods.signals) {
+        for (pod, (namespace, signal)) in &*self.pods.signals.lock() {
             // Static pods have a mirror pod with another uid in the API, so it is unknown what they
             // refer to.
             let object = || snapshot.as_ref()?.by_uid(pod);
@@ -106,7 +107,7 @@ impl Node {
         let executor = record.executor.clone();
         let address = record.pod_ip.map(IpAddr::V4);
         let runs = Runs { key, executor, attempts: attempts.collect(), address, over };
-        lock(&self.pods.runs).insert(record.uid.clone(), runs);
+        self.pods.runs.lock().insert(record.uid.clone(), runs);
     }
 
     /// The uid and the runs of the pod with this name. If an earlier pod of the same name has not
@@ -115,7 +116,7 @@ impl Node {
         let object =
             self.cache.snapshot().and_then(|all| all.object(&GroupKind::new("", "Pod"), key));
         let present = object.and_then(|object| object.metadata.uid.clone());
-        let runs = lock(&self.pods.runs);
+        let runs = self.pods.runs.lock();
         let named = || runs.iter().filter(|(_, runs)| runs.key == *key);
         let found = named().find(|(uid, _)| Some(*uid) == present.as_ref());
         found.or_else(|| named().next()).map(|(uid, runs)| (uid.clone(), runs.clone()))

@@ -5,18 +5,19 @@
 //! start. If pods share the node's network, policies are not enforced, and a condition of the
 //! node says so.
 
-use super::{Networks, Node, lock};
+use super::{Networks, Node};
 use crate::pod::host_name;
 use quorate_kinds::NetworkPolicy;
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_network::policy::{Allowed, Direction, PolicyTable, PolicyWatch, Ranges, is_told};
 use quorate_pod_network::{Exception, Restrictions};
 use quorate_reconcile::{Snapshot, SyncingCache};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{spawn_blocking, timeout};
 use quorate_types::{ObjectKey, Uid};
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Wait before a failed update of rules is repeated.
@@ -36,25 +37,25 @@ impl PodRules {
     }
 
     pub(super) fn forget(&self, pod: &Uid) {
-        lock(&self.0).remove(pod);
+        self.0.lock().remove(pod);
     }
 
     fn has(&self, pod: &Uid) -> bool {
-        lock(&self.0).contains_key(pod)
+        self.0.lock().contains_key(pod)
     }
 
     /// Whether a pod is connected and has rules other than these.
     fn differ(&self, pod: &Uid, wanted: &Restrictions) -> bool {
-        lock(&self.0).get(pod).is_some_and(|known| known.as_ref() != Some(wanted))
+        self.0.lock().get(pod).is_some_and(|known| known.as_ref() != Some(wanted))
     }
 
     fn note(&self, pod: &Uid, rules: Restrictions) {
-        lock(&self.0).insert(pod.clone(), Some(rules));
+        self.0.lock().insert(pod.clone(), Some(rules));
     }
 
     /// Records that a pod is connected and that its rules are still unknown.
     fn note_unknown(&self, pod: &Uid) {
-        lock(&self.0).entry(pod.clone()).or_default();
+        self.0.lock().entry(pod.clone()).or_default();
     }
 }
 
@@ -156,7 +157,7 @@ impl Node {
 
     /// Updates the rules of all connected pods. Returns whether all are up to date.
     async fn update_rules(&self, table: &PolicyTable) -> bool {
-        let runs = lock(&self.pods.runs).clone();
+        let runs = self.pods.runs.lock().clone();
         let mut settled = true;
         for (pod, runs) in runs.into_iter().filter(|(_, runs)| !runs.over) {
             let wanted = restrictions(&runs.key, table);

@@ -2,8 +2,8 @@
 //!
 //! Static pods are only stopped: they start again with the machine.
 
+use super::Node;
 use super::eviction::CRITICAL;
-use super::{Node, lock};
 use crate::machine::Eviction;
 use crate::pod::grace_seconds;
 use crate::status_manager::MIRROR;
@@ -51,7 +51,7 @@ impl Node {
     /// The pods up to a priority that may still be running, with their grace periods.
     fn alive_up_to(&self, priority: i32) -> Vec<(Uid, u64)> {
         let Some(snapshot) = self.cache.snapshot() else { return Vec::new() };
-        let runs = lock(&self.pods.runs);
+        let runs = self.pods.runs.lock();
         let alive = runs.iter().filter(|(_, runs)| !runs.over).filter_map(|(uid, runs)| {
             let pod = snapshot.get::<Pod>(&runs.key)?;
             let own = pod.object.metadata.annotations.contains_key(MIRROR);

@@ -2,9 +2,9 @@
 //! container, for its log and its own file system, or of the pod as a whole
 //! (`limits.ephemeral-storage`). As with a kubelet, static pods and critical pods are exempt.
 
+use super::Node;
 use super::eviction::CRITICAL;
 use super::pods::Runs;
-use super::{Node, lock};
 use crate::machine::Eviction;
 use crate::status::{LOG_TOO_LARGE, POD_TOO_LARGE, VOLUME_TOO_LARGE};
 use crate::status_manager::MIRROR;
@@ -104,7 +104,7 @@ impl Node {
     /// All limits of the pods that may still be running.
     fn limited(&self) -> Vec<Limited> {
         let Some(snapshot) = self.cache.snapshot() else { return Vec::new() };
-        let runs = lock(&self.pods.runs);
+        let runs = self.pods.runs.lock();
         let pods = runs.iter().filter(|(_, runs)| !runs.over);
         let pods =
             pods.filter_map(|(uid, runs)| Some((uid, runs, snapshot.get::<Pod>(&runs.key)?)));

@@ -4,7 +4,7 @@
 //! counts from zero; one that cannot be measured is left out. If an executor does not respond, an
 //! event on the pod says so, and the executor is asked less and less often.
 
-use super::{Node, lock};
+use super::Node;
 use crate::status::ContainerEvent;
 use futures::StreamExt;
 use futures::stream::iter;
@@ -149,7 +149,7 @@ impl UsageReporter {
 impl Node {
     /// The latest run of each container, with the name of its pod and the kind of its executor.
     pub(super) fn tasks(&self) -> Vec<(ObjectKey, String, TaskId)> {
-        let runs = lock(&self.pods.runs);
+        let runs = self.pods.runs.lock();
         let tasks = runs.iter().flat_map(|(pod, runs)| {
             runs.attempts.iter().map(|(name, attempt)| {
                 let task = TaskId { pod: pod.clone(), name: name.clone(), attempt: *attempt };

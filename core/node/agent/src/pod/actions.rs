@@ -8,7 +8,6 @@ use super::unsupported_fields::unsupported_fields;
 use super::{PodUpdate, PodWorker};
 use crate::hooks::{GracefulStop, StopOutcome};
 use crate::machine::{Action, StopRequest};
-use crate::node::lock;
 use crate::probe::{ProbeReport, Subject};
 use crate::status::ContainerEvent;
 use quorate_executor::{Capabilities, Stop, TaskId};
@@ -189,7 +188,7 @@ impl PodWorker {
         self.disconnect().await?;
         let removed = self.node.remove_volumes(&self.history.record.uid).await;
         removed.map_err(|error| error.to_string())?;
-        lock(&self.node.addresses).note_end(&self.history.record.uid);
+        self.node.addresses.lock().note_end(&self.history.record.uid);
         self.history.note_freed();
         Ok(())
     }
@@ -202,7 +201,7 @@ impl PodWorker {
             let freed = executor.remove_pod(&record.uid).await;
             freed.map_err(|error| error.to_string())?;
         }
-        let is_own = |ip: &Ipv4Addr| !lock(&self.node.addresses).is_of_another(*ip, &record.uid);
+        let is_own = |ip: &Ipv4Addr| !self.node.addresses.lock().is_of_another(*ip, &record.uid);
         let address = record.pod_ip.filter(is_own);
         self.node.disconnect(address).await;
         // A volume update must not write to directories that are about to be removed.

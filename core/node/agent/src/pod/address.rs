@@ -1,7 +1,7 @@
 //! The pod's address, and its replacement when the node gets a new range.
 
 use super::worker::{PodWorker, on_host_network};
-use crate::node::{Networks, lock};
+use crate::node::Networks;
 use std::net::IpAddr;
 
 impl PodWorker {
@@ -12,7 +12,7 @@ impl PodWorker {
 
     /// The address for the pod's status. It never shows an address of a former range.
     pub(super) fn published_ip(&self) -> IpAddr {
-        let renewed = || lock(&self.node.addresses).allocate(&self.history.record.uid);
+        let renewed = || self.node.addresses.lock().allocate(&self.history.record.uid);
         let renewed = self.has_former_address().then(renewed).flatten();
         renewed.map_or_else(|| self.pod_ip(), IpAddr::V4)
     }
@@ -25,7 +25,7 @@ impl PodWorker {
 
     pub(super) fn allocate_address(&mut self) {
         // The lock on the pool must be released before its range is read below.
-        let address = lock(&self.node.addresses).allocate(&self.history.record.uid);
+        let address = self.node.addresses.lock().allocate(&self.history.record.uid);
         if address.is_none() {
             let range = self.node.pod_addresses();
             self.desired.plan.refused =

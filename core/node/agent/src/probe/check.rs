@@ -4,11 +4,11 @@ use super::{Probe, ProbeAction, exec, grpc, tls};
 use http_body_util::Empty;
 use hyper::header::{HOST, HeaderName, HeaderValue, LOCATION, USER_AGENT};
 use hyper::{Request, Uri};
-use hyper_util::rt::TokioIo;
 use quorate_executor::{SharedExecutor, TaskId};
-use quorate_seams::{SharedClock, spawn, timeout};
+use quorate_http::{Connection, Io};
+use quorate_seams::{SharedClock, timeout};
+use quorate_tls::{HTTP1, HTTP2};
 use std::net::IpAddr;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
 /// Maximum number of redirects, as with a kubelet.
@@ -61,7 +61,7 @@ pub(crate) async fn execute(action: &ProbeAction, subject: &Subject) -> Result<(
             let stream = connect(None, ip, *port).await?;
             let authority = format!("{}:{port}", authority_host(None, ip));
             if *tls {
-                let stream = tls::wrap(stream, None, ip, "h2").await?;
+                let stream = tls::wrap(stream, None, ip, HTTP2).await?;
                 return grpc::serving(stream, &authority, service).await;
             }
             grpc::serving(stream, &authority, service).await
@@ -108,7 +108,7 @@ impl Page {
         let stream = connect(host, ip, *port).await?;
         let authority = format!("{}:{port}", authority_host(host, ip));
         if *tls {
-            let stream = tls::wrap(stream, host, ip, "http/1.1").await?;
+            let stream = tls::wrap(stream, host, ip, HTTP1).await?;
             return http_get(stream, path, &authority, headers).await;
         }
         http_get(stream, path, &authority, headers).await
@@ -137,19 +137,16 @@ impl Page {
 
 /// Sends a GET request. Returns the location of a redirect, if the server responds with one.
 async fn http_get(
-    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    stream: impl Io,
     path: &str,
     authority: &str,
     headers: &[(String, String)],
 ) -> Result<Option<String>, String> {
     let failed = |error: &dyn std::fmt::Display| format!("GET {authority}{path}: {error}");
     let request = request(path, authority, headers).map_err(|error| failed(&error))?;
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
-        .await
-        .map_err(|error| failed(&error))?;
     // Only the status matters, so the connection is closed at the end of this function.
-    let _driver = spawn(connection);
-    let response = sender.send_request(request).await.map_err(|error| failed(&error))?;
+    let mut connection = Connection::http1(stream).await.map_err(|error| failed(&error))?;
+    let response = connection.send(request).await.map_err(|error| failed(&error))?;
     let status = response.status();
     if !(200..400).contains(&status.as_u16()) {
         return Err(failed(&format!("status {}", status.as_u16())));

@@ -4,14 +4,10 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::Request;
-use hyper::client::conn::http2;
 use hyper::header::{CONTENT_TYPE, HeaderMap, TE, USER_AGENT};
-use hyper_util::rt::TokioIo;
 use prost::Message;
-use quorate_seams::{spawn, spawn_detached};
+use quorate_http::{Connection, Io};
 use std::fmt::Display;
-use std::future::Future;
-use tokio::io::{AsyncRead, AsyncWrite};
 
 /// `HealthCheckResponse.ServingStatus.SERVING`.
 const SERVING: i32 = 1;
@@ -32,32 +28,12 @@ struct HealthCheckResponse {
     status: i32,
 }
 
-/// Runs the tasks of the HTTP/2 connection.
-#[derive(Clone)]
-struct Tasks;
-
-impl<F> hyper::rt::Executor<F> for Tasks
-where
-    F: Future + Send + 'static,
-    F::Output: Send + 'static,
-{
-    fn execute(&self, future: F) {
-        drop(spawn_detached(future));
-    }
-}
-
 /// Checks whether a service is serving; the empty name stands for the whole server.
-pub(super) async fn serving(
-    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    authority: &str,
-    service: &str,
-) -> Result<(), String> {
+pub(super) async fn serving(stream: impl Io, authority: &str, service: &str) -> Result<(), String> {
     let failed = |reason: &dyn Display| format!("grpc {authority} {service:?}: {reason}");
-    let (mut sender, connection) =
-        http2::handshake(Tasks, TokioIo::new(stream)).await.map_err(|error| failed(&error))?;
-    let _driver = spawn(connection);
+    let mut connection = Connection::http2(stream).await.map_err(|error| failed(&error))?;
     let request = request(authority, service).map_err(|error| failed(&error))?;
-    let response = sender.send_request(request).await.map_err(|error| failed(&error))?;
+    let response = connection.send(request).await.map_err(|error| failed(&error))?;
     // A response without a message carries its status in the headers.
     refusal(response.headers()).map_err(|reason| failed(&reason))?;
     let body = Limited::new(response.into_body(), MOST).collect().await;

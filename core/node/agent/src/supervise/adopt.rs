@@ -8,6 +8,7 @@ use quorate_kinds::k8s_openapi::api::core::v1::{
     ContainerState, ContainerStateTerminated, ContainerStatus, Pod, PodStatus,
 };
 use quorate_resources::Object;
+use quorate_seams::Backoff;
 use quorate_seams::bug;
 use quorate_types::Uid;
 use serde_json::Value;
@@ -20,7 +21,7 @@ use tokio::sync::mpsc;
 /// state of its pods is unknown.
 const ANSWER: &str = "ExecutorsAnswer";
 /// First and longest wait before an executor or the store is asked again.
-const RETRY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
+const RETRY: Backoff = Backoff { base: Duration::from_millis(100), limit: Duration::from_secs(5) };
 /// Once the wait has reached this length, an event on the executor's pods says that it does not
 /// respond.
 const LASTING: Duration = Duration::from_secs(1);
@@ -31,7 +32,7 @@ pub(crate) async fn find_tasks(
     executor: SharedExecutor,
     to: mpsc::Sender<Message>,
 ) {
-    let (mut wait, kind, mut told) = (RETRY.0, executor.kind(), false);
+    let (mut wait, kind, mut told) = (RETRY.base, executor.kind(), false);
     let found = loop {
         match executor.adopt().await {
             Ok(found) => break found,
@@ -48,9 +49,9 @@ pub(crate) async fn find_tasks(
             }
         }
         node.seams.clock.sleep(wait).await;
-        wait = wait.saturating_mul(2).min(RETRY.1);
+        wait = RETRY.after(wait);
     };
-    if wait > RETRY.0 {
+    if wait > RETRY.base {
         // If another executor does not respond either, it sets the condition again.
         node.set_condition(ANSWER, None);
     }
@@ -67,14 +68,14 @@ pub(crate) async fn find_pods(node: Arc<Node>, kind: &'static str, to: mpsc::Sen
     if bug("agent-keeps-orphans") {
         return;
     }
-    let mut wait = RETRY.0;
+    let mut wait = RETRY.base;
     let existing: BTreeSet<Uid> = loop {
         match node.objects.pods(&node.options.node_name).await {
             Ok(pods) => break pods.into_iter().filter_map(|pod| pod.metadata.uid).collect(),
             Err(error) => tracing::info!(%error, "cannot list pods, trying again"),
         }
         node.seams.clock.sleep(wait).await;
-        wait = wait.saturating_mul(2).min(RETRY.1);
+        wait = RETRY.after(wait);
     };
     // An error means that the agent has stopped.
     let _ = to.send(Message::Existing { kind, existing }).await;

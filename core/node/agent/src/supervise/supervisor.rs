@@ -6,7 +6,7 @@ use super::adopt::{
 use super::static_pods::{Manifests, StaticPods, mirrored};
 use crate::journal::Entry;
 use crate::machine::{Notes, PodRecord};
-use crate::node::{Node, lock};
+use crate::node::Node;
 use crate::pod::{PodSignal, PodUpdate, WorkerConfig, grace_seconds, keep};
 use crate::status::ContainerEvent;
 use futures::StreamExt;
@@ -91,7 +91,7 @@ impl Supervisor {
         records.sort_by_key(|entry| Reverse(entry.record.accepted_ms));
         for Entry { record, .. } in &records {
             if let Some(address) = record.pod_ip {
-                lock(&node.addresses).keep(address, &record.uid);
+                node.addresses.lock().keep(address, &record.uid);
             }
         }
         let records = records.into_iter().map(|entry| (entry.record.uid.clone(), entry)).collect();
@@ -323,7 +323,7 @@ impl Supervisor {
         if let Some(pod) = &pod {
             record_from_status(&mut record, pod);
         }
-        let mine = |ip: &std::net::Ipv4Addr| lock(&self.node.addresses).claim(*ip, uid);
+        let mine = |ip: &std::net::Ipv4Addr| self.node.addresses.lock().claim(*ip, uid);
         record.pod_ip = record.pod_ip.filter(mine);
         record
     }

@@ -22,7 +22,7 @@ use crate::csi::{
     VolumeDriver,
 };
 use crate::guard::Panics;
-use crate::node::{Node, lock};
+use crate::node::Node;
 use quorate_executor::record;
 use quorate_kinds::Secret;
 use quorate_kinds::k8s_openapi::api::core::v1::{CSIPersistentVolumeSource, Pod, SecretReference};
@@ -49,7 +49,7 @@ pub(crate) struct Drivers {
     all: BTreeMap<String, Driver>,
     /// The volumes that this agent has staged and published: by directory, with the capacity at
     /// that time.
-    published: std::sync::Mutex<BTreeMap<PathBuf, i64>>,
+    published: quorate_seams::sync::Mutex<BTreeMap<PathBuf, i64>>,
 }
 
 #[derive(Debug)]
@@ -202,13 +202,13 @@ impl Node {
         let (clock, dir, data) = (&self.seams.clock, &self.options.dir, &volume.data);
         let paths = Paths::new(of_volume(dir, &data.volume), of_pod(dir, uid.as_str()).join(name));
         let _turn = driver.turn.lock().await;
-        let before = lock(&self.drivers.published).get(&paths.pod).copied();
+        let before = self.drivers.published.lock().get(&paths.pod).copied();
         if before == Some(data.capacity) {
             return Ok(());
         }
         let (noting, noted) = (paths.clone(), data.clone());
         let known = blocking(move || noting.note(&noted)).await?;
-        if !lock(&self.drivers.published).contains_key(&paths.volume) {
+        if !self.drivers.published.lock().contains_key(&paths.volume) {
             let request = NodeStageVolumeRequest {
                 volume_id: data.volume_handle.clone(),
                 staging_target_path: paths.staging(),
@@ -218,7 +218,7 @@ impl Node {
             };
             let staged = driver.driver.node_stage_volume(request);
             driver.answer(clock, "NodeStageVolume", staged).await?;
-            lock(&self.drivers.published).insert(paths.volume.clone(), data.capacity);
+            self.drivers.published.lock().insert(paths.volume.clone(), data.capacity);
         }
         if before.is_none() {
             let request = NodePublishVolumeRequest {
@@ -247,7 +247,7 @@ impl Node {
             let (common, grown) = (paths.volume.clone(), data.clone());
             blocking(move || write(&common, &grown)).await?;
         }
-        lock(&self.drivers.published).insert(paths.pod, data.capacity);
+        self.drivers.published.lock().insert(paths.pod, data.capacity);
         Ok(())
     }
 
@@ -274,7 +274,7 @@ impl Node {
         }
         let mut outcome = Ok(());
         for held in all {
-            lock(&self.drivers.published).remove(&held);
+            self.drivers.published.lock().remove(&held);
             // A volume that cannot be unpublished now does not prevent the others from being
             // unpublished.
             outcome = outcome.and(self.unpublish_one(held).await);
@@ -304,7 +304,7 @@ impl Node {
             is_used(&dir, &volume, &own.pod)
         });
         if !is_used.await? {
-            lock(&self.drivers.published).remove(&paths.volume);
+            self.drivers.published.lock().remove(&paths.volume);
             let request = NodeUnstageVolumeRequest {
                 volume_id: data.volume_handle,
                 staging_target_path: paths.staging(),

@@ -5,7 +5,7 @@
 //! finalizer that only this module removes.
 
 use super::local::LocalPath;
-use crate::node::{Node, lock};
+use crate::node::Node;
 use quorate_kinds::{NodeSelector, selects_node};
 use quorate_resources::Object;
 use quorate_seams::spawn_blocking;
@@ -83,7 +83,7 @@ async fn remove(node: &Node, key: &ObjectKey) -> Result<(), String> {
         let path = LocalPath::of(&volume)?;
         let (dir, filling) = (node.options.dir.clone(), Arc::clone(&node.filling));
         let removed = spawn_blocking(move || {
-            let one = lock(&filling);
+            let one = filling.lock();
             path.retire(&dir)?;
             drop(one);
             path.clear(&dir)

@@ -8,7 +8,7 @@ use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_seams::spawn_blocking;
 use quorate_types::Uid;
 use std::net::IpAddr;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 /// Reads the sources of all volumes, and opens the node's paths that belong to them. This may take
 /// as long as the API or a file system does not respond. It writes nothing to the pod's directory,
@@ -64,7 +64,7 @@ pub(crate) async fn sync(
     let filled = spawn_blocking(move || {
         std::fs::create_dir_all(pod_dir.join("logs"))?;
         // Containers of the same pod start concurrently and share its volumes.
-        let _one = filling.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one = filling.lock();
         fill(&pod_dir, &contents, group)
     });
     let filled = filled.await.ok_or("writing the volumes failed, see the agent's log")?;

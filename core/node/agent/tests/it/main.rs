@@ -7,7 +7,6 @@ mod deletion;
 mod drivers;
 mod endings;
 mod failover;
-mod fake;
 mod hooks;
 mod lifecycle;
 mod logs;
@@ -18,3 +17,5 @@ mod process;
 mod severed;
 mod volumes;
 mod world;
+
+use quorate_test_support::fake_executor as fake;

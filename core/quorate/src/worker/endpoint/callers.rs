@@ -3,7 +3,6 @@
 use crate::worker::remote::Identity;
 use hyper::HeaderMap;
 use hyper::header::{AUTHORIZATION, HeaderValue};
-use rustls::ServerConfig;
 use rustls::server::ResolvesServerCert;
 use std::sync::Arc;
 use tokio_rustls::TlsAcceptor;
@@ -26,8 +25,7 @@ impl Callers {
         &self,
         shown: Arc<dyn ResolvesServerCert>,
     ) -> Result<TlsAcceptor, rustls::Error> {
-        let builder = ServerConfig::builder_with_provider(quorate_tls::provider())
-            .with_safe_default_protocol_versions()?;
+        let builder = quorate_tls::server_builder()?;
         let builder = match self.node.cluster() {
             Some(cluster) => builder.with_client_cert_verifier(cluster),
             None => builder.with_no_client_auth(),

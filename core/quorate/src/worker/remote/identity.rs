@@ -19,11 +19,12 @@ use quorate_kinds::k8s_openapi::api::certificates::v1::{
     CertificateSigningRequest, CertificateSigningRequestSpec,
 };
 use quorate_resources::Error as ObjectError;
+use quorate_seams::sync::RwLock;
 use quorate_seams::{Seams, WallTime, disk};
 use quorate_types::{GroupKind, ObjectKey};
 use rustls::server::danger::ClientCertVerifier;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The file in the node's directory.
@@ -95,7 +96,7 @@ impl Identity {
     }
 
     fn credentials(&self) -> Arc<Credentials> {
-        Arc::clone(&self.0.credentials.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.0.credentials.read())
     }
 
     fn has_certificate(&self) -> bool {
@@ -206,7 +207,7 @@ impl Identity {
         disk::replace(disk, &self.0.file, text.as_bytes())
             .map_err(|error| unusable(error.to_string()))?;
         self.0.shown.replace(text, text).map_err(|error| unusable(error.to_string()))?;
-        *self.0.credentials.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(got);
+        *self.0.credentials.write() = Arc::new(got);
         tracing::info!("the node has a new certificate");
         Ok(())
     }

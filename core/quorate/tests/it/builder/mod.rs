@@ -4,9 +4,6 @@
 mod autoscaler;
 #[cfg(all(feature = "server", feature = "simulated"))]
 mod explain;
-#[path = "../../../../node/agent/tests/it/fake.rs"]
-#[allow(dead_code, reason = "tests of agents use the rest")]
-mod fake;
 #[cfg(feature = "simulated")]
 mod simulated;
 mod start;
@@ -14,6 +11,7 @@ mod start;
 use quorate::kinds::{ConfigMap, Deployment, ReplicaSet};
 use quorate::prelude::*;
 use quorate::types::MemberId;
+use quorate_test_support::fake_executor as fake;
 
 const LIMIT: Duration = Duration::from_secs(60);
 const MAP: &str = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: map}\n";

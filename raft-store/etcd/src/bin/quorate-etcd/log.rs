@@ -1,11 +1,12 @@
 //! Event logging in etcd's two formats, to the targets of `--log-outputs`.
 
 use quorate_etcd::config::LogOptions;
+use quorate_seams::sync::Mutex;
 use serde_json::{Map, Value};
 use std::fmt::{self, Write as _};
 use std::fs::File;
 use std::io::{self, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::EnvFilter;
@@ -55,13 +56,13 @@ impl Outputs {
 
 impl Write for Outputs {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let mut outputs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut outputs = self.0.lock();
         outputs.iter_mut().try_for_each(|output| output.write_all(line))?;
         Ok(line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        let mut outputs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut outputs = self.0.lock();
         outputs.iter_mut().try_for_each(Write::flush)
     }
 }

@@ -8,6 +8,7 @@ use super::MIRROR;
 use futures::{FutureExt, StreamExt};
 use quorate_resources::pod::references;
 use quorate_resources::{Error, GroupKind, Object, ObjectKey, Objects, decode_stored};
+use quorate_seams::sync::RwLock;
 use quorate_seams::timeout;
 use quorate_store::{
     Event, EventKind, KeyValue, ProgressBell, RangeRequest, WatchBatch, WatchRequest, WatchStream,
@@ -16,7 +17,6 @@ use quorate_types::Revision;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::future::Future;
-use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 
@@ -210,7 +210,7 @@ impl NodeGraph {
     }
 
     fn found<T>(&self, find: impl Fn(&Edges) -> Option<T>) -> Option<T> {
-        find(self.edges.read().unwrap_or_else(PoisonError::into_inner).as_ref()?)
+        find(self.edges.read().as_ref()?)
     }
 
     async fn in_time<T>(&self, work: impl Future<Output = T>) -> Option<T> {
@@ -293,7 +293,7 @@ impl NodeGraph {
         let request = WatchRequest::new(objects.key_range(&kind, None)?);
         let request = request.from(found.revision.next()).with_bell(&bell);
         let changes = objects.store().watch(request).await?;
-        *self.edges.write().unwrap_or_else(PoisonError::into_inner) = Some(edges);
+        *self.edges.write() = Some(edges);
         self.advance(found.revision);
         Ok(Follower { changes, bell, prefix })
     }
@@ -305,7 +305,7 @@ impl NodeGraph {
         prefix: &str,
     ) -> Result<bool, Error> {
         let batch = batch.ok_or_else(|| unavailable("the watch of pods has ended"))??;
-        if let Some(edges) = &mut *self.edges.write().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(edges) = &mut *self.edges.write() {
             batch.events.iter().for_each(|event| edges.take(event, prefix));
         }
         if !batch.more {

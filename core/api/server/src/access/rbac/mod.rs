@@ -19,9 +19,10 @@ use super::{Action, Authorizer, Rule, User, Verdict};
 use crate::range_watcher::RangeWatcher;
 use async_trait::async_trait;
 use quorate_resources::{Error, Object, Objects, decode_stored};
+use quorate_seams::sync::RwLock;
 use quorate_store::{Consistency, KeyRange, RangeRequest, Sort, SortTarget};
 use quorate_types::Revision;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use tokio::sync::Mutex;
 
 /// The group of roles and bindings.
@@ -90,7 +91,7 @@ impl Rbac {
     }
 
     fn latest(&self) -> Loaded {
-        self.latest.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.latest.read().clone()
     }
 
     /// The policy, if it is known to be current without waiting.
@@ -105,7 +106,7 @@ impl Rbac {
     }
 
     fn keep(&self, renewed: Loaded) -> Arc<Policy> {
-        let mut latest = self.latest.write().unwrap_or_else(PoisonError::into_inner);
+        let mut latest = self.latest.write();
         // A slower request must not replace a newer policy.
         if renewed.seen >= latest.seen {
             latest.clone_from(&renewed);

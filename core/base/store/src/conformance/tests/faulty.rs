@@ -8,9 +8,10 @@ use crate::{
 };
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
+use quorate_seams::sync::Mutex;
 use quorate_types::{LeaseId, Revision};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -130,7 +131,7 @@ impl FaultyStore {
     async fn run_lenient(&self, txn: Txn) -> Result<TxnResponse, Error> {
         let nested = txn.ops_of_both_branches().any(|op| matches!(op, Op::Txn(_)));
         let request = txn.request_id;
-        let known = request.and_then(|id| self.refused.lock().unwrap().get(&id).cloned());
+        let known = request.and_then(|id| self.refused.lock().get(&id).cloned());
         if let Some(error) = known {
             return Err(error);
         }
@@ -150,7 +151,7 @@ impl FaultyStore {
             }
             Err(error) if self.has(F::RemembersRefusals) => {
                 if let Some(id) = request {
-                    self.refused.lock().unwrap().insert(id, error.clone());
+                    self.refused.lock().insert(id, error.clone());
                 }
                 Err(error)
             }

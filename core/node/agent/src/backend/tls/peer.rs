@@ -2,10 +2,9 @@
 
 use crate::PodAddresses;
 use crate::backend::PeerNode;
-use crate::node::lock;
 use bytes::Bytes;
+use quorate_seams::sync::Mutex;
 use std::net::Ipv4Addr;
-use std::sync::Mutex;
 use tokio::sync::mpsc;
 
 /// Number of packets that can wait for a connection. Further packets are dropped.
@@ -44,7 +43,7 @@ pub(super) struct Connected<'p> {
 
 impl Drop for Connected<'_> {
     fn drop(&mut self) {
-        lock(&self.peer.queues).open.retain(|(number, _)| *number != self.number);
+        self.peer.queues.lock().open.retain(|(number, _)| *number != self.number);
     }
 }
 
@@ -65,13 +64,13 @@ impl Peer {
     }
 
     pub(super) fn is_connected(&self) -> bool {
-        !lock(&self.queues).open.is_empty()
+        !self.queues.lock().open.is_empty()
     }
 
     /// Registers a connection and returns the packets to send over it; `None` if there are too many
     /// or the node is no longer a peer.
     pub(super) fn connect(&self) -> Option<(Connected<'_>, mpsc::Receiver<Bytes>)> {
-        let mut queues = lock(&self.queues);
+        let mut queues = self.queues.lock();
         if queues.over || queues.open.len() >= CONNECTIONS {
             return None;
         }
@@ -84,14 +83,14 @@ impl Peer {
 
     /// Ends all connections.
     pub(super) fn hang_up(&self) {
-        let mut queues = lock(&self.queues);
+        let mut queues = self.queues.lock();
         queues.over = true;
         queues.open.clear();
     }
 
     /// Sends a packet over the newest connection, if there is one.
     pub(super) fn send(&self, packet: &[u8]) {
-        if let Some((_, queue)) = lock(&self.queues).open.last() {
+        if let Some((_, queue)) = self.queues.lock().open.last() {
             // If the queue is full, the packet is dropped. As with any IP network, retransmission
             // is up to the sender.
             let _ = queue.try_send(Bytes::copy_from_slice(packet));

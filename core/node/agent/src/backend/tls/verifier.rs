@@ -1,34 +1,32 @@
 //! Verifies certificates by comparing them with those that nodes have published. Their issuers do
 //! not matter.
 
-use quorate_tls::AnyServer;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use quorate_seams::sync::RwLock;
+use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use rustls::{CertificateError, DistinguishedName, Error};
 use std::collections::BTreeSet;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 /// The accepted certificates, both for servers and for clients. Clones share them.
 #[derive(Clone, Debug)]
 pub(super) struct PeerVerifier {
     certificates: Arc<RwLock<BTreeSet<Vec<u8>>>>,
-    signatures: Arc<AnyServer>,
 }
 
 impl PeerVerifier {
     pub(super) fn new(certificates: BTreeSet<Vec<u8>>) -> Self {
-        let signatures = Arc::new(AnyServer::new(quorate_tls::provider()));
-        Self { certificates: Arc::new(RwLock::new(certificates)), signatures }
+        Self { certificates: Arc::new(RwLock::new(certificates)) }
     }
 
     /// Replaces the accepted certificates. Open connections stay.
     pub(super) fn replace(&self, certificates: BTreeSet<Vec<u8>>) {
-        *self.certificates.write().unwrap_or_else(PoisonError::into_inner) = certificates;
+        *self.certificates.write() = certificates;
     }
 
     fn check(&self, shown: &CertificateDer<'_>) -> Result<(), Error> {
-        let known = self.certificates.read().unwrap_or_else(PoisonError::into_inner);
+        let known = self.certificates.read();
         let shown: &[u8] = shown.as_ref();
         match known.contains(shown) {
             true => Ok(()),
@@ -49,27 +47,7 @@ impl ServerCertVerifier for PeerVerifier {
         self.check(shown).map(|()| ServerCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.signatures.verify_tls12_signature(message, certificate, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.signatures.verify_tls13_signature(message, certificate, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.signatures.supported_verify_schemes()
-    }
+    quorate_tls::signature_methods!();
 }
 
 impl ClientCertVerifier for PeerVerifier {
@@ -86,25 +64,5 @@ impl ClientCertVerifier for PeerVerifier {
         self.check(shown).map(|()| ClientCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.signatures.verify_tls12_signature(message, certificate, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.signatures.verify_tls13_signature(message, certificate, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.signatures.supported_verify_schemes()
-    }
+    quorate_tls::signature_methods!();
 }

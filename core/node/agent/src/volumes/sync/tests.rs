@@ -7,12 +7,12 @@ use quorate_kinds::k8s_openapi::ByteString;
 use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
 use quorate_reconcile::Cache;
 use quorate_resources::{DeleteOptions, Error, Object, Objects};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{ManualClock, OsDisk, Seams, SeededRandom};
 use quorate_store::{Error as StoreError, MemoryStore};
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::{Value, json};
 use std::path::PathBuf;
-use std::sync::Mutex;
 use std::time::Duration;
 
 /// Objects, and tokens that contain the request for them.
@@ -67,7 +67,7 @@ impl ControlPlane for Issuer {
         account: &ObjectKey,
         request: TokenRequestSpec,
     ) -> Result<String, Error> {
-        if *self.severed.lock().unwrap() {
+        if *self.severed.lock() {
             return Err(StoreError::unavailable("the test says so").into());
         }
         let issued = self.seams().clock.wall().as_secs();
@@ -177,10 +177,10 @@ async fn tokens_are_exchanged_before_they_end_and_kept_while_nobody_answers() {
     world.sync(with_token("default")).await.unwrap();
     assert_eq!(world.read("t/token"), vault, "most of its life is left");
     world.clock.advance(Duration::from_secs(1));
-    *world.issuer.severed.lock().unwrap() = true;
+    *world.issuer.severed.lock() = true;
     world.sync(with_token("default")).await.unwrap();
     assert_eq!(world.read("t/token"), vault, "the former one is better than none");
-    *world.issuer.severed.lock().unwrap() = false;
+    *world.issuer.severed.lock() = false;
     let data = std::fs::read_link(world.path("t/..data")).unwrap();
     world.sync(with_token("default")).await.unwrap();
     assert_ne!(world.read("t/token"), vault);
@@ -199,10 +199,10 @@ async fn access_to_the_api_is_for_those_who_want_it() {
     let not = json!({"serviceAccountName": "default", "automountServiceAccountToken": false});
     world.sync(not).await.unwrap();
     assert!(!has_access());
-    *world.issuer.severed.lock().unwrap() = true;
+    *world.issuer.severed.lock() = true;
     let refused = world.sync(with_token("default")).await.unwrap_err();
     assert!(refused.contains("volume \"t\"") && refused.contains("the test says so"), "{refused}");
-    *world.issuer.severed.lock().unwrap() = false;
+    *world.issuer.severed.lock() = false;
     let wanted = json!({"serviceAccountName": "quiet", "automountServiceAccountToken": true});
     for spec in [wanted, json!({})] {
         let world = World::new().await;

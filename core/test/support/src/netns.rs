@@ -1,29 +1,32 @@
 //! Threads that stand for machines or pods: each one, and every process it starts, has a network namespace of its own.
 
+use crate::{Need, require};
 use rustix::thread::{self, UnshareFlags};
 use std::fs::File;
 use std::process::Command;
 use std::sync::mpsc;
 use std::thread::{JoinHandle, spawn};
 
-/// Runs a test in a network namespace of its own, or prints why this process cannot create one.
-pub(crate) fn on_machine(test: impl FnOnce() + Send + 'static) {
-    match Host::run(test) {
-        Some(host) => host.ended(),
-        None => println!("SKIP: making network namespaces takes CAP_SYS_ADMIN"),
+/// Runs a test in a network namespace of its own.
+pub fn on_machine(test: impl FnOnce() + Send + 'static) {
+    if let Some(host) =
+        require(Need::Privilege("CAP_SYS_ADMIN, for network namespaces"), Host::run(test))
+    {
+        host.ended();
     }
 }
 
 /// A machine or a pod.
-pub(crate) struct Host<T = ()> {
+#[derive(Debug)]
+pub struct Host<T = ()> {
     /// The network namespace.
-    pub(crate) namespace: File,
+    pub namespace: File,
     thread: JoinHandle<T>,
 }
 
 impl<T: Send + 'static> Host<T> {
     /// Runs `work` in a new namespace; `None` if this process cannot create one.
-    pub(crate) fn run(work: impl FnOnce() -> T + Send + 'static) -> Option<Self> {
+    pub fn run(work: impl FnOnce() -> T + Send + 'static) -> Option<Self> {
         let (made, namespace) = mpsc::channel();
         let thread = spawn(move || {
             enter_new();
@@ -35,7 +38,7 @@ impl<T: Send + 'static> Host<T> {
     }
 
     /// Waits until `work` has ended.
-    pub(crate) fn ended(self) -> T {
+    pub fn ended(self) -> T {
         self.thread.join().unwrap()
     }
 }
@@ -47,7 +50,7 @@ fn enter_new() {
 }
 
 /// Runs a command in the caller's network namespace, and returns its output.
-pub(crate) fn run(line: &str) -> String {
+pub fn run(line: &str) -> String {
     let mut words = line.split_whitespace();
     let output = Command::new(words.next().unwrap()).args(words).output().unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
@@ -57,7 +60,7 @@ pub(crate) fn run(line: &str) -> String {
 
 /// Waits until a condition holds.
 #[allow(clippy::disallowed_methods, reason = "the kernel clears namespaces away in its own time")]
-pub(crate) fn until(what: &str, mut is_so: impl FnMut() -> bool) {
+pub fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     for _ in 0..1000 {
         if is_so() {
             return;

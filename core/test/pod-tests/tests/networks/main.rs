@@ -8,7 +8,6 @@ mod backends;
 mod cluster;
 mod command_line;
 mod containers;
-mod machine;
 mod pods;
 mod policies;
 mod ports;
@@ -18,3 +17,5 @@ mod rolling;
 mod shim;
 mod two_machines;
 mod volumes;
+
+use quorate_test_support::netns as machine;

@@ -16,56 +16,56 @@ use std::time::Duration;
 use tokio::sync::broadcast;
 
 /// The wall time that every fake task reports.
-pub(crate) const WALL_MS: i64 = 1_767_225_600_000;
+pub const WALL_MS: i64 = 1_767_225_600_000;
 
 #[derive(Debug, Default)]
-pub(crate) struct State {
-    pub(crate) tasks: BTreeMap<TaskId, Observed>,
-    pub(crate) specs: BTreeMap<TaskId, TaskSpec>,
-    pub(crate) extras: BTreeMap<TaskId, TaskExtras>,
+pub struct State {
+    pub tasks: BTreeMap<TaskId, Observed>,
+    pub specs: BTreeMap<TaskId, TaskSpec>,
+    pub extras: BTreeMap<TaskId, TaskExtras>,
     /// How often each task was started.
-    pub(crate) starts: BTreeMap<TaskId, u32>,
+    pub starts: BTreeMap<TaskId, u32>,
     /// Pods whose resources were freed.
-    pub(crate) freed: BTreeSet<Uid>,
+    pub freed: BTreeSet<Uid>,
     /// Every call fails.
-    pub(crate) cut: bool,
+    pub cut: bool,
     /// `adopt` fails.
-    pub(crate) mute: bool,
-    pub(crate) images: BTreeMap<String, u64>,
+    pub mute: bool,
+    pub images: BTreeMap<String, u64>,
     /// Pulling the image `held` never completes.
-    pub(crate) held: bool,
+    pub held: bool,
     /// Calls that panic.
-    pub(crate) buggy: BTreeSet<&'static str>,
+    pub buggy: BTreeSet<&'static str>,
     /// SIGTERM is ignored.
-    pub(crate) stubborn: bool,
+    pub stubborn: bool,
     /// The commands that were run in tasks, in order, and the exit codes of those that do not exit
     /// with 0.
-    pub(crate) commands: Vec<(TaskId, String)>,
-    pub(crate) codes: BTreeMap<String, i32>,
+    pub commands: Vec<(TaskId, String)>,
+    pub codes: BTreeMap<String, i32>,
     /// How each task was last stopped.
-    pub(crate) stops: BTreeMap<TaskId, Stop>,
+    pub stops: BTreeMap<TaskId, Stop>,
     /// The usage of each pod's tasks. For others, there is none.
-    pub(crate) usage: BTreeMap<Uid, Usage>,
+    pub usage: BTreeMap<Uid, Usage>,
     /// The bytes that tasks have written to their own file systems.
-    pub(crate) written: BTreeMap<TaskId, u64>,
+    pub written: BTreeMap<TaskId, u64>,
     /// The executor has the capability `deadlines`.
-    pub(crate) has_deadlines: bool,
+    pub has_deadlines: bool,
     /// The deadlines of tasks, which only the test enforces.
-    pub(crate) deadlines: BTreeMap<TaskId, Duration>,
+    pub deadlines: BTreeMap<TaskId, Duration>,
 }
 
 #[derive(Debug)]
-pub(crate) struct FakeExecutor {
+pub struct FakeExecutor {
     state: Mutex<State>,
     events: broadcast::Sender<Event>,
 }
 
 impl FakeExecutor {
-    pub(crate) fn new() -> Arc<Self> {
+    pub fn new() -> Arc<Self> {
         Arc::new(Self { state: Mutex::default(), events: broadcast::Sender::new(1024) })
     }
 
-    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
+    pub fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap()
     }
 
@@ -74,7 +74,7 @@ impl FakeExecutor {
     }
 
     /// Makes a running task exit.
-    pub(crate) fn exit(&self, task: &TaskId, code: Option<i32>, signal: Option<i32>) {
+    pub fn exit(&self, task: &TaskId, code: Option<i32>, signal: Option<i32>) {
         let record = ExitRecord {
             code,
             signal,
@@ -87,7 +87,7 @@ impl FakeExecutor {
     }
 
     /// Makes the backend unreachable, or reachable again.
-    pub(crate) fn cut(&self, cut: bool) {
+    pub fn cut(&self, cut: bool) {
         self.state().cut = cut;
         let tasks: Vec<TaskId> = self.state().tasks.keys().cloned().collect();
         tasks.iter().for_each(|task| self.hint(task));

@@ -1,7 +1,7 @@
 //! Feeds a function with the committed corpus of a target, with mutations of it, and with random
 //! bytes.
 //!
-//! The tests of the crates that contain these parsers include this file. An ordinary test run uses
+//! An ordinary test run uses
 //! a few thousand inputs, which are the same each time. `QUORATE_FUZZ=30` runs for thirty seconds,
 //! `QUORATE_FUZZ_INPUTS=10000000` for ten million inputs, and both together until one of the limits
 //! is reached. These runs use a new seed unless `QUORATE_SEED` is set. If `QUORATE_FUZZ_TARGETS` is
@@ -11,23 +11,23 @@
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Maximum length of an input.
-const MOST_BYTES: usize = 1 << 16;
+const MAX_INPUT_BYTES: usize = 1 << 16;
 /// Number of violations after which a run stops.
-const MOST_BROKEN: u64 = 10;
+const MAX_FAILURES: u64 = 10;
 /// Interval between progress reports, and maximum time for one input.
 const PERIOD: Duration = Duration::from_secs(60);
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fuzz");
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../fuzz");
 
 /// Runs a target. `words` are parts of its language that random bytes would hardly ever contain.
 #[allow(clippy::disallowed_methods, reason = "real time is what the run is bounded by")]
-pub(crate) fn feed(target: &str, rounds: u64, words: &[&str], run: impl Fn(&[u8])) {
+pub fn feed(target: &str, rounds: u64, words: &[&str], run: impl Fn(&[u8])) {
     let files = fs::read_dir(format!("{FOLDER}/corpus/{target}")).expect("a corpus");
     let mut files: Vec<_> = files.map(|file| file.expect("an input").path()).collect();
     files.sort();
@@ -57,7 +57,7 @@ pub(crate) fn feed(target: &str, rounds: u64, words: &[&str], run: impl Fn(&[u8]
         let progress = &progress;
         scope.spawn(move || progress.watch(&ended, begin));
         inputs.iter().for_each(|input| progress.run(input, &run));
-        while progress.broken() < MOST_BROKEN
+        while progress.broken() < MAX_FAILURES
             && progress.done() < rounds
             && limit.is_none_or(|limit| begin.elapsed() < limit)
         {
@@ -92,7 +92,7 @@ impl Progress<'_> {
     /// Runs the function, and saves the input if it panics. The run continues, because other inputs
     /// may violate other invariants.
     fn run(&self, input: &[u8], run: &impl Fn(&[u8])) {
-        let mut now = self.input.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut now = self.input.lock().expect("no panic while it is held");
         now.clear();
         now.extend_from_slice(input);
         drop(now);
@@ -109,7 +109,7 @@ impl Progress<'_> {
         let mut before = u64::MAX;
         while ended.recv_timeout(PERIOD) == Err(RecvTimeoutError::Timeout) {
             if self.done() == before {
-                keep(self.target, &self.input.lock().unwrap_or_else(PoisonError::into_inner));
+                keep(self.target, &self.input.lock().expect("no panic while it is held"));
                 println!("the input has taken more than {PERIOD:?}");
                 std::process::abort();
             }
@@ -165,7 +165,7 @@ fn varied(inputs: &[Vec<u8>], words: &[&str], random: &mut Random) -> Vec<u8> {
                 drop(input.splice(at..end, word.bytes()));
             }
         }
-        input.truncate(MOST_BYTES);
+        input.truncate(MAX_INPUT_BYTES);
     }
     input
 }

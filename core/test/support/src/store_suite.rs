@@ -1,4 +1,4 @@
-//! Runs the store's conformance suite on several threads. The tests of store implementations include this file.
+//! Runs the store's conformance suite on several threads.
 //!
 //! Each case has its own store and mostly waits: for the store's files and elections, and for leases.
 
@@ -10,7 +10,7 @@ use tokio::runtime::Runtime;
 const AT_ONCE: usize = 4;
 
 /// Runs the cases; panics if one fails.
-pub(crate) fn run(suite: &Suite, factory: &impl StoreFactory) {
+pub fn run(suite: &Suite, factory: &impl StoreFactory) {
     // The last cases take longest, so they start first.
     let names: Vec<String> = suite.cases().iter().rev().map(Case::name).collect();
     assert!(!names.is_empty(), "the suite has no case");

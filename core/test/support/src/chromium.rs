@@ -1,5 +1,6 @@
 //! A headless Chromium, driven through its DevTools protocol.
 
+use crate::{Need, require};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use futures::{SinkExt, StreamExt};
@@ -14,10 +15,11 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::{WebSocketStream, client_async};
 
 /// How long the page may take to show something, in milliseconds.
-const PATIENCE: u32 = 60_000;
+const TIMEOUT_MS: u32 = 60_000;
 
 /// A browser with one page.
-pub(crate) struct Page {
+#[derive(Debug)]
+pub struct Page {
     socket: WebSocketStream<TcpStream>,
     session: String,
     last: u64,
@@ -27,11 +29,9 @@ pub(crate) struct Page {
 
 impl Page {
     /// Opens an address; `None`, with a message, if this machine has no Chromium.
-    pub(crate) async fn open(address: &str) -> Option<Self> {
-        let Some(program) = find(&["chromium", "chromium-browser", "google-chrome"]) else {
-            println!("SKIP: there is no Chromium on this machine");
-            return None;
-        };
+    pub async fn open(address: &str) -> Option<Self> {
+        let program = find(&["chromium", "chromium-browser", "google-chrome"]);
+        let program = require(Need::Peer("Chromium"), program)?;
         let profile = tempfile::tempdir().unwrap();
         let mut browser = Command::new(program)
             // The sandbox does not work for root, and only our own page is opened.
@@ -69,19 +69,19 @@ impl Page {
     }
 
     /// Goes to an address, even if the page is already open.
-    pub(crate) async fn visit(&mut self, address: &str) {
+    pub async fn visit(&mut self, address: &str) {
         self.call("Page.navigate", json!({ "url": address })).await;
         while self.hear().await["method"] != "Page.loadEventFired" {}
     }
 
     /// Gives the page the size of a phone held upright.
-    pub(crate) async fn shrink(&mut self) {
+    pub async fn shrink(&mut self) {
         let size = json!({ "width": 390, "height": 800, "deviceScaleFactor": 1, "mobile": true });
         self.call("Emulation.setDeviceMetricsOverride", size).await;
     }
 
     /// Checks that the page is not wider than the window: on a phone, people would have to scroll sideways.
-    pub(crate) async fn fits(&mut self) {
+    pub async fn fits(&mut self) {
         let parts = "[...document.querySelectorAll('html, main, .page, #details')]";
         self.until(&format!(
             "{parts}.every((one) => one.scrollWidth <= Math.max(1, one.clientWidth))"
@@ -90,7 +90,7 @@ impl Page {
     }
 
     /// Saves a screenshot for people, if `SCREENSHOTS` names a directory.
-    pub(crate) async fn picture(&mut self, name: &str) {
+    pub async fn picture(&mut self, name: &str) {
         let Some(dir) = std::env::var_os("SCREENSHOTS").map(PathBuf::from) else { return };
         let taken = self.call("Page.captureScreenshot", json!({ "format": "png" })).await;
         let bytes = BASE64.decode(taken["data"].as_str().unwrap()).unwrap();
@@ -106,7 +106,7 @@ impl Page {
     }
 
     /// Calls a method of the DevTools protocol.
-    pub(crate) async fn call(&mut self, method: &str, parameters: Value) -> Value {
+    pub async fn call(&mut self, method: &str, parameters: Value) -> Value {
         self.last += 1;
         let mut call = json!({ "id": self.last, "method": method, "params": parameters });
         if !self.session.is_empty() {
@@ -123,7 +123,7 @@ impl Page {
     }
 
     /// Runs a function body in the page and returns its result.
-    pub(crate) async fn run(&mut self, body: &str) -> Value {
+    pub async fn run(&mut self, body: &str) -> Value {
         let expression = format!("(async () => {{ {body} }})()");
         let wanted =
             json!({ "expression": expression, "awaitPromise": true, "returnByValue": true });
@@ -133,10 +133,10 @@ impl Page {
     }
 
     /// Waits until an expression is true in the page.
-    pub(crate) async fn until(&mut self, condition: &str) {
+    pub async fn until(&mut self, condition: &str) {
         let found = self
             .run(&format!(
-                "const end = performance.now() + {PATIENCE};
+                "const end = performance.now() + {TIMEOUT_MS};
                  while (performance.now() < end) {{
                    if ({condition}) return '';
                    await new Promise((done) => setTimeout(done, 20));
@@ -148,14 +148,14 @@ impl Page {
     }
 
     /// Waits until an element shows a text.
-    pub(crate) async fn shows(&mut self, selector: &str, text: &str) {
+    pub async fn shows(&mut self, selector: &str, text: &str) {
         let (selector, text) = (json!(selector), json!(text));
         let all = format!("[...document.querySelectorAll({selector})]");
         self.until(&format!("{all}.some((one) => one.textContent.includes({text}))")).await;
     }
 
     /// Clicks the first element that shows a text.
-    pub(crate) async fn click(&mut self, selector: &str, text: &str) {
+    pub async fn click(&mut self, selector: &str, text: &str) {
         self.shows(selector, text).await;
         let (selector, text) = (json!(selector), json!(text));
         let all = format!("[...document.querySelectorAll({selector})]");
@@ -163,12 +163,12 @@ impl Page {
     }
 
     /// Types a text into the focused element.
-    pub(crate) async fn write(&mut self, text: &str) {
+    pub async fn write(&mut self, text: &str) {
         self.call("Input.insertText", json!({ "text": text })).await;
     }
 
     /// Presses a key.
-    pub(crate) async fn press(&mut self, key: &str) {
+    pub async fn press(&mut self, key: &str) {
         let text = if key.len() == 1 { key } else { "" };
         for kind in ["keyDown", "keyUp"] {
             let event = json!({ "type": kind, "key": key, "text": text });
@@ -178,7 +178,7 @@ impl Page {
 }
 
 /// The first program of these names on this machine.
-pub(crate) fn find(names: &[&str]) -> Option<PathBuf> {
+pub fn find(names: &[&str]) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders: Vec<PathBuf> = std::env::split_paths(&path).collect();
     let files = names.iter().flat_map(|name| folders.iter().map(move |folder| folder.join(name)));

@@ -1,4 +1,4 @@
-//! The wait before a failed key is reconciled again: exponential, with jitter.
+//! The wait before a failed operation is retried: exponential, with jitter.
 
 use std::time::Duration;
 
@@ -26,6 +26,12 @@ impl Backoff {
         let Some(doublings) = failures.checked_sub(1) else { return Duration::ZERO };
         let factor = 1u32.checked_shl(doublings).unwrap_or(u32::MAX);
         self.base.saturating_mul(factor).min(self.limit)
+    }
+
+    /// The wait that follows this one, without jitter.
+    #[must_use]
+    pub fn after(&self, wait: Duration) -> Duration {
+        wait.saturating_mul(2).min(self.limit)
     }
 
     /// The wait after so many failures in a row; `jitter` is any random number.

@@ -2,8 +2,8 @@
 
 use super::machine::on_machine;
 use quorate::process::testing::shim_program;
+use quorate_seams::sync::Mutex;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 /// Held by each test with a cluster: the range of a stopped cluster may be given to another one.
 static ALONE: Mutex<()> = Mutex::new(());
@@ -17,6 +17,6 @@ pub(crate) fn with_shim(files: &[&str], test: impl FnOnce(PathBuf) + Send + 'sta
         println!("SKIP: this takes {}", all.join(", "));
         return;
     };
-    let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+    let _alone = ALONE.lock();
     on_machine(move || test(shim));
 }

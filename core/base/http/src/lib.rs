@@ -1,0 +1,141 @@
+//! Opens the connections of all HTTP clients: TLS, ALPN, and the task that runs each.
+//!
+//! Place: above `quorate-tls`. The caller brings the stream, because some lead through a tunnel or
+//! into a pod, and sets the time limit.
+
+use hyper::body::{Body, Incoming};
+use hyper::client::conn::{http1, http2};
+use hyper::{Request, Response};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use quorate_seams::{Task, TaskSet, spawn};
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
+use std::error::Error;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+/// An HTTP/2 server that has been silent for this long is pinged, and has as long to answer.
+const KEEP_ALIVE: Duration = Duration::from_secs(5);
+
+/// A byte stream to a server.
+pub trait Io: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
+impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Io for S {}
+
+/// The body of a request.
+pub trait RequestBody:
+    Body<Data: Send, Error: Into<Box<dyn Error + Send + Sync>>> + Send + Unpin + 'static
+{
+}
+impl<B> RequestBody for B where
+    B: Body<Data: Send, Error: Into<Box<dyn Error + Send + Sync>>> + Send + Unpin + 'static
+{
+}
+
+/// The sending side of a connection.
+#[derive(Debug)]
+pub enum Sender<B> {
+    /// One request at a time.
+    Http1(http1::SendRequest<B>),
+    /// Any number of requests at the same time.
+    Http2(http2::SendRequest<B>),
+}
+
+/// An open connection.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Connection<B> {
+    /// Sends requests.
+    pub sender: Sender<B>,
+    /// Does the I/O. Dropping it closes the connection and ends all requests on it. Its error also
+    /// reaches those that wait for a response.
+    pub task: Task<hyper::Result<()>>,
+}
+
+/// Starts TLS on a stream to a host, which is a name or an IP address.
+///
+/// # Errors
+/// The host is neither, or the handshake failed.
+pub async fn tls<S: Io>(
+    stream: S,
+    config: Arc<ClientConfig>,
+    host: &str,
+) -> io::Result<TlsStream<S>> {
+    let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+    TlsConnector::from(config).connect(name, stream).await
+}
+
+impl<B: RequestBody> Connection<B> {
+    /// HTTP/1.1 in plain text, or with TLS to a host in the version that ALPN negotiates.
+    ///
+    /// # Errors
+    /// A handshake failed.
+    pub async fn open(
+        stream: impl Io,
+        secure: Option<(Arc<ClientConfig>, &str)>,
+    ) -> io::Result<Self> {
+        let Some((config, host)) = secure else {
+            return Self::http1(stream).await.map_err(io::Error::other);
+        };
+        let stream = tls(stream, config, host).await?;
+        let opened = match stream.get_ref().1.alpn_protocol() {
+            Some(quorate_tls::HTTP2) => Self::http2(stream).await,
+            _ => Self::http1(stream).await,
+        };
+        opened.map_err(io::Error::other)
+    }
+
+    /// HTTP/1.1, with upgrades.
+    ///
+    /// # Errors
+    /// The handshake failed.
+    pub async fn http1(stream: impl Io) -> hyper::Result<Self> {
+        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+        Ok(Self { sender: Sender::Http1(sender), task: spawn(connection.with_upgrades()) })
+    }
+
+    /// HTTP/2 with prior knowledge.
+    ///
+    /// # Errors
+    /// The handshake failed.
+    pub async fn http2(stream: impl Io) -> hyper::Result<Self> {
+        let streams = Arc::new(TaskSet::new());
+        let (sender, connection) = http2::Builder::new(Executor(Arc::clone(&streams)))
+            .timer(TokioTimer::new())
+            .keep_alive_interval(KEEP_ALIVE)
+            .keep_alive_timeout(KEEP_ALIVE)
+            .keep_alive_while_idle(true)
+            .handshake(TokioIo::new(stream))
+            .await?;
+        let task = spawn(async move {
+            // The tasks of the streams end with the connection.
+            let _streams = streams;
+            connection.await
+        });
+        Ok(Self { sender: Sender::Http2(sender), task })
+    }
+
+    /// Sends a request, and waits for the head of the response.
+    ///
+    /// # Errors
+    /// The connection failed.
+    pub async fn send(&mut self, request: Request<B>) -> hyper::Result<Response<Incoming>> {
+        match &mut self.sender {
+            Sender::Http1(sender) => sender.send_request(request).await,
+            Sender::Http2(sender) => sender.send_request(request).await,
+        }
+    }
+}
+
+/// Spawns the tasks of a connection's streams.
+#[derive(Clone)]
+struct Executor(Arc<TaskSet>);
+
+impl<F: Future<Output: Send> + Send + 'static> hyper::rt::Executor<F> for Executor {
+    fn execute(&self, future: F) {
+        self.0.spawn(async move { drop(future.await) });
+    }
+}

@@ -1,0 +1,17 @@
+//! What the tests of many crates share: prerequisites, fixtures and seeded fuzzing.
+//!
+//! Place: only tests and benches depend on it.
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+#![allow(clippy::print_stdout, reason = "this is the output of tests")]
+
+pub mod chromium;
+#[allow(missing_docs, reason = "tests set the fields, whose names say what they do")]
+pub mod fake_executor;
+pub mod fuzz;
+pub mod netns;
+mod programs;
+mod require;
+pub mod store_suite;
+
+pub use programs::{built, installed};
+pub use require::{Found, Need, require};
