@@ -1,7 +1,7 @@
 //! The first program: a cluster that runs `app.yaml` and answers kubectl.
 //!
 //! Shows: a node in this process, a pod whose image is a file, waiting for objects. The page
-//! `docs/first-program.md` explains it; its files are in `06_first_program/`.
+//! `docs/getting-started/first-program.md` explains it; its files are in `06_first_program/`.
 
 #![allow(clippy::print_stdout, reason = "an example speaks to a person")]
 

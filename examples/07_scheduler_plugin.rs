@@ -1,7 +1,7 @@
 //! Scheduler plugins: nodes belong to one tenant at a time, and pods are packed onto few nodes.
 //!
 //! Shows: a filter, a score, and where the reason appears when a pod fits nowhere. The page
-//! `docs/writing-a-scheduler-plugin.md` explains it.
+//! `docs/extending/writing-a-scheduler-plugin.md` explains it.
 
 #![allow(clippy::print_stdout, reason = "an example speaks to a person")]
 

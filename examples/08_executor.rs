@@ -1,7 +1,7 @@
 //! An executor: pods of the runtime class `function` are functions of this program.
 //!
 //! Shows: an implementation of `Executor`, with a `Ledger` that keeps the state of its tasks; a log; an exit code. The
-//! page `docs/writing-an-executor.md` explains it.
+//! page `docs/extending/writing-an-executor.md` explains it.
 
 #![allow(clippy::print_stdout, reason = "an example speaks to a person")]
 

@@ -1,7 +1,7 @@
 //! A cluster for several people: TLS, users by certificate, service accounts, and roles for them.
 //!
 //! Shows: the API server with TLS, and a service account that may only read. The page
-//! `docs/serving-kubectl.md` explains it.
+//! `docs/operations/api-server.md` explains it.
 
 #![allow(clippy::print_stdout, reason = "an example speaks to a person")]
 

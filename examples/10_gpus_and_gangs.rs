@@ -1,7 +1,7 @@
 //! Scheduler plugins with state: pods take whole GPUs of their node, and the pods of a gang run together or not at all.
 //!
 //! Shows: `Plugin`, the trait with all extension points of the scheduling framework. The page
-//! `docs/writing-a-scheduler-plugin.md` explains it.
+//! `docs/extending/writing-a-scheduler-plugin.md` explains it.
 
 #![allow(clippy::print_stdout, reason = "an example speaks to a person")]
 

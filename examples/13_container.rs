@@ -1,7 +1,7 @@
 //! Containers: pods that the Docker Engine of this machine runs.
 //!
 //! Shows: a cluster that uses the engine, and pods that are deleted with their Deployment. `13_container/prepare` makes
-//! the image; any other image works in the same way. The page `docs/images.md` says what else can be a pod.
+//! the image; any other image works in the same way. The page `docs/workloads/images.md` says what else can be a pod.
 
 #![allow(clippy::print_stdout, reason = "an example speaks to a person")]
 

@@ -81,7 +81,7 @@ static BENCHES: &[Bench] = &[
     Bench {
         name: "scale",
         arguments: "[SCENARIO…] [--nodes N] [--pods N] [--divide N] [--seconds N] [--limit SECONDS] [--dir DIR]",
-        about: "a control plane with thousands of simulated nodes; docs/scale.md lists the scenarios",
+        about: "a control plane with thousands of simulated nodes; docs/operations/scale.md lists the scenarios",
         run: |runtime, words| runtime.block_on(scale::run(words)),
     },
     #[cfg(feature = "api")]

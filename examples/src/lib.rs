@@ -5,38 +5,38 @@
 mod manual {
     #[doc = include_str!("../../README.md")]
     mod readme {}
-    #[doc = include_str!("../../docs/first-program.md")]
+    #[doc = include_str!("../../docs/getting-started/first-program.md")]
     mod first_program {}
-    #[doc = include_str!("../../docs/main.md")]
+    #[doc = include_str!("../../docs/getting-started/main-function.md")]
     mod main {}
-    #[doc = include_str!("../../docs/images.md")]
+    #[doc = include_str!("../../docs/workloads/images.md")]
     mod images {}
-    #[doc = include_str!("../../docs/network.md")]
+    #[doc = include_str!("../../docs/workloads/network.md")]
     mod network {}
-    #[doc = include_str!("../../docs/between-nodes.md")]
+    #[doc = include_str!("../../docs/operations/node-networking.md")]
     mod between_nodes {}
-    #[doc = include_str!("../../docs/volumes.md")]
+    #[doc = include_str!("../../docs/workloads/volumes.md")]
     mod volumes {}
-    #[doc = include_str!("../../docs/ingress.md")]
+    #[doc = include_str!("../../docs/workloads/ingress.md")]
     mod ingress {}
-    #[doc = include_str!("../../docs/why-a-pod-does-not-run.md")]
+    #[doc = include_str!("../../docs/workloads/debugging-pods.md")]
     mod why_a_pod_does_not_run {}
-    #[doc = include_str!("../../docs/writing-a-kind.md")]
+    #[doc = include_str!("../../docs/extending/writing-a-kind.md")]
     mod writing_a_kind {}
-    #[doc = include_str!("../../docs/writing-a-reconciler.md")]
+    #[doc = include_str!("../../docs/extending/writing-a-reconciler.md")]
     mod writing_a_reconciler {}
-    #[doc = include_str!("../../docs/writing-a-scheduler-plugin.md")]
+    #[doc = include_str!("../../docs/extending/writing-a-scheduler-plugin.md")]
     mod writing_a_scheduler_plugin {}
-    #[doc = include_str!("../../docs/writing-an-executor.md")]
+    #[doc = include_str!("../../docs/extending/writing-an-executor.md")]
     mod writing_an_executor {}
-    #[doc = include_str!("../../docs/serving-kubectl.md")]
+    #[doc = include_str!("../../docs/operations/api-server.md")]
     mod serving_kubectl {}
-    #[doc = include_str!("../../docs/testing-a-controller.md")]
+    #[doc = include_str!("../../docs/extending/testing-a-controller.md")]
     mod testing_a_controller {}
-    #[doc = include_str!("../../docs/several-clusters-on-a-machine.md")]
+    #[doc = include_str!("../../docs/operations/several-clusters-on-a-machine.md")]
     mod several_clusters_on_a_machine {}
-    #[doc = include_str!("../../docs/running-for-years.md")]
+    #[doc = include_str!("../../docs/operations/maintenance.md")]
     mod running_for_years {}
-    #[doc = include_str!("../../docs/scale.md")]
+    #[doc = include_str!("../../docs/operations/scale.md")]
     mod scale {}
 }

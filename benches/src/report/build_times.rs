@@ -5,7 +5,7 @@ use super::page::escape;
 use std::fmt::Write as _;
 
 /// The page of the manual, relative to the repository's root.
-pub(super) const FILE: &str = "docs/build-times.md";
+pub(super) const FILE: &str = "docs/getting-started/build-times.md";
 /// The beginning of the table's first line, and of the line that describes the machine.
 const TABLE: &str = "| your program has |";
 const MACHINE: &str = "Measured with ";
@@ -55,7 +55,7 @@ mod tests {
             assert!(found.contains(wanted), "{wanted}: {found}");
         }
         assert!(section(&manual.replace("| `cargo build` |", "|")).is_none());
-        let real = include_str!("../../../docs/build-times.md");
+        let real = include_str!("../../../docs/getting-started/build-times.md");
         assert!(real.contains(TABLE), "{FILE}");
     }
 }

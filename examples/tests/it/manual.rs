@@ -48,7 +48,7 @@ fn programs_that_hold_pods_are_examples() {
         }
     }
     assert!(count > 0);
-    let page = fs::read_to_string(here("../docs/first-program.md")).unwrap();
+    let page = fs::read_to_string(here("../docs/getting-started/first-program.md")).unwrap();
     for file in ["app.yaml", "images/hello/latest"] {
         let text = fs::read_to_string(here("06_first_program").join(file)).unwrap();
         assert!(page.contains(&text), "first-program.md does not show {file} as it is");

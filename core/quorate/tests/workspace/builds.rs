@@ -55,7 +55,7 @@ fn the_demo_compiles_only_what_it_runs() {
 
 #[test]
 fn the_manual_knows_how_many_crates_a_program_compiles() {
-    let page = std::fs::read_to_string(here("../../docs/build-times.md")).expect("the page");
+    let page = std::fs::read_to_string(here("../../docs/getting-started/build-times.md")).expect("the page");
     let (mut rows, mut wrong) = (0, Vec::new());
     for row in page.lines() {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
@@ -75,5 +75,5 @@ fn the_manual_knows_how_many_crates_a_program_compiles() {
         rows += 1;
     }
     assert!(rows > 5, "the table has {rows} rows");
-    assert!(wrong.is_empty(), "in docs/build-times.md: {wrong:#?}");
+    assert!(wrong.is_empty(), "in docs/getting-started/build-times.md: {wrong:#?}");
 }

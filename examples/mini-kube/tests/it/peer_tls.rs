@@ -1,4 +1,4 @@
-//! Servers that authenticate each other, with certificates made as docs/serving-kubectl.md describes.
+//! Servers that authenticate each other, with certificates made as docs/operations/api-server.md describes.
 
 use super::harness::{client, find, finish, succeeded, text};
 use super::processes::{NAMES, World, pause};
@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Output;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/serving-kubectl.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations/api-server.md");
 
 fn shell(dir: &Path, script: &str) -> Output {
     let mut shell = client(Path::new("sh"), Path::new("/dev/null"), dir);

@@ -174,7 +174,7 @@ fn servers_that_have_all_lost_their_disks_are_restored_from_a_backup() {
     assert_eq!(world.kubectl(2, "get configmap kept after -o name", "").lines().count(), 2);
 }
 
-/// Issues a certificate to a user, as docs/serving-kubectl.md describes.
+/// Issues a certificate to a user, as docs/operations/api-server.md describes.
 const CERTIFY: &str = r#"
 openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out ada.key
 openssl req -new -key ada.key -subj "/CN=ada/O=developers" -out ada.csr

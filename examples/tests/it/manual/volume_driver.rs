@@ -65,7 +65,7 @@ async fn a_pod_writes_to_the_shared_directory() {
     let shared = dir.path().join("shared");
     let builder = builder(shared.clone()).data_dir(dir.path().join("data"));
     let cluster = builder.shim(env!("CARGO_BIN_EXE_host")).start().await.unwrap();
-    let page = fs::read_to_string(here("../docs/volumes.md")).unwrap();
+    let page = fs::read_to_string(here("../docs/workloads/volumes.md")).unwrap();
     let volume = blocks(&page, "```yaml\n").into_iter().find(|yaml| yaml.contains("csi:"));
     cluster.apply("volume.yaml", volume.unwrap()).await.unwrap();
     cluster.apply("writer.yaml", WRITER).await.unwrap();

@@ -1,4 +1,4 @@
-//! What a container can access on its node, as docs/security.md describes: tests a file, a process
+//! What a container can access on its node, as docs/operations/security.md describes: tests a file, a process
 //! and a socket of this test.
 
 use crate::bench::Bench;

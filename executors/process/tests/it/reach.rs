@@ -1,4 +1,4 @@
-//! What a process can access on its machine, as described in docs/security.md: tasks try to access
+//! What a process can access on its machine, as described in docs/operations/security.md: tasks try to access
 //! a file, a process and a socket of these tests.
 
 use crate::support::{Node, lines, pod};

@@ -2,7 +2,7 @@
 //! says, it is accepted without effect, or it is rejected.
 //!
 //! Place: the table `fields.txt` is the single source. Servers warn about fields without effect,
-//! and the page `docs/kubernetes.md` is generated from it.
+//! and the page `docs/reference/kubernetes.md` is generated from it.
 //!
 //! Invariant (held by a test over the schemas): no field of a built-in kind is missing in the table.
 

@@ -1,4 +1,4 @@
-//! Generates the page `docs/kubernetes.md`. Its test compares the page with the generated text, and
+//! Generates the page `docs/reference/kubernetes.md`. Its test compares the page with the generated text, and
 //! writes it if run with `UPDATE=1`.
 
 use super::table::{Remark, TYPES, Values};
@@ -81,10 +81,10 @@ fn values(remark: &Remark) -> String {
 #[test]
 fn the_page_says_what_the_table_says() {
     let (page, file) =
-        (page(), Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/kubernetes.md"));
+        (page(), Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/kubernetes.md"));
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&file, &page).unwrap();
     }
     let written = std::fs::read_to_string(&file).unwrap_or_default();
-    assert!(written == page, "docs/kubernetes.md is out of date: run this test with UPDATE=1");
+    assert!(written == page, "docs/reference/kubernetes.md is out of date: run this test with UPDATE=1");
 }

@@ -1,4 +1,4 @@
-"""Three servers and three agents, set up as docs/serving-kubectl.md describes it."""
+"""Three servers and three agents, set up as docs/operations/api-server.md describes it."""
 
 import base64
 import json
@@ -96,7 +96,7 @@ class Cluster:
         return server
 
     def replace(self, server: Daemon) -> None:
-        """As in docs/running-for-years.md, "A server has lost its disk"."""
+        """As in docs/operations/maintenance.md, "A server has lost its disk"."""
         server.stop()
         if error := self.peers(server)[0].admin("member", "replace", server.name).error():
             raise CheckError(f"member replace {server.name}: {error}")
