@@ -5,7 +5,7 @@ export CARGO_TARGET_DIR ?= $(HOME)/.cache/quorate/target
 CARGO ?= .ci/cargo
 KEEP ?= 0
 
-.PHONY: demo showcase test install lint bench bench-api bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults upgrade fuzz semver e2e prepare prepare-tests help
+.PHONY: demo showcase test doc release-check install lint bench bench-api bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults upgrade fuzz semver e2e prepare prepare-tests help
 
 SEEDS ?= 200
 FROM ?= 1
@@ -21,6 +21,8 @@ help:
 	@echo "make test         every test and doctest: CRATE=quorate-dns for those of one crate"
 	@echo "make install      installs mini-kube and quorate-etcd with cargo install"
 	@echo "make lint         formatting and clippy"
+	@echo "make doc          the API documentation, with all features"
+	@echo "make release-check licences, packages, semver and upgrades from earlier releases: CHECKS=semver for one of them"
 	@echo "make sim          the store in a simulated world: SEEDS=10000 for many, SEED=123 replays one"
 	@echo "make sim-cluster  servers, controllers, scheduler and agents in a simulated world: SEEDS and SEED likewise"
 	@echo "make mutants      deliberate bugs, and how many seeds find each; make mutants-cluster for those above the store"
@@ -29,7 +31,7 @@ help:
 	@echo "make faults       servers, agents and networks of a whole cluster fail (as root): SCENARIOS='calm mixed:7' JOBS=2"
 	@echo "make upgrade      members, servers and a node of an earlier commit become this one under writes: FROM=c816afe"
 	@echo "make fuzz         fuzzes the parsers and network endpoints: FUZZ=600 seconds for each, INPUTS=10000000, TARGETS='manifest patch'"
-	@echo "make semver       checks that the public API is compatible with the first release: FROM=c816afe"
+	@echo "make semver       checks that the public API is compatible with an earlier release: FROM=c816afe, or the latest"
 	@echo "make e2e          etcd's own end-to-end tests against quorate-etcd: TESTS picks some by name"
 	@echo "make bench        the figures of the control plane and the executors, measured here"
 	@echo "make bench-api    the API server of mini-kube: latency, lists, watches; API='greedy --minutes 60' for clients that misbehave"
@@ -60,9 +62,11 @@ showcase: prepare
 # The shim is a program of its own; tests of other crates look for it beside themselves. Programs and
 # tests together: tests bring features along, and what has those is another build. After that, the tests of
 # one crate compile only what has changed: .ci/workspace has them built as part of all.
+test: export QUORATE_SKIPPED = $(abspath $(CARGO_TARGET_DIR))/skipped-tests
 test: prepare-tests
+	@mkdir -p $(CARGO_TARGET_DIR) && : >$(QUORATE_SKIPPED)
 ifdef CRATE
-	$(CARGO) test $(addprefix --package ,$(CRATE) $(shell grep -o '$(CRATE)-tests' Cargo.lock) quorate-workspace)
+	$(CARGO) test $(addprefix --package ,$(CRATE) quorate-workspace)
 else
 	$(CARGO) build --workspace --bins --tests
 	@if $(CARGO) nextest --version >/dev/null 2>&1; then \
@@ -72,6 +76,14 @@ else
 	fi
 	$(CARGO) test --workspace --doc
 endif
+	@sort -u $(QUORATE_SKIPPED)
+	@echo "$$(cut -d' ' -f2 $(QUORATE_SKIPPED) | sort -u | wc -l) tests were skipped, or a part of each"
+
+doc: prepare
+	$(CARGO) doc --package quorate --all-features
+
+release-check:
+	@.ci/release-check $(CHECKS)
 
 # Faster than `cargo install --git`, which compiles RocksDB again.
 install: prepare
@@ -107,8 +119,8 @@ faults: prepare
 	$(CARGO) build --release --package mini-kube --bins
 	@BIN=$(CARGO_TARGET_DIR)/release JOBS=$(or $(JOBS),1) examples/mini-kube/tests/faults/run.py $(SCENARIOS)
 
-# FROM has a default of its own here: the first release.
-OLDER = $(if $(filter file,$(origin FROM)),c816afe,$(FROM))
+# FROM has a default of its own here: the latest release.
+OLDER = $(if $(filter file,$(origin FROM)),$(shell tail -n 1 .ci/releases),$(FROM))
 upgrade: prepare-tests
 	@older="$$(.ci/older $(OLDER))" && \
 	  QUORATE_OLDER="$$older" $(CARGO) test --package quorate-member --package quorate-workspace --test it -- --nocapture upgrade::

@@ -1,186 +1,20 @@
-//! Enforces the architecture: allowed dependencies between crates, where heavy crates may be used, and licences. It
-//! reads `cargo metadata`, so an error names the manifest that breaks a rule.
+//! The direction of dependencies, as `ARCHITECTURE.md` draws it. Dependencies of tests are not restricted.
 
-use crate::metadata;
+use crate::{here, metadata};
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
-/// Every crate of the workspace, with the workspace crates that it may depend on.
-const ALLOWED: &[(&str, &[&str])] = &[
-    ("quorate-types", &[]),
-    ("quorate-seams", &["quorate-types"]),
-    ("quorate-metrics", &[]),
-    ("quorate-tls", &[]),
-    ("quorate-macros", &[]),
-    ("quorate-store", &["quorate-types", "quorate-seams"]),
-    ("quorate-auth", &["quorate-types", "quorate-seams", "quorate-store"]),
-    ("quorate-resources", &["quorate-types", "quorate-seams", "quorate-store"]),
-    ("quorate-kinds", &["quorate-types", "quorate-resources"]),
-    (
-        "quorate-reconcile",
-        &[
-            "quorate-types",
-            "quorate-seams",
-            "quorate-metrics",
-            "quorate-store",
-            "quorate-resources",
-        ],
-    ),
-    ("quorate-scheduler", CONTROL),
-    ("quorate-controllers", CONTROL),
-    ("quorate-network", NETWORK),
-    ("quorate-ingress", INGRESS),
-    ("quorate-dns", CONTROL),
-    ("quorate-pod-network", &[]),
-    ("quorate-pod-tests", &[]),
-    ("quorate-agent", AGENT),
-    (
-        "quorate-api-client",
-        &["quorate-types", "quorate-seams", "quorate-store", "quorate-resources", "quorate-tls"],
-    ),
-    ("quorate-server", SERVER),
-    ("quorate-simulated", CONTROL),
-    ("quorate-testing", TESTING),
-    ("quorate-executor", &["quorate-types"]),
-    ("quorate-conformance", EXECUTOR),
-    (
-        "quorate-images",
-        &["quorate-types", "quorate-seams", "quorate-metrics", "quorate-executor", "quorate-tls"],
-    ),
-    ("quorate-process", FETCHING),
-    ("quorate-docker", EXECUTOR),
-    ("quorate-wasm", FETCHING),
-    ("quorate-bolt", &[]),
-    ("quorate-log", BASE),
-    ("quorate-mvcc", &["quorate-types", "quorate-seams", "quorate-store", "quorate-auth"]),
-    (
-        "quorate-raft",
-        &["quorate-types", "quorate-seams", "quorate-store", "quorate-log", "quorate-mvcc"],
-    ),
-    (
-        "quorate-transport",
-        &[
-            "quorate-types",
-            "quorate-seams",
-            "quorate-store",
-            "quorate-auth",
-            "quorate-raft",
-            "quorate-tls",
-        ],
-    ),
-    (
-        "quorate-member",
-        &[
-            "quorate-types",
-            "quorate-seams",
-            "quorate-store",
-            "quorate-auth",
-            "quorate-log",
-            "quorate-mvcc",
-            "quorate-raft",
-            "quorate-transport",
-            "quorate-metrics",
-        ],
-    ),
-    (
-        "quorate-etcd",
-        &[
-            "quorate-types",
-            "quorate-seams",
-            "quorate-store",
-            "quorate-auth",
-            "quorate-member",
-            "quorate-bolt",
-            "quorate-metrics",
-        ],
-    ),
-    ("quorate-etcd-tests", &[]),
-    ("quorate-raft-tests", &[]),
-    ("quorate-store-tests", &[]),
-    ("quorate-client", BASE),
-    ("quorate", &["*"]),
-    ("quorate-sim", &["*"]),
-    ("quorate-cluster-sim", &["*"]),
-    ("quorate-examples", &["*"]),
-    ("game", &["*"]),
-    ("operator", &[]),
-    ("quickstart", &["*"]),
-    ("mini-kube", &["*"]),
-    ("movie-recommender", &["*"]),
-    ("movie-recommender-guest", &["quorate-metrics"]),
-    ("movie-recommender-model", &[]),
-    ("movie-recommender-web", &["quorate-metrics", "quorate-seams"]),
-    ("quorate-benches", &["*"]),
-    ("quorate-workspace", &["*"]),
-];
-const BASE: &[&str] = &["quorate-types", "quorate-seams", "quorate-store"];
-const EXECUTOR: &[&str] = &["quorate-types", "quorate-seams", "quorate-executor"];
-/// Executors that download programs to the node themselves.
-const FETCHING: &[&str] = &["quorate-types", "quorate-seams", "quorate-executor", "quorate-images"];
-const CONTROL: &[&str] = &[
-    "quorate-types",
-    "quorate-seams",
-    "quorate-store",
-    "quorate-resources",
-    "quorate-kinds",
-    "quorate-reconcile",
-];
-const NETWORK: &[&str] = &[
-    "quorate-types",
-    "quorate-seams",
-    "quorate-store",
-    "quorate-resources",
-    "quorate-kinds",
-    "quorate-reconcile",
-    "quorate-pod-network",
-];
-const INGRESS: &[&str] = &[
-    "quorate-tls",
-    "quorate-types",
-    "quorate-seams",
-    "quorate-store",
-    "quorate-resources",
-    "quorate-kinds",
-    "quorate-reconcile",
-    "quorate-network",
-];
-const SERVER: &[&str] = &[
-    "quorate-tls",
-    "quorate-metrics",
-    "quorate-types",
-    "quorate-seams",
-    "quorate-store",
-    "quorate-auth",
-    "quorate-resources",
-    "quorate-kinds",
-    "quorate-reconcile",
-];
-/// A whole control plane, without heavy crates and without executors.
-const TESTING: &[&str] = &[
-    "quorate-types",
-    "quorate-seams",
-    "quorate-store",
-    "quorate-resources",
-    "quorate-kinds",
-    "quorate-reconcile",
-    "quorate-controllers",
-    "quorate-scheduler",
-    "quorate-network",
-    "quorate-server",
-    "quorate-simulated",
-];
-const AGENT: &[&str] = &[
-    "quorate-tls",
-    "quorate-types",
-    "quorate-seams",
-    "quorate-store",
-    "quorate-resources",
-    "quorate-kinds",
-    "quorate-reconcile",
-    "quorate-executor",
-    "quorate-network",
-    "quorate-pod-network",
-    "quorate-dns",
+/// The folders whose crates the crates in a folder may depend on, besides their own. The first match counts.
+const WINGS: &[(&str, &[&str])] = &[
+    ("core/base", &[]),
+    ("core/api", &["core/base"]),
+    ("core/net", &["core/base", "core/api"]),
+    ("core/control", &["core/base", "core/api", "core/net"]),
+    ("core/node", &["core/base", "core/api", "core/net", "executors/api"]),
+    ("raft-store", &["core/base"]),
+    ("executors", &["core/base"]),
+    ("core/quorate", &["core", "raft-store", "executors"]),
+    ("core/test", &["core", "raft-store", "executors"]),
 ];
 
 /// Crates that take long to build or would be hard to replace: only these workspace crates may depend on them. Rust's
@@ -203,67 +37,60 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("kube-cel", &["quorate-resources"]),
 ];
 
-/// Accepted licences of dependencies. An expression needs one alternative that consists of these.
-const LICENCES: &[&str] = &[
-    "MIT",
-    "Apache-2.0",
-    "Apache-2.0 WITH LLVM-exception",
-    "BSD-2-Clause",
-    "BSD-3-Clause",
-    "ISC",
-    "Zlib",
-    "Unicode-3.0",
-    "Unlicense",
-    "0BSD",
-    "BSL-1.0",
-    "CC0-1.0",
-    "MIT-0",
-];
+/// A package of the workspace.
+struct Package {
+    name: String,
+    folder: PathBuf,
+    is_published: bool,
+    dependencies: Vec<String>,
+}
 
-/// Normal and build dependencies of every crate in the workspace; dependencies of tests are not restricted.
-fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
-    let metadata = metadata(&["--no-deps"]);
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let packages = metadata["packages"].as_array().expect("packages");
-    let of = |package: &Value| {
+fn packages() -> Vec<Package> {
+    let root = here("../..").canonicalize().expect("the workspace");
+    let text = |value: &Value| value.as_str().expect("a string").to_owned();
+    let package = |package: &Value| {
+        let manifest = PathBuf::from(text(&package["manifest_path"]));
+        let folder = manifest.parent().and_then(|folder| folder.strip_prefix(&root).ok());
         let all = package["dependencies"].as_array().expect("dependencies").iter();
-        all.filter(|dep| dep["kind"] != "dev").map(|dep| text(&dep["name"])).collect()
+        Package {
+            name: text(&package["name"]),
+            folder: folder.map(Path::to_owned).expect("a folder in the workspace"),
+            is_published: package["publish"].is_null(),
+            dependencies: all
+                .filter(|it| it["kind"] != "dev")
+                .map(|it| text(&it["name"]))
+                .collect(),
+        }
     };
-    packages.iter().map(|package| (text(&package["name"]), of(package))).collect()
+    metadata(&["--no-deps"])["packages"].as_array().expect("packages").iter().map(package).collect()
 }
 
 #[test]
-fn crates_depend_only_downwards() {
-    let allowed: BTreeMap<&str, &[&str]> = ALLOWED.iter().copied().collect();
-    for (name, dependencies) in dependencies() {
-        let allowed = allowed.get(name.as_str());
-        let allowed = allowed.unwrap_or_else(|| panic!("{name} has no place in the architecture"));
-        for dependency in dependencies.iter().filter(|name| name.starts_with("quorate")) {
-            let fits = allowed.contains(&"*") || allowed.contains(&dependency.as_str());
-            assert!(fits, "{name} must not depend on {dependency}");
+fn crates_depend_only_on_lower_wings() {
+    let packages = packages();
+    for package in &packages {
+        let Package { name, folder, .. } = package;
+        let Some((wing, lower)) = WINGS.iter().find(|(wing, _)| folder.starts_with(wing)) else {
+            assert!(!folder.starts_with("core") && !package.is_published, "{name} is in no wing");
+            continue;
+        };
+        for other in packages.iter().filter(|other| package.dependencies.contains(&other.name)) {
+            let is_below = lower.iter().chain([wing]).any(|wing| other.folder.starts_with(wing));
+            let is_allowed = is_below && (other.is_published || !package.is_published);
+            assert!(is_allowed, "{name} must not depend on {}", other.name);
         }
     }
 }
 
 #[test]
-fn heavy_crates_appear_in_one_crate_each() {
-    for (name, dependencies) in dependencies() {
-        for (heavy, homes) in CONFINED {
-            let fits = !dependencies.contains(*heavy) || homes.contains(&name.as_str());
-            assert!(fits, "{heavy} belongs to {homes:?}, not to {name}");
+fn heavy_dependencies_are_confined() {
+    for Package { name, dependencies, .. } in packages() {
+        for (heavy, users) in CONFINED {
+            let is_used = dependencies.iter().any(|dependency| dependency == heavy);
+            assert!(
+                !is_used || users.contains(&&*name),
+                "{heavy} belongs to {users:?}, not {name}"
+            );
         }
-    }
-}
-
-#[test]
-fn every_dependency_has_a_permissive_licence() {
-    let metadata = metadata(&[]);
-    for package in metadata["packages"].as_array().expect("packages") {
-        let (name, licence) = (&package["name"], package["license"].as_str().unwrap_or("none"));
-        let alternatives = licence.replace('/', " OR ").replace(['(', ')'], "");
-        let fits = alternatives
-            .split(" OR ")
-            .any(|all| all.split(" AND ").all(|one| LICENCES.contains(&one.trim())));
-        assert!(fits, "{name} comes under {licence:?}, which is not on the list");
     }
 }

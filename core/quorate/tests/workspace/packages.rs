@@ -6,17 +6,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The programs that the README installs by name. `.ci/outside` installs them from a URL.
 #[test]
-fn what_the_readme_installs_are_packages_with_such_a_program() {
-    let readme = fs::read_to_string(here("../../README.md")).expect("the README");
-    let installed = readme.lines().filter_map(|line| line.split_once("cargo install --git "));
-    let installed = installed.filter_map(|(_, rest)| rest.split_whitespace().nth(1));
-    let installed: Vec<&str> = installed.collect();
-    assert_eq!(installed, ["mini-kube", "quorate-etcd"]);
+fn make_install_finds_each_program_with_the_default_features() {
     let metadata = metadata(&["--no-deps"]);
     let packages = metadata["packages"].as_array().expect("packages");
-    for name in installed {
+    for name in ["mini-kube", "quorate-etcd"] {
         let package = packages.iter().find(|package| package["name"] == name);
         let package = package.unwrap_or_else(|| panic!("there is no package {name}"));
         let mut targets = package["targets"].as_array().expect("targets").iter();

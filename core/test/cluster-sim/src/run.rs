@@ -19,11 +19,11 @@ use std::time::Duration;
 /// The limit of task polls. A run that exceeds it makes no progress.
 const BUDGET: u64 = 10_000_000;
 /// The time limit of a phase.
-const PATIENCE: Duration = Duration::from_secs(240);
+const PHASE_TIMEOUT: Duration = Duration::from_secs(240);
 /// The time limit while a Job is unfinished. Its back-off may take six minutes, several times over.
-const JOB_PATIENCE: Duration = Duration::from_secs(1800);
+const JOB_TIMEOUT: Duration = Duration::from_secs(1800);
 /// How often the state is looked at.
-const STEP: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The simulation of a whole cluster.
 pub const CLUSTER: Simulation<Counts> = Simulation {
@@ -62,7 +62,7 @@ fn simulate(seed: u64) -> Report<Counts> {
 
 async fn wait_for(cluster: &Cluster, is_reached: impl Fn(&State) -> bool) {
     while !is_reached(&cluster.state()) {
-        cluster.clock.sleep(STEP).await;
+        cluster.clock.sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -86,7 +86,7 @@ async fn phases(cluster: &Arc<Cluster>) -> Result<(), String> {
     }
     let jobs = wait_for(cluster, State::has_finished_jobs);
     // The next phase says what is missing.
-    let _ = timeout(&*cluster.clock, JOB_PATIENCE, jobs).await;
+    let _ = timeout(&*cluster.clock, JOB_TIMEOUT, jobs).await;
     phase(cluster, "convergence", async {}, State::has_converged).await?;
 
     cluster.state().history.is_ending = true;
@@ -106,7 +106,7 @@ async fn phase(
         work.await;
         wait_for(cluster, |state| is_reached(state).is_ok()).await;
     };
-    if timeout(&*cluster.clock, PATIENCE, whole).await.is_some() {
+    if timeout(&*cluster.clock, PHASE_TIMEOUT, whole).await.is_some() {
         return Ok(());
     }
     let state = cluster.state();
