@@ -5,20 +5,17 @@ use super::page::escape;
 use std::fmt::Write as _;
 
 /// The page of the manual, relative to the repository's root.
-pub(super) const FILE: &str = "docs/getting-started/build-times.md";
-/// The beginning of the table's first line, and of the line that describes the machine.
-const TABLE: &str = "| your program has |";
-const MACHINE: &str = "Measured with ";
+pub(super) const FILE: &str = "docs/reference/benchmarks.md";
+/// The line before the table. The first line of text after the table describes the machine.
+const MARKER: &str = "<!-- table of benches/build-times -->\n";
 
-/// The table as a section of the page; `None` if there are no times.
+/// The table as a section of the page; `None` if the manual has none.
 pub(super) fn section(manual: &str) -> Option<String> {
-    let table = manual.lines().skip_while(|line| !line.starts_with(TABLE));
-    let mut rows = table.take_while(|line| line.starts_with('|'));
-    let head = rows.next().filter(|head| head.contains("cargo build"))?;
+    let (table, rest) = manual.split_once(MARKER)?.1.split_once("\n\n")?;
+    let mut rows = table.lines();
+    let (head, machine) = (rows.next()?, plain(rest.lines().next()?));
     let mut text = "<section><h2>Build times</h2>".to_owned();
-    if let Some(machine) = manual.lines().find(|line| line.starts_with(MACHINE)) {
-        let _ = write!(text, "<ul class=\"sources\"><li>{}</li></ul>", plain(machine));
-    }
+    let _ = write!(text, "<ul class=\"sources\"><li>{machine}</li></ul>");
     let _ = write!(text, "<table class=\"times\"><thead>{}</thead><tbody>", row(head, "th"));
     // Skip the second line, which only aligns the columns.
     rows.skip(1).for_each(|line| text.push_str(&row(line, "td")));
@@ -41,8 +38,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_of_the_manual_is_shown_once_there_are_times() {
-        let manual = "# Build\n\n| your program has | crates | `cargo build` |\n|---|--:|--:|\n\
+    fn the_marked_table_is_rendered_with_its_machine() {
+        let manual = "# Build\n\n<!-- table of benches/build-times -->\n\
+                      | your program has | crates | `cargo build` |\n|---|--:|--:|\n\
                       | the store (`a & b`) | 177 | 2.5 min |\n| all | 9 | |\n\n\
                       Measured with `benches/build-times` on one core: any.\n\n| other |\n";
         let found = section(manual).unwrap();
@@ -54,8 +52,7 @@ mod tests {
         ] {
             assert!(found.contains(wanted), "{wanted}: {found}");
         }
-        assert!(section(&manual.replace("| `cargo build` |", "|")).is_none());
-        let real = include_str!("../../../docs/getting-started/build-times.md");
-        assert!(real.contains(TABLE), "{FILE}");
+        assert!(section(&manual.replace(MARKER, "")).is_none());
+        assert!(section(include_str!("../../../docs/reference/benchmarks.md")).is_some(), "{FILE}");
     }
 }

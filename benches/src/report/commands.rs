@@ -43,7 +43,7 @@ const PERF: &str = "perf";
 /// Long benches, which run only if they are named.
 const ONLY_NAMED: [&str; 3] = ["greedy", "soak", "large"];
 /// Maximum number of parts to list. If there are more, the command says `all`.
-const NAMED: usize = 9;
+const MAX_LISTED_PARTS: usize = 9;
 
 /// The parts of a command.
 struct Command<'c> {
@@ -74,7 +74,7 @@ impl<'c> Command<'c> {
 
     fn write(&self) -> String {
         let names = match self.names.len() {
-            0..=NAMED => self.names.join(" "),
+            0..=MAX_LISTED_PARTS => self.names.join(" "),
             _ => "all".to_owned(),
         };
         format!("{} {names}", self.start).trim_end().to_owned() + self.options
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_not_measured_is_named_with_its_command() {
+    fn missing_figures_are_listed_with_their_command() {
         assert_eq!(missing(&Figures::default()).len(), ALL.len());
         let left = |command: &str| {
             let found = missing(&sample("some", command, &[1.0]));
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_that_were_measured_one_by_one_are_told_as_one_command() {
+    fn commands_of_one_bench_are_merged() {
         let told = together([
             "scale small",
             "scale idle restart",

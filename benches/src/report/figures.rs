@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_is_told_without_its_directory() {
+    fn a_command_is_recorded_without_its_directory() {
         let words = "scale --part small idle --quick --dir /tmp/x".split(' ').map(str::to_owned);
         assert_eq!(command(words), "scale small idle --quick");
         assert!(machine().contains(" cores, "), "{}", machine());

@@ -1,5 +1,4 @@
-//! `quorate-bench report`: a page with all promised figures and the systems that they are compared
-//! with.
+//! `quorate-bench report`: a page with all figures and the systems that they are compared with.
 //!
 //! Each bench saves the figures that it prints. The page shows the latest value of each, with its
 //! command and machine. This module measures nothing.

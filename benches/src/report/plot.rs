@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_promised_has_its_place_on_the_scale() {
+    fn the_scale_includes_the_target() {
         let drawn = bars(&[side("ours", &[500.0], "p99 <= 1,000 ms")], "ms");
         assert!(drawn.contains("width=\"50.0\"") && drawn.contains("\"M100.0 0V10\""), "{drawn}");
         assert!(
