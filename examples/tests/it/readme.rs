@@ -1,7 +1,9 @@
 //! Examples are safe to copy: the README's pods serve no file of the machine, and can be stopped.
 
+use super::manual::{blocks, files, here, manual};
 use quorate::kinds::{Pod, Service};
 use quorate::prelude::*;
+use quorate_test_support::{Need, require};
 use std::fs;
 use std::path::Path;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -45,15 +47,13 @@ async fn get(address: &str, path: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn its_pods_serve_no_file_of_the_machine_and_can_be_stopped() {
-    if !Path::new("/usr/bin/python3").exists() {
-        println!("SKIP: no /usr/bin/python3");
-        return;
-    }
+async fn the_readme_pods_serve_no_file_of_the_machine_and_can_be_stopped() {
+    let python = "/usr/bin/python3";
+    let Some(()) = require(Need::Peer(python), Path::new(python).exists()) else { return };
     let dir = tempfile::tempdir().unwrap();
     let (data, private) = (dir.path().join("data"), dir.path().join("private"));
     fs::write(&private, "for nobody else").unwrap();
-    let manifest = README.split_once("```yaml\n").unwrap().1.split_once("```").unwrap().0;
+    let manifest = blocks(README, "```yaml\n")[0];
     let cluster = builder(&data).start().await.unwrap();
     cluster.apply("app.yaml", manifest).await.unwrap();
     let first = processes(&cluster, 0).await;
@@ -88,13 +88,14 @@ async fn its_pods_serve_no_file_of_the_machine_and_can_be_stopped() {
 }
 
 #[test]
-fn no_example_exposes_more_than_it_means_to() {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let folders = ["..", "../docs", ".", "game"].map(|folder| fs::read_dir(here.join(folder)));
-    let paths = folders.into_iter().flat_map(Result::unwrap).map(|entry| entry.unwrap().path());
+fn examples_expose_no_files_tokens_or_unauthenticated_nodes() {
+    // Numbered examples and the game: the applications and tests in other folders are not meant to be copied.
+    let folders = [here(""), here("game")];
+    let examples = ["rs", "md"].into_iter().flat_map(|extension| files(&here(""), extension));
+    let examples = examples.filter(|(path, _)| folders.iter().any(|it| path.parent() == Some(it)));
     let mut count = 0;
-    for path in paths.filter(|path| path.extension().is_some_and(|it| it == "md" || it == "rs")) {
-        let (text, path) = (fs::read_to_string(&path).unwrap(), path.display());
+    for (path, text) in manual().into_iter().chain(examples) {
+        let path = path.display();
         for line in text.lines() {
             let serves_root = line.contains("\"http.server\"") && !line.contains("--directory");
             assert!(!serves_root, "{path} serves the machine's files: {line}");

@@ -1,4 +1,4 @@
-//! The function of `testing-a-controller.md` whose pods all fail.
+//! Pods of a test control plane that all fail, as in `testing-a-controller.md`.
 
 use quorate::kinds::Pod;
 use quorate::prelude::*;

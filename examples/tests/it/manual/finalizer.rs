@@ -1,4 +1,4 @@
-//! The finalizer of `writing-a-reconciler.md` in a running cluster.
+//! A finalizer in a running cluster, as in `writing-a-reconciler.md`.
 
 use quorate::kinds::ConfigMap;
 use quorate::prelude::*;

@@ -1,4 +1,4 @@
-//! The function of `why-a-pod-does-not-run.md`, called for a pod that no node takes.
+//! Reading why a pod is pending. `debugging-pods.md` links here.
 
 use quorate::kinds::Pod;
 use quorate::prelude::*;
@@ -20,7 +20,7 @@ fn reasons(cluster: &Cluster, name: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_pod_of_a_cluster_without_nodes_says_so() {
+async fn a_pending_pod_reports_that_there_are_no_nodes() {
     let cluster = Cluster::builder().start().await.unwrap();
     assert_eq!(reasons(&cluster, "web"), ["there is no such pod"]);
     let manifest = "{apiVersion: v1, kind: Pod, metadata: {name: web}, \

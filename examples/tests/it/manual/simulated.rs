@@ -1,4 +1,4 @@
-//! The functions of `scale.md` that start simulated nodes.
+//! A cluster with simulated nodes, as in `scale.md`.
 
 use super::LIMIT;
 use quorate::kinds::{Node, Pod};

@@ -1,6 +1,6 @@
-//! The volume driver of `volumes.md`.
+//! A volume driver for a shared directory. `volumes.md` links here.
 
-use super::{LIMIT, blocks, here};
+use super::LIMIT;
 use quorate::agent::csi::{
     NodePublishVolumeRequest, NodeUnpublishVolumeRequest, Result, VolumeDriver,
 };
@@ -39,8 +39,17 @@ fn builder(shared: PathBuf) -> ClusterBuilder {
     Cluster::builder().agents(1).volume_driver(Shared(shared))
 }
 
-/// A pod that writes to the page's volume.
+/// A volume of that driver, and a pod that writes to it.
 const WRITER: &str = "
+apiVersion: v1
+kind: PersistentVolume
+metadata: {name: pictures}
+spec:
+  capacity: {storage: 10Gi}
+  accessModes: [ReadWriteMany]
+  storageClassName: ''
+  csi: {driver: shared.example.com, volumeHandle: pictures}
+---
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {name: pictures}
@@ -65,9 +74,6 @@ async fn a_pod_writes_to_the_shared_directory() {
     let shared = dir.path().join("shared");
     let builder = builder(shared.clone()).data_dir(dir.path().join("data"));
     let cluster = builder.shim(env!("CARGO_BIN_EXE_host")).start().await.unwrap();
-    let page = fs::read_to_string(here("../docs/workloads/volumes.md")).unwrap();
-    let volume = blocks(&page, "```yaml\n").into_iter().find(|yaml| yaml.contains("csi:"));
-    cluster.apply("volume.yaml", volume.unwrap()).await.unwrap();
     cluster.apply("writer.yaml", WRITER).await.unwrap();
     let ended = cluster.until(LIMIT, |all| {
         let phase = all.list::<Pod>().next()?.status.as_ref()?.phase.clone()?;
