@@ -63,7 +63,10 @@ fn help_and_what_is_no_option_run_nothing() {
         (output.status.success(), text(output.stdout), text(output.stderr))
     };
     let (succeeded, printed, _) = run("--help");
-    assert!(succeeded && printed.contains("--seeds N") && !printed.contains("passed"), "{printed}");
+    assert!(
+        succeeded && printed.contains("--seeds <N>") && !printed.contains("passed"),
+        "{printed}"
+    );
     let (succeeded, printed, refused) = run("--sedes");
     assert!(!succeeded && printed.is_empty() && refused.contains("--sedes"), "{refused}");
 }

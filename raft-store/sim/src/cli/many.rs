@@ -11,13 +11,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 const VIOLATIONS: usize = 3;
 
 /// The seeds to run.
-pub(crate) struct Wanted {
-    pub(crate) seeds: u64,
-    pub(crate) from: u64,
-    /// How many run at the same time.
-    pub(crate) jobs: u64,
-    /// Whether to print the hash of each seed.
-    pub(crate) hashes: bool,
+#[derive(clap::Args)]
+pub(crate) struct Seeds {
+    /// Number of seeds to run
+    #[arg(long, value_name = "N", default_value_t = 200)]
+    seeds: u64,
+    /// First seed
+    #[arg(long, value_name = "S", default_value_t = 1)]
+    from: u64,
+    /// Seeds to run in parallel, one per processor by default
+    #[arg(long, value_name = "J", default_value_t = super::processors())]
+    jobs: u64,
+    /// With 1, print the hash of each run
+    #[arg(long, value_name = "0|1", default_value_t = 0)]
+    hashes: u64,
 }
 
 /// The results so far.
@@ -31,7 +38,7 @@ struct Total<C> {
 #[allow(clippy::print_stdout, reason = "the program's output")]
 pub(crate) fn run<C: Copy + Debug + Default + Send>(
     simulation: &Simulation<C>,
-    wanted: &Wanted,
+    wanted: &Seeds,
 ) -> ExitCode {
     let (progress, total) = (Progress::begin(), Mutex::default());
     let next = AtomicU64::new(wanted.from);
@@ -58,7 +65,7 @@ pub(crate) fn run<C: Copy + Debug + Default + Send>(
 #[allow(clippy::print_stderr, reason = "the program's output")]
 fn work<C: Copy + Default + Send>(
     simulation: &Simulation<C>,
-    wanted: &Wanted,
+    wanted: &Seeds,
     next: &AtomicU64,
     total: &Mutex<Total<C>>,
     progress: &Progress,
@@ -75,7 +82,7 @@ fn work<C: Copy + Default + Send>(
         if !report.violations.is_empty() {
             total.failed.push(seed);
         }
-        print(&report, wanted.hashes);
+        print(&report, wanted.hashes > 0);
         if progress.is_due() {
             eprintln!(
                 "{} of {} seeds in {:.0} s, {} failed",

@@ -4,7 +4,6 @@ use super::progress::Progress;
 use crate::{Mutant, Simulation};
 use quorate_seams::sync::Mutex;
 use std::process::ExitCode;
-use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The number of characters that are printed of a violation.
@@ -12,17 +11,18 @@ const WIDTH: usize = 100;
 
 /// Searches for all deliberate bugs, or for the named ones, and prints which seed finds each of them.
 #[allow(clippy::print_stdout, reason = "the program's output")]
-pub(crate) fn hunt_all<C: Default + Send>(
+pub(crate) fn search_all<C: Default + Send>(
     simulation: &Simulation<C>,
     limit: u64,
-    names: &[&str],
+    names: &[String],
 ) -> Result<ExitCode, String> {
     let is_known = |name: &str| simulation.mutants.iter().any(|mutant| mutant.name == name);
     if let Some(unknown) = names.iter().find(|name| !is_known(name)) {
         let known: Vec<&str> = simulation.mutants.iter().map(|mutant| mutant.name).collect();
         return Err(format!("unknown deliberate bug {unknown}: choose from {}", known.join(", ")));
     }
-    let is_wanted = |mutant: &&Mutant| names.is_empty() || names.contains(&mutant.name);
+    let is_wanted =
+        |mutant: &&Mutant| names.is_empty() || names.iter().any(|name| name == mutant.name);
     let wanted: Vec<&Mutant> = simulation.mutants.iter().filter(is_wanted).collect();
     // A deliberate bug may cause panics in production code; the report contains them.
     std::panic::set_hook(Box::new(|_| {}));
@@ -30,10 +30,10 @@ pub(crate) fn hunt_all<C: Default + Send>(
     println!("| deliberate bug | what it breaks | seeds until found | found as |");
     println!("|---|---|---|---|");
     for mutant in &wanted {
-        let hunt = Hunt::new(simulation, mutant, limit, &progress);
-        hunt.run();
+        let search = Search::new(simulation, mutant, limit, &progress);
+        search.run();
         let Mutant { name, breaks } = mutant;
-        match &*hunt.found() {
+        match &*search.found.lock() {
             Some((seed, violation)) => {
                 let violation: String = violation.chars().take(WIDTH).collect();
                 println!("| {name} | {breaks} | {seed} | {violation} |");
@@ -41,7 +41,7 @@ pub(crate) fn hunt_all<C: Default + Send>(
             }
             None => println!("| {name} | {breaks} | NOT FOUND in {limit} | |"),
         }
-        ran += hunt.ran.load(Ordering::Relaxed);
+        ran += search.ran.load(Ordering::Relaxed);
     }
     let (all, seconds) = (wanted.len(), progress.seconds());
     println!("{found} of {all} deliberate bugs found, by {ran} seeds in {seconds:.1} s");
@@ -49,7 +49,7 @@ pub(crate) fn hunt_all<C: Default + Send>(
 }
 
 /// The search for one bug.
-struct Hunt<'a, C> {
+struct Search<'a, C> {
     simulation: &'a Simulation<C>,
     mutant: &'a Mutant,
     limit: u64,
@@ -60,7 +60,7 @@ struct Hunt<'a, C> {
     found: Mutex<Option<(u64, String)>>,
 }
 
-impl<'a, C: Default + Send> Hunt<'a, C> {
+impl<'a, C: Default + Send> Search<'a, C> {
     fn new(
         simulation: &'a Simulation<C>,
         mutant: &'a Mutant,
@@ -79,14 +79,10 @@ impl<'a, C: Default + Send> Hunt<'a, C> {
         });
     }
 
-    fn found(&self) -> MutexGuard<'_, Option<(u64, String)>> {
-        self.found.lock()
-    }
-
     /// Whether this seed and all later ones are unnecessary. The lowest seed that finds the bug counts, no matter which
     /// run ends first, so that the result is reproducible.
     fn is_over(&self, seed: u64) -> bool {
-        seed > self.limit || self.found().as_ref().is_some_and(|(first, _)| *first < seed)
+        seed > self.limit || self.found.lock().as_ref().is_some_and(|(first, _)| *first < seed)
     }
 
     #[allow(clippy::print_stderr, reason = "the program's output")]
@@ -99,7 +95,7 @@ impl<'a, C: Default + Send> Hunt<'a, C> {
             let report = self.simulation.run_with(self.mutant, seed);
             self.ran.fetch_add(1, Ordering::Relaxed);
             if let Some(violation) = report.violations.into_iter().next() {
-                let mut found = self.found();
+                let mut found = self.found.lock();
                 if found.as_ref().is_none_or(|(first, _)| seed < *first) {
                     *found = Some((seed, violation));
                 }
