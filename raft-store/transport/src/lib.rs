@@ -35,8 +35,8 @@ pub use tls::{ClientTls, ServerTls, TlsError, TlsOptions, TlsVersion, self_signe
     reason = "generated"
 )]
 mod proto {
-    // The generated code is checked in, so that a build needs no protobuf compiler. A test in
-    // `raft-store/etcd/tests` regenerates it.
+    // The generated code is checked in, so that a build needs no protobuf compiler. A test
+    // regenerates it if `UPDATE` is set.
     include!("../proto/peer.generated");
 }
 

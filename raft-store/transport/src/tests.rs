@@ -10,12 +10,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-const KEEP_ALIVE: KeepAlive =
+pub(crate) const KEEP_ALIVE: KeepAlive =
     KeepAlive { interval: Duration::from_millis(500), timeout: Duration::from_secs(30) };
-const LIMIT: Duration = Duration::from_secs(60);
+pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 
 /// Responds with the request's body.
-struct Echo;
+pub(crate) struct Echo;
 
 #[async_trait]
 impl Inbound for Echo {
@@ -43,7 +43,7 @@ impl Inbound for Echo {
     }
 }
 
-fn identity(cluster: u64, member: u64) -> Identity {
+pub(crate) fn identity(cluster: u64, member: u64) -> Identity {
     Identity { cluster: ClusterId(cluster), member: MemberId(member) }
 }
 
@@ -154,4 +154,14 @@ async fn disconnecting_ends_streams_that_are_open_and_those_that_are_being_opene
     );
     assert!(matches!(opened.err(), Some(CallError::Lost { .. })));
     assert!(open.next().await.is_none());
+}
+
+#[test]
+fn the_checked_in_grpc_code_matches_peer_proto() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/proto/peer.generated");
+    if std::env::var_os("UPDATE").is_some() {
+        std::fs::write(path, quorate_peer_codegen::GENERATED).unwrap();
+    }
+    let is_fresh = std::fs::read_to_string(path).unwrap() == quorate_peer_codegen::GENERATED;
+    assert!(is_fresh, "peer.proto has changed: run this test with UPDATE=1");
 }

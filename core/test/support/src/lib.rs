@@ -5,6 +5,7 @@
 #![allow(clippy::print_stdout, reason = "this is the output of tests")]
 
 pub mod chromium;
+pub mod etcd;
 #[allow(missing_docs, reason = "tests set the fields, whose names say what they do")]
 pub mod fake_executor;
 pub mod fuzz;

@@ -1,6 +1,6 @@
 //! Runs the conformance suite over the network, on our server and on a stock etcd.
 
-use crate::servers::{Own, Stock, handle};
+use crate::servers::{Quorate, handle, upstream_etcd};
 use crate::suite;
 use async_trait::async_trait;
 use quorate_store::conformance::{ClockControl, Fixture, StoreFactory, Suite};
@@ -10,8 +10,8 @@ use std::sync::Arc;
 /// The server that each case starts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Server {
-    Own,
-    Stock,
+    Quorate,
+    Upstream,
 }
 
 /// Cases that do not hold over the wire, or not on one of the servers.
@@ -23,7 +23,7 @@ const LEFT_OUT: &[(&str, Option<Server>)] = &[
     // This case needs fractions of a second.
     ("lease::keep_alive_restores_the_whole_time", None),
     // Debian's etcd 3.4 removes a deletion too early.
-    ("compaction::a_watch_from_the_compacted_revision_on", Some(Server::Stock)),
+    ("compaction::a_watch_from_the_compacted_revision_on", Some(Server::Upstream)),
 ];
 
 struct Remote {
@@ -41,13 +41,13 @@ impl Remote {
 impl StoreFactory for Remote {
     async fn fresh(&self) -> Fixture {
         match self.server {
-            Server::Own => {
-                let own = Own::start().await;
+            Server::Quorate => {
+                let own = Quorate::start().await;
                 self.fixture(own.addr).await.keeping(own)
             }
-            Server::Stock => {
-                let stock = Stock::start().await.expect("a stock etcd");
-                self.fixture(stock.addr).await.keeping(stock)
+            Server::Upstream => {
+                let etcd = upstream_etcd().await.expect("a stock etcd");
+                self.fixture(etcd.addr).await.keeping(etcd)
             }
         }
     }
@@ -68,12 +68,12 @@ fn run(server: Server) {
 
 #[test]
 fn our_server_is_a_store_over_the_network() {
-    run(Server::Own);
+    run(Server::Quorate);
 }
 
 #[tokio::test]
 async fn a_stock_etcd_is_a_store_over_the_network() {
-    if Stock::start().await.is_some() {
-        run(Server::Stock);
+    if upstream_etcd().await.is_some() {
+        run(Server::Upstream);
     }
 }

@@ -1,7 +1,7 @@
 //! The unmodified crate `etcd-client`: its calls have the same results on a stock etcd and on
 //! quorate-etcd.
 
-use crate::servers::{Own, Stock, ready};
+use crate::servers::{Quorate, ready, upstream_etcd};
 use quorate_client::etcd_client::{
     AlarmAction, AlarmType, Client, Compare, CompareOp, ConnectOptions, DeleteOptions, Error,
     EventType, GetOptions, LeaseTimeToLiveOptions, LockOptions, Permission, ProclaimOptions,
@@ -14,15 +14,15 @@ type Outcome = Result<(), Error>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_crates_jobs_run_on_ours() {
-    let own = Own::start().await;
+    let own = Quorate::start().await;
     all(own.addr).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_crates_jobs_run_on_a_stock_etcd() {
-    if let Some(stock) = Stock::start().await {
-        ready(stock.addr).await;
-        all(stock.addr).await;
+    if let Some(etcd) = upstream_etcd().await {
+        ready(etcd.addr).await;
+        all(etcd.addr).await;
     }
 }
 

@@ -1,6 +1,6 @@
 //! Leader election among the handles of a root, and writes by a deposed leader.
 
-use crate::servers::{Own, handle};
+use crate::servers::{Quorate, handle};
 use futures::future::BoxFuture;
 use quorate_client::etcd_client::Client;
 use quorate_client::{EtcdStore, Options};
@@ -21,7 +21,7 @@ async fn leads(store: &EtcdStore) -> Term {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_is_deposed_writes_nothing_more() {
-    let own = Own::start().await;
+    let own = Quorate::start().await;
     let first = handle(own.addr, true).await;
     let old = leads(&first).await;
     let second = handle(own.addr, true).await;
@@ -40,7 +40,7 @@ async fn who_is_deposed_writes_nothing_more() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_handle_that_only_looks_sees_who_leads_and_never_does() {
-    let own = Own::start().await;
+    let own = Quorate::start().await;
     let looks = handle(own.addr, false).await;
     let leader = handle(own.addr, true).await;
     let term = leads(&leader).await;
@@ -81,7 +81,7 @@ impl Clock for Laptop {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_machine_has_slept_through_its_lease_knows_that_it_does_not_lead() {
-    let own = Own::start().await;
+    let own = Quorate::start().await;
     let laptop = Arc::new(Laptop { clock: SystemClock::shared(), slept: AtomicU64::new(0) });
     let options = Options {
         campaign: true,
@@ -101,7 +101,7 @@ async fn a_leader_whose_machine_has_slept_through_its_lease_knows_that_it_does_n
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_cannot_be_reached_is_reported_as_no_effect() {
-    let own = Own::start().await;
+    let own = Quorate::start().await;
     let store = handle(own.addr, false).await;
     drop(own);
     let until = tokio::time::Instant::now() + Duration::from_secs(30);

@@ -1,6 +1,6 @@
 //! Watches of a handle while other clients write.
 
-use crate::servers::{Own, Stock, handle, ready};
+use crate::servers::{Quorate, handle, ready, upstream_etcd};
 use futures::StreamExt;
 use quorate_store::{Error, KeyRange, Store, Txn, WatchRequest};
 use quorate_types::Revision;
@@ -49,16 +49,16 @@ async fn an_idle_handle_watches_from_now_on(addr: SocketAddr) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watches_go_on_at_ours() {
-    let own = Own::start().await;
+    let own = Quorate::start().await;
     requests_and_answers_are_as_large_as_the_servers_allow(own.addr).await;
     an_idle_handle_watches_from_now_on(own.addr).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watches_go_on_at_a_stock_etcd() {
-    if let Some(stock) = Stock::start().await {
-        ready(stock.addr).await;
-        requests_and_answers_are_as_large_as_the_servers_allow(stock.addr).await;
-        an_idle_handle_watches_from_now_on(stock.addr).await;
+    if let Some(etcd) = upstream_etcd().await {
+        ready(etcd.addr).await;
+        requests_and_answers_are_as_large_as_the_servers_allow(etcd.addr).await;
+        an_idle_handle_watches_from_now_on(etcd.addr).await;
     }
 }

@@ -1,7 +1,7 @@
 //! Requests whose `:authority` is not a host name, written byte by byte, because the HTTP/2
 //! libraries used here refuse to send them.
 
-use crate::own::{Own, soon};
+use crate::support::{TestServer, soon};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -55,7 +55,7 @@ async fn next_frame(stream: &mut TcpStream) -> [u8; 3] {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_authority_may_be_several_addresses_or_a_url() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     for authority in ["127.0.0.1:1,127.0.0.1:2", "http://127.0.0.1:1", "%5B::1%5D:2379"] {
         let mut stream = TcpStream::connect(own.addr).await.unwrap();
         stream.write_all(&read(authority)).await.unwrap();

@@ -1,7 +1,8 @@
 //! Unmodified third-party clients perform their usual tasks.
 
-use crate::own::Own;
-use crate::stock::program;
+use crate::support::{TestServer, soon};
+use quorate_test_support::etcd::Etcdctl;
+use quorate_test_support::{Need, installed, require};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -9,17 +10,9 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
 /// Runs `etcdctl` to its end; returns its output.
-async fn etcdctl(program: &Path, addr: SocketAddr, arguments: &[&str]) -> String {
-    let output = Command::new(program)
-        .env("ETCDCTL_API", "3")
-        .args([
-            "--endpoints",
-            &addr.to_string(),
-            "--dial-timeout",
-            "10s",
-            "--command-timeout",
-            "20s",
-        ])
+async fn etcdctl(program: &Etcdctl, addr: SocketAddr, arguments: &[&str]) -> String {
+    let output = Command::from(program.command(addr))
+        .args(["--dial-timeout", "10s", "--command-timeout", "20s"])
         .args(arguments)
         .output()
         .await
@@ -31,8 +24,8 @@ async fn etcdctl(program: &Path, addr: SocketAddr, arguments: &[&str]) -> String
 }
 
 /// Commands that exist in etcdctl of every release.
-async fn jobs(program: &Path) {
-    let own = Own::start().await;
+async fn jobs(program: &Etcdctl) {
+    let own = TestServer::start().await;
     let run = async |arguments: &[&str]| etcdctl(program, own.addr, arguments).await;
     assert_eq!(run(&["put", "a", "1"]).await, "OK\n");
     assert_eq!(run(&["get", "a"]).await, "a\n1\n");
@@ -65,19 +58,9 @@ async fn jobs(program: &Path) {
     own.stop().await;
 }
 
-async fn watch(program: &Path, own: &Own) {
-    let mut watch = Command::new(program)
-        .env("ETCDCTL_API", "3")
-        .args([
-            "--endpoints",
-            &own.addr.to_string(),
-            "watch",
-            "w",
-            "--prefix",
-            "--prev-kv",
-            "--rev",
-            "1",
-        ])
+async fn watch(program: &Etcdctl, own: &TestServer) {
+    let mut watch = Command::from(program.command(own.addr))
+        .args(["watch", "w", "--prefix", "--prev-kv", "--rev", "1"])
         .stdout(Stdio::piped())
         .kill_on_drop(true)
         .spawn()
@@ -87,16 +70,15 @@ async fn watch(program: &Path, own: &Own) {
     let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
     let mut told = Vec::new();
     for _ in 0..8 {
-        told.push(crate::own::soon(lines.next_line()).await.unwrap().unwrap());
+        told.push(soon(lines.next_line()).await.unwrap().unwrap());
     }
     assert_eq!(told, ["PUT", "w1", "one", "PUT", "w1", "one", "w1", "two"]);
 }
 
-async fn txn(program: &Path, own: &Own) {
+async fn txn(program: &Etcdctl, own: &TestServer) {
     own.put("t", "x").await;
-    let mut txn = Command::new(program)
-        .env("ETCDCTL_API", "3")
-        .args(["--endpoints", &own.addr.to_string(), "txn"])
+    let mut txn = Command::from(program.command(own.addr))
+        .args(["txn"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
@@ -109,63 +91,50 @@ async fn txn(program: &Path, own: &Own) {
     assert_eq!(String::from_utf8_lossy(&output.stdout), "SUCCESS\n\nOK\n\nt\ny\n");
 }
 
-async fn elect(program: &Path, own: &Own) {
-    let mut leader = Command::new(program)
-        .env("ETCDCTL_API", "3")
-        .args(["--endpoints", &own.addr.to_string(), "elect", "jobs", "me"])
+async fn elect(program: &Etcdctl, own: &TestServer) {
+    let mut leader = Command::from(program.command(own.addr))
+        .args(["elect", "jobs", "me"])
         .stdout(Stdio::piped())
         .kill_on_drop(true)
         .spawn()
         .unwrap();
     let mut lines = BufReader::new(leader.stdout.take().unwrap()).lines();
-    let key = crate::own::soon(lines.next_line()).await.unwrap().unwrap();
+    let key = soon(lines.next_line()).await.unwrap().unwrap();
     assert!(key.starts_with("jobs/"), "{key}");
-    assert_eq!(crate::own::soon(lines.next_line()).await.unwrap().unwrap(), "me");
+    assert_eq!(soon(lines.next_line()).await.unwrap().unwrap(), "me");
     leader.kill().await.unwrap();
-}
-
-/// The program named by a variable or found on the path; otherwise prints what is skipped.
-fn found(variable: &str, name: &str) -> Option<PathBuf> {
-    let found = program(variable, name);
-    if found.is_none() {
-        println!("SKIP: no {name}: install it, or name it in {variable}");
-    }
-    found
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn etcdctl_of_this_machine() {
-    if let Some(program) = found("ETCDCTL", "etcdctl") {
+    if let Some(program) = Etcdctl::find() {
         jobs(&program).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn etcdctl_of_another_release() {
-    if let Some(program) = found("ETCDCTL_OTHER", "etcdctl-3.5") {
+    if let Some(program) = installed("etcdctl-3.5").map(Etcdctl) {
         jobs(&program).await;
     }
 }
 
 /// Runs a script with a Python that has the given package.
 async fn python(package: &str, script: &str) {
-    let Some(python) = found("PYTHON", "python3") else { return };
+    let python = std::env::var_os("PYTHON").unwrap_or_else(|| "python3".into());
     let run = |arguments: &[&str]| {
         let mut command = Command::new(&python);
         // The generated messages of these packages need the pure Python implementation of protobuf.
         command.env("PROTOCOL_BUFFERS_PYTHON_IMPLEMENTATION", "python").args(arguments);
         command
     };
-    let imported = run(&["-c", &format!("import {package}")]).output().await.unwrap();
-    if !imported.status.success() {
-        println!(
-            "SKIP: {} has no package {package}: name one that has in PYTHON",
-            python.display()
-        );
+    let imported = run(&["-c", &format!("import {package}")]).output().await;
+    let need = format!("a Python with the package {package}, on the path or in PYTHON");
+    let Some(()) = require(Need::Peer(&need), imported.is_ok_and(|it| it.status.success())) else {
         return;
-    }
-    let own = Own::start().await;
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients").join(script);
+    };
+    let own = TestServer::start().await;
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients").join(script);
     let port = own.addr.port().to_string();
     let output = run(&[script.to_str().unwrap(), &port]).output().await.unwrap();
     let errors = String::from_utf8_lossy(&output.stderr);

@@ -15,7 +15,7 @@ const JOIN: &str = "members::members_are_added_join_and_are_known_by_name_on_all
 const LEARNER: &str = "members::a_learner_is_promoted_moved_and_removed_over_the_wire";
 
 const AUTH_SWITCH: &str = "auth::service::authentication_is_switched_on_by_a_root_and_off_again";
-const REAL_AUTH: &str = "auth::real::a_real_etcd_answers_alike";
+const REAL_AUTH: &str = "auth::differential::a_real_etcd_answers_alike";
 const AUTH_ETCDCTL: &str = "auth::etcdctl::stock_etcdctl_administrates_users";
 
 const ROWS: &[Row] = &[
@@ -109,7 +109,7 @@ const ROWS: &[Row] = &[
     Row("Auth/RoleRevokePermission", &[REAL_AUTH, AUTH_ETCDCTL], ""),
     Row(
         "Maintenance/Snapshot",
-        &["snapshot::into_etcd::a_real_etcd_restored_from_our_snapshot_equals_ours"],
+        &["snapshot::export::a_real_etcd_restored_from_our_snapshot_equals_ours"],
         "",
     ),
     Row("Lock/Lock", &["lock::one_holds_it_and_the_next_gets_it_when_he_lets_go"], ""),
@@ -168,12 +168,12 @@ const MISSING: &[(&str, &str)] = &[
 ];
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
 /// Every method of the .proto files as `Service/Method`, in their order.
 fn methods() -> Vec<String> {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../proto");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("proto");
     let mut files: Vec<_> =
         std::fs::read_dir(dir).unwrap().map(|file| file.unwrap().path()).collect();
     files.sort();
@@ -192,13 +192,10 @@ fn methods() -> Vec<String> {
     methods
 }
 
-/// The names of all tests: `module::test` in this program, `program::module::test` in the others.
+/// The names of all tests of this program.
 fn tests() -> Vec<String> {
     let mut tests = Vec::new();
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR"));
-    for (program, within) in [("it", ""), ("auth", "auth::"), ("snapshot", "snapshot::")] {
-        gather(&dir.join(program), within, &mut tests);
-    }
+    gather(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it"), "", &mut tests);
     tests
 }
 
@@ -243,7 +240,7 @@ fn page() -> String {
         "# Compatibility with etcd\n\n\
          What `quorate-etcd` serves, and how it differs from etcd. A test in `raft-store/etcd` \
          generates this page; run it with `UPDATE=1` to update it. The tests named here are in \
-         `raft-store/etcd/tests`, in the folder `it` unless the name begins with another one.\n\n## Calls\n\n",
+         `raft-store/etcd/tests/it`.\n\n## Calls\n\n",
     );
     let methods = methods();
     let row = |method: &String| match known.get(method.as_str()) {

@@ -1,6 +1,6 @@
 //! The Election service.
 
-use crate::own::{Own, soon, until};
+use crate::support::{TestServer, soon, until};
 use quorate_etcd::proto::v3electionpb::election_client::ElectionClient;
 use quorate_etcd::proto::v3electionpb::{
     CampaignRequest, LeaderRequest, ProclaimRequest, ResignRequest,
@@ -13,7 +13,7 @@ fn campaign(lease: i64, value: &'static str) -> CampaignRequest {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leaders_follow_each_other_and_observers_see_them() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut election = ElectionClient::new(own.channel.clone());
     let name = || LeaderRequest { name: "e".into() };
     let nobody = election.leader(name()).await.unwrap_err();
@@ -45,7 +45,7 @@ async fn leaders_follow_each_other_and_observers_see_them() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_campaigns_again_only_changes_its_value() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut election = ElectionClient::new(own.channel.clone());
     let lease = own.grant(5, 60).await;
     let first =

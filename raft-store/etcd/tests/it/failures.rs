@@ -1,18 +1,10 @@
 //! Errors have the codes and texts of etcd's table, because clients compare both.
 
-use crate::own::Own;
+use crate::support::{TestServer, put};
 use pb::request_op::Request as Op;
 use quorate_etcd::ServerOptions;
 use quorate_etcd::proto::etcdserverpb as pb;
 use tonic::{Code, Request, Status};
-
-fn put(key: &str, value: &str) -> pb::PutRequest {
-    pb::PutRequest {
-        key: key.to_owned().into(),
-        value: value.to_owned().into(),
-        ..Default::default()
-    }
-}
 
 fn op(op: Op) -> pb::RequestOp {
     pb::RequestOp { request: Some(op) }
@@ -36,7 +28,7 @@ const INVALID: Code = Code::InvalidArgument;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn of_keys() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut kv = own.kv();
     own.put("k", "v").await;
     is(kv.put(put("", "v")).await, INVALID, "key is not provided");
@@ -66,7 +58,7 @@ async fn of_keys() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn of_transactions() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut kv = own.kv();
     is(kv.txn(txn(puts(129))).await, INVALID, "too many operations in txn request");
     assert!(kv.txn(txn(puts(128))).await.is_ok());
@@ -98,7 +90,7 @@ async fn of_transactions() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn of_revisions() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut kv = own.kv();
     for _ in 0..5 {
         own.put("k", "v").await;
@@ -120,7 +112,7 @@ async fn of_revisions() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn of_leases() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut lease = own.lease();
     own.grant(7, 60).await;
     let grant = |id, ttl| pb::LeaseGrantRequest { ttl, id };
@@ -134,13 +126,9 @@ async fn of_leases() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn of_sizes() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut kv = own.kv();
-    let large = |bytes: usize| pb::PutRequest {
-        key: "k".into(),
-        value: vec![7; bytes].into(),
-        ..Default::default()
-    };
+    let large = |bytes: usize| put("k", vec![7; bytes]);
     assert!(kv.put(large(1_500_000)).await.is_ok());
     is(kv.put(large(1_600_000)).await, INVALID, "request is too large");
     let status = kv.put(large(3_000_000)).await.unwrap_err();
@@ -155,13 +143,9 @@ async fn of_sizes() {
 async fn of_sizes_where_more_is_taken() {
     let mut options = ServerOptions::default();
     options.max_request_bytes = 4_000_000;
-    let own = Own::with(options, |options| options).await;
+    let own = TestServer::with(options, |options| options).await;
     let mut kv = own.kv();
-    let large = |bytes: usize| pb::PutRequest {
-        key: "k".into(),
-        value: vec![7; bytes].into(),
-        ..Default::default()
-    };
+    let large = |bytes: usize| put("k", vec![7; bytes]);
     assert!(kv.put(large(3_900_000)).await.is_ok());
     is(kv.put(large(4_000_001)).await, INVALID, "request is too large");
     assert!(kv.txn(txn(vec![op(Op::RequestPut(large(3_900_000)))])).await.is_ok());
@@ -172,7 +156,7 @@ async fn of_sizes_where_more_is_taken() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn of_what_is_not_there() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut wire = tonic::client::Grpc::new(own.channel.clone());
     for (path, text) in [
         ("/nobody.Service/Call", "unknown service nobody.Service"),

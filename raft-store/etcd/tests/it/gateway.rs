@@ -1,13 +1,13 @@
 //! The JSON gateway responds like etcd's.
 
 use crate::http::{get, open, post, read_until, send};
-use crate::own::{Own, until};
+use crate::support::{TestServer, until};
 use quorate_etcd::ServerOptions;
 use quorate_etcd::proto::etcdserverpb as pb;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_are_written_and_read_under_both_prefixes() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let header = |revision| {
         format!(r#"{{"cluster_id":"7","member_id":"1","revision":"{revision}","raft_term":"1"}}"#)
     };
@@ -38,7 +38,7 @@ async fn keys_are_written_and_read_under_both_prefixes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn failures_have_etcds_words_codes_and_statuses() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let missing = r#"{"error":"etcdserver: key is not provided","message":"etcdserver: key is not provided","code":3}"#;
     let put = post(own.addr, "/v3/kv/put", "").await;
     assert_eq!((put.status, put.body.as_str()), (400, missing));
@@ -75,7 +75,7 @@ async fn failures_have_etcds_words_codes_and_statuses() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watch_is_told_line_by_line_and_ends_with_its_reader() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     own.put("foo", "bar").await;
     let create = r#"{"create_request":{"key":"Zm9v","start_revision":"1"}}"#;
     let mut watch = open(own.addr, "POST", "/v3/watch", "", create).await;
@@ -96,7 +96,7 @@ async fn a_watch_is_told_line_by_line_and_ends_with_its_reader() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn renewals_are_answered_one_by_one() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let id = own.grant(77, 60).await;
     let renewals = post(own.addr, "/v3/lease/keepalive", r#"{"ID":77}{"ID":"78"}"#).await;
     let lines: Vec<_> = renewals.body.lines().collect();
@@ -110,7 +110,7 @@ async fn renewals_are_answered_one_by_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn metadata_goes_with_a_request() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let headers = "Grpc-Metadata-Client-Api-Version: 9.9.9\r\n";
     let found = send(own.addr, "POST", "/v3/kv/range", headers, r#"{"key":"Zm9v"}"#).await;
     assert_eq!(found.status, 200);
@@ -122,7 +122,7 @@ async fn metadata_goes_with_a_request() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_method_that_is_served_and_has_a_path_in_etcd_has_it_here() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let paths = [
         "/v3/kv/deleterange",
         "/v3/kv/compaction",
@@ -153,7 +153,7 @@ async fn pages_are_answered_under_the_names_and_from_the_sites_that_are_listed()
     let mut options = ServerOptions::default();
     options.hosts = vec!["127.0.0.1".to_owned()];
     options.origins = vec!["https://own.example".to_owned()];
-    let own = Own::with(options, |options| options).await;
+    let own = TestServer::with(options, |options| options).await;
     let from = async |site: &str| {
         let headers = format!("Origin: https://{site}\r\n");
         send(own.addr, "POST", "/v3/kv/range", &headers, r#"{"key":"Zm9v"}"#).await
@@ -171,7 +171,7 @@ async fn pages_are_answered_under_the_names_and_from_the_sites_that_are_listed()
 
     let mut options = ServerOptions::default();
     options.hosts = vec!["etcd.example".to_owned()];
-    let own = Own::with(options, |options| options).await;
+    let own = TestServer::with(options, |options| options).await;
     let refused = post(own.addr, "/v3/kv/put", r#"{"key":"Zm9v","value":"YmFy"}"#).await;
     assert_eq!(refused.status, 421, "{refused:?}");
     assert!(own.keys("foo").await.is_empty(), "clients of gRPC are no pages");

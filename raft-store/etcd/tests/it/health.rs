@@ -1,7 +1,7 @@
 //! Health over gRPC and HTTP.
 
 use crate::http::{get, send};
-use crate::own::{Own, soon};
+use crate::support::{TestServer, soon};
 use quorate_etcd::ServerOptions;
 use quorate_etcd::proto::health::HealthCheckRequest;
 use quorate_etcd::proto::health::health_check_response::ServingStatus;
@@ -14,7 +14,7 @@ fn of(service: &str) -> HealthCheckRequest {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn services_are_known_by_their_names() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut health = HealthClient::new(own.channel.clone());
     for service in ["", "etcdserverpb.KV", "v3lockpb.Lock"] {
         let told = health.check(of(service)).await.unwrap().into_inner();
@@ -32,7 +32,7 @@ async fn services_are_known_by_their_names() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn health_and_checks_are_told_in_etcds_words() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     for path in ["/health", "/health?serializable=true", "/health?exclude=NOSPACE"] {
         let health = get(own.addr, path).await;
         let body = r#"{"health":"true","reason":""}"#;
@@ -56,7 +56,7 @@ async fn health_and_checks_are_told_in_etcds_words() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_alarm_makes_it_unhealthy_unless_it_is_excluded() {
-    let own = Own::with(ServerOptions::default(), |options| options.quota(1)).await;
+    let own = TestServer::with(ServerOptions::default(), |options| options.quota(1)).await;
     let put =
         quorate_etcd::proto::etcdserverpb::PutRequest { key: "k".into(), ..Default::default() };
     let refused = own.kv().put(put).await.unwrap_err();
@@ -75,7 +75,7 @@ async fn an_alarm_is_raised_and_disarmed_by_request_and_told_by_what_it_changed(
     use quorate_etcd::proto::etcdserverpb::alarm_request::AlarmAction;
     use quorate_etcd::proto::etcdserverpb::maintenance_client::MaintenanceClient;
     use quorate_etcd::proto::etcdserverpb::{AlarmRequest, AlarmType, StatusRequest};
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let ask = async |action: AlarmAction, alarm: AlarmType| {
         let request = AlarmRequest { action: action.into(), member_id: 9, alarm: alarm.into() };
         let told = MaintenanceClient::new(own.channel.clone()).alarm(request).await.unwrap();
@@ -100,7 +100,7 @@ async fn an_alarm_is_raised_and_disarmed_by_request_and_told_by_what_it_changed(
 async fn one_version_is_told_everywhere() {
     let mut services = ServerOptions::default();
     services.version = "3.4.23".to_owned();
-    let own = Own::with(services, |options| options).await;
+    let own = TestServer::with(services, |options| options).await;
     let version = get(own.addr, "/version").await;
     assert_eq!(version.body, r#"{"etcdserver":"3.4.23","etcdcluster":"3.4.0"}"#);
     assert_eq!(get(own.addr, "/health").await.body, r#"{"health":"true"}"#);

@@ -1,7 +1,7 @@
 //! Calls that require a leader.
 
 use crate::http::get;
-use crate::own::{PATIENCE, channel, soon, until};
+use crate::support::{PATIENCE, TestServer, soon, start_member, until};
 use futures::StreamExt;
 use pb::watch_request::RequestUnion;
 use quorate_etcd::proto::etcdserverpb as pb;
@@ -17,29 +17,11 @@ use tempfile::TempDir;
 use tonic::transport::Channel;
 use tonic::{Code, Request};
 
-struct One {
-    member: Member,
-    addr: SocketAddr,
-    channel: Channel,
-    _server: Server,
-    _dir: TempDir,
-}
-
-fn free() -> SocketAddr {
-    quorate_seams::unused_loopback(1).unwrap()[0]
-}
-
-async fn start(id: u64, peers: &BTreeMap<MemberId, String>) -> One {
-    let dir = TempDir::new().unwrap();
-    let listen = peers[&MemberId(id)].parse().unwrap();
-    let options = MemberOptions::new(ClusterId(7), MemberId(id), dir.path().join("m"), listen)
-        .peers(peers.clone());
-    let seams = Seams::system();
-    let member = Member::start(options, seams.clone()).await.unwrap();
-    let listener = Listener::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
-    let addr = listener.local_addr();
-    let server = listener.serve(&member, seams.clock, ServerOptions::default());
-    One { member, addr, channel: channel(addr).await, _server: server, _dir: dir }
+/// The leader and the follower of a cluster of two.
+async fn leader_and_follower() -> (TestServer, TestServer) {
+    let mut both = TestServer::cluster(2, ServerOptions::default(), Seams::system(), |it| it).await;
+    let (second, first) = (both.remove(1), both.remove(0));
+    if first.member.status().leading().is_some() { (first, second) } else { (second, first) }
 }
 
 fn wanting<T>(message: T) -> Request<T> {
@@ -56,12 +38,7 @@ fn watch() -> impl futures::Stream<Item = pb::WatchRequest> + Send + 'static {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_one_calls_that_want_one_are_refused_and_streams_end() {
-    let peers = BTreeMap::from([1, 2].map(|id| (MemberId(id), free().to_string())));
-    let (first, second) = tokio::join!(start(1, &peers), start(2, &peers));
-    first.member.wait_ready(PATIENCE).await.unwrap();
-    second.member.wait_ready(PATIENCE).await.unwrap();
-    let leads = first.member.status().leading().is_some();
-    let (leader, follower) = if leads { (first, second) } else { (second, first) };
+    let (leader, follower) = leader_and_follower().await;
     let heartbeats = "etcd_network_peer_round_trip_time_seconds_bucket{To=";
     until("the time that heartbeats take", || async {
         get(leader.addr, "/metrics").await.body.contains(heartbeats)
@@ -91,18 +68,13 @@ async fn without_one_calls_that_want_one_are_refused_and_streams_end() {
     let status = maintenance.status(pb::StatusRequest::default()).await.unwrap().into_inner();
     assert_eq!((status.leader, status.errors), (0, vec!["etcdserver: no leader".to_owned()]));
     let still = futures::poll!(Box::pin(patient_stream.message()));
-    assert!(still.is_pending(), "and his stream goes on");
+    assert!(still.is_pending(), "and its stream goes on");
     follower.member.kill().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_has_moved_once_the_call_returns() {
-    let peers = BTreeMap::from([1, 2].map(|id| (MemberId(id), free().to_string())));
-    let (first, second) = tokio::join!(start(1, &peers), start(2, &peers));
-    first.member.wait_ready(PATIENCE).await.unwrap();
-    second.member.wait_ready(PATIENCE).await.unwrap();
-    let leads = first.member.status().leading().is_some();
-    let (former, next) = if leads { (first, second) } else { (second, first) };
+    let (former, next) = leader_and_follower().await;
     let to = |id: MemberId| pb::MoveLeaderRequest { target_id: id.0 };
 
     let mut client = pb::maintenance_client::MaintenanceClient::new(former.channel.clone());
@@ -123,20 +95,13 @@ async fn leadership_has_moved_once_the_call_returns() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_learner_serves_what_needs_no_vote() {
-    let peers = BTreeMap::from([(MemberId(1), free().to_string())]);
-    let first = start(1, &peers).await;
-    first.member.wait_ready(PATIENCE).await.unwrap();
-    let addr = free();
+    let first = TestServer::cluster(1, ServerOptions::default(), Seams::system(), |it| it).await;
+    let (first, addr) = (&first[0], quorate_seams::unused_loopback(1).unwrap()[0]);
     first.member.add_learner(MemberId(2), addr.to_string()).await.unwrap();
-    let dir = TempDir::new().unwrap();
-    let options = MemberOptions::new(ClusterId(7), MemberId(2), dir.path().join("m"), addr).join();
-    let seams = Seams::system();
-    let learner = Member::start(options, seams.clone()).await.unwrap();
-    learner.wait_ready(PATIENCE).await.unwrap();
-    let listener = Listener::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
-    let served = listener.local_addr();
-    let _server = listener.serve(&learner, seams.clock, ServerOptions::default());
-    let channel = channel(served).await;
+    let started = start_member(MemberId(2), addr, Seams::system(), MemberOptions::join).await;
+    started.0.wait_ready(PATIENCE).await.unwrap();
+    let served = TestServer::serve(started, Seams::system(), ServerOptions::default()).await;
+    let (learner, channel) = (&served.member, served.channel.clone());
     until("the learner's knowledge of itself", || async { learner.members().len() == 2 }).await;
     let mut kv = pb::kv_client::KvClient::new(channel.clone());
     let range =

@@ -1,12 +1,12 @@
 //! Leases as seen by etcd clients.
 
-use crate::own::{Own, soon};
+use crate::support::{TestServer, soon};
 use futures::StreamExt;
 use quorate_etcd::proto::etcdserverpb as pb;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_not_there_has_no_time_to_live() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut lease = own.lease();
     let ids = futures::stream::iter([5, 99].map(|id| pb::LeaseKeepAliveRequest { id }));
     own.grant(5, 60).await;
@@ -25,7 +25,7 @@ async fn what_is_not_there_has_no_time_to_live() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn short_ones_are_made_longer_and_keys_are_told_on_demand() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut lease = own.lease();
     for ttl in [-5, 0, 1] {
         let granted = lease.lease_grant(pb::LeaseGrantRequest { ttl, id: 0 }).await.unwrap();

@@ -1,13 +1,13 @@
 //! The Lock service.
 
-use crate::own::{Own, soon, until};
+use crate::support::{TestServer, soon, until};
 use quorate_etcd::proto::v3lockpb::lock_client::LockClient;
 use quorate_etcd::proto::v3lockpb::{LockRequest, UnlockRequest};
 use tonic::Code;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_holds_it_and_the_next_gets_it_when_he_lets_go() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut lock = LockClient::new(own.channel.clone());
     let (first, second) = (own.grant(0x77, 60).await, own.grant(0x78, 60).await);
     let request = |lease| LockRequest { name: "l".into(), lease };
@@ -27,7 +27,7 @@ async fn one_holds_it_and_the_next_gets_it_when_he_lets_go() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_stops_waiting_leaves_no_claim() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut lock = LockClient::new(own.channel.clone());
     let (first, second) = (own.grant(1, 60).await, own.grant(2, 60).await);
     let request = |lease| LockRequest { name: "l".into(), lease };
@@ -42,7 +42,7 @@ async fn who_stops_waiting_leaves_no_claim() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lease_that_ends_lets_go_and_one_that_is_none_is_refused() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut lock = LockClient::new(own.channel.clone());
     let held = lock.lock(LockRequest { name: "l".into(), lease: 0 }).await.unwrap().into_inner();
     let lease = i64::from_str_radix(std::str::from_utf8(&held.key[2..]).unwrap(), 16).unwrap();

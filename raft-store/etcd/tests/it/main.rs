@@ -1,8 +1,9 @@
-//! The services over the wire, as clients see them.
+//! The services over the wire, as clients see them, and the programs.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-#![allow(clippy::print_stdout, reason = "tests report what they skipped")]
+#![allow(clippy::print_stdout, reason = "tests report what they compared")]
 
+mod auth;
 mod authority;
 mod clients;
 mod compatibility;
@@ -17,12 +18,13 @@ mod lease;
 mod lock;
 mod maintenance;
 mod members;
-mod messages;
 mod metrics;
-mod own;
+#[cfg(feature = "programs")]
+mod programs;
 mod range_stream;
 mod reflection;
-mod stock;
+mod snapshot;
+mod support;
 mod watch;
 
 // Programs of the first release use this path. The type is defined in another crate now, where cargo-semver-checks does

@@ -1,17 +1,17 @@
 //! Maintenance requests of operators.
 
-use crate::own::Own;
+use crate::support::TestServer;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::proto::etcdserverpb::maintenance_client::MaintenanceClient;
 
-async fn hash(own: &Own) -> u32 {
+async fn hash(own: &TestServer) -> u32 {
     let mut client = MaintenanceClient::new(own.channel.clone());
     client.hash(pb::HashRequest {}).await.unwrap().into_inner().hash
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hash_tells_whether_keys_and_leases_are_the_same() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     own.put("k", "1").await;
     let first = hash(&own).await;
     assert_eq!(hash(&own).await, first);

@@ -1,12 +1,13 @@
 //! Servers started from flags: added members join, and every member is known to all.
 
 use crate::http::get;
-use crate::own::{PATIENCE, soon, until};
+use crate::support::{PATIENCE, soon, until};
 use quorate_etcd::config::{Command, Config};
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::{Etcd, InitialCluster};
 use quorate_member::{Member, MemberOptions};
 use quorate_seams::Seams;
+use quorate_test_support::etcd::free_url;
 use quorate_types::MemberId;
 use std::path::Path;
 use tonic::Code;
@@ -17,10 +18,6 @@ struct Started {
     etcd: Etcd,
     client: String,
     peer: String,
-}
-
-fn free_url() -> String {
-    format!("http://{}", quorate_seams::unused_loopback(1).unwrap()[0])
 }
 
 async fn start(root: &Path, name: &str, peer: &str, cluster: &str, more: &[&str]) -> Started {

@@ -1,7 +1,7 @@
 //! Metrics with etcd's names reflect what has happened.
 
 use crate::http::get;
-use crate::own::{Own, prefixed};
+use crate::support::{TestServer, prefixed};
 use quorate_etcd::proto::etcdserverpb as pb;
 
 /// The value in the line that starts with a name and its labels.
@@ -12,7 +12,7 @@ fn value(page: &str, name: &str) -> f64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn operations_and_calls_are_counted() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     own.put("a", "1").await;
     own.put("b", "2").await;
     let delete = pb::DeleteRangeRequest { key: "a".into(), ..Default::default() };

@@ -1,10 +1,14 @@
 //! Ranges in chunks, as in etcd 3.7.
 
-use crate::own::{Own, prefixed};
+use crate::support::put;
+use crate::support::{TestServer, prefixed};
 use quorate_etcd::proto::etcdserverpb as pb;
 use tonic::{Code, Status};
 
-async fn chunks(own: &Own, range: pb::RangeRequest) -> Result<Vec<pb::RangeResponse>, Status> {
+async fn chunks(
+    own: &TestServer,
+    range: pb::RangeRequest,
+) -> Result<Vec<pb::RangeResponse>, Status> {
     let mut stream = own.kv().range_stream(range).await?.into_inner();
     let mut chunks = Vec::new();
     while let Some(chunk) = stream.message().await? {
@@ -26,7 +30,7 @@ fn whole(chunks: &[pb::RangeResponse]) -> pb::RangeResponse {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn chunks_together_are_the_range() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     for number in 0..57 {
         own.put(&format!("k{number:02}"), "v").await;
     }
@@ -55,14 +59,9 @@ async fn chunks_together_are_the_range() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn large_values_make_chunks_of_about_one_request() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     for number in 0..48 {
-        let put = pb::PutRequest {
-            key: format!("k{number:02}").into(),
-            value: vec![7; 200_000].into(),
-            ..Default::default()
-        };
-        own.kv().put(put).await.unwrap();
+        own.kv().put(put(&format!("k{number:02}"), vec![7; 200_000])).await.unwrap();
     }
     let mut kv = own.kv();
     let mut stream = kv.range_stream(prefixed("k")).await.unwrap().into_inner();
@@ -77,7 +76,7 @@ async fn large_values_make_chunks_of_about_one_request() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_needs_the_whole_range_is_not_served_in_chunks() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let sorted = pb::RangeRequest { sort_order: 2, ..prefixed("k") };
     let filtered = pb::RangeRequest { min_mod_revision: 2, ..prefixed("k") };
     for range in [sorted, filtered] {

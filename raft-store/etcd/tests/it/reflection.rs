@@ -1,6 +1,6 @@
 //! Tools that query the services of a server by reflection.
 
-use crate::own::{Own, soon};
+use crate::support::{TestServer, soon};
 use tonic_reflection::pb::v1::ServerReflectionRequest;
 use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
 use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
@@ -8,7 +8,7 @@ use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn services_are_listed() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let list = MessageRequest::ListServices(String::new());
     let request = ServerReflectionRequest { host: String::new(), message_request: Some(list) };
     let mut client = ServerReflectionClient::new(own.channel.clone());

@@ -1,20 +1,26 @@
 //! A quorate-etcd member with its listener, and clients for it.
 
+use bytes::Bytes;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::{Listener, Server, ServerOptions};
 use quorate_member::{Member, MemberOptions};
-use quorate_seams::Seams;
+use quorate_seams::{Seams, unused_loopback};
 use quorate_types::{ClusterId, MemberId};
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::Path;
 use std::time::Duration;
 use tempfile::TempDir;
 use tonic::transport::{Channel, Endpoint};
 
 /// Time limit for everything that a test waits for.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+pub(crate) const CLUSTER: ClusterId = ClusterId(7);
+/// The id of the member in a cluster of one.
+pub(crate) const MEMBER: MemberId = MemberId(1);
 
-/// A cluster of one with a listener.
-pub(crate) struct Own {
+/// A member in this process with a listener, and a connection to it.
+pub(crate) struct TestServer {
     pub(crate) addr: SocketAddr,
     pub(crate) channel: Channel,
     pub(crate) member: Member,
@@ -22,26 +28,56 @@ pub(crate) struct Own {
     _dir: TempDir,
 }
 
-impl Own {
+impl TestServer {
+    /// A ready cluster of one.
     pub(crate) async fn start() -> Self {
         Self::with(ServerOptions::default(), |options| options).await
+    }
+
+    /// A ready cluster of one in a new or imported directory.
+    pub(crate) async fn start_in(dir: &Path) -> Self {
+        let adapt = |own: MemberOptions| MemberOptions::new(CLUSTER, MEMBER, dir, own.listen);
+        Self::with(ServerOptions::default(), adapt).await
     }
 
     pub(crate) async fn with(
         services: ServerOptions,
         adapt: impl FnOnce(MemberOptions) -> MemberOptions,
     ) -> Self {
-        let dir = TempDir::new().unwrap();
-        let any = "127.0.0.1:0".parse().unwrap();
-        let options = MemberOptions::new(ClusterId(7), MemberId(1), dir.path().join("m"), any);
-        let seams = Seams::system();
-        let member = Member::start(adapt(options), seams.clone()).await.unwrap();
+        let (member, dir) = start_member(MEMBER, ANY_PORT, Seams::system(), adapt).await;
         member.wait_ready(PATIENCE).await.unwrap();
-        let listener = Listener::bind(any).await.unwrap();
+        Self::serve((member, dir), Seams::system(), services).await
+    }
+
+    /// A ready cluster of `count` members.
+    pub(crate) async fn cluster(
+        count: usize,
+        services: ServerOptions,
+        seams: Seams,
+        adapt: impl Fn(MemberOptions) -> MemberOptions,
+    ) -> Vec<Self> {
+        let members: Vec<_> = (1..).map(MemberId).zip(unused_loopback(count).unwrap()).collect();
+        let peers = || members.iter().map(|(id, addr)| (*id, addr.to_string())).collect();
+        let mut servers = Vec::new();
+        for (id, listen) in &members {
+            let member = start_member(*id, *listen, seams.clone(), |own| adapt(own.peers(peers())));
+            servers.push(Self::serve(member.await, seams.clone(), services.clone()).await);
+        }
+        for server in &servers {
+            server.member.wait_ready(PATIENCE).await.unwrap();
+        }
+        servers
+    }
+
+    pub(crate) async fn serve(
+        (member, dir): (Member, TempDir),
+        seams: Seams,
+        services: ServerOptions,
+    ) -> Self {
+        let listener = Listener::bind(ANY_PORT).await.unwrap();
         let addr = listener.local_addr();
         let server = listener.serve(&member, seams.clock, services);
-        let channel = channel(addr).await;
-        Self { addr, channel, member, server, _dir: dir }
+        Self { addr, channel: channel(addr).await, member, server, _dir: dir }
     }
 
     pub(crate) async fn stop(self) {
@@ -62,11 +98,7 @@ impl Own {
     }
 
     pub(crate) async fn put(&self, key: &str, value: &str) -> i64 {
-        let put = pb::PutRequest {
-            key: key.to_owned().into(),
-            value: value.to_owned().into(),
-            ..Default::default()
-        };
+        let put = put(key, value);
         self.kv().put(put).await.unwrap().into_inner().header.unwrap().revision
     }
 
@@ -79,6 +111,23 @@ impl Own {
     pub(crate) async fn grant(&self, id: i64, ttl: i64) -> i64 {
         self.lease().lease_grant(pb::LeaseGrantRequest { ttl, id }).await.unwrap().into_inner().id
     }
+}
+
+/// Starts a member in a temporary directory.
+pub(crate) async fn start_member(
+    id: MemberId,
+    listen: SocketAddr,
+    seams: Seams,
+    adapt: impl FnOnce(MemberOptions) -> MemberOptions,
+) -> (Member, TempDir) {
+    let dir = TempDir::new().unwrap();
+    let options = adapt(MemberOptions::new(CLUSTER, id, dir.path().join("m"), listen));
+    (Member::start(options, seams).await.unwrap(), dir)
+}
+
+pub(crate) fn put(key: &str, value: impl AsRef<[u8]>) -> pb::PutRequest {
+    let (key, value) = (key.to_owned().into(), Bytes::copy_from_slice(value.as_ref()));
+    pb::PutRequest { key, value, ..Default::default() }
 }
 
 /// A range request for all keys with a prefix of letters.

@@ -1,6 +1,7 @@
 //! Watches as seen by etcd clients.
 
-use crate::own::{Own, soon};
+use crate::support::put;
+use crate::support::{TestServer, soon};
 use pb::watch_request::RequestUnion;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::proto::mvccpb;
@@ -16,7 +17,7 @@ struct Stream {
 }
 
 impl Stream {
-    async fn open(own: &Own) -> Self {
+    async fn open(own: &TestServer) -> Self {
         let (requests, sent) = mpsc::unbounded_channel();
         let sent = UnboundedReceiverStream::new(sent);
         let mut client = own.watch().max_decoding_message_size(usize::MAX);
@@ -49,7 +50,7 @@ fn revision(answer: &pb::WatchResponse) -> i64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ids_count_from_zero_on_each_stream_and_refusals_say_why() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     for _ in 0..2 {
         let mut stream = Stream::open(&own).await;
         for id in 0..2 {
@@ -78,7 +79,7 @@ async fn ids_count_from_zero_on_each_stream_and_refusals_say_why() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watch_is_cancelled_once_and_who_asks_no_more_still_listens() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut stream = Stream::open(&own).await;
     stream.create(on("a")).await;
     stream.create(on("b")).await;
@@ -100,7 +101,7 @@ async fn a_watch_is_cancelled_once_and_who_asks_no_more_still_listens() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn history_comes_after_the_creation_and_what_is_compacted_is_said_once() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     for value in ["1", "2", "3"] {
         own.put("k", value).await;
     }
@@ -126,7 +127,7 @@ async fn history_comes_after_the_creation_and_what_is_compacted_is_said_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn progress_is_told_for_the_whole_stream_after_its_events() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut stream = Stream::open(&own).await;
     stream.create(on("k")).await;
     let last = own.put("k", "v").await;
@@ -141,7 +142,7 @@ async fn progress_is_told_for_the_whole_stream_after_its_events() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_revision_comes_whole_unless_fragments_were_asked_for() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let all = pb::WatchCreateRequest { range_end: "l".into(), ..on("k") };
     let fragments = pb::WatchCreateRequest { fragment: true, ..all.clone() };
     let (mut whole, mut parts) = (Stream::open(&own).await, Stream::open(&own).await);
@@ -149,11 +150,7 @@ async fn one_revision_comes_whole_unless_fragments_were_asked_for() {
     parts.create(fragments).await;
     // Three revisions that together exceed one message, and then a single one that does.
     let large = |count: usize| {
-        let put = |number: usize| pb::PutRequest {
-            key: format!("k{number}").into(),
-            value: vec![7; 700_000].into(),
-            ..Default::default()
-        };
+        let put = |number: usize| put(&format!("k{number}"), vec![7; 700_000]);
         let op = |put| pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put)) };
         pb::TxnRequest { success: (0..count).map(put).map(op).collect(), ..Default::default() }
     };
@@ -164,12 +161,7 @@ async fn one_revision_comes_whole_unless_fragments_were_asked_for() {
     let told = parts.next().await;
     assert_eq!((told.events.len(), told.fragment), (2, false), "it fits into a message");
     for number in 2..4 {
-        let put = pb::PutRequest {
-            key: format!("k{number}").into(),
-            value: vec![7; 700_000].into(),
-            ..Default::default()
-        };
-        own.kv().put(put).await.unwrap();
+        own.kv().put(put(&format!("k{number}"), vec![7; 700_000])).await.unwrap();
         whole.next().await;
         parts.next().await;
     }
@@ -187,7 +179,7 @@ async fn one_revision_comes_whole_unless_fragments_were_asked_for() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn filters_leave_out_and_nobody_watches_nothing() {
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut stream = Stream::open(&own).await;
     let deletions =
         pb::WatchCreateRequest { filters: vec![0, 99], range_end: "\0".into(), ..on("") };
@@ -204,7 +196,7 @@ async fn filters_leave_out_and_nobody_watches_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watch_that_is_behind_catches_up_in_few_messages() {
     const PUTS: i64 = 400;
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut kv = own.kv();
     for number in 0..PUTS {
         let put = pb::PutRequest { key: "k".into(), value: "v".into(), ..Default::default() };
@@ -229,7 +221,7 @@ async fn a_watch_that_is_behind_catches_up_in_few_messages() {
 #[tokio::test(flavor = "multi_thread")]
 async fn many_watches_of_a_key_are_told_each_revision_once_until_they_are_cancelled() {
     const WATCHES: i64 = 300;
-    let own = Own::start().await;
+    let own = TestServer::start().await;
     let mut stream = Stream::open(&own).await;
     for _ in 0..WATCHES {
         stream.create(on("k")).await;

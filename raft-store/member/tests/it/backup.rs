@@ -1,6 +1,6 @@
 //! Backups taken while the store serves, and new clusters restored from them.
 
-use crate::cluster::{PATIENCE, eventually, free_addresses, options, peers, start};
+use crate::cluster::{PATIENCE, eventually, free_addresses, options, peers, start, start_ready};
 use futures::future::join;
 use quorate_auth::AuthChange;
 use quorate_member::{
@@ -19,8 +19,7 @@ const NEW: ClusterId = ClusterId(99);
 
 /// A store with some history and a lease, and a backup of it.
 async fn backed_up(root: &Path) -> (Member, PathBuf) {
-    let member = start(options(root, 1, &free_addresses(1))).await;
-    member.wait_ready(PATIENCE).await.unwrap();
+    let member = start_ready(options(root, 1, &free_addresses(1))).await;
     for number in 0..200 {
         member.txn(Txn::put(format!("/{:03}", number % 100), format!("{number}"))).await.unwrap();
     }
@@ -147,8 +146,7 @@ async fn a_backup_in_a_directory_is_restored_whole_or_not_at_all() {
         std::fs::write(path, whole).unwrap();
     }
     attempt("new/member-1").await.unwrap();
-    let restored = start(restored(&root.path().join("new"), 1, &addresses)).await;
-    restored.wait_ready(PATIENCE).await.unwrap();
+    let restored = start_ready(restored(&root.path().join("new"), 1, &addresses)).await;
     assert!(restored.status().revision >= revision);
     assert_eq!(restored.hash_kv(revision).await.unwrap().hash, hash.hash);
 }
@@ -179,8 +177,7 @@ async fn no_revision_comes_again_that_clients_have_seen_since_the_backup() {
     restore_above(file, 1000, dir, to, Seams::system()).await.unwrap();
     let begun = Revision(last.0 + 1000);
     for round in 0..2 {
-        let restored = start(options.clone()).await;
-        restored.wait_ready(PATIENCE).await.unwrap();
+        let restored = start_ready(options.clone()).await;
         let status = restored.status();
         assert_eq!((status.revision, status.compacted), (Revision(begun.0 + round), begun));
         let past = restored.range(RangeRequest::key("/007").at(last)).await.unwrap_err();

@@ -48,6 +48,20 @@ pub(crate) async fn start(options: MemberOptions) -> Member {
     Member::start(options, Seams::system()).await.unwrap()
 }
 
+/// Starts a member, and waits until it is ready.
+pub(crate) async fn start_ready(options: MemberOptions) -> Member {
+    let member = start(options).await;
+    member.wait_ready(PATIENCE).await.unwrap();
+    member
+}
+
+/// Waits until all members are ready.
+pub(crate) async fn all_ready(members: &[Member]) {
+    for member in members {
+        member.wait_ready(PATIENCE).await.unwrap();
+    }
+}
+
 /// Starts a member on each of the addresses, with ids from one.
 pub(crate) async fn start_all(root: &Path, addresses: &[SocketAddr]) -> Vec<Member> {
     let mut members = Vec::new();
@@ -60,9 +74,7 @@ pub(crate) async fn start_all(root: &Path, addresses: &[SocketAddr]) -> Vec<Memb
 /// A ready cluster with `count` members.
 pub(crate) async fn cluster(root: PathBuf, count: u64) -> Vec<Member> {
     let members = start_all(&root, &free_addresses(usize::try_from(count).unwrap())).await;
-    for member in &members {
-        member.wait_ready(PATIENCE).await.unwrap();
-    }
+    all_ready(&members).await;
     members
 }
 
@@ -76,9 +88,7 @@ pub(crate) async fn impatient(root: &Path) -> Vec<Member> {
         options.request_timeout = Some(Duration::from_secs(3));
         members.push(start(options).await);
     }
-    for member in &members {
-        member.wait_ready(PATIENCE).await.unwrap();
-    }
+    all_ready(&members).await;
     leader_first(members).await
 }
 

@@ -1,6 +1,8 @@
 //! The store conformance suite, on a single member and on a follower in a cluster of three.
 
-use crate::cluster::{PATIENCE, free_addresses, leader_first, options, start};
+use crate::cluster::{
+    PATIENCE, all_ready, free_addresses, leader_first, options, start, start_ready,
+};
 use crate::suite;
 use async_trait::async_trait;
 use quorate_auth::{AuthChange, Caller};
@@ -15,8 +17,7 @@ struct OneMember;
 impl StoreFactory for OneMember {
     async fn fresh(&self) -> Fixture {
         let root = tempfile::tempdir().unwrap();
-        let member = start(options(root.path(), 1, &free_addresses(1))).await;
-        member.wait_ready(PATIENCE).await.unwrap();
+        let member = start_ready(options(root.path(), 1, &free_addresses(1))).await;
         Fixture::new(member.store(), ClockControl::Real).keeping(member).keeping(root)
     }
 }
@@ -39,9 +40,7 @@ impl StoreFactory for FollowerOfThree {
         for id in 1..=3 {
             members.push(start(options(root.path(), id, &addresses).timing(CALM)).await);
         }
-        for member in &members {
-            member.wait_ready(PATIENCE).await.unwrap();
-        }
+        all_ready(&members).await;
         let members = leader_first(members).await;
         let follower = members[2].store();
         Fixture::new(follower, ClockControl::Real).keeping(members).keeping(root)
@@ -55,8 +54,7 @@ struct OnBehalfOfRoot;
 impl StoreFactory for OnBehalfOfRoot {
     async fn fresh(&self) -> Fixture {
         let root = tempfile::tempdir().unwrap();
-        let member = start(options(root.path(), 1, &free_addresses(1))).await;
-        member.wait_ready(PATIENCE).await.unwrap();
+        let member = start_ready(options(root.path(), 1, &free_addresses(1))).await;
         for change in [
             AuthChange::add_user("root", "hash"),
             AuthChange::grant_role("root", "root"),

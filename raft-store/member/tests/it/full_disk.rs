@@ -1,10 +1,11 @@
 //! A disk that is really full, on a small tmpfs. Writes fail with the reason, nothing acknowledged
 //! is lost, and the member works again once there is space.
 
-use crate::cluster::{PATIENCE, free_addresses, options, start};
+use crate::cluster::{PATIENCE, free_addresses, options, start, start_ready};
 use quorate_member::{Member, MemberOptions};
 use quorate_seams::{Random, SeededRandom, SystemClock, timeout};
 use quorate_store::{RangeRequest, Store, Txn};
+use quorate_test_support::{Need, require};
 use std::path::Path;
 use std::process::Command;
 
@@ -15,7 +16,8 @@ impl<'a> SmallDisk<'a> {
     /// Mounts it; `None` if this process lacks the permission.
     fn mount(at: &'a Path, mib: u32) -> Option<Self> {
         let disk = Self(at);
-        disk.run(&["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"]).then_some(disk)
+        let mounted = disk.run(&["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"]);
+        require(Need::Privilege("root, to mount a tmpfs"), mounted.then_some(disk))
     }
 
     fn grow(&self, mib: u32) {
@@ -38,13 +40,9 @@ impl Drop for SmallDisk<'_> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_disk_stops_writes_with_the_reason_and_loses_nothing() {
     let root = tempfile::tempdir().unwrap();
-    let Some(disk) = SmallDisk::mount(root.path(), 24) else {
-        println!("SKIP: mounting a tmpfs needs root");
-        return;
-    };
+    let Some(disk) = SmallDisk::mount(root.path(), 24) else { return };
     let options = options(root.path(), 1, &free_addresses(1));
-    let member = start(options.clone()).await;
-    member.wait_ready(PATIENCE).await.unwrap();
+    let member = start_ready(options.clone()).await;
     let (acknowledged, error) = fill(&member).await;
     assert!(acknowledged > 0, "{error}");
     assert!(error.contains("disk is full"), "{error}");
@@ -58,20 +56,15 @@ async fn a_full_disk_stops_writes_with_the_reason_and_loses_nothing() {
 async fn a_full_disk_below_the_state_alone_stops_the_member_with_the_reason() {
     let root = tempfile::tempdir().unwrap();
     let options = options(root.path(), 1, &free_addresses(1));
-    let member = start(options.clone()).await;
-    member.wait_ready(PATIENCE).await.unwrap();
+    let member = start_ready(options.clone()).await;
     member.kill().await;
     let (state, before) = (options.data_dir.join("state"), root.path().join("before"));
     std::fs::rename(&state, &before).unwrap();
     std::fs::create_dir(&state).unwrap();
-    let Some(disk) = SmallDisk::mount(&state, 16) else {
-        println!("SKIP: mounting a tmpfs needs root");
-        return;
-    };
+    let Some(disk) = SmallDisk::mount(&state, 16) else { return };
     let copied = Command::new("cp").arg("-a").arg(before.join(".")).arg(&state).status();
     assert!(copied.unwrap().success());
-    let member = start(options.clone()).await;
-    member.wait_ready(PATIENCE).await.unwrap();
+    let member = start_ready(options.clone()).await;
     // After a write with an unknown outcome, the next write returns the reason.
     let (acknowledged, _) = fill(&member).await;
     let ended = timeout(&*SystemClock::shared(), PATIENCE, member.ended()).await;
@@ -102,8 +95,7 @@ async fn fill(member: &Member) -> (usize, String) {
 
 /// Checks that the restarted member has everything it acknowledged, and accepts writes.
 async fn goes_on(options: MemberOptions, acknowledged: usize) {
-    let member = start(options).await;
-    member.wait_ready(PATIENCE).await.unwrap();
+    let member = start_ready(options).await;
     let found = member.range(RangeRequest::prefix("/")).await.unwrap();
     // The failed write may have taken effect; nothing else may differ.
     assert!(found.kvs.len() == acknowledged || found.kvs.len() == acknowledged + 1);

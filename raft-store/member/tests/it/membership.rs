@@ -1,8 +1,8 @@
 //! Membership changes while the cluster serves.
 
 use crate::cluster::{
-    PATIENCE, cluster, eventually, free_addresses, impatient, leader_first, options, start,
-    start_all,
+    PATIENCE, all_ready, cluster, eventually, free_addresses, impatient, leader_first, options,
+    start, start_all, start_ready,
 };
 use quorate_member::{Member, MemberOptions, MembershipError, Role, force_new_cluster};
 use quorate_seams::{Seams, SystemClock, timeout};
@@ -48,8 +48,7 @@ async fn same_state(members: &[&Member], revision: Revision) {
 async fn a_cluster_of_one_grows_to_three_loses_its_first_member_and_goes_on() {
     let root = tempfile::tempdir().unwrap();
     let addresses = free_addresses(3);
-    let first = start(options(root.path(), 1, &addresses[..1])).await;
-    first.wait_ready(PATIENCE).await.unwrap();
+    let first = start_ready(options(root.path(), 1, &addresses[..1])).await;
     put_many(&first, "before", 50).await;
     let mut joined = Vec::new();
     for id in 2..=3 {
@@ -182,8 +181,7 @@ async fn a_member_with_an_emptied_directory_takes_no_part_until_it_is_replaced()
     assert!(alone.is_err(), "the emptied member counts for no majority: {alone:?}");
     emptied.kill().await;
 
-    let first = start(options(root.path(), 1, founders)).await;
-    first.wait_ready(PATIENCE).await.unwrap();
+    let first = start_ready(options(root.path(), 1, founders)).await;
     eventually("the emptied member is removed", async || first.remove(MemberId(3)).await.is_ok())
         .await;
     let fourth = start(joining(root.path(), 4, &addresses)).await;
@@ -317,8 +315,7 @@ async fn a_member_that_was_removed_finds_out() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_voter_stays() {
     let root = tempfile::tempdir().unwrap();
-    let member = start(options(root.path(), 1, &free_addresses(1))).await;
-    member.wait_ready(PATIENCE).await.unwrap();
+    let member = start_ready(options(root.path(), 1, &free_addresses(1))).await;
     let error = member.remove(MemberId(1)).await.unwrap_err();
     assert_eq!(error, MembershipError::LastVoter { id: MemberId(1) });
 }
@@ -327,8 +324,7 @@ async fn the_last_voter_stays() {
 async fn what_members_publish_is_known_to_all_and_one_that_joins_asks_for_its_vote() {
     let root = tempfile::tempdir().unwrap();
     let addresses = free_addresses(2);
-    let first = start(options(root.path(), 1, &addresses[..1])).await;
-    first.wait_ready(PATIENCE).await.unwrap();
+    let first = start_ready(options(root.path(), 1, &addresses[..1])).await;
     let urls = vec!["http://c:1".to_owned()];
     first.core().publish("one", urls.clone()).await.unwrap();
     let two = addresses[1].to_string();
@@ -336,8 +332,7 @@ async fn what_members_publish_is_known_to_all_and_one_that_joins_asks_for_its_vo
     assert_eq!(members.iter().filter(|member| member.joining).count(), 1);
     // The learner has not started, and the cluster of one works without it.
     first.txn(Txn::put("alone", "v")).await.unwrap();
-    let second = start(joining(root.path(), 2, &addresses)).await;
-    second.wait_ready(PATIENCE).await.unwrap();
+    let second = start_ready(joining(root.path(), 2, &addresses)).await;
     second.core().publish("two", Vec::new()).await.unwrap();
     promote(&second, MemberId(2)).await;
     for member in [&first, &second] {
@@ -359,9 +354,7 @@ async fn what_is_left_of_a_cluster_without_majority_goes_on_alone_by_force() {
     let root = tempfile::tempdir().unwrap();
     let addresses = free_addresses(3);
     let members = start_all(root.path(), &addresses).await;
-    for member in &members {
-        member.wait_ready(PATIENCE).await.unwrap();
-    }
+    all_ready(&members).await;
     let last = put_many(&members[0], "kept", 20).await;
     members[0].wait_ready(PATIENCE).await.unwrap();
     for member in &members {
@@ -371,8 +364,7 @@ async fn what_is_left_of_a_cluster_without_majority_goes_on_alone_by_force() {
     let own = options(root.path(), 1, &addresses);
     let addr = addresses[0].to_string();
     force_new_cluster(own.clone(), addr, Seams::system()).await.unwrap();
-    let alone = start(own).await;
-    alone.wait_ready(PATIENCE).await.unwrap();
+    let alone = start_ready(own).await;
     assert_eq!(alone.members().len(), 1);
     let kept = alone.range(RangeRequest::key("kept/19")).await.unwrap();
     assert_eq!((kept.kvs.len(), kept.revision), (1, last));

@@ -1,7 +1,9 @@
 //! Features that involve the whole cluster: the quota, commands defined by the application, leases
 //! that survive a change of leaders, and repeated requests.
 
-use crate::cluster::{PATIENCE, cluster, eventually, free_addresses, leader_first, options, start};
+use crate::cluster::{
+    PATIENCE, cluster, eventually, free_addresses, leader_first, options, start, start_ready,
+};
 use bytes::Bytes;
 use futures::future::join_all;
 use quorate_auth::Caller;
@@ -39,8 +41,7 @@ fn noise(at: u32) -> u8 {
 async fn a_full_state_refuses_to_grow_until_it_has_shrunk_and_the_alarm_is_disarmed() {
     let root = tempfile::tempdir().unwrap();
     let options = options(root.path(), 1, &free_addresses(1)).quota(QUOTA);
-    let member = start(options.clone()).await;
-    member.wait_ready(PATIENCE).await.unwrap();
+    let member = start_ready(options.clone()).await;
     assert_eq!(fill(&member).await, Error::NoSpace);
     let alarm = Alarm { member: MemberId(1), kind: AlarmKind::NoSpace };
     assert_eq!(member.alarms().await.unwrap(), [alarm]);
@@ -51,8 +52,7 @@ async fn a_full_state_refuses_to_grow_until_it_has_shrunk_and_the_alarm_is_disar
 
     // The alarm survives a crash, and everything that does not grow the state still works.
     member.kill().await;
-    let member = start(options).await;
-    member.wait_ready(PATIENCE).await.unwrap();
+    let member = start_ready(options).await;
     assert_eq!(member.alarms().await.unwrap(), [alarm]);
     let all = RangeRequest::new(KeyRange::prefix("fill/")).keys_only();
     assert!(member.range(all.clone()).await.unwrap().count > 10);

@@ -1,6 +1,6 @@
 //! Data directories on which a member refuses to start, and which it leaves unchanged.
 
-use crate::cluster::{PATIENCE, free_addresses, options, start};
+use crate::cluster::{PATIENCE, free_addresses, options, start, start_ready};
 use quorate_member::{Error, Member, MemberOptions};
 use quorate_seams::Seams;
 use quorate_store::{RangeRequest, Store, Txn};
@@ -29,8 +29,7 @@ pub(crate) fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 /// A data directory in which a member has run.
 async fn lived_in(root: &Path) -> MemberOptions {
     let options = options(root, 1, &free_addresses(1));
-    let member = start(options.clone()).await;
-    member.wait_ready(PATIENCE).await.unwrap();
+    let member = start_ready(options.clone()).await;
     member.txn(Txn::put("key", "value")).await.unwrap();
     member.shutdown().await.unwrap();
     options
@@ -51,8 +50,7 @@ async fn a_directory_of_another_cluster_or_member_is_refused_untouched() {
         assert!(error.to_string().contains(options.data_dir.to_str().unwrap()), "{error}");
     }
     assert!(content(&options.data_dir) == before, "nothing was written");
-    let member = start(options).await;
-    member.wait_ready(PATIENCE).await.unwrap();
+    let member = start_ready(options).await;
     assert_eq!(member.range(RangeRequest::key("key")).await.unwrap().kvs[0].value, "value");
 }
 
@@ -100,8 +98,7 @@ async fn a_port_and_a_directory_in_use_are_refused_by_name() {
     let root = tempfile::tempdir().unwrap();
     let addresses = free_addresses(2);
     let first = options(root.path(), 1, &addresses[..1]);
-    let running = start(first.clone()).await;
-    running.wait_ready(PATIENCE).await.unwrap();
+    let running = start_ready(first.clone()).await;
 
     let mut same_port = first.clone();
     same_port.data_dir = root.path().join("elsewhere");
@@ -130,8 +127,7 @@ async fn options_that_cannot_work_are_refused() {
 async fn a_damaged_state_is_refused_or_read_right_and_never_served_wrong() {
     let root = tempfile::tempdir().unwrap();
     let options = options(root.path(), 1, &free_addresses(1)).snapshots(50, 20);
-    let member = start(options.clone()).await;
-    member.wait_ready(PATIENCE).await.unwrap();
+    let member = start_ready(options.clone()).await;
     for number in 0..300 {
         member.txn(Txn::put(format!("{number:04}"), vec![b'v'; 1000])).await.unwrap();
     }
@@ -180,8 +176,7 @@ async fn a_damaged_state_is_refused_or_read_right_and_never_served_wrong() {
 async fn a_state_that_is_gone_while_the_log_goes_on_without_it_is_refused() {
     let root = tempfile::tempdir().unwrap();
     let options = options(root.path(), 1, &free_addresses(1)).snapshots(50, 20);
-    let member = start(options.clone()).await;
-    member.wait_ready(PATIENCE).await.unwrap();
+    let member = start_ready(options.clone()).await;
     for number in 0..300 {
         member.txn(Txn::put(format!("{number:04}"), "v")).await.unwrap();
     }

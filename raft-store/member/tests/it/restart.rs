@@ -2,7 +2,7 @@
 
 use crate::cluster::{
     PATIENCE, cluster, eventually, free_addresses, impatient, leader_first, options, start,
-    start_all,
+    start_all, start_ready,
 };
 use futures::future::join_all;
 use quorate_member::Member;
@@ -25,8 +25,7 @@ async fn a_killed_member_comes_back_with_every_acknowledged_write() {
     let options = options(root.path(), 1, &free_addresses(1));
     let mut expected = Revision(1);
     for round in 0..5 {
-        let member = start(options.clone()).await;
-        member.wait_ready(PATIENCE).await.unwrap();
+        let member = start_ready(options.clone()).await;
         assert_eq!(member.status().revision, expected, "round {round}");
         let puts = (0..20).map(|n| {
             let member = member.clone();
@@ -73,8 +72,7 @@ async fn two_of_three_go_on_when_the_leader_dies_and_it_rejoins() {
     let dead = members.remove(0);
     dead.kill().await;
     put(&members[0], "after", "v").await;
-    let again = start(options(root.path(), dead.id().0, &addresses)).await;
-    again.wait_ready(PATIENCE).await.unwrap();
+    let again = start_ready(options(root.path(), dead.id().0, &addresses)).await;
     for key in ["before", "after"] {
         assert_eq!(value(&again, key).await.as_deref(), Some("v"), "{key}");
     }
@@ -111,8 +109,7 @@ async fn a_member_that_was_away_too_long_gets_the_whole_state() {
     for n in 0..400 {
         put(&members[n % 2], &format!("key-{n}"), &"v".repeat(500)).await;
     }
-    let back = start(small(away.id().0)).await;
-    back.wait_ready(PATIENCE).await.unwrap();
+    let back = start_ready(small(away.id().0)).await;
     assert!(back.log_stats().entries < 200, "most of it came as state, not as log entries");
     let revision = members[0].status().revision;
     eventually("it has caught up", async || back.status().revision >= revision).await;

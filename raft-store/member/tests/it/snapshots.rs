@@ -1,7 +1,7 @@
 //! Snapshots between members: only what the receiver lacks is sent, and a broken connection costs
 //! only the data in flight.
 
-use crate::cluster::{PATIENCE, eventually, free_addresses, options, start};
+use crate::cluster::{PATIENCE, eventually, free_addresses, options, start, start_ready};
 use quorate_member::{Member, MemberOptions, SnapshotTraffic};
 use quorate_seams::{Task, spawn};
 use quorate_store::{Store, Txn};
@@ -40,8 +40,7 @@ async fn put(member: &Member, prefix: &str, count: u32, bytes: u32) -> Revision 
 
 /// A member with a state of about 12 MB, most of which is purged from its log.
 async fn large(root: &Path, addresses: &[SocketAddr]) -> (Member, Revision) {
-    let member = start(hasty(options(root, 1, &addresses[..1]))).await;
-    member.wait_ready(PATIENCE).await.unwrap();
+    let member = start_ready(hasty(options(root, 1, &addresses[..1]))).await;
     let revision = put(&member, "large", 200, 60_000).await;
     // Rewrites the state to large files, which no compaction changes soon.
     member.defragment().await.unwrap();

@@ -63,13 +63,7 @@ async fn the_failing_disk_of_a_single_member_loses_nothing() {
 
 async fn torture(members: usize, cycles: usize, stream: u64) {
     let root = tempfile::tempdir().unwrap();
-    let library = match Library::build(root.path()) {
-        Ok(library) => library,
-        Err(reason) => {
-            println!("SKIP: {reason}");
-            return;
-        }
-    };
+    let Some(library) = Library::build(root.path()) else { return };
     let seed = u64::try_from(asked_for("SEED", 1)).unwrap();
     let random = SeededRandom::new(seed.wrapping_mul(0x9e37_79b9).wrapping_add(stream));
     let clock = SystemClock::shared();

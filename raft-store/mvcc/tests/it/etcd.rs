@@ -1,8 +1,7 @@
 //! Applies the same history to a real etcd and to this state: all responses and hashes must be
 //! equal.
 //!
-//! Uses etcd's JSON gateway and the program in `ETCD_BIN`, or `etcd` on the path; without one, the
-//! test prints SKIP.
+//! Uses etcd's JSON gateway.
 
 use crate::script::{apply, commands};
 use base64::Engine;
@@ -16,84 +15,38 @@ use quorate_store::{
     Compare, CompareOp, CompareTarget, KeyRange, KeyValue, Op, OpResponse, PutOp, RangeRequest,
     SortTarget, Txn, TxnResponse,
 };
+use quorate_test_support::etcd::{Etcd, Etcdctl};
 use quorate_types::Revision;
 use serde_json::{Map, Value, json};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::process::{Child, Command as Process, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A running etcd with its own data directory.
-struct Etcd {
-    child: Child,
-    addr: SocketAddr,
-    _dir: tempfile::TempDir,
+/// A running etcd, and its client.
+struct Upstream {
+    etcd: Etcd,
+    etcdctl: Etcdctl,
 }
 
-impl Drop for Etcd {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-/// The `etcdctl` beside the server.
-fn etcdctl() -> PathBuf {
-    match std::env::var("ETCD_BIN").map(PathBuf::from) {
-        Ok(server) => server.with_file_name("etcdctl"),
-        Err(_) => "etcdctl".into(),
-    }
-}
-
-impl Etcd {
-    /// Starts it; `None` if there is no such program.
+impl Upstream {
     async fn start() -> Option<Self> {
-        let program = std::env::var("ETCD_BIN").unwrap_or_else(|_| "etcd".to_owned());
-        let unused = unused_loopback(2).unwrap();
-        let dir = tempfile::tempdir().unwrap();
-        let (client, peer) = (format!("http://{}", unused[0]), format!("http://{}", unused[1]));
-        let child = Process::new(program)
-            .arg("--data-dir")
-            .arg(dir.path())
-            .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-            .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-            .args(["--initial-cluster", &format!("default={peer}"), "--unsafe-no-fsync"])
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn();
-        Process::new(etcdctl()).arg("version").output().ok()?;
-        let etcd = Self { child: child.ok()?, addr: unused[0], _dir: dir };
+        let (etcdctl, etcd) = (Etcdctl::find()?, Etcd::start(&[]).await?);
         let clock = SystemClock::shared();
         let up = async {
-            while !matches!(etcd.try_post("/v3/maintenance/status", &json!({})), Ok((200, _))) {
+            while !matches!(etcd.post("/v3/maintenance/status", &json!({})), Ok((200, _))) {
                 clock.sleep(Duration::from_millis(50)).await;
             }
         };
         let came = timeout(&*clock, Duration::from_secs(30), up).await;
         assert!(came.is_some(), "etcd does not come up");
-        Some(etcd)
-    }
-
-    fn try_post(&self, path: &str, body: &Value) -> std::io::Result<(u16, Value)> {
-        let mut stream = TcpStream::connect(self.addr)?;
-        let body = body.to_string();
-        write!(
-            stream,
-            "POST {path} HTTP/1.0\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
-            body.len()
-        )?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer)?;
-        let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
-        let status = head.split(' ').nth(1).and_then(|code| code.parse().ok()).unwrap_or(0);
-        Ok((status, serde_json::from_str(body).unwrap_or(Value::Null)))
+        Some(Self { etcd, etcdctl })
     }
 
     /// The response, or its error.
     fn post(&self, path: &str, body: &Value) -> Result<Value, Value> {
-        match self.try_post(path, body).unwrap() {
+        match self.etcd.post(path, body).unwrap() {
             (200, answer) => Ok(answer),
             (_, error) => Err(error),
         }
@@ -101,12 +54,9 @@ impl Etcd {
 
     /// The result of `HashKV`, which the gateway does not offer.
     fn hash(&self, revision: Revision) -> u32 {
-        let output = Process::new(etcdctl())
-            .env("ETCDCTL_API", "3")
-            .args(["--endpoints", &self.addr.to_string(), "endpoint", "hashkv"])
-            .arg(format!("--rev={revision}"))
-            .output()
-            .unwrap();
+        let mut command = self.etcdctl.command(self.etcd.addr);
+        let output = command.args(["endpoint", "hashkv", &format!("--rev={revision}")]).output();
+        let output = output.unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
         let hash = text.trim().rsplit(", ").next().and_then(|hash| hash.parse().ok());
         hash.unwrap_or_else(|| panic!("no hash at {revision}: {output:?}"))
@@ -313,7 +263,7 @@ fn comparable(mut command: Command) -> Command {
     command
 }
 
-fn check(etcd: &Etcd, ours: &Arc<Mvcc>, command: &Command) {
+fn check(etcd: &Upstream, ours: &Arc<Mvcc>, command: &Command) {
     let outcome: Outcome = apply(ours, std::slice::from_ref(command)).remove(0).unwrap();
     match (outcome, etcd.run(command)) {
         (Ok(Reply::Txn(answer)), Ok(mut theirs)) => {
@@ -338,10 +288,7 @@ async fn a_real_etcd_gives_the_same_answers_and_the_same_hashes() {
     let mut runner = TestRunner::new_with_rng(Config::default(), rng);
     let (mut run, mut hashes) = (0, 0);
     for _ in 0..HISTORIES {
-        let Some(etcd) = Etcd::start().await else {
-            println!("SKIP: no etcd, install etcd-server or set ETCD_BIN");
-            return;
-        };
+        let Some(etcd) = Upstream::start().await else { return };
         let ours = Mvcc::open(Arc::new(MemoryDb::new()), Options::default()).unwrap();
         for _ in 0..PARTS {
             let drawn = commands().new_tree(&mut runner).unwrap().current();

@@ -16,62 +16,23 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-/// A database whose disk fails once when asked to.
+/// A database whose disk fails once when asked to, or that has a write backlog.
 #[derive(Debug, Default)]
-struct Fragile {
+struct FaultyDb {
     db: MemoryDb,
     broken: Arc<AtomicBool>,
+    /// While it is set, writes block until the test releases them.
+    is_behind: Arc<AtomicBool>,
+    go_on: Option<Mutex<Receiver<()>>>,
 }
 
-impl StateDb for Fragile {
+impl StateDb for FaultyDb {
     fn write(&self, batch: &db::Batch) -> Result<(), Error> {
         if self.broken.swap(false, Ordering::Relaxed) {
             return Err(Error::Database { operation: "write", reason: "the disk broke".into() });
         }
-        self.db.write(batch)
-    }
-
-    fn view(&self) -> SharedView {
-        self.db.view()
-    }
-
-    fn flush(&self) -> Result<(), Error> {
-        self.db.flush()
-    }
-
-    fn checkpoint(&self, dir: &Path) -> Result<(), Error> {
-        self.db.checkpoint(dir)
-    }
-
-    fn replace(
-        &self,
-        dir: &Path,
-        accept: &mut dyn FnMut(&dyn View) -> Result<(), Error>,
-    ) -> Result<(), Error> {
-        self.db.replace(dir, accept)
-    }
-
-    fn size(&self) -> Result<u64, Error> {
-        self.db.size()
-    }
-
-    fn defragment(&self) -> Result<(), Error> {
-        self.db.defragment()
-    }
-}
-
-/// A database with a write backlog, whose writes block until the test releases them.
-#[derive(Debug)]
-struct Behind {
-    db: MemoryDb,
-    is_behind: Arc<AtomicBool>,
-    go_on: Mutex<Receiver<()>>,
-}
-
-impl StateDb for Behind {
-    fn write(&self, batch: &db::Batch) -> Result<(), Error> {
         if self.is_behind.load(Ordering::Relaxed) {
-            self.go_on.lock().recv().unwrap();
+            self.go_on.as_ref().unwrap().lock().recv().unwrap();
         }
         self.db.write(batch)
     }
@@ -115,11 +76,11 @@ fn applier(db: impl StateDb, options: Options) -> Applier {
 
 /// A database without a backlog yet, the switch that gives it one, and the channel that releases
 /// one write at a time.
-fn behind() -> (Behind, Arc<AtomicBool>, Sender<()>) {
+fn behind() -> (FaultyDb, Arc<AtomicBool>, Sender<()>) {
     let (let_go, go_on) = channel();
-    let is_behind = Arc::new(AtomicBool::new(false));
-    let (db, go_on) = (MemoryDb::new(), Mutex::new(go_on));
-    (Behind { db, is_behind: Arc::clone(&is_behind), go_on }, is_behind, let_go)
+    let db = FaultyDb { go_on: Some(Mutex::new(go_on)), ..FaultyDb::default() };
+    let is_behind = Arc::clone(&db.is_behind);
+    (db, is_behind, let_go)
 }
 
 /// A batch of one entry that counts as this many bytes.
@@ -194,7 +155,7 @@ async fn a_batch_is_computed_on_the_one_that_is_being_written() {
 
 #[tokio::test]
 async fn what_was_computed_on_a_batch_that_failed_is_never_written() {
-    let db = Fragile::default();
+    let db = FaultyDb::default();
     let broken = Arc::clone(&db.broken);
     let mut applier = applier(db, Options::default());
     applier.check_against(committed(2));
@@ -235,7 +196,7 @@ async fn a_panic_leaves_a_reason() {
 #[test]
 fn a_member_whose_state_fails_says_why() {
     let (world, scratch) = (World::new(1), tempfile::tempdir().unwrap());
-    let db = Fragile::default();
+    let db = FaultyDb::default();
     let broken = Arc::clone(&db.broken);
     let played = world.block_on(async {
         let consensus = first_of(1, &world, db, Alone, scratch.path()).await;

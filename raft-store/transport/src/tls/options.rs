@@ -4,7 +4,7 @@ use super::ciphers::provider;
 use super::files::{Keys, certificates, roots};
 use super::verify::{Authorities, ClientVerifier};
 use super::{ClientTls, ServerTls};
-use quorate_tls::{AnyServer, system_roots};
+use quorate_tls::{AnyServer, HTTP1, HTTP2, system_roots};
 use rustls::server::NoServerSessionStorage;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion, version};
@@ -141,7 +141,7 @@ impl TlsOptions {
             None => builder.with_no_client_auth(),
         };
         let mut server = builder.with_cert_resolver(keys);
-        server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        server.alpn_protocols = vec![HTTP2.to_vec(), HTTP1.to_vec()];
         if self.crl_file.is_some() {
             // A client that resumes a session does not show its certificate again.
             server.session_storage = Arc::new(NoServerSessionStorage {});
@@ -191,7 +191,7 @@ impl TlsOptions {
             })
         };
         let mut client = builder.with_client_cert_resolver(keys);
-        client.alpn_protocols = vec![b"h2".to_vec()];
+        client.alpn_protocols = vec![HTTP2.to_vec()];
         Ok(ClientTls(Arc::new(client)))
     }
 }

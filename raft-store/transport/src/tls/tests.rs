@@ -1,6 +1,7 @@
 //! Members that call each other with TLS; the tests generate the certificates.
 
 use super::{ClientTls, TlsOptions, TlsVersion, self_signed};
+use crate::tests::{Echo, KEEP_ALIVE, LIMIT, identity};
 use crate::{GrpcTransport, Identity, KeepAlive, Listener, Server, Url, describe};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -17,33 +18,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
-
-const KEEP_ALIVE: KeepAlive =
-    KeepAlive { interval: Duration::from_millis(500), timeout: Duration::from_secs(30) };
-const LIMIT: Duration = Duration::from_secs(60);
-
-struct Echo;
-
-#[async_trait]
-impl Inbound for Echo {
-    async fn call(&self, _: Method, body: Bytes) -> Result<Bytes, String> {
-        Ok(body)
-    }
-
-    fn append(
-        &self,
-        requests: BoxStream<'static, Bytes>,
-    ) -> BoxStream<'static, Result<Bytes, String>> {
-        requests.map(Ok).boxed()
-    }
-
-    async fn snapshot(
-        &self,
-        _: BoxStream<'static, Result<Bytes, String>>,
-    ) -> Result<Bytes, String> {
-        Ok(Bytes::new())
-    }
-}
 
 /// An authority and the certificates that it signs, in a temporary directory.
 struct Authority {
@@ -115,8 +89,7 @@ async fn serve(urls: &str, options: &TlsOptions) -> (Server, String) {
     let tls = Some(options.server().unwrap());
     let listener = Listener::bind_urls(&urls, tls).await.unwrap();
     let at = listener.local_addr().port();
-    let identity = Identity { cluster: ClusterId(7), member: MemberId(2) };
-    let server = listener.serve(identity, KEEP_ALIVE, Arc::new(Echo), SystemClock::shared());
+    let server = listener.serve(identity(7, 2), KEEP_ALIVE, Arc::new(Echo), SystemClock::shared());
     (server, format!("https://127.0.0.1:{at}"))
 }
 
@@ -125,8 +98,7 @@ async fn call(addr: &str, options: Option<&TlsOptions>) -> Result<Bytes, String>
 }
 
 async fn call_with(addr: &str, tls: Option<ClientTls>) -> Result<Bytes, String> {
-    let identity = Identity { cluster: ClusterId(7), member: MemberId(1) };
-    let caller = GrpcTransport::new(identity, SystemClock::shared(), KEEP_ALIVE);
+    let caller = GrpcTransport::new(identity(7, 1), SystemClock::shared(), KEEP_ALIVE);
     let caller = caller.with_tls(tls);
     let to = Peer { id: MemberId(2), addr: addr.to_owned(), lane: Lane::Forward };
     let called = caller.call(&to, Method::Hello, "hello".into(), LIMIT).await;
@@ -156,9 +128,8 @@ async fn an_address_that_never_responds_does_not_hide_the_next_one() {
     // Nobody accepts its connections, so no handshake ends.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = format!("https://{},{addr}", silent.local_addr().unwrap());
-    let identity = Identity { cluster: ClusterId(7), member: MemberId(1) };
     let keep_alive = KeepAlive { timeout: Duration::from_secs(4), ..KEEP_ALIVE };
-    let caller = GrpcTransport::new(identity, SystemClock::shared(), keep_alive);
+    let caller = GrpcTransport::new(identity(7, 1), SystemClock::shared(), keep_alive);
     let tls = authority.options("one", "one.local", 1).client().unwrap();
     let to = Peer { id: MemberId(2), addr, lane: Lane::Forward };
     let called = caller.with_tls(Some(tls)).call(&to, Method::Hello, "hello".into(), LIMIT).await;
@@ -260,8 +231,7 @@ async fn a_unix_socket_and_the_second_of_two_urls_are_reached() {
     let path = dir.path().join("member.sock");
     let unix = format!("unix://{}", path.display());
     let listener = Listener::bind_urls(&Url::list(&unix).unwrap(), None).await.unwrap();
-    let identity = Identity { cluster: ClusterId(7), member: MemberId(2) };
-    let server = listener.serve(identity, KEEP_ALIVE, Arc::new(Echo), SystemClock::shared());
+    let server = listener.serve(identity(7, 2), KEEP_ALIVE, Arc::new(Echo), SystemClock::shared());
     let nobody = quorate_seams::unused_loopback(1).unwrap()[0];
     assert!(call(&format!("http://{nobody},{unix}"), None).await.is_ok());
     server.stop().await;

@@ -204,6 +204,7 @@ impl DiskFile for OsFile {
 mod tests {
     use super::super::{read, replace};
     use super::*;
+    use quorate_test_support::{Need, require};
 
     #[test]
     fn slices_land_one_after_the_other_even_when_there_are_many() {
@@ -267,10 +268,8 @@ mod tests {
     #[test]
     fn what_a_library_makes_in_a_private_directory_is_private() {
         let root = tempfile::tempdir().unwrap();
-        if let Err(error) = OsDisk::keep_private(root.path()) {
-            println!("SKIP: no access control lists here: {error}");
-            return;
-        }
+        let need = Need::Platform("access control lists");
+        let Some(()) = require(need, OsDisk::keep_private(root.path())) else { return };
         let (dir, file) = (root.path().join("a/b"), root.path().join("a/b/file"));
         std::fs::create_dir_all(&dir).unwrap();
         std::fs::write(&file, "secret").unwrap();

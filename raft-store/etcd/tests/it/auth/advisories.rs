@@ -1,8 +1,9 @@
 //! Regression tests for etcd's security advisories, and a check over the wire that no RPC lacks
 //! authorization.
 
-use crate::client::{Client, denied, put, refusal, told};
-use crate::cluster::Cluster;
+use super::client::{Client, denied, refusal, told};
+use super::cluster::Cluster;
+use crate::support::put;
 use futures::StreamExt;
 use pb::request_op::Request as Op;
 use pb::watch_request::RequestUnion;
@@ -25,7 +26,7 @@ fn nested(op: Op) -> pb::TxnRequest {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nested_transactions_previous_values_and_leases_are_no_way_around_permissions() {
     let cluster = Cluster::one().await;
-    let client = Client::connect(cluster.endpoints[0]).await;
+    let client = cluster.client(0);
     let (root, _) = client.secure().await;
     root.grant("role", Type::Write, ("w", "")).await.unwrap();
     let root = client.sign_in("root", "root-password").await;
@@ -142,16 +143,16 @@ async fn every_rpc(client: &Client) -> Vec<(&'static str, Result<(), (Code, Stri
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_rpc_is_open_to_who_has_not_said_who_they_are() {
     let cluster = Cluster::one().await;
-    let client = Client::connect(cluster.endpoints[0]).await;
+    let client = cluster.client(0);
     client.secure().await;
-    let before = cluster.members[0].core().auth().await.unwrap();
+    let before = cluster.0[0].member.core().auth().await.unwrap();
     for (rpc, outcome) in every_rpc(&client).await {
         assert_eq!(outcome, refusal(InvalidArgument, "user name is empty"), "{rpc}");
     }
     for (rpc, outcome) in every_rpc(&client.with("nobody.1")).await {
         assert_eq!(outcome, refusal(Code::Unauthenticated, "invalid auth token"), "{rpc}");
     }
-    let after = cluster.members[0].core().auth().await.unwrap();
+    let after = cluster.0[0].member.core().auth().await.unwrap();
     assert_eq!(after, before, "nothing has changed");
     cluster.stop().await;
 }
@@ -159,12 +160,12 @@ async fn no_rpc_is_open_to_who_has_not_said_who_they_are() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_user_without_the_role_root_administers_nothing() {
     let cluster = Cluster::one().await;
-    let client = Client::connect(cluster.endpoints[0]).await;
+    let client = cluster.client(0);
     let (root, alice) = client.secure().await;
     let mut leases = pb::lease_client::LeaseClient::new(client.channel());
     leases.lease_grant(root.ask(pb::LeaseGrantRequest { ttl: 600, id: 5 })).await.unwrap();
     root.kv().put(root.ask(pb::PutRequest { lease: 5, ..put("secret", "1") })).await.unwrap();
-    let before = cluster.members[0].core().auth().await.unwrap();
+    let before = cluster.0[0].member.core().auth().await.unwrap();
     let first_alarm = |rpc: &str, seen: &mut usize| rpc == "alarm" && std::mem::take(seen) == 1;
     let mut gets = 1;
     for (rpc, outcome) in every_rpc(&alice).await {
@@ -176,7 +177,7 @@ async fn a_user_without_the_role_root_administers_nothing() {
             assert_eq!(outcome, denied(), "{rpc}");
         }
     }
-    let after = cluster.members[0].core().auth().await.unwrap();
+    let after = cluster.0[0].member.core().auth().await.unwrap();
     assert_eq!(after, before, "nothing has changed");
     cluster.stop().await;
 }
@@ -202,7 +203,7 @@ impl Watching {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_never_sees_more_than_its_permission() {
     let cluster = Cluster::one().await;
-    let client = Client::connect(cluster.endpoints[0]).await;
+    let client = cluster.client(0);
     let (root, _) = client.secure().await;
     root.grant("role", Type::Read, ("one", "")).await.unwrap();
     let alice = client.sign_in("alice", "alice-password").await;
@@ -234,7 +235,7 @@ async fn a_watch_never_sees_more_than_its_permission() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_ends_when_its_reader_may_not_read_any_more() {
     let cluster = Cluster::one().await;
-    let client = Client::connect(cluster.endpoints[0]).await;
+    let client = cluster.client(0);
     let (root, alice) = client.secure().await;
     let create =
         pb::WatchCreateRequest { key: "a/".into(), range_end: "a0".into(), ..Default::default() };

@@ -1,5 +1,6 @@
 //! A client for one endpoint, with or without a token.
 
+use crate::support::put;
 use quorate_etcd::proto::authpb;
 use quorate_etcd::proto::etcdserverpb as pb;
 use std::net::SocketAddr;
@@ -33,9 +34,8 @@ pub(crate) fn denied<T>() -> Result<T, (Code, String)> {
 }
 
 impl Client {
-    pub(crate) async fn connect(addr: SocketAddr) -> Self {
-        let endpoint = Endpoint::from_str(&format!("http://{addr}")).unwrap();
-        Self { channel: endpoint.connect().await.unwrap(), token: None }
+    pub(crate) fn new(channel: Channel) -> Self {
+        Self { channel, token: None }
     }
 
     /// The same connection with a token.
@@ -150,13 +150,5 @@ impl Client {
         self.grant_role("alice", "role").await.unwrap();
         self.enable().await.unwrap();
         (self.sign_in("root", "root-password").await, self.sign_in("alice", "alice-password").await)
-    }
-}
-
-pub(crate) fn put(key: &str, value: &str) -> pb::PutRequest {
-    pb::PutRequest {
-        key: key.to_owned().into(),
-        value: value.to_owned().into(),
-        ..Default::default()
     }
 }

@@ -1,16 +1,17 @@
 //! Sends the same requests to a real etcd and to quorate-etcd: code, text and payload of every
 //! response must be equal.
 //!
-//! Uses the program in `ETCD_BIN`, or `etcd` on the path; without one, the test prints SKIP. Not
-//! covered is what differs between releases of etcd: which keys nested transactions and puts in
+//! Not covered is what differs between releases of etcd: which keys nested transactions and puts in
 //! transactions may read, leases and compaction of anonymous callers, and ranges without a key.
 
-use crate::client::{Client, put, told};
-use crate::cluster::Cluster;
+use super::client::{Client, told};
+use super::cluster::Cluster;
+use crate::support::{channel, put, until};
 use prost::Message;
 use quorate_etcd::proto::authpb;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_seams::{Random, SeededRandom, SystemClock, timeout};
+use quorate_test_support::etcd::Etcd;
 use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -22,57 +23,6 @@ const ROLES: [&str; 4] = ["root", "r", "s", ""];
 /// Ranges with different start keys.
 const RANGES: [(&str, &str); 5] = [("k", "\0"), ("k1", ""), ("k2", "k5"), ("a", "b"), ("k3", "k4")];
 const KEYS: [&str; 5] = ["k1", "k2", "k3", "k4", "a1"];
-
-struct Etcd {
-    child: Child,
-    addr: SocketAddr,
-    _dir: tempfile::TempDir,
-}
-
-impl Drop for Etcd {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-fn unused() -> SocketAddr {
-    quorate_seams::unused_loopback(1).unwrap()[0]
-}
-
-impl Etcd {
-    async fn start() -> Option<Self> {
-        let program = std::env::var("ETCD_BIN").unwrap_or_else(|_| "etcd".to_owned());
-        let (addr, peer) = (unused(), unused());
-        let dir = tempfile::tempdir().unwrap();
-        let (client, peer) = (format!("http://{addr}"), format!("http://{peer}"));
-        let child = Command::new(program)
-            .arg("--data-dir")
-            .arg(dir.path())
-            .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-            .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-            .args(["--initial-cluster", &format!("default={peer}"), "--unsafe-no-fsync"])
-            .args(["--bcrypt-cost", "4"])
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn();
-        let etcd = Self { child: child.ok()?, addr, _dir: dir };
-        let clock = SystemClock::shared();
-        let up = async {
-            while tokio::net::TcpStream::connect(addr).await.is_err() {
-                clock.sleep(Duration::from_millis(50)).await;
-            }
-            while Client::connect(addr).await.put("up", "1").await.is_err() {
-                clock.sleep(Duration::from_millis(50)).await;
-            }
-        };
-        assert!(
-            timeout(&*clock, Duration::from_secs(30), up).await.is_some(),
-            "etcd does not come up"
-        );
-        Some(etcd)
-    }
-}
 
 /// A response without the fields that differ between any two clusters: the encoded message, or the
 /// refusal.
@@ -304,15 +254,11 @@ impl Pair {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_real_etcd_answers_alike() {
-    let Some(etcd) = Etcd::start().await else {
-        println!("SKIP: there is no etcd; install Debian's etcd-server or name one in ETCD_BIN");
-        return;
-    };
+    let Some(etcd) = Etcd::start(&["--bcrypt-cost", "4"]).await else { return };
+    let theirs = Client::new(channel(etcd.addr).await);
+    until("a write to etcd", || async { theirs.put("up", "1").await.is_ok() }).await;
     let cluster = Cluster::one().await;
-    let anonymous = Pair {
-        ours: Client::connect(cluster.endpoints[0]).await,
-        theirs: Client::connect(etcd.addr).await,
-    };
+    let anonymous = Pair { ours: cluster.client(0), theirs };
     // Writes the same number of keys as were written to the other server while waiting for it.
     let up = pb::RangeRequest { key: "up".into(), ..Default::default() };
     let up = anonymous.theirs.kv().range(up).await.unwrap().into_inner();

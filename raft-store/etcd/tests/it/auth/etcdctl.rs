@@ -1,28 +1,18 @@
-//! Administration with a stock etcdctl: the program in `ETCDCTL_BIN`, or `etcdctl` on the path.
-//! Without one, the test prints SKIP.
+//! Administration with a stock etcdctl.
 
-use crate::cluster::Cluster;
+use super::cluster::Cluster;
 use quorate_seams::spawn_blocking;
+use quorate_test_support::etcd::Etcdctl;
 use std::net::SocketAddr;
 use std::process::Command;
 
-#[derive(Clone)]
-struct Etcdctl {
-    program: String,
-    endpoint: SocketAddr,
-}
+/// An etcdctl for one server.
+struct Admin(Etcdctl, SocketAddr);
 
-impl Etcdctl {
-    fn find(endpoint: SocketAddr) -> Option<Self> {
-        let program = std::env::var("ETCDCTL_BIN").unwrap_or_else(|_| "etcdctl".to_owned());
-        let runs = Command::new(&program).arg("version").env("ETCDCTL_API", "3").output().is_ok();
-        runs.then_some(Self { program, endpoint })
-    }
-
+impl Admin {
     /// Its output, or its error message.
     fn run(&self, user: &str, arguments: &[&str]) -> Result<String, String> {
-        let mut command = Command::new(&self.program);
-        command.env("ETCDCTL_API", "3").args(["--endpoints", &self.endpoint.to_string()]);
+        let mut command = self.0.command(self.1);
         if !user.is_empty() {
             command.args(["--user", user]);
         }
@@ -44,7 +34,7 @@ impl Etcdctl {
     }
 }
 
-fn administrate(etcdctl: &Etcdctl) {
+fn administrate(etcdctl: &Admin) {
     etcdctl.fails("", &["auth", "enable"], "root user does not exist");
     etcdctl.ok("", &["user", "add", "root:rootpw"]);
     etcdctl.ok("", &["user", "add", "alice:alicepw"]);
@@ -99,13 +89,9 @@ fn administrate(etcdctl: &Etcdctl) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stock_etcdctl_administrates_users() {
+    let Some(etcdctl) = Etcdctl::find() else { return };
     let cluster = Cluster::one().await;
-    let Some(etcdctl) = Etcdctl::find(cluster.endpoints[0]) else {
-        println!(
-            "SKIP: there is no etcdctl; install Debian's etcd-client or name one in ETCDCTL_BIN"
-        );
-        return;
-    };
+    let etcdctl = Admin(etcdctl, cluster.0[0].addr);
     let done = spawn_blocking(move || administrate(&etcdctl)).await;
     assert!(done.is_some(), "see above");
     cluster.stop().await;

@@ -1,8 +1,8 @@
 //! Services that call others for their caller, and reads in chunks, grant nobody more than their
 //! permissions.
 
-use crate::client::{Client, denied, refusal, told};
-use crate::cluster::Cluster;
+use super::client::{Client, denied, refusal, told};
+use super::cluster::Cluster;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::proto::v3electionpb::election_client::ElectionClient;
 use quorate_etcd::proto::v3electionpb::{CampaignRequest, LeaderRequest};
@@ -35,7 +35,7 @@ async fn campaign(client: &Client, name: &'static str) -> Outcome {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn chunks_locks_and_elections_are_their_callers() {
     let cluster = Cluster::one().await;
-    let nobody = Client::connect(cluster.endpoints[0]).await;
+    let nobody = cluster.client(0);
     let (root, alice) = nobody.secure().await;
     root.put("b", "secret").await.unwrap();
     assert_eq!(chunks(&nobody, "b").await, refusal(Code::InvalidArgument, "user name is empty"));

@@ -1,7 +1,7 @@
 //! The rules and error texts of the Auth service.
 
-use crate::client::{Client, denied, refusal, told};
-use crate::cluster::Cluster;
+use super::client::{Client, denied, refusal, told};
+use super::cluster::Cluster;
 use quorate_etcd::proto::authpb;
 use quorate_etcd::proto::authpb::permission::Type;
 use quorate_etcd::proto::etcdserverpb as pb;
@@ -12,7 +12,7 @@ use tonic::Code::{
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn authentication_is_switched_on_by_a_root_and_off_again() {
     let cluster = Cluster::one().await;
-    let client = Client::connect(cluster.endpoints[0]).await;
+    let client = cluster.client(0);
     assert_eq!(client.enable().await, refusal(FailedPrecondition, "root user does not exist"));
     client.user_add("root", "secret").await.unwrap();
     let words = "root user does not have root role";
@@ -45,7 +45,7 @@ async fn authentication_is_switched_on_by_a_root_and_off_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refusals_of_changes_have_etcds_words() {
     let cluster = Cluster::one().await;
-    let client = Client::connect(cluster.endpoints[0]).await;
+    let client = cluster.client(0);
     let (root, alice) = client.secure().await;
     let failed = |words| refusal::<()>(FailedPrecondition, words);
     let invalid = |words| refusal::<()>(InvalidArgument, words);
@@ -98,7 +98,7 @@ async fn refusals_of_changes_have_etcds_words() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_and_roles_are_told_to_those_they_concern() {
     let cluster = Cluster::one().await;
-    let client = Client::connect(cluster.endpoints[0]).await;
+    let client = cluster.client(0);
     let (root, alice) = client.secure().await;
     let mut auth = client.auth();
     let list = auth.user_list(root.ask(pb::AuthUserListRequest {})).await.unwrap().into_inner();
@@ -132,7 +132,7 @@ async fn users_and_roles_are_told_to_those_they_concern() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_user_without_password_signs_in_with_none() {
     let cluster = Cluster::one().await;
-    let client = Client::connect(cluster.endpoints[0]).await;
+    let client = cluster.client(0);
     let (root, _) = client.secure().await;
     let add = pb::AuthUserAddRequest {
         name: "certified".into(),

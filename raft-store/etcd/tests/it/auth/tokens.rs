@@ -1,7 +1,7 @@
 //! Tokens are valid on every member, for a limited time, and until their user changes.
 
-use crate::client::{Client, denied, refusal, told};
-use crate::cluster::{Cluster, cheap};
+use super::client::{Client, denied, refusal, told};
+use super::cluster::{Cluster, cheap};
 use futures::future::BoxFuture;
 use quorate_auth::jwt::{Algorithm, Jwt, KeyFiles};
 use quorate_etcd::TokenKind;
@@ -36,11 +36,7 @@ impl Clock for Ahead {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_token_of_one_member_is_good_on_the_others_at_once() {
     let cluster = Cluster::of(3, cheap(), Seams::system()).await;
-    let clients = [
-        Client::connect(cluster.endpoints[0]).await,
-        Client::connect(cluster.endpoints[1]).await,
-        Client::connect(cluster.endpoints[2]).await,
-    ];
+    let clients = [cluster.client(0), cluster.client(1), cluster.client(2)];
     clients[0].secure().await;
     for (at, client) in clients.iter().enumerate() {
         // No member, not even the one that issued the token, may have applied the entry before
@@ -82,7 +78,7 @@ async fn a_token_that_nobody_shows_ends_with_its_time() {
     let clock = Arc::new(Ahead { clock: SystemClock::shared(), by: Mutex::default() });
     let seams = Seams { clock: Arc::clone(&clock) as _, ..Seams::system() };
     let cluster = Cluster::of(1, options, seams).await;
-    let client = Client::connect(cluster.endpoints[0]).await;
+    let client = cluster.client(0);
     let (_, alice) = client.secure().await;
     // Only time invalidates the token here, because every use would extend its life.
     *clock.by.lock().unwrap() = 2 * ttl;
@@ -94,7 +90,7 @@ async fn a_token_that_nobody_shows_ends_with_its_time() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_token_ends_with_its_password_and_its_user() {
     let cluster = Cluster::one().await;
-    let client = Client::connect(cluster.endpoints[0]).await;
+    let client = cluster.client(0);
     client.secure().await;
     let invalid = refusal::<()>(Unauthenticated, "invalid auth token");
     let alice = client.sign_in("alice", "alice-password").await;
@@ -122,7 +118,7 @@ async fn a_signed_token_is_good_until_users_change() {
     let mut options = cheap();
     options.auth.tokens = TokenKind::Jwt(Arc::clone(&jwt));
     let cluster = Cluster::of(1, options, Seams::system()).await;
-    let client = Client::connect(cluster.endpoints[0]).await;
+    let client = cluster.client(0);
     let (root, alice) = client.secure().await;
     alice.put("a/1", "v").await.unwrap();
     assert_eq!(alice.put("b", "v").await, denied());
@@ -144,7 +140,7 @@ async fn a_signed_token_is_good_until_users_change() {
     );
     client.sign_in("alice", "alice-password").await.put("b", "v").await.unwrap();
     // A valid signature for a user that does not exist.
-    let revision = cluster.members[0].core().auth().await.unwrap().revision();
+    let revision = cluster.0[0].member.core().auth().await.unwrap().revision();
     let nobody = client.with(jwt.sign("nobody", revision, wall).unwrap());
     assert_eq!(nobody.put("b", "v").await, denied());
     let list = told(nobody.auth().user_list(nobody.ask(pb::AuthUserListRequest {})).await);

@@ -1,8 +1,8 @@
 //! Posts the same JSON to both gateways; status and values must be equal.
 
 use crate::http::post;
-use crate::own::Own;
-use crate::stock::Stock;
+use crate::support::TestServer;
+use quorate_test_support::etcd::Etcd;
 use serde_json::Value;
 
 /// Requests in order; later ones refer to the leases and keys of earlier ones.
@@ -115,10 +115,10 @@ fn mask(value: &mut Value) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn json_is_answered_as_a_stock_etcd_answers_it() {
-    let Some(stock) = Stock::start().await else { return };
-    let own = Own::start().await;
+    let Some(etcd) = Etcd::start(&[]).await else { return };
+    let own = TestServer::start().await;
     for (path, body) in POSTS {
-        let (ours, theirs) = tokio::join!(post(own.addr, path, body), post(stock.addr, path, body));
+        let (ours, theirs) = tokio::join!(post(own.addr, path, body), post(etcd.addr, path, body));
         // etcd 3.4 uses another HTTP status than later releases for a failed precondition.
         if !(ours.status == 400 && theirs.status == 412) {
             assert_eq!(ours.status, theirs.status, "{path} {body}: {ours:?} {theirs:?}");

@@ -10,14 +10,15 @@ mod gateway;
 mod mask;
 mod replay;
 
-use crate::own::Own;
-use crate::stock::Stock;
+use crate::support::{TestServer, channel};
 use ask::Asked;
 use draw::{Draw, Operation};
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_seams::Seams;
+use quorate_test_support::etcd::Etcd;
 use std::collections::VecDeque;
 use std::time::Duration;
+use tonic::transport::Channel;
 
 /// Number of operations between comparisons of hashes and watches.
 const INTERVAL: u64 = 250;
@@ -35,15 +36,15 @@ fn number(variable: &str) -> Option<u64> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn answers_are_those_of_a_stock_etcd() {
-    let Some(stock) = Stock::start().await else { return };
-    let own = Own::start().await;
-    println!("ours is at {}, theirs at {}", own.addr, stock.addr);
+    let Some(etcd) = Etcd::start(&[]).await else { return };
+    let own = TestServer::start().await;
+    println!("ours is at {}, theirs at {}", own.addr, etcd.addr);
     let asked = number("OPS");
     let seed = number("SEED").unwrap_or(1);
     let clock = Seams::system().clock;
     let end = clock.now() + LIMIT;
-    let (mut ours, mut theirs) =
-        (Asked::new(own.channel.clone()), Asked::new(stock.channel.clone()));
+    let upstream = channel(etcd.addr).await;
+    let (mut ours, mut theirs) = (Asked::new(own.channel.clone()), Asked::new(upstream.clone()));
     let mut draw = Draw::new(seed);
     let mut recent: VecDeque<Operation> = VecDeque::new();
     let mut done = 0;
@@ -53,13 +54,13 @@ async fn answers_are_those_of_a_stock_etcd() {
             recent.pop_front();
         }
         recent.push_back(operation.clone());
-        let (own_answer, stock_answer) =
+        let (own_answer, etcd_answer) =
             tokio::join!(ours.ask(operation.clone()), theirs.ask(operation));
         assert!(
-            own_answer.text == stock_answer.text,
+            own_answer.text == etcd_answer.text,
             "seed {seed}, operation {done}: after {recent:#?}\nours:   {}\ntheirs: {}",
             own_answer.text,
-            stock_answer.text
+            etcd_answer.text
         );
         draw.learn(own_answer.revision);
         done += 1;
@@ -67,11 +68,11 @@ async fn answers_are_those_of_a_stock_etcd() {
             println!("{done} operations, {} watches", draw.watches());
         }
         if done % INTERVAL == 0 {
-            same_hash(&own, &stock, seed, done).await;
-            replay::same_events(&own, &stock, &mut draw, seed, done).await;
+            same_hash(&own.channel, &upstream, seed, done).await;
+            replay::same_events(&own, &etcd, &mut draw, seed, done).await;
         }
     }
-    same_hash(&own, &stock, seed, done).await;
+    same_hash(&own.channel, &upstream, seed, done).await;
     println!(
         "{done} operations of seed {seed} were answered alike, {} watches told alike",
         draw.watches()
@@ -79,13 +80,13 @@ async fn answers_are_those_of_a_stock_etcd() {
     own.stop().await;
 }
 
-async fn hash(channel: &tonic::transport::Channel) -> (u32, i64, i64) {
+async fn hash(channel: &Channel) -> (u32, i64, i64) {
     let mut client = pb::maintenance_client::MaintenanceClient::new(channel.clone());
     let hash = client.hash_kv(pb::HashKvRequest { revision: 0 }).await.unwrap().into_inner();
     (hash.hash, hash.compact_revision, hash.header.unwrap().revision)
 }
 
-async fn same_hash(own: &Own, stock: &Stock, seed: u64, done: u64) {
-    let (ours, theirs) = tokio::join!(hash(&own.channel), hash(&stock.channel));
+async fn same_hash(ours: &Channel, theirs: &Channel, seed: u64, done: u64) {
+    let (ours, theirs) = tokio::join!(hash(ours), hash(theirs));
     assert_eq!(ours, theirs, "hash, compaction and revision: seed {seed}, {done} operations");
 }

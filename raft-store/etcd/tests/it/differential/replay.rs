@@ -2,8 +2,7 @@
 //! in whole revisions.
 
 use super::draw::Draw;
-use crate::own::{Own, PATIENCE, channel, soon};
-use crate::stock::Stock;
+use crate::support::{PATIENCE, TestServer, channel, soon};
 use bytes::Bytes;
 use futures::StreamExt;
 use pb::watch_client::WatchClient;
@@ -11,6 +10,7 @@ use pb::watch_request::RequestUnion;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::proto::mvccpb::Event;
 use quorate_seams::{SystemClock, timeout};
+use quorate_test_support::etcd::Etcd;
 use std::net::SocketAddr;
 use tokio::sync::oneshot;
 use tonic::transport::Channel;
@@ -62,11 +62,17 @@ impl Draw {
     }
 }
 
-pub(super) async fn same_events(own: &Own, stock: &Stock, draw: &mut Draw, seed: u64, done: u64) {
+pub(super) async fn same_events(
+    own: &TestServer,
+    etcd: &Etcd,
+    draw: &mut Draw,
+    seed: u64,
+    done: u64,
+) {
     for _ in 0..WATCHES {
         let watch = draw.watch();
         let (ours, theirs) =
-            tokio::join!(told(own.addr, watch.clone()), told(stock.addr, watch.clone()));
+            tokio::join!(told(own.addr, watch.clone()), told(etcd.addr, watch.clone()));
         assert_eq!(ours, theirs, "seed {seed}, {done} operations, {watch:?}");
         draw.learn(ours.created_at + 2);
     }

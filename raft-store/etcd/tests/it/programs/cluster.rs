@@ -1,8 +1,9 @@
 //! Three server processes, as an operator sees them when the leader is lost, a member is removed,
 //! or a disk is emptied or damaged.
 
-use crate::etcd::{Server, free_url};
+use super::etcd::start;
 use quorate_seams::{Random, SeededRandom, SystemClock};
+use quorate_test_support::etcd::{Etcd, free_url};
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -26,7 +27,7 @@ impl Three {
         self.root.path().join(at.to_string())
     }
 
-    fn start(&self, at: usize) -> Server {
+    fn start(&self, at: usize) -> Etcd {
         let dir = self.dir(at);
         std::fs::create_dir_all(&dir).unwrap();
         let members = self.peers.iter().enumerate().map(|(at, peer)| format!("m{at}={peer}"));
@@ -39,10 +40,10 @@ impl Three {
             ["--heartbeat-interval", "50"],
             ["--election-timeout", "500"],
         ];
-        Server::start(&dir, &self.peers[at], flags.as_flattened())
+        start(&dir, &self.peers[at], flags.as_flattened())
     }
 
-    async fn start_all(&self) -> [Server; 3] {
+    async fn start_all(&self) -> [Etcd; 3] {
         let servers = [0, 1, 2].map(|at| self.start(at));
         for server in &servers {
             until("the server is healthy", || is_healthy(server).then_some(())).await;
@@ -74,34 +75,25 @@ async fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
 }
 
 /// The response of a server to a JSON request; `None` while it does not respond.
-fn ask(server: &Server, path: &str, body: &Value) -> Option<Value> {
-    let (addr, body) = (server.client.strip_prefix("http://").unwrap(), body.to_string());
-    let mut stream = TcpStream::connect(addr).ok()?;
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    let length = body.len();
-    let request =
-        format!("POST {path} HTTP/1.0\r\nHost: {addr}\r\nContent-Length: {length}\r\n\r\n{body}");
-    stream.write_all(request.as_bytes()).ok()?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).ok()?;
-    serde_json::from_str(answer.split_once("\r\n\r\n")?.1).ok()
+fn ask(server: &Etcd, path: &str, body: &Value) -> Option<Value> {
+    server.post(path, body).ok().map(|(_, body)| body).filter(|body| !body.is_null())
 }
 
-fn is_healthy(server: &Server) -> bool {
+fn is_healthy(server: &Etcd) -> bool {
     let read = json!({ "key": "aGVhbHRo" });
     ask(server, "/v3/kv/range", &read).is_some_and(|answer| answer.get("header").is_some())
 }
 
 /// The ids of a server and of its leader.
-fn status(server: &Server) -> Option<(String, String)> {
+fn status(server: &Etcd) -> Option<(String, String)> {
     let status = ask(server, "/v3/maintenance/status", &json!({}))?;
     let text = |value: &Value| value.as_str().map(str::to_owned);
     Some((text(&status["header"]["member_id"])?, text(&status["leader"])?))
 }
 
 /// The index of the server that leads.
-async fn leader(servers: &[Server]) -> usize {
-    let leads = |server: &Server| status(server).is_some_and(|(own, leader)| own == leader);
+async fn leader(servers: &[Etcd]) -> usize {
+    let leads = |server: &Etcd| status(server).is_some_and(|(own, leader)| own == leader);
     until("one of them leads", || servers.iter().position(leads)).await
 }
 

@@ -1,62 +1,18 @@
 //! quorate-etcd: notifications to systemd, and the permissions of its files.
 
+use quorate_test_support::etcd::{Etcd, free_url};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-/// A running server, which is killed when this value is dropped.
-pub(crate) struct Server {
-    process: Child,
-    /// The URL for clients.
-    pub(crate) client: String,
-}
-
-impl Server {
-    pub(crate) fn start(root: &Path, peer: &str, flags: &[&str]) -> Self {
-        let client = free_url();
-        // With a umask that removes no permissions.
-        let program = env!("CARGO_BIN_EXE_quorate-etcd");
-        let process = Command::new("sh")
-            .args(["-c", "umask 000; exec \"$0\" \"$@\"", program])
-            .args(["--data-dir", root.join("data").to_str().unwrap()])
-            .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-            .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])
-            .args(flags)
-            .env("NOTIFY_SOCKET", root.join("notify"))
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        Self { process, client }
-    }
-
-    fn terminate(&mut self) -> ExitStatus {
-        let id = self.process.id().to_string();
-        assert!(Command::new("kill").args(["-TERM", &id]).status().unwrap().success());
-        self.process.wait().unwrap()
-    }
-
-    pub(crate) fn kill(&mut self) {
-        // It may have exited already.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-
-    /// The exit status, if it has exited.
-    pub(crate) fn ended(&mut self) -> Option<ExitStatus> {
-        self.process.try_wait().unwrap()
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        self.kill();
-    }
-}
-
-pub(crate) fn free_url() -> String {
-    format!("http://{}", quorate_seams::unused_loopback(1).unwrap()[0])
+pub(crate) fn start(root: &Path, peer: &str, flags: &[&str]) -> Etcd {
+    // With a umask that removes no permissions.
+    let mut command = Command::new("sh");
+    command.args(["-c", "umask 000; exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_quorate-etcd")]);
+    command.args(flags).env("NOTIFY_SOCKET", root.join("notify"));
+    Etcd::spawn(command, &root.join("data"), peer)
 }
 
 fn heard(socket: &UnixDatagram) -> String {
@@ -84,7 +40,7 @@ fn everything_in(dir: &Path) -> Vec<PathBuf> {
 fn systemd_is_told_and_the_data_is_private() {
     let root = tempfile::tempdir().unwrap();
     let socket = listen(root.path());
-    let mut server = Server::start(root.path(), &free_url(), &[]);
+    let mut server = start(root.path(), &free_url(), &[]);
     assert_eq!(heard(&socket), "READY=1");
     assert!(server.terminate().success());
     assert_eq!(heard(&socket), "STOPPING=1");
@@ -101,7 +57,7 @@ fn the_first_of_several_members_does_not_hold_up_who_starts_the_others() {
     let (own, nobody) = (free_url(), free_url());
     let cluster = format!("default={own},other={nobody}");
     let flags = ["--initial-cluster", &cluster, "--wait-cluster-ready-timeout", "100ms"];
-    let _server = Server::start(root.path(), &own, &flags);
+    let _server = start(root.path(), &own, &flags);
     assert_eq!(heard(&socket), "READY=1");
 }
 

@@ -1,5 +1,6 @@
 //! Requests to a server, quorate-etcd or a real etcd.
 
+use crate::support::PATIENCE;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::proto::mvccpb::KeyValue;
 use quorate_seams::{SystemClock, timeout};
@@ -8,8 +9,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tonic::Code;
 use tonic::transport::Channel;
-
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Client {

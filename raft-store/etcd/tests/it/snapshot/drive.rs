@@ -1,7 +1,7 @@
 //! Random requests: few keys, so that they interact; values that need several pages; leases,
 //! deletions and compactions.
 
-use crate::client::Client;
+use super::client::Client;
 use bytes::Bytes;
 use quorate_etcd::proto::etcdserverpb as pb;
 

@@ -1,8 +1,10 @@
 //! Invalid files: the error names the problem, and nothing is created from them.
 
-use crate::drive::drive;
-use crate::ours::{Ours, imported};
-use crate::streaming::save;
+use super::client::Client;
+use super::drive::drive;
+use super::imported;
+use super::streaming::save;
+use crate::support::TestServer;
 use quorate_bolt::Writer;
 use quorate_etcd::snapshot::{Error, SnapshotFile};
 use std::path::{Path, PathBuf};
@@ -31,8 +33,8 @@ fn crafted(root: &Path, bucket: &str, key: &[u8], value: &[u8]) -> PathBuf {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn damaged_snapshots_are_refused() {
     let root = tempfile::tempdir().unwrap();
-    let ours = Ours::start(&root.path().join("ours")).await;
-    drive(&mut ours.client().await, 7, 60).await;
+    let ours = TestServer::start_in(&root.path().join("ours")).await;
+    drive(&mut Client::connect(ours.addr).await, 7, 60).await;
     let whole = save(&ours).await;
     ours.stop().await;
     let path = root.path().join("snapshot");

@@ -1,15 +1,16 @@
 //! The snapshot stream itself, from quorate-etcd to quorate-etcd.
 
-use crate::client::assert_equal;
-use crate::drive::drive;
-use crate::ours::{Ours, imported};
+use super::client::{Client, assert_equal};
+use super::drive::drive;
+use super::imported;
+use crate::support::{TestServer, put};
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::snapshot::SnapshotFile;
 use quorate_store::Store;
 
 /// Receives a snapshot, and checks that the remaining bytes count down to zero.
-pub(crate) async fn save(ours: &Ours) -> Vec<u8> {
-    let mut client = ours.client().await;
+pub(crate) async fn save(ours: &TestServer) -> Vec<u8> {
+    let mut client = Client::connect(ours.addr).await;
     let mut stream =
         client.maintenance.snapshot(pb::SnapshotRequest {}).await.unwrap().into_inner();
     let mut file = Vec::new();
@@ -32,15 +33,15 @@ async fn ours_from_our_own_snapshot_equals_ours() {
     let root = tempfile::tempdir().unwrap();
     for seed in [8, 9] {
         let dir = root.path().join(format!("{seed}"));
-        let ours = Ours::start(&dir.join("first")).await;
-        let mut client = ours.client().await;
+        let ours = TestServer::start_in(&dir.join("first")).await;
+        let mut client = Client::connect(ours.addr).await;
         drive(&mut client, seed, 150).await;
         let file = dir.join("snapshot");
         std::fs::write(&file, save(&ours).await).unwrap();
         let copied = dir.join("second");
         imported(SnapshotFile::open(&file).unwrap(), &copied).await.unwrap();
-        let copy = Ours::start(&copied).await;
-        let mut other = copy.client().await;
+        let copy = TestServer::start_in(&copied).await;
+        let mut other = Client::connect(copy.addr).await;
         assert_equal(&mut client, &mut other).await;
         let answers = drive(&mut client, seed + 100, 60).await;
         assert_eq!(answers, drive(&mut other, seed + 100, 60).await);
@@ -53,18 +54,19 @@ async fn ours_from_our_own_snapshot_equals_ours() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reader_that_stands_still_holds_up_nothing_and_sees_one_moment() {
     let root = tempfile::tempdir().unwrap();
-    let ours = Ours::start(&root.path().join("ours")).await;
-    let mut client = ours.client().await;
-    let put = |key: String| pb::PutRequest {
-        key: key.into(),
-        value: vec![b'v'; 64 * 1024].into(),
-        ..pb::PutRequest::default()
-    };
+    let ours = TestServer::start_in(&root.path().join("ours")).await;
+    let mut client = Client::connect(ours.addr).await;
+    let put = |key: String| put(&key, vec![b'v'; 64 * 1024]);
     // More data than the flow-control windows of a connection hold.
     for number in 0..500 {
         client.kv.put(put(format!("before/{number}"))).await.unwrap();
     }
-    let still = ours.client().await.maintenance.snapshot(pb::SnapshotRequest {}).await.unwrap();
+    let still = Client::connect(ours.addr)
+        .await
+        .maintenance
+        .snapshot(pb::SnapshotRequest {})
+        .await
+        .unwrap();
     let mut still = still.into_inner();
     let mut file = still.message().await.unwrap().unwrap().blob.to_vec();
     for number in 0..50 {
@@ -79,12 +81,17 @@ async fn a_reader_that_stands_still_holds_up_nothing_and_sees_one_moment() {
     assert_eq!(status.revision.0, 501, "what came later is not in it");
 
     // A client that disconnects in the middle releases everything: the directory can be used again.
-    let gone = ours.client().await.maintenance.snapshot(pb::SnapshotRequest {}).await.unwrap();
+    let gone = Client::connect(ours.addr)
+        .await
+        .maintenance
+        .snapshot(pb::SnapshotRequest {})
+        .await
+        .unwrap();
     let mut gone = gone.into_inner();
     gone.message().await.unwrap().unwrap();
     drop(gone);
     ours.stop().await;
-    let again = Ours::start(&root.path().join("ours")).await;
+    let again = TestServer::start_in(&root.path().join("ours")).await;
     assert_eq!(again.member.status().revision.0, 551);
     again.stop().await;
 }
@@ -92,10 +99,9 @@ async fn a_reader_that_stands_still_holds_up_nothing_and_sees_one_moment() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_readers_that_stand_still_hold_up_nothing() {
     let root = tempfile::tempdir().unwrap();
-    let ours = Ours::start(&root.path().join("ours")).await;
-    let mut client = ours.client().await;
-    let value = vec![b'v'; 1024 * 1024];
-    let put = pb::PutRequest { key: "k".into(), value: value.into(), ..Default::default() };
+    let ours = TestServer::start_in(&root.path().join("ours")).await;
+    let mut client = Client::connect(ours.addr).await;
+    let put = put("k", vec![b'v'; 1024 * 1024]);
     for _ in 0..8 {
         client.kv.put(put.clone()).await.unwrap();
     }
@@ -106,7 +112,7 @@ async fn many_readers_that_stand_still_hold_up_nothing() {
         standing.push(asked.await.unwrap());
     }
     // On another connection, because the windows of this one are full.
-    let mut other = ours.client().await;
+    let mut other = Client::connect(ours.addr).await;
     let hash = other.maintenance.hash_kv(pb::HashKvRequest { revision: 0 }).await.unwrap();
     assert_eq!(hash.into_inner().header.unwrap().revision, 9);
     drop(standing);

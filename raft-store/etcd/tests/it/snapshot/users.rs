@@ -1,8 +1,9 @@
 //! Users, roles and permissions are moved, and so is the enabled flag of authentication.
 
-use crate::client::Client;
-use crate::ours::{Ours, imported};
-use crate::peer::{Login, peers};
+use super::client::Client;
+use super::imported;
+use super::upstream::{Login, Upstream};
+use crate::support::TestServer;
 use quorate_etcd::proto::authpb;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::snapshot::SnapshotFile;
@@ -30,9 +31,7 @@ async fn people(client: &mut Client) {
 }
 
 async fn put(client: &mut Client, login: Option<Login<'_>>, key: &str) -> Result<(), Code> {
-    let value = "v".into();
-    let mut request =
-        Request::new(pb::PutRequest { key: key.to_owned().into(), value, ..Default::default() });
+    let mut request = Request::new(crate::support::put(key, "v"));
     if let Some((name, password)) = login {
         let request_token =
             pb::AuthenticateRequest { name: name.into(), password: password.into() };
@@ -55,37 +54,35 @@ async fn assert_known(client: &mut Client) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_and_roles_move_into_a_real_etcd() {
-    for peer in peers("users_and_roles_move_into_a_real_etcd") {
-        let root = tempfile::tempdir().unwrap();
-        let ours = Ours::start(&root.path().join("ours")).await;
-        let mut client = ours.client().await;
-        people(&mut client).await;
-        assert_known(&mut client).await;
-        let file = root.path().join("snapshot");
-        peer.save_as(Some(ROOT), ours.addr, &file);
-        let dir = root.path().join("theirs");
-        peer.restore(&file, &dir);
-        let etcd = peer.start(&dir, &[]).await;
-        assert_known(&mut etcd.client().await).await;
-        ours.stop().await;
-    }
+    let Some(upstream) = Upstream::find() else { return };
+    let root = tempfile::tempdir().unwrap();
+    let ours = TestServer::start_in(&root.path().join("ours")).await;
+    let mut client = Client::connect(ours.addr).await;
+    people(&mut client).await;
+    assert_known(&mut client).await;
+    let file = root.path().join("snapshot");
+    upstream.save_as(Some(ROOT), ours.addr, &file);
+    let dir = root.path().join("theirs");
+    upstream.restore(&file, &dir);
+    let etcd = upstream.start(&dir, &[]).await;
+    assert_known(&mut Client::connect(etcd.addr).await).await;
+    ours.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_and_roles_move_in_from_a_real_etcd() {
-    for peer in peers("users_and_roles_move_in_from_a_real_etcd") {
-        let root = tempfile::tempdir().unwrap();
-        let etcd = peer.start(&root.path().join("theirs"), &["--bcrypt-cost", "4"]).await;
-        let mut real = etcd.client().await;
-        people(&mut real).await;
-        assert_known(&mut real).await;
-        let file = root.path().join("snapshot");
-        peer.save_as(Some(ROOT), etcd.addr, &file);
-        let dir = root.path().join("ours");
-        let told = imported(SnapshotFile::open(&file).unwrap(), &dir).await.unwrap();
-        assert_eq!((told.users, told.roles), (2, 2));
-        let ours = Ours::start(&dir).await;
-        assert_known(&mut ours.client().await).await;
-        ours.stop().await;
-    }
+    let Some(upstream) = Upstream::find() else { return };
+    let root = tempfile::tempdir().unwrap();
+    let etcd = upstream.start(&root.path().join("theirs"), &["--bcrypt-cost", "4"]).await;
+    let mut real = Client::connect(etcd.addr).await;
+    people(&mut real).await;
+    assert_known(&mut real).await;
+    let file = root.path().join("snapshot");
+    upstream.save_as(Some(ROOT), etcd.addr, &file);
+    let dir = root.path().join("ours");
+    let told = imported(SnapshotFile::open(&file).unwrap(), &dir).await.unwrap();
+    assert_eq!((told.users, told.roles), (2, 2));
+    let ours = TestServer::start_in(&dir).await;
+    assert_known(&mut Client::connect(ours.addr).await).await;
+    ours.stop().await;
 }

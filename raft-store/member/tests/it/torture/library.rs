@@ -1,6 +1,7 @@
 //! The library that makes system calls fail, compiled from `tests/faults/faults.c`.
 
 use super::plan::Plan;
+use quorate_test_support::{Need, require};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -10,17 +11,16 @@ const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/faults/faults.c
 pub(super) struct Library(PathBuf);
 
 impl Library {
-    /// Compiles it into a directory; returns the reason if that is not possible.
-    pub(super) fn build(into: &Path) -> Result<Self, String> {
+    /// Compiles it into a directory.
+    pub(super) fn build(into: &Path) -> Option<Self> {
+        let supported = cfg!(all(target_arch = "x86_64", target_os = "linux"));
+        require(Need::Platform("x86-64 Linux, to make system calls fail"), supported)?;
         let path = into.join("faults.so");
         let flags = ["-shared", "-fPIC", "-O2", "-Wall", "-Werror", "-o"];
         let cc = Command::new("cc").args(flags).arg(&path).arg(SOURCE).output();
-        let cc = cc.map_err(|error| format!("no C compiler for the faults: {error}"))?;
-        if !cfg!(all(target_arch = "x86_64", target_os = "linux")) {
-            return Err("system calls are made to fail on x86-64 Linux only".to_owned());
-        }
+        let cc = require(Need::Peer("a C compiler"), cc)?;
         assert!(cc.status.success(), "{}", String::from_utf8_lossy(&cc.stderr));
-        Ok(Self(path))
+        Some(Self(path))
     }
 
     /// Environment variables that make a process follow the plan and report to a file.
