@@ -64,6 +64,15 @@ impl Member {
     /// has every entry, otherwise from another member, for which the call waits up to 30 election
     /// timeouts.
     ///
+    /// ```no_run
+    /// # use quorate_member::{Member, MemberOptions};
+    /// # async fn run(options: MemberOptions) -> Result<(), Box<dyn std::error::Error>> {
+    /// let member = Member::start(options, quorate_seams::Seams::system()).await?;
+    /// let status = member.wait_ready(std::time::Duration::from_secs(30)).await?;
+    /// assert!(status.leader.is_some());
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// The address or the directory is in use; the directory belongs to another member, has a
     /// damaged log or was restored from an older copy; the state is damaged and cannot be rebuilt;

@@ -30,6 +30,7 @@ use std::cmp::Reverse;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
+use tracing::Instrument;
 
 /// The store of one member; implements [`Store`]. Clones share it.
 #[derive(Clone, Debug)]
@@ -104,7 +105,8 @@ impl MemberStore {
         parts: Parts,
         quota: Quota,
     ) -> BoxFuture<'static, Result<Self, quorate_raft::Error>> {
-        Box::pin(Self::assemble(options, parts, quota))
+        let span = tracing::debug_span!("member", id = %options.id);
+        Box::pin(Self::assemble(options, parts, quota).instrument(span))
     }
 
     async fn assemble(
@@ -127,15 +129,18 @@ impl MemberStore {
         let contact = Arc::new(LeaderContact::new(options.id, &options.timing, clock));
         let (known, status) =
             follow(options.id, &consensus, Arc::clone(&contact), Arc::clone(&state));
-        tasks.spawn(known);
-        tasks.spawn(drive(Arc::clone(&leases), consensus.clone()));
+        tasks.spawn(known.in_current_span());
+        tasks.spawn(drive(Arc::clone(&leases), consensus.clone()).in_current_span());
         let clock = Arc::clone(&seams.clock);
         let events = Events::new(&options, consensus.clone(), Arc::clone(&contact), &state, clock);
-        tasks.spawn(events.run());
+        tasks.spawn(events.run().in_current_span());
         let (space_recovery, maintenance) =
             (Arc::new(SpaceRecovery::new(quota.bytes)), StateMaintenance::default());
         let weak = Arc::downgrade(&state);
-        tasks.spawn(sweep::drive(weak.clone(), Arc::clone(&seams.clock), maintenance.clone()));
+        tasks.spawn(
+            sweep::drive(weak.clone(), Arc::clone(&seams.clock), maintenance.clone())
+                .in_current_span(),
+        );
         if quota.when_full == WhenFull::Recover {
             let recovery_task = SpaceRecoveryTask {
                 member: options.id,
@@ -144,7 +149,7 @@ impl MemberStore {
                 consensus: consensus.clone(),
                 clock: Arc::clone(&seams.clock),
             };
-            tasks.spawn(recovery_task.run(weak));
+            tasks.spawn(recovery_task.run(weak).in_current_span());
         }
         let version_monitor = VersionMonitor {
             member: options.id,
@@ -152,7 +157,7 @@ impl MemberStore {
             clock: Arc::clone(&seams.clock),
             every: options.timing.election_max,
         };
-        tasks.spawn(version_monitor.run(Arc::downgrade(&state)));
+        tasks.spawn(version_monitor.run(Arc::downgrade(&state)).in_current_span());
         let watches = Watches::default();
         let state = Mutex::new(Some(state));
         let raising = tokio::sync::Mutex::new(());

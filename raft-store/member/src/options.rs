@@ -38,6 +38,17 @@ impl PeerSockets {
 }
 
 /// Options of a member.
+///
+/// The first of three members that form a cluster:
+///
+/// ```
+/// use quorate_member::MemberOptions;
+/// use quorate_types::{ClusterId, MemberId};
+/// let peers = [1, 2, 3].map(|id| (MemberId(id), format!("10.0.0.{id}:2380")));
+/// let listen = "10.0.0.1:2380".parse().unwrap();
+/// let options = MemberOptions::new(ClusterId(7), MemberId(1), "/var/lib/quorate", listen);
+/// let options = options.peers(peers.into());
+/// ```
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct MemberOptions {

@@ -137,7 +137,7 @@ impl Mvcc {
         }
         // No entry reads or writes what a sweep removes, so a batch that is computed but not
         // written yet may follow it.
-        let _writer = self.writer();
+        let _writer = self.writer.lock();
         let before = self.now();
         let (meta, auth) = (before.meta.clone(), self.auth.state());
         // A sweep neither reads nor changes the latest values of keys, so it needs no cache.
@@ -154,20 +154,20 @@ impl Mvcc {
     /// The revision of the last applied change.
     #[must_use]
     pub fn revision(&self) -> Revision {
-        self.shown().meta.revision
+        self.now.read().meta.revision
     }
 
     /// The oldest revision that can be read; [`Revision::NONE`] before the first compaction.
     #[must_use]
     pub fn compacted(&self) -> Revision {
-        self.shown().meta.compacted
+        self.now.read().meta.compacted
     }
 
     /// The cluster version: the newest version whose formats all members can read. It never
     /// decreases; see [`crate::begin_version`].
     #[must_use]
     pub fn version(&self) -> u8 {
-        self.shown().meta.version
+        self.now.read().meta.version
     }
 
     /// Reads what is applied here; the caller has to take care of [`RangeRequest::consistency`].
@@ -229,7 +229,7 @@ impl Mvcc {
     /// The first revision that a watch covers, unless it is refused.
     pub(crate) fn first_watched(&self, request: &WatchRequest) -> Result<Revision, Refusal> {
         request.range.check()?;
-        let Meta { revision, compacted, .. } = self.shown().meta;
+        let Meta { revision, compacted, .. } = self.now.read().meta;
         match request.from {
             // The next revision after the one that writers have seen, even if watchers are notified
             // of that later.
@@ -458,7 +458,7 @@ impl Mvcc {
     pub fn checkpoint(&self, dir: &Path) -> Result<Applied, Error> {
         // Flushing first keeps the time short during which apply has to wait.
         self.flush()?;
-        let _writer = self.writer();
+        let _writer = self.writer.lock();
         self.db.checkpoint(dir)?;
         let applied = self.applied();
         *self.durable.lock() = applied.index;
@@ -472,7 +472,7 @@ impl Mvcc {
     /// # Errors
     /// The directory is no checkpoint of this format and cluster; the old state stays.
     pub fn install(&self, dir: &Path) -> Result<Applied, Error> {
-        let (mut newest, _writer) = (self.newest(), self.writer());
+        let (mut newest, _writer) = (self.newest(), self.writer.lock());
         let mut installed = Meta::default();
         let mut identity = db::Batch::default();
         let mut auth = AuthState::default();
@@ -509,7 +509,7 @@ impl Mvcc {
     /// # Errors
     /// The database failed.
     pub fn found(&self, cluster: ClusterId, applied: Applied) -> Result<(), Error> {
-        let _writer = self.writer();
+        let _writer = self.writer.lock();
         let meta = Meta { applied, ..self.now().meta.clone() };
         let index = meta.applied.index;
         self.db.write(&founding(&meta, cluster))?;
@@ -532,7 +532,7 @@ impl Mvcc {
 
     /// Sets the metadata of a state whose changes were not written by applying entries.
     pub(crate) fn begin_at(&self, meta: Meta) -> Result<(), Error> {
-        let (mut newest, _writer) = (self.newest(), self.writer());
+        let (mut newest, _writer) = (self.newest(), self.writer.lock());
         *newest = Newest::default();
         let mut batch = db::Batch::default();
         let (key, value) = meta.encode();
@@ -552,17 +552,8 @@ impl Mvcc {
         &*self.db
     }
 
-    fn writer(&self) -> MutexGuard<'_, ()> {
-        self.writer.lock()
-    }
-
     fn now(&self) -> Arc<Now> {
-        Arc::clone(&self.shown())
-    }
-
-    /// What readers see, for a short look under the lock.
-    fn shown(&self) -> RwLockReadGuard<'_, Arc<Now>> {
-        self.now.read()
+        Arc::clone(&self.now.read())
     }
 
     /// Publishes what was written to readers; the state now stands at `meta`.

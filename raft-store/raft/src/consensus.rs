@@ -48,6 +48,7 @@ use quorate_seams::{Seams, TaskSet, spawn_detached};
 use quorate_types::{LogIndex, MemberId, Term};
 use std::sync::Arc;
 use tokio::sync::watch;
+use tracing::Instrument;
 
 /// What a member's consensus is built on.
 #[derive(Debug)]
@@ -148,17 +149,18 @@ impl Consensus {
             addresses,
             lone.clone(),
         );
-        tasks.spawn(observe);
+        tasks.spawn(observe.in_current_span());
         let (proposals, drive) = Proposals::new(raft.clone(), Arc::clone(&clock));
-        tasks.spawn(drive);
-        tasks.spawn(retention::drive(
+        tasks.spawn(drive.in_current_span());
+        let purge = retention::drive(
             raft.clone(),
             log,
             Arc::clone(&clock),
             made_durable,
             options.keep_entries,
             options.retention,
-        ));
+        );
+        tasks.spawn(purge.in_current_span());
         let node = Arc::new(RaftNode { options, raft, clock, transport });
         let linearizer = Arc::new(Linearizer::new(Arc::clone(&node), acks, applied));
         let leader = LeaderClient::new(Arc::clone(&node), leadership.clone());
@@ -275,7 +277,7 @@ fn start_read_indexes(
         let (leader, linearizer) = (leader.clone(), linearizer.upgrade());
         async move { Some(read_index(&leader, &*linearizer?).await) }
     });
-    tasks.spawn(drive);
+    tasks.spawn(drive.in_current_span());
     queue
 }
 
@@ -290,7 +292,7 @@ fn start_confirmations(
         let linearizer = linearizer.upgrade();
         async move { Some(Ok(linearizer?.confirm().await)) }
     });
-    tasks.spawn(drive);
+    tasks.spawn(drive.in_current_span());
     queue
 }
 
@@ -304,7 +306,11 @@ fn start_members(
     let members = Members::new(Arc::clone(node), Arc::clone(incarnation), Arc::clone(linearizer));
     let members = Arc::new(members);
     let (clock, every) = (&node.clock, node.options.timing.election_min);
-    tasks.spawn(keep_incarnations(Arc::downgrade(&members), Arc::clone(clock), every));
-    tasks.spawn(finish_changes(Arc::downgrade(&members), Arc::clone(clock), every));
+    tasks.spawn(
+        keep_incarnations(Arc::downgrade(&members), Arc::clone(clock), every).in_current_span(),
+    );
+    tasks.spawn(
+        finish_changes(Arc::downgrade(&members), Arc::clone(clock), every).in_current_span(),
+    );
     members
 }

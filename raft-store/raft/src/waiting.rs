@@ -28,12 +28,12 @@ impl Waiting {
 
     /// The deadline of the first caller that is still waiting; `None` if none is.
     pub(crate) fn deadline(&self) -> Option<Monotonic> {
-        self.lock().front().map(|first| first.deadline)
+        self.proposers.lock().front().map(|first| first.deadline)
     }
 
     /// Answers the first waiting caller with a timeout, if this was its deadline.
     pub(crate) fn expire(&self, deadline: Monotonic) {
-        let late = self.lock().pop_front_if(|first| first.deadline <= deadline);
+        let late = self.proposers.lock().pop_front_if(|first| first.deadline <= deadline);
         if let Some(proposer) = late {
             proposer.answer(Attempt::Unknown("timed out waiting for the outcome".to_owned()));
         }
@@ -41,7 +41,7 @@ impl Waiting {
 
     /// Answers all callers that are still waiting with the outcome of the entry.
     pub(crate) fn answer(&self, attempt: Attempt<Answer>) {
-        let proposers = std::mem::take(&mut *self.lock());
+        let proposers = std::mem::take(&mut *self.proposers.lock());
         // Deadlines pass in order, so the callers that have timed out were the first ones.
         let gone = self.count - proposers.len();
         if self.count == 1 {
@@ -62,10 +62,6 @@ impl Waiting {
             }
             shared => share(proposers, &shared),
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, VecDeque<Proposer>> {
-        self.proposers.lock()
     }
 }
 

@@ -72,49 +72,45 @@ impl Net {
         Arc::new(Self { control, random, clock, state: Mutex::default() })
     }
 
-    fn lock(&self) -> MutexGuard<'_, NetworkState> {
-        self.state.lock()
-    }
-
     /// Connects a member to the network.
     pub(crate) fn connect(&self, member: MemberId, addr: String, inbound: Arc<dyn Inbound>) {
-        self.lock().up.insert(member, (addr, inbound));
+        self.state.lock().up.insert(member, (addr, inbound));
     }
 
     /// Disconnects a member. The caller must drop the result on the member's host.
     pub(crate) fn disconnect(&self, member: MemberId) -> Option<Arc<dyn Inbound>> {
-        self.lock().up.remove(&member).map(|(_, inbound)| inbound)
+        self.state.lock().up.remove(&member).map(|(_, inbound)| inbound)
     }
 
     pub(crate) fn set_faults(&self, network_faults: NetworkFaults) {
-        self.lock().network_faults = network_faults;
+        self.state.lock().network_faults = network_faults;
     }
 
     /// Cuts or restores a link in one direction.
     pub(crate) fn set_cut(&self, from: MemberId, to: MemberId, cut: bool) {
-        self.lock().links.entry((from, to)).or_default().cut = cut;
+        self.state.lock().links.entry((from, to)).or_default().cut = cut;
     }
 
     /// Ends all faults of the network.
     pub(crate) fn heal(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.links.clear();
         state.network_faults = NetworkFaults::default();
     }
 
     fn inbound(&self, to: &Peer) -> Option<Arc<dyn Inbound>> {
-        let state = self.lock();
+        let state = self.state.lock();
         let (_, inbound) = state.up.get(&to.id).filter(|(addr, _)| *addr == to.addr)?;
         Some(Arc::clone(inbound))
     }
 
     fn is_cut(&self, from: MemberId, to: MemberId) -> bool {
-        self.lock().links.get(&(from, to)).is_some_and(|link| link.cut)
+        self.state.lock().links.get(&(from, to)).is_some_and(|link| link.cut)
     }
 
     /// The delay of a message.
     fn delay(&self) -> Duration {
-        let (min, max) = self.lock().network_faults.delay;
+        let (min, max) = self.state.lock().network_faults.delay;
         let spread = u64::try_from((max.saturating_sub(min)).as_nanos()).unwrap_or(0);
         min + Duration::from_nanos(self.random.below(spread + 1))
     }
@@ -125,7 +121,7 @@ impl Net {
 
     /// Delivers a message after a delay; false if it is lost.
     pub(crate) async fn carry(&self, from: MemberId, to: MemberId) -> bool {
-        if self.is_cut(from, to) || self.chance(self.lock().network_faults.loss) {
+        if self.is_cut(from, to) || self.chance(self.state.lock().network_faults.loss) {
             return false;
         }
         self.clock.sleep(self.delay()).await;

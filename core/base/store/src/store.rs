@@ -42,6 +42,15 @@ impl Status {
 pub trait Store: Send + Sync + std::fmt::Debug + 'static {
     /// Reads a range.
     ///
+    /// ```
+    /// use quorate_store::{RangeRequest, Store, Txn};
+    /// # futures::executor::block_on(async {
+    /// # let store = quorate_store::MemoryStore::new(quorate_seams::ManualClock::new());
+    /// store.txn(Txn::put("/jobs/a", "1")).await?;
+    /// assert_eq!(store.range(RangeRequest::prefix("/jobs/")).await?.kvs[0].key, "/jobs/a");
+    /// # Ok::<(), quorate_store::Error>(()) }).unwrap();
+    /// ```
+    ///
     /// # Errors
     /// [`Error::Compacted`], [`Error::FutureRevision`], or the store is not available.
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error>;
@@ -60,6 +69,16 @@ pub trait Store: Send + Sync + std::fmt::Debug + 'static {
 
     /// Runs a transaction.
     ///
+    /// ```
+    /// use quorate_store::{Compare, Store, Txn};
+    /// # futures::executor::block_on(async {
+    /// # let store = quorate_store::MemoryStore::new(quorate_seams::ManualClock::new());
+    /// let create = || Txn::put("owner", "me").when(Compare::absent("owner"));
+    /// assert!(store.txn(create()).await?.succeeded);
+    /// assert!(!store.txn(create()).await?.succeeded);
+    /// # Ok::<(), quorate_store::Error>(()) }).unwrap();
+    /// ```
+    ///
     /// # Errors
     /// See [`Error::certainty`] for whether the transaction may have been applied.
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error>;
@@ -73,6 +92,17 @@ pub trait Store: Send + Sync + std::fmt::Debug + 'static {
     async fn compact(&self, revision: Revision) -> Result<(), Error>;
 
     /// Watches a range from what this handle's member has applied.
+    ///
+    /// ```
+    /// use futures::StreamExt;
+    /// use quorate_store::{KeyRange, Store, Txn, WatchRequest};
+    /// # futures::executor::block_on(async {
+    /// # let store = quorate_store::MemoryStore::new(quorate_seams::ManualClock::new());
+    /// let revision = store.txn(Txn::put("greeting", "hello")).await?.revision;
+    /// let mut watch = store.watch(WatchRequest::new(KeyRange::all()).from(revision)).await?;
+    /// assert_eq!(watch.next().await.unwrap()?.events[0].kv.value, "hello");
+    /// # Ok::<(), quorate_store::Error>(()) }).unwrap();
+    /// ```
     ///
     /// # Errors
     /// The store is not available; [`Error::Compacted`] comes as the first item of the stream.

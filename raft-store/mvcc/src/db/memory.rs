@@ -46,7 +46,7 @@ impl MemoryDb {
 
     /// Simulates a crash: loses everything written since the last flush, checkpoint or replacement.
     pub fn crash(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.now = state.flushed.clone();
     }
 
@@ -54,18 +54,14 @@ impl MemoryDb {
     /// checkpoint or replacement. This database stays as it is.
     #[must_use]
     pub fn survivor(&self) -> Self {
-        let flushed = self.lock().flushed.clone();
+        let flushed = self.state.lock().flushed.clone();
         Self { state: Mutex::new(State { now: flushed.clone(), flushed }) }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
     }
 }
 
 impl StateDb for MemoryDb {
     fn write(&self, batch: &Batch) -> Result<(), Error> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         for (family, key, value) in batch.iter() {
             let key = (family, Bytes::copy_from_slice(key));
             match value {
@@ -79,18 +75,18 @@ impl StateDb for MemoryDb {
     }
 
     fn view(&self) -> SharedView {
-        Arc::new(MapView(self.lock().now.clone()))
+        Arc::new(MapView(self.state.lock().now.clone()))
     }
 
     fn flush(&self) -> Result<(), Error> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.flushed = state.now.clone();
         Ok(())
     }
 
     fn checkpoint(&self, dir: &Path) -> Result<(), Error> {
         self.flush()?;
-        let map = self.lock().now.clone();
+        let map = self.state.lock().now.clone();
         std::fs::create_dir(dir).map_err(Error::io("create the checkpoint directory", dir))?;
         let path = dir.join(FILE);
         std::fs::write(&path, encode(&map)).map_err(Error::io("write the checkpoint", &path))
@@ -110,14 +106,14 @@ impl StateDb for MemoryDb {
         })?;
         accept(&MapView(map.clone()))?;
         std::fs::remove_dir_all(dir).map_err(Error::io("remove the consumed checkpoint", dir))?;
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.now = map.clone();
         state.flushed = map;
         Ok(())
     }
 
     fn size(&self) -> Result<u64, Error> {
-        let map = self.lock().now.clone();
+        let map = self.state.lock().now.clone();
         let bytes: usize = map.iter().map(|((_, key), value)| key.len() + value.len()).sum();
         Ok(u64::try_from(bytes).unwrap_or(u64::MAX))
     }

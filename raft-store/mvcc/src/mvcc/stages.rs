@@ -156,7 +156,7 @@ impl Mvcc {
         prepared: Prepared,
     ) -> Result<(Vec<Option<Outcome>>, Announcement), Error> {
         let Prepared { ahead, auth, outcomes, leases, outdated, announcement } = prepared;
-        let _writer = self.writer();
+        let _writer = self.writer.lock();
         let now = self.now();
         invariants::check_order(ahead.after, &now.meta)?;
         self.auth.publish(auth);

@@ -46,7 +46,7 @@ impl Ring {
     pub(crate) fn publish(&self, revisions: Vec<(Revision, Vec<Event>)>) {
         let Some((last, _)) = revisions.last() else { return };
         let mut wakers = Vec::new();
-        let mut recent = self.lock();
+        let mut recent = self.recent.lock();
         if recent.watchers.count() == 0 {
             drop(recent);
             return self.pass_over(*last);
@@ -70,7 +70,7 @@ impl Ring {
     /// Publishes the revisions up to `last` without their changes, because there were no watchers.
     /// A watcher that has joined since then reads the history.
     pub(crate) fn pass_over(&self, last: Revision) {
-        let mut recent = self.lock();
+        let mut recent = self.recent.lock();
         let published = recent.last;
         let before = recent.forget(last);
         let wakers = recent.watchers.continued(published, last);
@@ -82,7 +82,7 @@ impl Ring {
     /// Restarts at the revision of a state that replaces this one. If the new state is older,
     /// watchers end with an error; otherwise they continue from its history.
     pub(crate) fn replace(&self, last: Revision) {
-        let mut recent = self.lock();
+        let mut recent = self.recent.lock();
         let before = recent.last;
         let mut watchers = std::mem::take(&mut recent.watchers);
         let wakers =
@@ -95,7 +95,7 @@ impl Ring {
     /// Ends all watchers.
     pub(crate) fn close(&self) {
         let wakers = {
-            let mut recent = self.lock();
+            let mut recent = self.recent.lock();
             recent.closed = true;
             recent.watchers.broken()
         };
@@ -104,12 +104,12 @@ impl Ring {
 
     /// Number of open watches.
     pub(crate) fn watchers(&self) -> usize {
-        self.lock().watchers.count()
+        self.recent.lock().watchers.count()
     }
 
     /// The error with which a watcher ends.
     fn end(&self) -> Refusal {
-        let closed = self.lock().closed;
+        let closed = self.recent.lock().closed;
         Refusal::unavailable(if closed {
             "the member has stopped"
         } else {
@@ -120,7 +120,7 @@ impl Ring {
     /// Adds a watcher that starts at the revision `from`, or at the next one for
     /// [`Revision::NONE`].
     pub(crate) fn join(self: &Arc<Self>, interest: KeyRange, from: Revision) -> Place {
-        let mut recent = self.lock();
+        let mut recent = self.recent.lock();
         let last = recent.last;
         let next = if from == Revision::NONE { last.next() } else { from };
         let watcher = recent.watchers.join(&interest, next, last);
@@ -130,12 +130,12 @@ impl Ring {
 
     /// Adds a set of watchers that are woken together.
     pub(crate) fn join_set(self: &Arc<Self>) -> SetPlace {
-        SetPlace { ring: Arc::clone(self), set: self.lock().watchers.open_set() }
+        SetPlace { ring: Arc::clone(self), set: self.recent.lock().watchers.open_set() }
     }
 
     /// At most `most` revisions from `next` on; `None` if the ring starts after `next`.
     pub(crate) fn since(&self, next: Revision, most: usize) -> Option<Pulled> {
-        let recent = self.lock();
+        let recent = self.recent.lock();
         let first = recent
             .revisions
             .front()
@@ -147,10 +147,6 @@ impl Ring {
         let revisions: Vec<_> = taken.map(|(published, _)| published.clone()).collect();
         let complete = revisions.last().map_or(recent.last, |last| last.revision);
         Some(Pulled { revisions, complete })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Recent> {
-        self.recent.lock()
     }
 }
 
@@ -176,7 +172,7 @@ impl Place {
         let due = poll_fn(|cx| {
             // The previous waker is dropped only after the lock is released.
             let mut waker = Some(cx.waker().clone());
-            self.ring.lock().watchers.poll(self.watcher, self.next, &mut waker)
+            self.ring.recent.lock().watchers.poll(self.watcher, self.next, &mut waker)
         });
         due.await.ok_or_else(|| self.ring.end())
     }
@@ -189,7 +185,7 @@ impl Place {
 
     /// The revision up to which the watcher has received everything that concerns it.
     pub(crate) fn delivered(&self) -> Revision {
-        let recent = self.ring.lock();
+        let recent = self.ring.recent.lock();
         let delivered = recent.watchers.delivered(self.watcher, self.next, recent.last);
         // What it has read from the history may not have been published yet.
         delivered.max(self.looked)
@@ -198,7 +194,7 @@ impl Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let waker = self.ring.lock().watchers.leave(self.watcher, &self.interest);
+        let waker = self.ring.recent.lock().watchers.leave(self.watcher, &self.interest);
         drop(waker);
     }
 }
@@ -213,7 +209,7 @@ pub(crate) struct SetPlace {
 impl SetPlace {
     /// Adds a watcher that needs everything from `next` on; returns its id.
     pub(crate) fn join(&self, interest: &KeyRange, next: Revision) -> u64 {
-        let mut recent = self.ring.lock();
+        let mut recent = self.ring.recent.lock();
         let last = recent.last;
         recent.watchers.join_set(self.set, interest, next, last)
     }
@@ -221,17 +217,17 @@ impl SetPlace {
     /// Removes a watcher.
     pub(crate) fn leave(&self, watcher: u64, interest: &KeyRange) {
         // A watcher of a set has no waker of its own.
-        self.ring.lock().watchers.leave(watcher, interest);
+        self.ring.recent.lock().watchers.leave(watcher, interest);
     }
 
     /// Records that one of several watches behind a watcher has ended.
     pub(crate) fn remove_watch(&self, watcher: u64) {
-        self.ring.lock().watchers.remove_watch(watcher);
+        self.ring.recent.lock().watchers.remove_watch(watcher);
     }
 
     /// Moves the watches behind a watcher to another one; see [`Watchers::merge`].
     pub(crate) fn merge(&self, watcher: u64, interest: &KeyRange, into: u64) {
-        self.ring.lock().watchers.merge(watcher, interest, into);
+        self.ring.recent.lock().watchers.merge(watcher, interest, into);
     }
 
     /// Waits until something is due for some of the watchers, and takes them over.
@@ -239,7 +235,7 @@ impl SetPlace {
         poll_fn(|cx| {
             // The previous waker is dropped only after the lock is released.
             let mut waker = Some(cx.waker().clone());
-            let due_watchers = self.ring.lock().watchers.take_due(self.set, &mut waker);
+            let due_watchers = self.ring.recent.lock().watchers.take_due(self.set, &mut waker);
             if due_watchers.is_empty() { Poll::Pending } else { Poll::Ready(due_watchers) }
         })
         .await
@@ -248,7 +244,7 @@ impl SetPlace {
     /// Takes over the watchers for which something is due now. If there are none, every watcher
     /// that has read what was due before has received everything up to the returned revision.
     pub(crate) fn due_now(&self) -> (Vec<DueWatcher>, Revision) {
-        let mut recent = self.ring.lock();
+        let mut recent = self.ring.recent.lock();
         let due_watchers = recent.watchers.take_due(self.set, &mut None);
         (due_watchers, recent.last)
     }
@@ -261,7 +257,7 @@ impl SetPlace {
 
 impl Drop for SetPlace {
     fn drop(&mut self) {
-        let waker = self.ring.lock().watchers.close_set(self.set);
+        let waker = self.ring.recent.lock().watchers.close_set(self.set);
         drop(waker);
     }
 }

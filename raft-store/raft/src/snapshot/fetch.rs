@@ -58,14 +58,10 @@ struct Transfer {
 impl Fetches {
     /// Ends all transfers.
     pub(crate) async fn stop(&self) {
-        let transfers = std::mem::take(&mut *self.lock());
+        let transfers = std::mem::take(&mut *self.0.lock());
         for transfer in transfers.into_values() {
             transfer.reader.stop().await;
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Transfer>> {
-        self.0.lock()
     }
 }
 
@@ -88,7 +84,7 @@ impl Consensus {
         let FetchRequest { member, incarnation, begin } = wire::decode_fetch(body)?;
         let caller = self.caller(member, incarnation).map_err(io::Error::other)?;
         let ended = || io::Error::other("the transfer has ended");
-        let before = self.inner.fetches.lock().remove(&member);
+        let before = self.inner.fetches.0.lock().remove(&member);
         let mut transfer = match begin {
             Some(index) => {
                 drop(before);
@@ -102,7 +98,7 @@ impl Consensus {
             None => before.ok_or_else(ended)?,
         };
         let frame = transfer.frames.recv().await.ok_or_else(ended)?;
-        self.inner.fetches.lock().insert(member, transfer);
+        self.inner.fetches.0.lock().insert(member, transfer);
         Ok(frame)
     }
 

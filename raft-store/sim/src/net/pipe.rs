@@ -84,7 +84,7 @@ impl<T> Sender<T> {
     }
 
     fn push(&mut self, item: Item<T>) -> bool {
-        let lost = self.net.chance(self.net.lock().network_faults.loss);
+        let lost = self.net.chance(self.net.state.lock().network_faults.loss);
         let extra = if lost { RETRANSMIT } else { Duration::ZERO };
         self.last = self.last.max(self.net.clock.now() + self.net.delay() + extra);
         self.queue.send((self.last, item)).is_ok()
@@ -104,7 +104,7 @@ impl<T> Receiver<T> {
             }
             clock.sleep(TRY_AGAIN).await;
         }
-        if self.net.chance(self.net.lock().network_faults.reset / self.traffic.rarer()) {
+        if self.net.chance(self.net.state.lock().network_faults.reset / self.traffic.rarer()) {
             self.queue.close();
             return Received::Broken;
         }

@@ -60,7 +60,7 @@ impl SimTransport {
     }
 
     fn duplicate(&self, to: &Peer, method: Method, body: &Bytes, inbound: &Arc<dyn Inbound>) {
-        let often = self.net.lock().network_faults.duplicate;
+        let often = self.net.state.lock().network_faults.duplicate;
         if !bears_duplicates(method) || !self.net.chance(often) {
             return;
         }

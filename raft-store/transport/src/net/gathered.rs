@@ -76,11 +76,7 @@ impl<S: AsyncWrite + Unpin> Gathered<S> {
 
     /// Sends the buffered bytes.
     pub(super) fn poll_send(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.lock().poll_send(cx)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Shared<S>> {
-        self.0.lock()
+        self.0.lock().poll_send(cx)
     }
 }
 
@@ -90,7 +86,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Gathered<S> {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.lock().socket).poll_read(cx, buf)
+        Pin::new(&mut self.0.lock().socket).poll_read(cx, buf)
     }
 }
 
@@ -108,7 +104,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Gathered<S> {
         cx: &mut Context<'_>,
         pieces: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let mut shared = self.lock();
+        let mut shared = self.0.lock();
         if shared.out.len() >= MOST {
             ready!(shared.poll_send(cx))?;
         }
@@ -125,7 +121,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Gathered<S> {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let mut shared = self.lock();
+        let mut shared = self.0.lock();
         ready!(shared.poll_send(cx))?;
         Pin::new(&mut shared.socket).poll_shutdown(cx)
     }
