@@ -8,9 +8,9 @@ use crate::format::{HEADER, META, fnv1a};
 use crate::{Bucket, Database, Error, Item, Source};
 
 /// Most items that a walk visits: even a small file may refer to one tree many times.
-const MOST_ITEMS: usize = 20_000;
+const MAX_ITEMS: usize = 20_000;
 /// Buckets inside buckets that a walk follows.
-const MOST_NESTED: usize = 5;
+const MAX_NESTING: usize = 5;
 
 /// Reads the file as it is, and again with valid checksums in its meta pages, which a fuzzer could
 /// hardly guess.
@@ -30,7 +30,7 @@ pub fn file(data: &[u8]) {
 pub fn walk(data: &[u8]) -> Result<usize, Error> {
     let database = Database::open(data)?;
     let mut items = 0;
-    let nested = visit(&database, &database.root(), MOST_NESTED, &mut items);
+    let nested = visit(&database, &database.root(), MAX_NESTING, &mut items);
     nested.map(|()| items)
 }
 
@@ -42,7 +42,7 @@ fn visit<S: Source>(
 ) -> Result<(), Error> {
     let mut scan = database.scan(bucket)?;
     let mut last = Vec::new();
-    while *items < MOST_ITEMS
+    while *items < MAX_ITEMS
         && let Some(item) = scan.next_item()?
     {
         *items += 1;
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn files_and_their_like_break_no_promise() {
+    fn the_file_fuzz_target_passes_on_mutated_seeds() {
         feed("bolt", 2000, &[], file);
     }
 
@@ -140,7 +140,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
         #[test]
-        fn what_is_written_is_read(buckets in buckets(), bits in 9u32..=13) {
+        fn written_files_read_back(buckets in buckets(), bits in 9u32..=13) {
             let bytes = written(1 << bits, &buckets);
             let database = crate::Database::open(&bytes[..]).unwrap();
             let mut read = BTreeMap::new();
@@ -159,7 +159,7 @@ mod tests {
         }
 
         #[test]
-        fn changed_files_break_no_promise(
+        fn mutated_files_keep_the_invariants(
             changes in vec((any::<prop::sample::Index>(), any::<u8>()), 1..12),
             from in any::<prop::sample::Index>(),
             to in any::<prop::sample::Index>(),

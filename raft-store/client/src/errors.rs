@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_are_known_by_etcds_words() {
+    fn errors_are_recognized_by_etcds_messages() {
         assert_eq!(
             refused(Code::NotFound, "etcdserver: requested lease not found"),
             Refusal::LeaseNotFound

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_hold_below_the_root_what_they_held() {
+    fn ranges_keep_their_keys_under_the_prefix() {
         let space = Keyspace::new("/a/");
         let keys: Vec<Bytes> = ["\0", "a", "b", "b\0", "zz"]
             .iter()
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn only_keys_below_the_root_are_the_stores() {
+    fn only_keys_under_the_prefix_belong_to_the_store() {
         let space = Keyspace::new("/a/");
         assert_eq!(space.strip(&space.key(b"k")), Some("k".into()));
         assert_eq!(space.strip(b"/a/meta/leader"), None);

@@ -22,7 +22,7 @@ use std::time::Duration;
 const RENEWALS: u32 = 3;
 
 /// Longest single wait of a leader: timers stand still while the machine sleeps.
-const NAP: Duration = Duration::from_millis(500);
+const MAX_SLEEP: Duration = Duration::from_millis(500);
 
 /// The handle that holds the key.
 struct Holder {
@@ -156,7 +156,7 @@ impl Inner {
     async fn rest_until(&self, boot_time: Monotonic) {
         let clock = &self.options.clock;
         while clock.boot_time() < boot_time {
-            clock.sleep(NAP.min(boot_time - clock.boot_time())).await;
+            clock.sleep(MAX_SLEEP.min(boot_time - clock.boot_time())).await;
         }
     }
 

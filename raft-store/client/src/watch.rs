@@ -35,7 +35,7 @@ pub(crate) async fn open(inner: Arc<Inner>, request: WatchRequest) -> Result<Wat
     let bell = request.bell.as_ref().map(quorate_store::ProgressBell::listen);
     let (from, stream, begun) = begin(&inner, &request).await?;
     let reached = from.prev();
-    let follow = Follow {
+    let follow = ActiveWatch {
         inner,
         request,
         stream,
@@ -45,7 +45,7 @@ pub(crate) async fn open(inner: Arc<Inner>, request: WatchRequest) -> Result<Wat
         ready: VecDeque::new(),
         over: false,
     };
-    Ok(unfold(follow.begun(&begun), Follow::next).boxed())
+    Ok(unfold(follow.begun(&begun), ActiveWatch::next).boxed())
 }
 
 /// Returns the first revision that the watch covers, the watch, and its first response.
@@ -97,7 +97,7 @@ fn wire(inner: &Inner, request: &WatchRequest, from: Revision) -> (Vec<u8>, etcd
 }
 
 /// A running watch.
-struct Follow {
+struct ActiveWatch {
     inner: Arc<Inner>,
     request: WatchRequest,
     stream: etcd::WatchStream,
@@ -113,7 +113,7 @@ struct Follow {
 
 type Item = Result<WatchBatch, Error>;
 
-impl Follow {
+impl ActiveWatch {
     /// The first response may already end the watch.
     fn begun(mut self, first: &etcd::WatchResponse) -> Self {
         self.take(first);

@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_told_with_all_its_urls_and_as_what_it_was_added() {
+    fn a_member_is_listed_with_all_its_urls_and_its_added_role() {
         let mut joining = member(1, Role::Learner, "");
         joining.joining = true;
         joining.addr = "http://a:1,https://b:2".to_owned();
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_are_etcds() {
+    fn membership_errors_match_etcd() {
         let id = MemberId(1);
         for (error, code, text) in [
             (MembershipError::NotFound { id }, Code::NotFound, "etcdserver: member not found"),

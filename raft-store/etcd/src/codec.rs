@@ -9,9 +9,9 @@ use tonic::codec::BufferSettings;
 use tonic_prost::ProstCodec;
 
 /// Initial size of a buffer; most messages fit.
-const SMALL: usize = 512;
+const BUFFER_BYTES: usize = 512;
 /// Number of buffered bytes after which they are sent.
-const GATHERED: usize = 32 * 1024;
+const FLUSH_BYTES: usize = 32 * 1024;
 
 /// The codec of all services in this crate.
 #[derive(Clone, Copy, Debug)]
@@ -34,10 +34,10 @@ where
     type Decoder = <ProstCodec<T, U> as tonic::codec::Codec>::Decoder;
 
     fn encoder(&mut self) -> Self::Encoder {
-        ProstCodec::<T, U>::raw_encoder(BufferSettings::new(SMALL, GATHERED))
+        ProstCodec::<T, U>::raw_encoder(BufferSettings::new(BUFFER_BYTES, FLUSH_BYTES))
     }
 
     fn decoder(&mut self) -> Self::Decoder {
-        ProstCodec::<T, U>::raw_decoder(BufferSettings::new(SMALL, GATHERED))
+        ProstCodec::<T, U>::raw_decoder(BufferSettings::new(BUFFER_BYTES, FLUSH_BYTES))
     }
 }

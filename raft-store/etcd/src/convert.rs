@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_target_alone_sorts_ascending_and_strange_numbers_are_refused() {
+    fn a_sort_target_defaults_to_ascending_and_unknown_values_are_refused() {
         assert_eq!(sort(0, 0).unwrap(), None);
         assert_eq!(sort(1, 0).unwrap(), None);
         let by_value = Sort { target: SortTarget::Value, descending: false };

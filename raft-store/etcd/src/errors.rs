@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refusals_have_etcds_codes_and_words() {
+    fn errors_have_etcds_codes_and_messages() {
         use Code::{FailedPrecondition, InvalidArgument, PermissionDenied, Unauthenticated};
         for (refusal, code, text) in [
             (AuthError::RootUserMissing, FailedPrecondition, "root user does not exist"),
@@ -129,7 +129,7 @@ mod tests {
     use quorate_types::{LeaseId, Revision};
 
     #[test]
-    fn clients_are_told_in_words_they_know() {
+    fn errors_use_messages_that_clients_recognize() {
         let compacted = Error::Compacted { requested: Revision(1), compacted: Revision(2) };
         let future = Error::FutureRevision { requested: Revision(3), current: Revision(2) };
         for (error, code, text) in [

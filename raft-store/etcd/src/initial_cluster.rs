@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_comes_again_has_another_url() {
+    fn a_repeated_name_adds_a_peer_url() {
         let text = "a=http://h:1,b=http://h:2,a=http://h:3/";
         let cluster = InitialCluster::parse(text, "t").unwrap();
         assert_eq!(cluster.members.len(), 2);
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_member_is_refused() {
+    fn malformed_members_are_refused() {
         for text in
             ["", "a", "a=", "=http://h:1", "a=h:1", "a=http://h", "a=http://h:1,b=http://h:1"]
         {

@@ -17,7 +17,7 @@ use std::time::Duration;
 use tonic::{Request, Response, Status, Streaming};
 
 /// Most renewals of one stream that wait for the leader; further ones wait in the connection.
-const RENEWALS_AT_ONCE: usize = 64;
+const MAX_CONCURRENT_RENEWALS: usize = 64;
 
 #[derive(Debug)]
 pub(crate) struct LeaseService(pub(crate) Context);
@@ -113,7 +113,7 @@ impl Lease for LeaseService {
         // Renewals that have to wait; later ones are answered after them.
         let mut waiting = FuturesOrdered::new();
         let answers = stream::poll_fn(move |cx| {
-            while waiting.len() < RENEWALS_AT_ONCE
+            while waiting.len() < MAX_CONCURRENT_RENEWALS
                 && let Poll::Ready(Some(request)) = requests.poll_next_unpin(cx)
             {
                 if waiting.is_empty()

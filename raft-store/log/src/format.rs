@@ -106,7 +106,7 @@ mod group;
 mod segment;
 
 pub(crate) use encode::{Encoded, FrameLocation, encode_group, encoded_len, verify_entry};
-pub(crate) use frame::{Carried, Frame, FrameAt, parse_frames};
+pub(crate) use frame::{CarriedState, Frame, FrameAt, parse_frames};
 pub(crate) use group::{GROUP_HEADER, GroupHeader, GroupKind};
 pub(crate) use segment::{HeaderFault, SEGMENT_HEADER, SegmentHeader, VERSION};
 

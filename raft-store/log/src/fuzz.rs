@@ -84,7 +84,7 @@ mod tests {
     use quorate_test_support::fuzz::feed;
 
     #[test]
-    fn frames_and_their_like_break_no_promise() {
+    fn the_frame_fuzz_target_passes_on_mutated_seeds() {
         feed("frames", 20_000, &[], frames);
     }
 
@@ -92,7 +92,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 2000, ..ProptestConfig::default() })]
 
         #[test]
-        fn short_frames_of_every_kind_break_no_promise(data in vec(0u8..40, 0..120)) {
+        fn short_frames_of_every_kind_keep_the_invariants(data in vec(0u8..40, 0..120)) {
             frames(&data);
         }
     }

@@ -9,7 +9,7 @@ mod scan;
 mod window;
 
 use crate::error::{DiskError, Error};
-use crate::format::{Carried, Frame, SEGMENT_HEADER};
+use crate::format::{CarriedState, Frame, SEGMENT_HEADER};
 use crate::segments::{LogDirectory, Segment, Segments, Tail, sequence_of};
 use crate::view::LogView;
 use quorate_seams::DiskFile;
@@ -24,7 +24,7 @@ use window::Window;
 #[derive(Debug)]
 pub(crate) struct Recovered {
     pub(crate) segments: Segments,
-    pub(crate) carried: Carried,
+    pub(crate) carried: CarriedState,
     pub(crate) view: LogView,
     pub(crate) files: BTreeMap<u64, Arc<dyn DiskFile>>,
     pub(crate) incarnation: u64,
@@ -48,7 +48,7 @@ fn create(directory: LogDirectory, names: &[String]) -> Result<Recovered, Error>
     if let Some(parent) = directory.path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
         directory.disk.sync_dir(parent).map_err(DiskError::of("syncing directory", parent))?;
     }
-    let carried = Carried { openings: 1, ..Carried::default() };
+    let carried = CarriedState { openings: 1, ..CarriedState::default() };
     let view = LogView::new(None, 0, VecDeque::new(), directory.options.cache_bytes);
     let incarnation = directory.options.birth;
     let segments = Segments::create(directory, &carried)?;

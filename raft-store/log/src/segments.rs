@@ -5,8 +5,8 @@
 
 use crate::error::DiskError;
 use crate::format::{
-    Carried, Encoded, Frame, FrameLocation, GroupHeader, GroupKind, SEGMENT_HEADER, SegmentHeader,
-    encode_group,
+    CarriedState, Encoded, Frame, FrameLocation, GroupHeader, GroupKind, SEGMENT_HEADER,
+    SegmentHeader, encode_group,
 };
 use crate::types::{Identity, Options, Stats};
 use quorate_seams::disk::Open;
@@ -25,7 +25,7 @@ const GROUP_BYTES: u64 = 8 << 20;
 ///
 /// The file system has reserved that room, but has to record each part durably when it is first
 /// written. A sync that only overwrites is faster and its duration varies less.
-const AHEAD: u64 = 256 << 10;
+const PREWRITE_BYTES: u64 = 256 << 10;
 static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
 
 /// Position of the next group.
@@ -103,7 +103,10 @@ pub(crate) fn sequence_of(name: &str, suffix: &str) -> Option<u64> {
 
 impl Segments {
     /// The segments of an empty directory; the first is durable on return.
-    pub(crate) fn create(directory: LogDirectory, carried: &Carried) -> Result<Self, DiskError> {
+    pub(crate) fn create(
+        directory: LogDirectory,
+        carried: &CarriedState,
+    ) -> Result<Self, DiskError> {
         let (mut list, mut stats) = (VecDeque::new(), Stats::default());
         let tail = Tail { number: 1, ..Tail::default() };
         let mut spares = Vec::new();
@@ -146,7 +149,7 @@ impl Segments {
     pub(crate) fn write(
         &mut self,
         frames: &[Frame],
-        carried: &Carried,
+        carried: &CarriedState,
     ) -> Result<Vec<FrameLocation>, DiskError> {
         let mut group = self.encode(frames);
         if self.tail.offset + group.length + SEAL_ROOM > self.capacity() {
@@ -221,7 +224,7 @@ impl Segments {
         self.directory.sync_dir()
     }
 
-    fn rotate(&mut self, carried: &Carried, room: u64) -> Result<(), DiskError> {
+    fn rotate(&mut self, carried: &CarriedState, room: u64) -> Result<(), DiskError> {
         let Self { directory, spares, stats, .. } = self;
         let started = start(directory, spares, self.tail, carried, room, stats)?;
         self.write_header(GroupKind::Seal)?;
@@ -236,7 +239,11 @@ impl Segments {
 
     /// Number of zeros to write after a group that ends at `end`.
     fn ahead(&self, end: u64) -> u64 {
-        if end <= self.written { 0 } else { AHEAD.min(self.capacity().saturating_sub(end)) }
+        if end <= self.written {
+            0
+        } else {
+            PREWRITE_BYTES.min(self.capacity().saturating_sub(end))
+        }
     }
 
     fn encode(&self, frames: &[Frame]) -> Encoded {
@@ -311,7 +318,7 @@ fn start(
     directory: &LogDirectory,
     spares: &mut Vec<PathBuf>,
     tail: Tail,
-    carried: &Carried,
+    carried: &CarriedState,
     room: u64,
     stats: &mut Stats,
 ) -> Result<StartedSegment, DiskError> {

@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lies_beyond_a_number_of_bytes_is_counted_from_the_end() {
+    fn a_byte_limit_is_counted_from_the_end_of_the_log() {
         let place = |length| FrameLocation { segment: 1, offset: 0, length, previous: 0 };
         let slot = |length| Slot { term: Term(1), at: SlotState::Stored(place(length)) };
         let view = LogView::new(None, 5, [100, 10, 20, 30].map(slot).into(), 0);
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn the_place_of_a_truncated_entry_is_not_given_to_the_one_that_replaced_it() {
+    fn a_replacing_entry_does_not_get_the_truncated_ones_location() {
         let mut view = LogView::new(None, 0, VecDeque::new(), 0);
         let old = view.append([entry(1, "old")].iter()).unwrap();
         view.truncate_after(None);

@@ -8,7 +8,7 @@
 //! callbacks run in the order of the calls, and only while the writer's lock is held.
 
 use crate::error::{DiskError, Error};
-use crate::format::{Carried, Frame, FrameLocation};
+use crate::format::{CarriedState, Frame, FrameLocation};
 use crate::segments::Segments;
 use crate::shared_log::{QueuedCall, SharedLog};
 use quorate_seams::sync::Mutex;
@@ -21,12 +21,12 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 /// Callers write by themselves only if the last group took less time than this.
-const QUICK: Duration = Duration::from_millis(2);
+const INLINE_WRITE_LIMIT: Duration = Duration::from_millis(2);
 
 pub(crate) struct Writer {
     shared: Arc<SharedLog>,
     segments: Segments,
-    carried: Carried,
+    carried: CarriedState,
     /// How long writing and syncing the last group took.
     took: Duration,
 }
@@ -39,7 +39,7 @@ pub(crate) struct SharedWriter {
 }
 
 impl SharedWriter {
-    pub(crate) fn new(shared: Arc<SharedLog>, segments: Segments, carried: Carried) -> Self {
+    pub(crate) fn new(shared: Arc<SharedLog>, segments: Segments, carried: CarriedState) -> Self {
         let took = Duration::ZERO;
         let writer = Writer { shared: Arc::clone(&shared), segments, carried, took };
         Self { shared, writer: Arc::new(Mutex::new(writer)) }
@@ -60,7 +60,7 @@ impl SharedWriter {
     /// Locks the writer if no write is in progress and the disk is fast.
     pub(crate) fn idle(&self) -> Option<MutexGuard<'_, Writer>> {
         let writer = self.writer.try_lock()?;
-        (writer.took < QUICK && self.shared.is_idle()).then_some(writer)
+        (writer.took < INLINE_WRITE_LIMIT && self.shared.is_idle()).then_some(writer)
     }
 }
 

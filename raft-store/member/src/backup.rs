@@ -139,8 +139,9 @@ pub async fn restore_with<T: Send + 'static>(
             let failed = |source| Error::Load { path: data_dir.clone(), source };
             let empty = state.load().map_err(|error| failed(error.into()))?;
             let loaded = load(empty).map_err(failed)?;
-            let founded = quorate_raft::found(state, as_member.cluster, &as_member.members);
-            Ok((loaded, founded.map_err(Error::io(dir.state()))?))
+            let restored =
+                quorate_raft::bootstrap_state(state, as_member.cluster, &as_member.members);
+            Ok((loaded, restored.map_err(Error::io(dir.state()))?))
         })
     })
     .await

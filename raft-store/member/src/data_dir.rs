@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_earlier_release_let_others_read_is_closed_when_it_is_opened() {
+    fn opening_restricts_the_permissions_of_an_earlier_release() {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("data");
         drop(open(&path, CLUSTER, MEMBER).unwrap());
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_is_gone_is_missed_without_a_state() {
+    fn a_missing_log_is_detected_without_a_state() {
         let root = tempfile::tempdir().unwrap();
         let disk = SimDisk::new();
         start(&disk, root.path()).unwrap();
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_is_recorded_once_after_what_earlier_releases_read() {
+    fn the_log_marker_is_appended_once_and_backward_compatibly() {
         let root = tempfile::tempdir().unwrap();
         let (disk, file) = (SimDisk::new(), root.path().join("identity"));
         let open = || DataDir::open(&disk.shared(), root.path(), CLUSTER, MEMBER, true).unwrap();

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 /// Leadership, members and alarms at one moment.
 #[derive(Clone, Debug, Default)]
-struct Situation {
+struct ClusterState {
     leadership: Leadership,
     members: BTreeMap<MemberId, ClusterMember>,
     alarms: BTreeSet<Alarm>,
@@ -52,7 +52,7 @@ pub(crate) struct Events {
     state: Weak<Mvcc>,
     clock: SharedClock,
     /// A member that is silent for longer counts as not responding.
-    patience: Duration,
+    election_timeout: Duration,
 }
 
 impl Events {
@@ -63,14 +63,14 @@ impl Events {
         state: &Arc<Mvcc>,
         clock: SharedClock,
     ) -> Self {
-        let (member, patience) = (options.id, options.timing.election_max);
-        Self { member, consensus, contact, state: Arc::downgrade(state), clock, patience }
+        let (member, election_timeout) = (options.id, options.timing.election_max);
+        Self { member, consensus, contact, state: Arc::downgrade(state), clock, election_timeout }
     }
 
     /// Logs changes for the life of a member.
     pub(crate) async fn run(self) {
         let mut leadership = self.consensus.leadership();
-        let mut before = Situation::default();
+        let mut before = ClusterState::default();
         let mut leads_since = None;
         loop {
             let view = leadership.borrow_and_update().clone();
@@ -81,23 +81,26 @@ impl Events {
             let Some(now) = self.look(view, since) else { return };
             changes(self.member, &before, &now).into_iter().for_each(write);
             before = now;
-            if let Some(Err(_)) = timeout(&*self.clock, self.patience, leadership.changed()).await {
+            if let Some(Err(_)) =
+                timeout(&*self.clock, self.election_timeout, leadership.changed()).await
+            {
                 return;
             }
         }
     }
 
-    fn look(&self, leadership: Leadership, leads_since: Option<Monotonic>) -> Option<Situation> {
+    fn look(&self, leadership: Leadership, leads_since: Option<Monotonic>) -> Option<ClusterState> {
         let alarms = self.state.upgrade()?.alarms().into_iter().collect();
         let members = self.consensus.members().into_iter().map(|member| (member.id, member));
         let mut silent = BTreeSet::new();
         // A leader that was just elected has not heard from the others yet.
-        if leads_since.is_some_and(|since| self.clock.now() - since > self.patience) {
-            let quiet = |silence: Option<Duration>| silence.is_none_or(|time| time > self.patience);
+        if leads_since.is_some_and(|since| self.clock.now() - since > self.election_timeout) {
+            let quiet =
+                |silence: Option<Duration>| silence.is_none_or(|time| time > self.election_timeout);
             let followers = self.consensus.followers().into_iter();
             silent = followers.filter(|it| quiet(it.silent)).map(|it| it.id).collect();
         }
-        Some(Situation { leadership, members: members.collect(), alarms, silent })
+        Some(ClusterState { leadership, members: members.collect(), alarms, silent })
     }
 }
 
@@ -110,7 +113,7 @@ fn write(line: Line) {
 }
 
 /// The log lines for what has changed.
-fn changes(own: MemberId, before: &Situation, now: &Situation) -> Vec<Line> {
+fn changes(own: MemberId, before: &ClusterState, now: &ClusterState) -> Vec<Line> {
     let mut lines = Vec::new();
     lines.extend(of_leader(own, before, now));
     // The first observation is the initial state, not a change.
@@ -135,7 +138,7 @@ fn changes(own: MemberId, before: &Situation, now: &Situation) -> Vec<Line> {
     lines
 }
 
-fn of_leader(own: MemberId, before: &Situation, all: &Situation) -> Option<Line> {
+fn of_leader(own: MemberId, before: &ClusterState, all: &ClusterState) -> Option<Line> {
     let (before, now) = (&before.leadership, &all.leadership);
     if let (None, Some(reason)) = (&before.failed, &now.failed) {
         return Some(Line::Error(format!(
@@ -166,7 +169,7 @@ fn of_leader(own: MemberId, before: &Situation, all: &Situation) -> Option<Line>
     }
 }
 
-fn of_members(before: &Situation, now: &Situation, lines: &mut Vec<Line>) {
+fn of_members(before: &ClusterState, now: &ClusterState, lines: &mut Vec<Line>) {
     for (id, member) in &now.members {
         let (id, addr, name) = (Hex(*id), &member.addr, now.named(*id));
         let text = match before.members.get(&member.id) {
@@ -184,7 +187,7 @@ fn of_members(before: &Situation, now: &Situation, lines: &mut Vec<Line>) {
     }
 }
 
-fn of_peers(before: &Situation, now: &Situation, lines: &mut Vec<Line>) {
+fn of_peers(before: &ClusterState, now: &ClusterState, lines: &mut Vec<Line>) {
     for id in now.silent.difference(&before.silent) {
         let text =
             format!("peer {} became inactive: it does not respond{}", Hex(*id), now.named(*id));
@@ -204,7 +207,7 @@ fn of_peers(before: &Situation, now: &Situation, lines: &mut Vec<Line>) {
     }
 }
 
-impl Situation {
+impl ClusterState {
     fn label(&self, id: MemberId) -> String {
         self.members.get(&id).map_or_else(|| Hex(id).to_string(), ClusterMember::label)
     }
@@ -230,18 +233,18 @@ mod tests {
 
     const OWN: MemberId = MemberId(0xa);
 
-    fn three() -> Situation {
+    fn three() -> ClusterState {
         let voter = |id| (MemberId(id), ClusterMember::new(MemberId(id), "m", Role::Voter));
-        Situation { members: [0xa, 0xb, 0xc].map(voter).into(), ..Situation::default() }
+        ClusterState { members: [0xa, 0xb, 0xc].map(voter).into(), ..ClusterState::default() }
     }
 
-    fn led(leader: Option<u64>, term: u64) -> Situation {
+    fn led(leader: Option<u64>, term: u64) -> ClusterState {
         let leader = leader.map(MemberId);
         let leadership = Leadership { term: Term(term), leader, ..Leadership::default() };
-        Situation { leadership, ..three() }
+        ClusterState { leadership, ..three() }
     }
 
-    fn told(before: &Situation, now: &Situation) -> String {
+    fn told(before: &ClusterState, now: &ClusterState) -> String {
         let text = |line| match line {
             Line::Info(text) => format!("I {text}"),
             Line::Warning(text) => format!("W {text}"),
@@ -251,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn leaders_come_and_go_in_etcds_words() {
+    fn leader_changes_are_logged_with_etcds_messages() {
         let (none, b, c) = (led(None, 2), led(Some(0xb), 2), led(Some(0xc), 3));
         assert_eq!(told(&none, &b), "I raft.node: a elected leader b at term 2");
         assert_eq!(told(&b, &b), "");
@@ -262,13 +265,13 @@ mod tests {
     }
 
     #[test]
-    fn members_come_change_and_go() {
+    fn membership_changes_are_logged() {
         let three = three();
         let mut four = three.clone();
         let learner = ClusterMember::new(MemberId(0xd), "d:1", Role::Learner);
         four.members.insert(learner.id, learner.clone());
         assert_eq!(
-            told(&Situation::default(), &four),
+            told(&ClusterState::default(), &four),
             "",
             "what is there at the start is no change"
         );
@@ -283,8 +286,8 @@ mod tests {
     }
 
     #[test]
-    fn silence_is_told_and_what_it_costs() {
-        let without = |ids: &[u64]| Situation {
+    fn unreachable_members_and_their_effect_on_quorum_are_logged() {
+        let without = |ids: &[u64]| ClusterState {
             silent: ids.iter().map(|id| MemberId(*id)).collect(),
             ..led(Some(0xa), 2)
         };
@@ -303,7 +306,7 @@ mod tests {
         for (member, name) in all.members.values_mut().zip(["north", "east", "west"]) {
             member.name = name.to_owned();
         }
-        let mut without = Situation { silent: [MemberId(0xb)].into(), ..all.clone() };
+        let mut without = ClusterState { silent: [MemberId(0xb)].into(), ..all.clone() };
         assert_eq!(
             told(&all, &without),
             "W peer b became inactive: it does not respond (b is east)"
@@ -314,9 +317,9 @@ mod tests {
     }
 
     #[test]
-    fn alarms_are_told() {
+    fn alarms_are_logged() {
         let alarm = Alarm { member: OWN, kind: AlarmKind::NoSpace };
-        let full = Situation { alarms: [alarm].into(), ..three() };
+        let full = ClusterState { alarms: [alarm].into(), ..three() };
         assert_eq!(told(&three(), &full), "W alarm NOSPACE raised by member a");
         assert_eq!(told(&full, &three()), "I alarm NOSPACE of member a disarmed");
     }

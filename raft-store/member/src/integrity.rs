@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn hashes_survive_the_way_there_and_back() {
+    fn hashes_round_trip() {
         let there = hash(u32::MAX, 4);
         assert_eq!(decode(&encode(&there), Revision(9)), Ok(there));
         assert!(decode(&Bytes::from_static(&[1; 23]), Revision(9)).is_err());

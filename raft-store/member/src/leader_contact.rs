@@ -14,14 +14,14 @@ use tokio::sync::watch;
 
 /// Election timeouts without a message after which a leader counts as lost: after a single one it
 /// may just be busy.
-const MISSED: u32 = 2;
+const LOST_AFTER_TIMEOUTS: u32 = 2;
 
 /// Tracks when a member last heard from its leader.
 #[derive(Debug)]
 pub(crate) struct LeaderContact {
     own: MemberId,
     clock: SharedClock,
-    patience: Duration,
+    lost_after: Duration,
     heard: Mutex<Monotonic>,
     /// The term whose leader has been silent for too long.
     lost: watch::Sender<Option<Term>>,
@@ -29,8 +29,9 @@ pub(crate) struct LeaderContact {
 
 impl LeaderContact {
     pub(crate) fn new(own: MemberId, timing: &Timing, clock: SharedClock) -> Self {
-        let (patience, heard) = (MISSED * timing.election_max, Mutex::new(clock.now()));
-        Self { own, clock, patience, heard, lost: watch::Sender::new(None) }
+        let (lost_after, heard) =
+            (LOST_AFTER_TIMEOUTS * timing.election_max, Mutex::new(clock.now()));
+        Self { own, clock, lost_after, heard, lost: watch::Sender::new(None) }
     }
 
     /// Records a message from the leader.
@@ -57,10 +58,10 @@ impl LeaderContact {
         }
         loop {
             let heard = *self.heard.lock();
-            if self.clock.now() - heard >= self.patience {
+            if self.clock.now() - heard >= self.lost_after {
                 break;
             }
-            self.clock.sleep_until(heard + self.patience).await;
+            self.clock.sleep_until(heard + self.lost_after).await;
         }
         self.lost.send_replace(Some(known.term));
     }

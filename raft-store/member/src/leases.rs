@@ -23,11 +23,11 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// Most leases that one log entry revokes.
-const REVOKE_AT_ONCE: usize = 10_000;
+const REVOKE_BATCH: usize = 10_000;
 /// Most leases that one log entry checkpoints.
-const CHECKPOINT_AT_ONCE: usize = 1000;
+const CHECKPOINT_BATCH: usize = 1000;
 /// Longest time between two looks at leadership and deadlines.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The leases of one member; active only while it leads.
 #[derive(Debug)]
@@ -38,7 +38,7 @@ pub(crate) struct Leases {
     member: MemberId,
     /// Time that a new leader adds to every lease.
     extend: Duration,
-    leading: Mutex<Option<Leading>>,
+    leading: Mutex<Option<LeaderState>>,
     /// Held from the moment that checkpoints are computed until they are applied, so that the
     /// checkpoints of one lease reach the log in the right order.
     checkpointing: tokio::sync::Mutex<()>,
@@ -46,7 +46,7 @@ pub(crate) struct Leases {
 
 /// State of one term of leadership.
 #[derive(Debug)]
-struct Leading {
+struct LeaderState {
     term: Term,
     keeper: LeaseKeeper,
     changes: LeaseChanges,
@@ -54,7 +54,7 @@ struct Leading {
     waiting: BTreeSet<LeaseId>,
 }
 
-impl Leading {
+impl LeaderState {
     /// Applies the grants and revocations since the last call.
     fn catch_up(&mut self, state: &Mvcc, now: Monotonic) -> Result<(), quorate_mvcc::Error> {
         while let Some(update) = self.changes.try_next() {
@@ -180,7 +180,7 @@ impl Leases {
         let _one = self.checkpointing.lock().await;
         let waiting = self.with_leading(term, |leading| std::mem::take(&mut leading.waiting));
         let waiting: Vec<LeaseId> = waiting.unwrap_or_default().into_iter().collect();
-        for ids in waiting.chunks(CHECKPOINT_AT_ONCE) {
+        for ids in waiting.chunks(CHECKPOINT_BATCH) {
             let remaining = ids.iter().map(|id| (*id, 0)).collect();
             self.record(consensus, remaining, term).await?;
             self.with_leading(term, |leading| {
@@ -234,7 +234,7 @@ impl Leases {
             let known = leading.catch_up(&state, now);
             known.map(|()| leading.keeper.hand_over(now)).unwrap_or_default()
         });
-        for remaining in left.unwrap_or_default().chunks(CHECKPOINT_AT_ONCE) {
+        for remaining in left.unwrap_or_default().chunks(CHECKPOINT_BATCH) {
             if let Err(reason) = self.record(consensus, remaining.to_vec(), term).await {
                 tracing::info!(
                     %reason,
@@ -251,7 +251,7 @@ impl Leases {
         loop {
             let now = self.clock.now();
             let due = self.with_leading(term, |leading| {
-                leading.keeper.due_checkpoints(now, CHECKPOINT_AT_ONCE)
+                leading.keeper.due_checkpoints(now, CHECKPOINT_BATCH)
             });
             let due = due.filter(|due| !due.is_empty());
             let Some(due) = due else { return };
@@ -263,7 +263,7 @@ impl Leases {
         }
     }
 
-    fn with_leading<T>(&self, term: Term, step: impl FnOnce(&mut Leading) -> T) -> Option<T> {
+    fn with_leading<T>(&self, term: Term, step: impl FnOnce(&mut LeaderState) -> T) -> Option<T> {
         let mut leading = self.leading.lock();
         leading.as_mut().filter(|leading| leading.term == term).map(step)
     }
@@ -298,7 +298,8 @@ impl Leases {
         let changes = state.lease_changes();
         let mut keeper = LeaseKeeper::new();
         keeper.promote(state.leases()?, self.now(), self.extend);
-        *self.leading.lock() = Some(Leading { term, keeper, changes, waiting: BTreeSet::new() });
+        *self.leading.lock() =
+            Some(LeaderState { term, keeper, changes, waiting: BTreeSet::new() });
         Ok(())
     }
 
@@ -316,7 +317,7 @@ impl Leases {
     /// The expired leases, and when to look again.
     fn due(&self) -> Result<(Vec<LeaseId>, Monotonic), quorate_mvcc::Error> {
         let now = self.now();
-        let latest = now + LOOK_AGAIN;
+        let latest = now + POLL_INTERVAL;
         let mut leading = self.leading.lock();
         let (Some(leading), Some(state)) = (leading.as_mut(), self.state.upgrade()) else {
             return Ok((Vec::new(), latest));
@@ -333,7 +334,7 @@ impl Leases {
         let mut leadership = consensus.leadership();
         loop {
             let (expired, next) = self.due()?;
-            for ids in expired.chunks(REVOKE_AT_ONCE) {
+            for ids in expired.chunks(REVOKE_BATCH) {
                 self.revoke(consensus, ids.to_vec(), term).await;
             }
             self.checkpoint(consensus, term).await;
@@ -390,7 +391,7 @@ pub(crate) async fn drive(leases: Arc<Leases>, consensus: Consensus) {
         }
         tokio::select! {
             biased;
-            () = leases.clock.sleep(LOOK_AGAIN) => {}
+            () = leases.clock.sleep(POLL_INTERVAL) => {}
             changed = leadership.changed() => {
                 if changed.is_err() {
                     return;

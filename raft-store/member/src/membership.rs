@@ -6,7 +6,7 @@ use quorate_types::MemberId;
 use std::time::Duration;
 
 /// Pause between two requests for promotion.
-const PAUSE: Duration = Duration::from_millis(200);
+const PROMOTE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// All members after a change, or why nothing changed.
 type Changed = Result<Vec<ClusterMember>, MembershipError>;
@@ -68,7 +68,7 @@ impl MemberStore {
                 Some(own) if own.role == Role::Learner && own.joining => {}
                 // This member has just started and has not received the membership yet.
                 None => {
-                    clock.sleep(PAUSE).await;
+                    clock.sleep(PROMOTE_INTERVAL).await;
                     continue;
                 }
                 Some(_) => return,
@@ -80,7 +80,7 @@ impl MemberStore {
                 }
                 Err(error) => {
                     tracing::debug!(%error, "this member is not a voter yet");
-                    clock.sleep(PAUSE).await;
+                    clock.sleep(PROMOTE_INTERVAL).await;
                 }
             }
         }

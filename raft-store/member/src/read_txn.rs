@@ -79,7 +79,7 @@ mod tests {
     use quorate_types::Term;
 
     #[test]
-    fn only_what_reads_is_answered_without_the_log() {
+    fn only_read_only_transactions_bypass_the_log() {
         let read = || Op::Range(RangeRequest::key("k"));
         let stale = || Op::Range(RangeRequest::key("k").serializable());
         let nested = |op| Op::Txn(Txn::ops([op]));

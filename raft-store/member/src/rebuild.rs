@@ -15,7 +15,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 
 /// The directory next to the state that holds the files of a damaged one.
-const ASIDE: &str = "damaged-state";
+const DAMAGED_STATE_DIR: &str = "damaged-state";
 
 /// A state that is ready to be replaced.
 #[derive(Debug)]
@@ -59,7 +59,7 @@ pub(crate) async fn replacement(
 impl Replacement {
     /// Takes the old state out of the way. Blocks.
     pub(crate) fn clear(&self, state: &Path) -> Result<(), Error> {
-        let aside = state.with_file_name(ASIDE);
+        let aside = state.with_file_name(DAMAGED_STATE_DIR);
         if !state.exists() {
             return Ok(());
         }

@@ -8,7 +8,7 @@ use quorate_types::limits::{MAX_REQUEST_BYTES, MAX_TXN_OPS};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Half of the largest message between members.
-const MOST: usize = 32 * 1024 * 1024;
+const MAX_BYTES: usize = 32 * 1024 * 1024;
 
 /// Size limit for a request in bytes.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ impl MemberStore {
     /// [`MAX_REQUEST_BYTES`] and is never lowered. Other members need no such setting, but all must
     /// run a version that has this method: an older one refuses entries that the others apply.
     pub fn set_max_request_bytes(&self, bytes: usize) {
-        self.inner.request_limit.0.fetch_max(bytes.min(MOST), Ordering::Relaxed);
+        self.inner.request_limit.0.fetch_max(bytes.min(MAX_BYTES), Ordering::Relaxed);
     }
 }
 

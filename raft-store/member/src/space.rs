@@ -7,7 +7,7 @@
 //! instead.
 
 use crate::member_store::{Inner, MemberStore};
-use crate::space_recovery::NOTE;
+use crate::space_recovery::COMPACTION_KEY;
 use crate::store::unexpected;
 use crate::sweep::STEP;
 use quorate_mvcc::{Alarm, AlarmKind, Command, Operations, Reply};
@@ -97,7 +97,7 @@ impl Inner {
     pub(crate) async fn pass_deletions(&self, last: Revision) -> Result<Revision, Error> {
         let alarms = self.state()?.alarms();
         let set = |raise| alarms.iter().map(move |alarm| Command::Alarm { raise, alarm: *alarm });
-        let note = [Txn::put(NOTE, ""), Txn::delete(NOTE)].map(Command::Txn);
+        let note = [Txn::put(COMPACTION_KEY, ""), Txn::delete(COMPACTION_KEY)].map(Command::Txn);
         // In one entry, so that nobody else can write meanwhile.
         let commands = set(false).chain(note).chain(set(true)).collect();
         let proposed = self.propose(&Command::Batch(commands));

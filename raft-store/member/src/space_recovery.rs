@@ -27,18 +27,18 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
 /// Interval between size checks if no writer requests one.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// After this time, any outdated data in a full state is worth freeing.
-const TRY_AGAIN: Duration = Duration::from_secs(300);
+const RETRY_INTERVAL: Duration = Duration::from_secs(300);
 /// Bytes by which a transaction may make existing keys grow in a full state.
-const SMALL: u64 = 4096;
+const MAX_GROWTH_BYTES: u64 = 4096;
 /// Changes visited in one step of a sweep; an apply waits for at most one step.
 const SWEEP_STEP: usize = 256;
 /// Most rounds in a row, in case writers keep outdating what they wrote.
-const ROUNDS: u32 = 3;
+const MAX_ROUNDS: u32 = 3;
 /// Key that a full store writes before it compacts. A compaction keeps what the last revision
 /// deleted, so freeing that takes one more revision.
-pub(crate) const NOTE: &str = "/quorate/compacted";
+pub(crate) const COMPACTION_KEY: &str = "/quorate/compacted";
 
 /// Shared by the writers and the task that makes room.
 #[derive(Debug)]
@@ -86,14 +86,14 @@ impl SpaceRecovery {
         if size < self.quota {
             return outdated >= self.quota / 16;
         }
-        let again = since.is_none_or(|since| since >= TRY_AGAIN);
+        let again = since.is_none_or(|since| since >= RETRY_INTERVAL);
         outdated >= self.quota / 128 || outdated > 0 && again
     }
 }
 
 /// Whether a full state accepts a transaction with this growth.
 fn is_small(growth: Growth) -> bool {
-    growth.net() == 0 || growth.new_keys == 0 && growth.net() <= SMALL
+    growth.net() == 0 || growth.new_keys == 0 && growth.net() <= MAX_GROWTH_BYTES
 }
 
 impl Inner {
@@ -163,7 +163,8 @@ impl SpaceRecoveryTask {
     pub(crate) async fn run(self, state: Weak<Mvcc>) {
         let mut last = None;
         loop {
-            let _ = timeout(&*self.clock, LOOK_AGAIN, self.space_recovery.wanted.notified()).await;
+            let _ =
+                timeout(&*self.clock, POLL_INTERVAL, self.space_recovery.wanted.notified()).await;
             let Some(state) = state.upgrade() else { return };
             if let Err(error) = self.look(&state, &mut last).await {
                 tracing::warn!(%error, "cannot free space now; trying again later");
@@ -173,7 +174,7 @@ impl SpaceRecoveryTask {
     }
 
     async fn look(&self, state: &Arc<Mvcc>, last: &mut Option<Monotonic>) -> Result<(), Error> {
-        for _ in 0..ROUNDS {
+        for _ in 0..MAX_ROUNDS {
             let size = state.size()?;
             let since = last.map(|last| self.clock.now() - last);
             let tight = size >= self.space_recovery.quota / 4 * 3;
@@ -217,7 +218,7 @@ impl SpaceRecoveryTask {
     /// Writes a revision after everything that was deleted.
     async fn note(&self, state: &Mvcc) -> Result<Revision, Error> {
         disarm_all(&self.consensus, state).await?;
-        match propose(&self.consensus, &Command::Txn(Txn::put(NOTE, ""))).await? {
+        match propose(&self.consensus, &Command::Txn(Txn::put(COMPACTION_KEY, ""))).await? {
             Reply::Txn(response) => Ok(response.revision),
             other => Err(crate::store::unexpected(&other)),
         }
@@ -231,7 +232,7 @@ impl SpaceRecoveryTask {
                 self.clock.sleep(Duration::from_millis(5)).await;
             }
         };
-        let in_time = timeout(&*self.clock, LOOK_AGAIN, applied).await;
+        let in_time = timeout(&*self.clock, POLL_INTERVAL, applied).await;
         in_time.ok_or_else(|| Error::unavailable("this member lags behind in applying the log"))
     }
 }
@@ -241,11 +242,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_state_takes_what_shrinks_it_and_small_changes() {
+    fn a_full_state_accepts_deletions_and_small_changes() {
         let growth = |new_keys, added, removed| Growth { new_keys, added, removed };
         assert!(is_small(growth(0, 1000, 1000)), "a heartbeat");
-        assert!(is_small(growth(0, 1000 + SMALL, 1000)), "a status");
-        assert!(!is_small(growth(0, 1001 + SMALL, 1000)));
+        assert!(is_small(growth(0, 1000 + MAX_GROWTH_BYTES, 1000)), "a status");
+        assert!(!is_small(growth(0, 1001 + MAX_GROWTH_BYTES, 1000)));
         assert!(is_small(growth(1, 1000, 1000)), "another key in place of what goes");
         assert!(!is_small(growth(1, 10, 0)));
     }
@@ -262,7 +263,7 @@ mod tests {
     #[test]
     fn space_is_freed_when_there_is_something_to_gain() {
         let space_recovery = SpaceRecovery::new(1280);
-        let (soon, later) = (Some(Duration::from_secs(1)), Some(TRY_AGAIN));
+        let (soon, later) = (Some(Duration::from_secs(1)), Some(RETRY_INTERVAL));
         assert!(
             space_recovery.is_worthwhile(1000, None, None),
             "nobody knows what was there at the start"

@@ -12,12 +12,12 @@ use std::time::Duration;
 /// Changes visited in one step: about a millisecond.
 pub(crate) const STEP: usize = 256;
 /// Time between steps, for other work on the state.
-const PAUSE: Duration = Duration::from_millis(2);
+const STEP_INTERVAL: Duration = Duration::from_millis(2);
 /// Interval between checks for a new compaction.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time after the start during which space from earlier compactions is not freed: freeing it
 /// rewrites the state, just when clients read everything for the first time.
-const SETTLING: Duration = Duration::from_secs(60);
+const STARTUP_DELAY: Duration = Duration::from_secs(60);
 
 /// Runs for the life of a member.
 pub(crate) async fn drive(state: Weak<Mvcc>, clock: SharedClock, maintenance: StateMaintenance) {
@@ -28,10 +28,10 @@ pub(crate) async fn drive(state: Weak<Mvcc>, clock: SharedClock, maintenance: St
         let Some(held) = state.upgrade() else { return };
         let (swept, compacted) = (maintenance.sweep(&held, STEP).await, held.compacted());
         drop(held);
-        let settles = compacted == at_first && clock.now() - begun < SETTLING;
+        let settles = compacted == at_first && clock.now() - begun < STARTUP_DELAY;
         let done = match swept {
             Ok(true) => {
-                clock.sleep(PAUSE).await;
+                clock.sleep(STEP_INTERVAL).await;
                 continue;
             }
             Ok(false) if settles || freed_at == Some(compacted) => Ok(()),
@@ -46,7 +46,7 @@ pub(crate) async fn drive(state: Weak<Mvcc>, clock: SharedClock, maintenance: St
             tracing::error!(%error, "compaction stopped: cannot remove compacted revisions");
             return;
         }
-        clock.sleep(LOOK_AGAIN).await;
+        clock.sleep(POLL_INTERVAL).await;
     }
 }
 

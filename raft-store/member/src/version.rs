@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_needs_a_newer_version_waits_until_the_cluster_has_it() {
+    fn new_commands_wait_for_the_cluster_version() {
         let command = |version| Bytes::from(vec![version, 1, 2]);
         let never = || -> Result<u8, Error> { panic!("every release reads it") };
         for version in 1..=FIRST_RELEASE {

@@ -8,7 +8,7 @@
 
 use crate::member_store::MemberStore;
 use quorate_auth::Caller;
-use quorate_mvcc::{AuthGate, Mvcc, Told};
+use quorate_mvcc::{AuthGate, Mvcc, WatchItem};
 use quorate_store::{Error, KeyRange, WatchBatch, WatchRequest};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
@@ -81,7 +81,7 @@ impl WatchSet {
     }
 
     /// Waits for the next batch or error of any watch; a watch ends after an error. Cancel safe.
-    pub async fn next(&mut self) -> Told {
+    pub async fn next(&mut self) -> WatchItem {
         if let Some((number, refusal)) = self.refused.pop_front() {
             return (number, Err(refusal));
         }
@@ -90,7 +90,7 @@ impl WatchSet {
     }
 
     /// The next batch or error of any watch, if it is available without waiting.
-    pub fn next_now(&mut self) -> Option<Told> {
+    pub fn next_now(&mut self) -> Option<WatchItem> {
         if let Some((number, refusal)) = self.refused.pop_front() {
             return Some((number, Err(refusal)));
         }
@@ -125,7 +125,7 @@ impl WatchSet {
         }
     }
 
-    fn check(&mut self, (number, told): Told) -> Told {
+    fn check(&mut self, (number, told): WatchItem) -> WatchItem {
         if told.is_err() {
             self.readers.remove(&number);
             return (number, told);

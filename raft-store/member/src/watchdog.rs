@@ -12,7 +12,7 @@ use quorate_seams::timeout;
 use std::time::Duration;
 
 /// Interval between checks of the state.
-const PAUSE: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Bytes that are scrubbed with each check: 2 MiB a second, a few milliseconds of work.
 const SCRUB_BYTES: usize = 1024 * 1024;
 /// Time before the first scrub.
@@ -53,7 +53,7 @@ async fn state_failure(store: &MemberStore) -> Error {
     let (mut position, mut due) = (ScrubPosition::default(), clock.now() + FIRST_SCRUB);
     let mut steps = 0;
     loop {
-        clock.sleep(PAUSE).await;
+        clock.sleep(POLL_INTERVAL).await;
         // The member is stopping.
         let Ok(state) = store.inner.state() else { continue };
         if let Err(error) = state.check() {

@@ -290,17 +290,17 @@ mod tests {
     }
 
     #[test]
-    fn commands_and_their_like_break_no_promise() {
+    fn the_command_fuzz_target_passes_on_mutated_seeds() {
         feed("command", 10_000, &[], codec);
     }
 
     #[test]
-    fn commands_that_are_applied_and_their_like_break_no_promise() {
+    fn the_apply_fuzz_target_passes_on_mutated_seeds() {
         feed("apply", 5000, &[], apply);
     }
 
     #[test]
-    fn programs_and_their_like_break_no_promise() {
+    fn the_txn_fuzz_target_passes_on_mutated_seeds() {
         feed("txn", 1500, &[], twins);
     }
 }

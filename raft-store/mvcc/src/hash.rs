@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn below_the_compaction_only_what_is_live_at_the_hashed_revision_counts() {
+    fn below_the_compaction_only_keys_live_at_the_hashed_revision_count() {
         let hash = hashed(&[put("a"), put("b"), put("a"), compact(3)]);
         assert_eq!(hash, checksum(&[stored("b", 3, 3, 1), stored("a", 2, 4, 2)]));
     }
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_live_at_the_compaction_counts_when_nothing_is_live_later() {
+    fn keys_live_at_the_compaction_count_when_none_is_live_later() {
         let hash = hashed(&[put("a"), put("b"), delete("b"), compact(4), delete("a")]);
         let kept = [stored("a", 2, 2, 1), tombstone("a", 5)];
         assert_eq!(hash, checksum(&kept));

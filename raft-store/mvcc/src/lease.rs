@@ -20,7 +20,7 @@ use std::time::Duration;
 
 /// Time after which a reported lease that was not revoked is reported again: its revocation may
 /// have failed.
-const REPORT_AGAIN: Duration = Duration::from_secs(1);
+const REPORT_RETRY: Duration = Duration::from_secs(1);
 
 /// Interval at which the remaining time of a lease is recorded, as long as the lease outlives it
 /// (etcd's interval).
@@ -58,7 +58,7 @@ pub struct StoredLease {
 #[derive(Debug, Default)]
 pub struct LeaseKeeper {
     leading: bool,
-    leases: HashMap<LeaseId, Kept>,
+    leases: HashMap<LeaseId, TrackedLease>,
     /// When to check each lease: at its deadline, or later if it was reported already.
     due: BTreeSet<(Monotonic, LeaseId)>,
     /// When to record the remaining time of each lease.
@@ -66,7 +66,7 @@ pub struct LeaseKeeper {
 }
 
 #[derive(Debug)]
-struct Kept {
+struct TrackedLease {
     ttl: Duration,
     deadline: Monotonic,
     due: Monotonic,
@@ -135,7 +135,7 @@ impl LeaseKeeper {
     /// reported as expired, or if the keeper does not lead. Check [`LeaseKeeper::is_checkpointed`]
     /// before acknowledging the renewal.
     pub fn renew(&mut self, id: LeaseId, now: Monotonic) -> Option<Duration> {
-        let renewable = |kept: &&Kept| !kept.reported || bug("lease-renewed-after-report");
+        let renewable = |kept: &&TrackedLease| !kept.reported || bug("lease-renewed-after-report");
         let kept = self.leases.get(&id).filter(renewable)?;
         let checkpointed = kept.checkpointed;
         let ttl = if bug("lease-renewal-shortens") { kept.ttl / 2 } else { kept.ttl };
@@ -220,7 +220,7 @@ impl LeaseKeeper {
             self.due.remove(&(due, id));
             let kept = self.leases.get_mut(&id).expect("every due lease is kept");
             kept.reported = true;
-            kept.due = now + REPORT_AGAIN;
+            kept.due = now + REPORT_RETRY;
             self.due.insert((kept.due, id));
             expired.push(id);
         }
@@ -235,7 +235,7 @@ impl LeaseKeeper {
 
     fn keep(&mut self, id: LeaseId, ttl: Duration, deadline: Monotonic, now: Monotonic) {
         self.forget(id);
-        let kept = Kept {
+        let kept = TrackedLease {
             ttl,
             deadline,
             due: deadline,
@@ -268,7 +268,7 @@ impl LeaseKeeper {
     }
 }
 
-impl Kept {
+impl TrackedLease {
     /// The seconds to record; `None` if the lease has expired or has its full TTL.
     fn checkpoint_now(&mut self, now: Monotonic) -> Option<i64> {
         let left = self.deadline - now;
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_goes_on_with_what_the_checkpoint_left() {
+    fn a_new_leader_resumes_from_the_checkpointed_ttl() {
         let mut keeper = LeaseKeeper::new();
         let lease = StoredLease { remaining_seconds: 40, ..whole(A, 1000) };
         keeper.promote([lease], at(100), Duration::from_secs(2));
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn handing_over_tells_what_is_left_of_every_lease_that_has_lost_time() {
+    fn handing_over_checkpoints_every_lease_that_has_lost_time() {
         let mut keeper = LeaseKeeper::new();
         keeper.promote([whole(A, 10), whole(LeaseId(2), 20)], at(0), Duration::ZERO);
         keeper.renew(LeaseId(2), at(4));

@@ -86,4 +86,8 @@ pub use mvcc::{Announcement, Mvcc, Prepared, ScrubPosition};
 pub use operations::Operations;
 pub use options::Options;
 pub use version::{FIRST_RELEASE, begin_version, spoken_version};
-pub use watch::{Told, WatchSet};
+pub use watch::{WatchItem, WatchSet};
+
+/// The former name of [`WatchItem`].
+#[deprecated(note = "renamed to `WatchItem`")]
+pub type Told = WatchItem;

@@ -182,7 +182,7 @@ pub(crate) fn identify(view: &dyn View, cluster: Option<ClusterId>) -> Result<Ba
 
 /// The writes that set the metadata to `meta` and assign the state to a cluster, regardless of its
 /// previous one.
-pub(crate) fn founding(meta: &Meta, cluster: ClusterId) -> Batch {
+pub(crate) fn bootstrap_batch(meta: &Meta, cluster: ClusterId) -> Batch {
     let mut batch = Batch::default();
     let (key, value) = meta.encode();
     batch.put(Family::Meta, key, value);

@@ -17,7 +17,7 @@ use crate::hash::{self, HashKv};
 use crate::invariants;
 use crate::layout::{decode_lease, lease_key, parse_lease_key, prefix_bounds};
 use crate::lease_changes::{LeaseChanges, LeaseFeed};
-use crate::meta::{Meta, founding, identify};
+use crate::meta::{Meta, bootstrap_batch, identify};
 use crate::operations::{Counter, Operations};
 use crate::recent::RecentKeys;
 use crate::space::Space;
@@ -34,7 +34,7 @@ use quorate_types::{ClusterId, LeaseId, LogIndex, Revision};
 use stages::Newest;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, MutexGuard, RwLockReadGuard};
+use std::sync::Arc;
 
 /// Most revisions that a watcher takes from the ring at once.
 const PULL_REVISIONS: usize = 256;
@@ -53,7 +53,7 @@ pub struct Mvcc {
     newest: Mutex<Newest>,
     /// Held while writing, copying and replacing.
     writer: Mutex<()>,
-    now: RwLock<Arc<Now>>,
+    now: RwLock<Arc<Published>>,
     durable: Mutex<Option<LogIndex>>,
     ring: Arc<Ring>,
     leases: LeaseFeed,
@@ -68,12 +68,12 @@ pub struct Mvcc {
 }
 
 /// What readers see: a view with everything applied so far, and its metadata.
-struct Now {
+struct Published {
     view: SharedView,
     meta: Meta,
 }
 
-impl std::fmt::Debug for Now {
+impl std::fmt::Debug for Published {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Now").field("meta", &self.meta).finish_non_exhaustive()
     }
@@ -101,7 +101,7 @@ impl Mvcc {
             writer: Mutex::default(),
             // A database opens in its last flushed state, so what it has applied is durable.
             durable: Mutex::new(meta.applied.index),
-            now: RwLock::new(Arc::new(Now { view, meta })),
+            now: RwLock::new(Arc::new(Published { view, meta })),
             ring: Arc::new(ring),
             leases: LeaseFeed::default(),
             auth: SharedAuth::new(auth),
@@ -508,11 +508,11 @@ impl Mvcc {
     /// applied.
     /// # Errors
     /// The database failed.
-    pub fn found(&self, cluster: ClusterId, applied: Applied) -> Result<(), Error> {
+    pub fn bootstrap(&self, cluster: ClusterId, applied: Applied) -> Result<(), Error> {
         let _writer = self.writer.lock();
         let meta = Meta { applied, ..self.now().meta.clone() };
         let index = meta.applied.index;
-        self.db.write(&founding(&meta, cluster))?;
+        self.db.write(&bootstrap_batch(&meta, cluster))?;
         self.db.flush()?;
         self.publish(meta);
         *self.durable.lock() = index;
@@ -548,18 +548,24 @@ impl Mvcc {
         Ok(())
     }
 
+    /// The former name of [`Mvcc::bootstrap`].
+    #[deprecated(note = "renamed to `bootstrap`")]
+    pub fn found(&self, cluster: ClusterId, applied: Applied) -> Result<(), Error> {
+        self.bootstrap(cluster, applied)
+    }
+
     pub(crate) fn db(&self) -> &dyn StateDb {
         &*self.db
     }
 
-    fn now(&self) -> Arc<Now> {
+    fn now(&self) -> Arc<Published> {
         Arc::clone(&self.now.read())
     }
 
     /// Publishes what was written to readers; the state now stands at `meta`.
     fn publish(&self, meta: Meta) {
         self.full.store(meta.is_full(), Ordering::Relaxed);
-        let now = Arc::new(Now { view: self.db.view(), meta });
+        let now = Arc::new(Published { view: self.db.view(), meta });
         let mut shown = self.now.write();
         let before = std::mem::replace(&mut *shown, now);
         drop(shown);

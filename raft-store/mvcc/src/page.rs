@@ -19,7 +19,7 @@ pub(crate) fn page(
     at: Option<Revision>,
     revision: Revision,
 ) -> Result<RangeResponse, Error> {
-    let further = Further(view);
+    let further = UncachedView(view);
     // A range that starts right after a key continues from a previous page.
     let view: &dyn View = if request.range.start().ends_with(b"\0") { &further } else { view };
     let mut piece = Piece { request, kvs: Vec::new(), bytes: 0, more: false };
@@ -60,9 +60,9 @@ fn past(view: &dyn View, at: Revision, piece: &mut Piece<'_>) -> Result<(), Erro
 }
 
 /// The view for later pages of a long list, which are unlikely to be read again soon.
-struct Further<'a>(&'a dyn View);
+struct UncachedView<'a>(&'a dyn View);
 
-impl View for Further<'_> {
+impl View for UncachedView<'_> {
     fn value(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, Error> {
         self.0.value(family, key)
     }
@@ -119,9 +119,9 @@ mod tests {
 
     /// An empty view that records for each scan whether it bypasses the cache.
     #[derive(Default)]
-    struct Noted(RefCell<Vec<bool>>);
+    struct RecordingView(RefCell<Vec<bool>>);
 
-    impl View for Noted {
+    impl View for RecordingView {
         fn value(&self, _: Family, _: &[u8]) -> Result<Option<Bytes>, Error> {
             Ok(None)
         }
@@ -150,8 +150,8 @@ mod tests {
     }
 
     #[test]
-    fn further_pieces_of_a_list_leave_the_cache_to_others() {
-        let noted = Noted::default();
+    fn later_pages_of_a_list_bypass_the_block_cache() {
+        let noted = RecordingView::default();
         let (first, further) =
             (KeyRange::prefix("a/"), KeyRange::Span("a/b\0".into(), "a0".into()));
         for range in [first, further] {
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_of_a_revision_together_are_the_whole() {
+    fn pages_at_one_revision_add_up_to_the_range() {
         let mvcc = Mvcc::open(Arc::new(MemoryDb::new()), Options::default()).unwrap();
         for (index, key) in (1..).zip(["a", "b", "c", "d", "e"]) {
             put(&mvcc, index, key);
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_piece_of_large_values_is_full_early_unless_everything_is_asked_for() {
+    fn a_page_of_large_values_ends_early_unless_there_is_no_limit() {
         let mvcc = Mvcc::open(Arc::new(MemoryDb::new()), Options::default()).unwrap();
         for (index, key) in (1..).zip(["a", "b", "c", "d", "e"]) {
             put_bytes(&mvcc, index, key, PAGE_BYTES / 2);

@@ -57,7 +57,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn keys_are_read_as_they_were_whatever_became_of_them() {
+    fn historical_reads_ignore_later_changes() {
         let mvcc = Mvcc::open(Arc::new(MemoryDb::new()), Options::default()).unwrap();
         let mut index = LogIndex(0);
         let mut apply = |txn: Txn| {

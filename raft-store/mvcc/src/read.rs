@@ -17,10 +17,10 @@ use quorate_store::{
 use quorate_types::Revision;
 
 /// Most old values that are read together.
-const PART: usize = 256;
+const READ_BATCH: usize = 256;
 /// Older changes of a key that are skipped one by one before seeking to the next key: a seek takes
 /// as long as that.
-const PASSED: usize = 8;
+const SKIPS_BEFORE_SEEK: usize = 8;
 
 /// Determines the revision to read; `None` for the current one.
 ///
@@ -104,8 +104,8 @@ impl Found<'_> {
     /// How many values to read together: no more than may be needed.
     fn part(&self) -> usize {
         match self.request.sort {
-            Some(_) => PART,
-            None => self.enough().saturating_sub(self.kvs.len()).clamp(1, PART),
+            Some(_) => READ_BATCH,
+            None => self.enough().saturating_sub(self.kvs.len()).clamp(1, READ_BATCH),
         }
     }
 
@@ -253,7 +253,11 @@ impl Older {
             return None;
         }
         self.passed += 1;
-        Some(if self.passed < PASSED { Step::Next } else { Step::Seek(self.end.clone()) })
+        Some(if self.passed < SKIPS_BEFORE_SEEK {
+            Step::Next
+        } else {
+            Step::Seek(self.end.clone())
+        })
     }
 }
 

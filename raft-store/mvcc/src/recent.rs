@@ -22,7 +22,7 @@ const PART_BYTES: usize = 512 * 1024;
 /// Memory that a key takes besides its bytes and its value.
 const KEY_BYTES: usize = 200;
 /// Larger values are not cached.
-const LARGEST: usize = PART_BYTES / 8;
+const MAX_VALUE_BYTES: usize = PART_BYTES / 8;
 
 /// See the module documentation.
 pub(crate) struct RecentKeys {
@@ -68,15 +68,15 @@ impl Default for RecentKeys {
 impl RecentKeys {
     /// The state as a view shows it. The view must contain every batch passed to
     /// [`RecentKeys::written`].
-    pub(crate) fn over<'a>(&'a self, view: &'a dyn View) -> Remembering<'a> {
-        Remembering { recent: self, view }
+    pub(crate) fn over<'a>(&'a self, view: &'a dyn View) -> CachedView<'a> {
+        CachedView { recent: self, view }
     }
 
     /// Records the keys that a batch writes, in order; `None` for deleted ones.
     pub(crate) fn written(&mut self, keys: Vec<(Bytes, Option<Remembered>)>) {
         for (key, now) in keys {
             let hash = self.hashes.hash_one(&key[..]);
-            let part = &mut self.parts[place(hash)];
+            let part = &mut self.parts[part_of(hash)];
             match now {
                 Some(now) => part.put(hash, &key, now),
                 None => part.forget(hash),
@@ -86,7 +86,7 @@ impl RecentKeys {
 
     fn find(&self, key: &[u8]) -> Option<&Remembered> {
         let hash = self.hashes.hash_one(key);
-        self.parts[place(hash)].find(hash, key)
+        self.parts[part_of(hash)].find(hash, key)
     }
 }
 
@@ -97,7 +97,7 @@ impl fmt::Debug for RecentKeys {
 }
 
 /// The part for a key, chosen by other bits of its hash than those that matter within the part.
-fn place(hash: u64) -> usize {
+fn part_of(hash: u64) -> usize {
     usize::from(hash.to_le_bytes()[4]) % PARTS
 }
 
@@ -108,7 +108,7 @@ impl Part {
     }
 
     fn put(&mut self, hash: u64, key: &[u8], mut now: Remembered) {
-        now.value = now.value.filter(|value| value.len() <= LARGEST);
+        now.value = now.value.filter(|value| value.len() <= MAX_VALUE_BYTES);
         match self.keys.get_mut(&hash).filter(|recent| *recent.key == *key) {
             Some(recent) => {
                 self.bytes -= recent.bytes();
@@ -172,19 +172,19 @@ impl Hasher for Hashed {
 }
 
 /// A view that answers from the cache if it can.
-pub(crate) struct Remembering<'a> {
+pub(crate) struct CachedView<'a> {
     recent: &'a RecentKeys,
     view: &'a dyn View,
 }
 
-impl Remembering<'_> {
+impl CachedView<'_> {
     /// The metadata of a key, if it is cached.
     pub(crate) fn head(&self, key: &[u8]) -> Option<Head> {
         self.recent.find(key).map(|found| found.head)
     }
 }
 
-impl View for Remembering<'_> {
+impl View for CachedView<'_> {
     fn value(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, Error> {
         if family == Family::Cur
             && let Some(Remembered { value: Some(value), .. }) = self.recent.find(key)
@@ -212,7 +212,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     #[test]
-    fn it_tells_what_was_written_last_or_nothing() {
+    fn the_cache_returns_the_last_write_or_nothing() {
         let (random, mut part) = (SeededRandom::new(7), Part::default());
         // Some keys share a hash.
         let hash = |key: &[u8]| u64::from(crc32c::crc32c(key) % 31);
@@ -229,7 +229,7 @@ mod tests {
                 // Some values are too large.
                 size => {
                     let head = Head { version: step.into(), ..Head::default() };
-                    let value = Some(Bytes::from(vec![0_u8; LARGEST * 2 / size]));
+                    let value = Some(Bytes::from(vec![0_u8; MAX_VALUE_BYTES * 2 / size]));
                     let now = Remembered { head, value };
                     part.put(hash(&changed), &changed, now.clone());
                     written.insert(changed, now);

@@ -9,13 +9,13 @@ use quorate_seams::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Number of written bytes after which the database is asked again, whatever the quota.
-const ASK_AGAIN: u64 = 64 * 1024 * 1024;
+const REFRESH_BYTES: u64 = 64 * 1024 * 1024;
 /// Fraction of the quota that may be written before the database is asked again.
 const SLACK: u64 = 1024;
 
 #[derive(Debug)]
 pub(crate) struct Space {
-    known: Mutex<Known>,
+    known: Mutex<Measured>,
     /// Upper bound of the size, readable without the lock.
     most: AtomicU64,
 }
@@ -27,7 +27,7 @@ impl Default for Space {
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct Measured {
     /// The last answer of the database; `None` if there is none or it is outdated.
     asked: Option<u64>,
     written_since: u64,
@@ -37,11 +37,11 @@ struct Known {
     forgotten: Option<u64>,
 }
 
-impl Known {
+impl Measured {
     /// Upper bound of the size; the maximum if it is unknown.
     fn most(&self) -> u64 {
         match self.asked {
-            Some(asked) if self.written_since < ASK_AGAIN => {
+            Some(asked) if self.written_since < REFRESH_BYTES => {
                 asked.saturating_add(self.written_since)
             }
             _ => u64::MAX,
@@ -51,13 +51,13 @@ impl Known {
 
 impl Space {
     /// Updates the numbers and the upper bound.
-    fn learn(&self, change: impl FnOnce(&mut Known)) {
+    fn learn(&self, change: impl FnOnce(&mut Measured)) {
         let mut known = self.lock();
         change(&mut known);
         self.most.store(known.most(), Ordering::Relaxed);
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Known> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, Measured> {
         self.known.lock()
     }
 
@@ -76,7 +76,7 @@ impl Space {
 
     /// Records that the state was replaced.
     pub(crate) fn replaced(&self) {
-        self.learn(|known| *known = Known { outdated: known.outdated, ..Known::default() });
+        self.learn(|known| *known = Measured { outdated: known.outdated, ..Measured::default() });
     }
 
     /// Bytes overwritten and deleted since the state was opened, freed or not.
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_outdated_counts_until_it_is_forgotten() {
+    fn garbage_counts_until_it_is_freed() {
         let space = Space::default();
         space.written(10, 10);
         assert_eq!(space.outdated(), None, "what was there at the start is not known");

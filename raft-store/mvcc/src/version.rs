@@ -22,7 +22,7 @@ pub const FIRST_RELEASE: u8 = 3;
 
 /// Environment variable that limits the members of this process, and so the cluster, to an older
 /// version.
-const HOLD: &str = "QUORATE_CLUSTER_VERSION";
+const VERSION_VARIABLE: &str = "QUORATE_CLUSTER_VERSION";
 
 /// The newest version that members in this process support. Set the environment variable
 /// `QUORATE_CLUSTER_VERSION` to an older version to keep a downgrade to that release possible:
@@ -30,8 +30,10 @@ const HOLD: &str = "QUORATE_CLUSTER_VERSION";
 /// release.
 #[must_use]
 pub fn spoken_version() -> u8 {
-    static SPOKEN: OnceLock<u8> = OnceLock::new();
-    *SPOKEN.get_or_init(|| held_to(&std::env::var_os(HOLD).unwrap_or_default().to_string_lossy()))
+    static MAX_VERSION: OnceLock<u8> = OnceLock::new();
+    *MAX_VERSION.get_or_init(|| {
+        held_to(&std::env::var_os(VERSION_VARIABLE).unwrap_or_default().to_string_lossy())
+    })
 }
 
 fn held_to(text: &str) -> u8 {
@@ -56,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_is_held_to_versions_that_there_are() {
+    fn a_process_can_be_pinned_only_to_known_versions() {
         for (text, version) in [
             ("", NEWEST),
             (" ", NEWEST),

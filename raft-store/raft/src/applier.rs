@@ -33,9 +33,9 @@ const BATCH_ENTRIES: usize = 4096;
 const BATCH_BYTES: usize = 8 * 1024 * 1024;
 /// Bytes of commands that are applied inline on the async threads: about a tenth of a millisecond
 /// of work, during which openraft's core waits, see [`crate::task_bundle`].
-const BRIEF_BYTES: usize = 8 * 1024;
+const INLINE_BYTES: usize = 8 * 1024;
 /// From this many commands on, the callers of an entry are answered by a separate task.
-const MANY: usize = 32;
+const SPAWN_FROM_COMMANDS: usize = 32;
 
 /// Why a state machine ended. openraft reports it too, unless it first notices that the state
 /// machine is gone, or ends together with it.
@@ -127,7 +127,7 @@ impl Applier {
             entries[2].kind = EntryKind::Blank;
         }
         // Sometimes not in the simulation, where no other task can run during inline work.
-        let is_brief = bytes <= BRIEF_BYTES && may_block();
+        let is_brief = bytes <= INLINE_BYTES && may_block();
         let prepared = self.work(is_brief, move |state| state.prepare(entries)).await?;
         self.settle().await?;
         let applied = self.applied.clone();
@@ -199,7 +199,7 @@ impl LastStage {
 
 /// Whether an outcome has so many callers that answering them takes a while.
 fn is_of_many(outcome: &Option<Outcome>) -> bool {
-    matches!(outcome, Some(Ok(Reply::Batch(outcomes))) if outcomes.len() >= MANY)
+    matches!(outcome, Some(Ok(Reply::Batch(outcomes))) if outcomes.len() >= SPAWN_FROM_COMMANDS)
 }
 
 #[derive(Default)]

@@ -105,12 +105,12 @@ mod tests {
     }
 
     #[test]
-    fn messages_and_their_like_break_no_promise() {
+    fn the_wire_fuzz_target_passes_on_mutated_seeds() {
         feed("wire", 5000, &[], wire);
     }
 
     #[test]
-    fn snapshots_and_their_like_break_no_promise() {
+    fn the_snapshot_fuzz_target_passes_on_mutated_seeds() {
         // Received files are synced, which costs nothing in memory.
         let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
         let scratch = dir.path().join("scratch");

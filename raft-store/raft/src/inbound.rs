@@ -182,7 +182,7 @@ fn text(error: impl ToString) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::member::{Alone, first_of};
+    use crate::tests::member::{NoPeers, first_of};
     use crate::types::{TypeConfig, Vote};
     use crate::wire::Envelope;
     use openraft::raft::{AppendEntriesRequest, StreamAppendError};
@@ -193,7 +193,7 @@ mod tests {
     fn a_stream_of_appends_ends_with_the_first_that_is_refused() {
         let (world, scratch) = (World::new(3), tempfile::tempdir().unwrap());
         let replies = world.block_on(async {
-            let consensus = first_of(1, &world, MemoryDb::new(), Alone, scratch.path()).await;
+            let consensus = first_of(1, &world, MemoryDb::new(), NoPeers, scratch.path()).await;
             consensus.read_barrier().await.unwrap();
             let deposed = AppendEntriesRequest::<TypeConfig> {
                 vote: Vote::new_committed(0, 2),

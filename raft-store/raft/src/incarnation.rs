@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_for_another_log_is_refused_and_ends_the_member() {
+    fn only_a_message_for_another_incarnation_is_refused_and_fatal() {
         let incarnation = LogIncarnation::new(7);
         assert_eq!(incarnation.check(0), Ok(()));
         assert_eq!(incarnation.check(7), Ok(()));

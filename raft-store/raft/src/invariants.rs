@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_committed_stays() {
+    fn committed_entries_are_never_truncated() {
         assert!(check_committed(None, None).is_ok());
         assert!(check_committed(at(4), Some(log_id(1, 4))).is_ok());
         assert!(check_committed(at(4), Some(log_id(9, 3))).is_err());

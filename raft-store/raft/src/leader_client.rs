@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_log_that_leads_answers_what_is_forwarded() {
+    fn only_the_leaders_incarnation_answers_forwarded_requests() {
         let (world, scratch) = (World::new(5), tempfile::tempdir().unwrap());
         let played = world.block_on(async {
             let log = Arc::new(AtomicU64::new(RECORDED));

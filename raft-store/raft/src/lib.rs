@@ -71,7 +71,9 @@ mod waiting;
 mod wire;
 
 pub use attempt::Attempt;
-pub use backup::{Restored, found, restore};
+#[allow(deprecated, reason = "the released name")]
+pub use backup::found;
+pub use backup::{Restored, bootstrap_state, restore};
 pub use consensus::{Consensus, Parts};
 pub use error::Error;
 pub use force_new_cluster::force_new_cluster;

@@ -12,7 +12,7 @@ use quorate_types::LogIndex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// Larger entries take too long to be written inline.
-const BRIEF_BYTES: usize = 64 * 1024;
+const INLINE_BYTES: usize = 64 * 1024;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -47,7 +47,7 @@ impl LoneEntries {
         let index = only.id.index;
         let alone = applied.is_some_and(|applied| applied.0 + 1 == index.0)
             || self.received.load(Ordering::Relaxed) == index.0;
-        alone && only.payload.len() <= BRIEF_BYTES && !self.leads_others.load(Ordering::Relaxed)
+        alone && only.payload.len() <= INLINE_BYTES && !self.leads_others.load(Ordering::Relaxed)
     }
 }
 
@@ -74,7 +74,7 @@ mod tests {
         assert!(is_one(&lone, &[5], 4));
         assert!(!is_one(&lone, &[6], 4), "others are to be answered meanwhile");
         assert!(!is_one(&lone, &[5, 6], 4));
-        assert!(!lone.is_one(&[encode_entry(&entry(5, BRIEF_BYTES))], Some(LogIndex(4))), "large");
+        assert!(!lone.is_one(&[encode_entry(&entry(5, INLINE_BYTES))], Some(LogIndex(4))), "large");
         lone.lead_others(true);
         assert!(!is_one(&lone, &[5], 4), "others wait for it");
         lone.lead_others(false);
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_hears_from_its_leader_what_is_committed() {
+    fn a_follower_learns_the_commit_index_from_its_leader() {
         let lone = LoneEntries::default();
         let request = |index, committed| AppendEntriesRequest::<TypeConfig> {
             vote: Vote::new_committed(3, 1),

@@ -14,9 +14,9 @@ pub const LOG_DIRECTIVES: &str = "openraft=error,openraft::replication::snapshot
                                   openraft::raft::api::management=off";
 
 /// Shorter outages are restarts or load.
-const FIRST: Duration = Duration::from_secs(5);
+const REPORT_AFTER: Duration = Duration::from_secs(5);
 /// Time between two lines about one outage.
-const AGAIN: Duration = Duration::from_secs(300);
+const REPORT_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The members whose last call has failed.
 #[derive(Debug, Default)]
@@ -33,16 +33,16 @@ struct Outage {
 impl Outages {
     /// Records a failed call. Returns how long the outage has lasted if a line is due.
     pub(crate) fn failure(&self, member: u64, lane: Lane, now: Moment) -> Option<Duration> {
-        let new = Outage { first: now, last: now, due: now + FIRST };
+        let new = Outage { first: now, last: now, due: now + REPORT_AFTER };
         let mut outages = self.0.lock();
         let outage = outages.entry((member, lane)).or_insert(new);
         // Followers call nobody, so they do not see an outage end.
-        if now - outage.last > AGAIN {
+        if now - outage.last > REPORT_INTERVAL {
             *outage = new;
         }
         outage.last = now;
         (now >= outage.due).then(|| {
-            outage.due = now + AGAIN;
+            outage.due = now + REPORT_INTERVAL;
             now - outage.first
         })
     }
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_outage_is_one_line_now_and_then() {
+    fn outage_log_lines_are_rate_limited() {
         let (outages, begin) = (Outages::default(), Moment::now());
         let lines = |member, tenths: std::ops::Range<u64>| -> Vec<u64> {
             let at = |tenth| begin + Duration::from_millis(tenth * 100);

@@ -14,20 +14,20 @@ use std::time::Duration;
 
 /// Limit of committed entries that are not applied yet: one that is being applied and one behind
 /// it. One more while entries are applied in two stages.
-const APPLYING: usize = 2;
+const MAX_UNAPPLIED: usize = 2;
 /// Limit of entries in flight to the disks of a majority, for clusters where commits take long.
-const COMMITTING: usize = 16;
+const MAX_UNCOMMITTED: usize = 16;
 /// How long an entry that is on its way to disk delays the next one.
-const APART: Duration = Duration::from_millis(1);
+const ENTRY_SPACING: Duration = Duration::from_millis(1);
 /// Fewer commands are not worth splitting into two entries.
-const FEW: usize = 16;
+const MIN_SPLIT_COMMANDS: usize = 16;
 /// From this many commands on, an entry is worth applying in two stages.
-const MANY: usize = 40;
+const TWO_STAGE_COMMANDS: usize = 40;
 
 /// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Pace {
-    under_way: BTreeMap<u64, UnderWay>,
+    under_way: BTreeMap<u64, InFlight>,
     last_number: u64,
     /// When the last entry was proposed, and when the last one was applied.
     proposed: Monotonic,
@@ -42,7 +42,7 @@ pub(crate) struct Pace {
 
 /// An entry that was proposed and has not been applied.
 #[derive(Debug)]
-struct UnderWay {
+struct InFlight {
     commands: usize,
     /// When it was proposed, or committed if it has been.
     since: Monotonic,
@@ -63,17 +63,17 @@ impl Pace {
     pub(crate) fn next(&self, now: Monotonic) -> Next {
         let committed = self.under_way.values().filter(|entry| entry.committed).count();
         let committing = self.under_way.len() - committed;
-        let stages = usize::from(self.last_commands >= MANY);
-        if committed >= APPLYING + stages || committing >= COMMITTING {
+        let stages = usize::from(self.last_commands >= TWO_STAGE_COMMANDS);
+        if committed >= MAX_UNAPPLIED + stages || committing >= MAX_UNCOMMITTED {
             return Next::Later;
         }
-        let at = self.proposed + APART;
+        let at = self.proposed + ENTRY_SPACING;
         if committing == 0 || now >= at {
             return Next::Now;
         }
         // The entry is usually committed by then, and setting a timer would wake another thread.
         // Commands that arrive meanwhile would share the delay anyway.
-        let soon = !self.commit_takes.is_zero() && self.commit_takes < APART;
+        let soon = !self.commit_takes.is_zero() && self.commit_takes < ENTRY_SPACING;
         if soon { Next::Later } else { Next::At(at) }
     }
 
@@ -86,7 +86,7 @@ impl Pace {
             return all;
         }
         let third = all.div_ceil(3);
-        if third >= MANY { third } else { all.div_ceil(2).max(FEW) }
+        if third >= TWO_STAGE_COMMANDS { third } else { all.div_ceil(2).max(MIN_SPLIT_COMMANDS) }
     }
 
     /// Whether several callers were answered together and are likely to send more soon.
@@ -98,7 +98,7 @@ impl Pace {
     pub(crate) fn propose(&mut self, commands: usize, now: Monotonic) -> u64 {
         self.last_number += 1;
         self.proposed = now;
-        let entry = UnderWay { commands, since: now, committed: false };
+        let entry = InFlight { commands, since: now, committed: false };
         self.under_way.insert(self.last_number, entry);
         self.last_number
     }
@@ -116,7 +116,9 @@ impl Pace {
         let Some(entry) = self.under_way.remove(&number).filter(|entry| entry.committed) else {
             return;
         };
-        if let (Ok(commands), true) = (u32::try_from(entry.commands), entry.commands >= FEW) {
+        if let (Ok(commands), true) =
+            (u32::try_from(entry.commands), entry.commands >= MIN_SPLIT_COMMANDS)
+        {
             // Before that, it was waiting for the previous entry.
             let took = now - entry.since.max(self.applied);
             self.apply_takes = smooth(self.apply_takes, took / commands);
@@ -159,7 +161,7 @@ mod tests {
         assert_eq!(pace.next(at(5000)), Next::Later, "applying is behind");
         pace.apply(first, at(5000));
         assert_eq!(pace.next(at(5000)), Next::Now);
-        let more: Vec<_> = (0..COMMITTING).map(|_| pace.propose(1, at(6000))).collect();
+        let more: Vec<_> = (0..MAX_UNCOMMITTED).map(|_| pace.propose(1, at(6000))).collect();
         assert_eq!(pace.next(at(9000)), Next::Later);
         // Nobody waits for it any more.
         pace.apply(more[0], at(9000));
@@ -197,10 +199,12 @@ mod tests {
 
     #[test]
     fn large_entries_may_be_one_more() {
-        for (commands, next) in [(MANY - 1, Next::Later), (MANY, Next::Now)] {
+        for (commands, next) in
+            [(TWO_STAGE_COMMANDS - 1, Next::Later), (TWO_STAGE_COMMANDS, Next::Now)]
+        {
             let mut pace = Pace::default();
             pass(&mut pace, commands, [0, 100, 200]);
-            for _ in 0..APPLYING {
+            for _ in 0..MAX_UNAPPLIED {
                 let number = pace.propose(commands, at(300));
                 pace.commit(number, at(400));
             }

@@ -71,7 +71,7 @@ struct Waiting {
 
 /// The sending half of the queue.
 #[derive(Clone, Debug)]
-pub(crate) struct QueueEntrance {
+pub(crate) struct QueueSender {
     queue: mpsc::UnboundedSender<Queued>,
     waiting: Arc<Waiting>,
     capacity: QueueCapacity,
@@ -79,20 +79,20 @@ pub(crate) struct QueueEntrance {
 
 /// The receiving half of the queue.
 #[derive(Debug)]
-pub(crate) struct QueueExit {
+pub(crate) struct QueueReceiver {
     queue: mpsc::UnboundedReceiver<Queued>,
     waiting: Arc<Waiting>,
 }
 
 /// Creates a queue with this capacity.
-pub(crate) fn proposal_queue(capacity: QueueCapacity) -> (QueueEntrance, QueueExit) {
-    let (entrance, exit) = mpsc::unbounded_channel();
+pub(crate) fn proposal_queue(capacity: QueueCapacity) -> (QueueSender, QueueReceiver) {
+    let (sender, receiver) = mpsc::unbounded_channel();
     let waiting = Arc::<Waiting>::default();
-    let entrance = QueueEntrance { queue: entrance, waiting: Arc::clone(&waiting), capacity };
-    (entrance, QueueExit { queue: exit, waiting })
+    let sender = QueueSender { queue: sender, waiting: Arc::clone(&waiting), capacity };
+    (sender, QueueReceiver { queue: receiver, waiting })
 }
 
-impl QueueEntrance {
+impl QueueSender {
     /// Whether the queue is empty.
     pub(crate) fn is_empty(&self) -> bool {
         self.waiting.commands.load(Ordering::Relaxed) == 0
@@ -117,7 +117,7 @@ impl QueueEntrance {
     }
 }
 
-impl QueueExit {
+impl QueueReceiver {
     /// Waits for the next command; `None` once all senders are gone. Cancellation safe.
     pub(crate) async fn take(&mut self) -> Option<Queued> {
         let queued = self.queue.recv().await?;
@@ -179,28 +179,28 @@ mod tests {
         let full = Some(Error::unavailable("too many requests"));
         for (commands, bytes) in [(2, 1000), (1000, 20)] {
             let capacity = QueueCapacity { commands, bytes };
-            let (entrance, mut exit) = proposal_queue(capacity);
+            let (sender, mut receiver) = proposal_queue(capacity);
             let push = || {
                 let (queued, answered) = queued(10, 1);
-                assert!(entrance.push(queued));
+                assert!(sender.push(queued));
                 answered
             };
             let (first, second, third) = (push(), push(), push());
             assert_eq!([first, second].map(refused), [None, None], "{capacity:?}");
             assert_eq!(refused(third), full, "{capacity:?}");
-            assert_eq!(exit.waiting(), 2);
-            assert!(matches!(exit.take().now_or_never(), Some(Some(_))));
+            assert_eq!(receiver.waiting(), 2);
+            assert!(matches!(receiver.take().now_or_never(), Some(Some(_))));
             let mut more = Vec::new();
             for _ in 0..2 {
-                exit.take_now(&mut more, 10);
-                assert_eq!((more.len(), exit.waiting()), (1, 0));
+                receiver.take_now(&mut more, 10);
+                assert_eq!((more.len(), receiver.waiting()), (1, 0));
             }
             assert_eq!(refused(push()), None, "{capacity:?}");
         }
     }
 
     #[test]
-    fn what_nobody_waits_for_is_left_out() {
+    fn cancelled_proposals_are_dropped() {
         let (gone, answered) = queued(1, 9);
         drop(answered);
         let (late, told) = queued(2, 3);

@@ -16,7 +16,7 @@ use crate::attempt::Attempt;
 use crate::callback::Callback;
 use crate::pace::{Next, Pace};
 use crate::proposal_queue::{
-    Answer, Proposer, QueueCapacity, QueueEntrance, QueueExit, Queued, proposal_queue, wanted,
+    Answer, Proposer, QueueCapacity, QueueReceiver, QueueSender, Queued, proposal_queue, wanted,
 };
 use crate::types::{Proposal, Raft, TypeConfig, log_id};
 use crate::waiting::Waiting;
@@ -47,7 +47,7 @@ const BATCH_BYTES: usize = 1024 * 1024;
 pub(crate) struct Proposals {
     raft: Raft,
     clock: SharedClock,
-    queue: QueueEntrance,
+    queue: QueueSender,
     in_flight: InFlight,
 }
 
@@ -186,7 +186,7 @@ async fn pass(
     passed.map_err(|fatal| Attempt::Refused(fatal.to_string()))
 }
 
-async fn drive(raft: Raft, clock: SharedClock, mut queue: QueueExit, in_flight: InFlight) {
+async fn drive(raft: Raft, clock: SharedClock, mut queue: QueueReceiver, in_flight: InFlight) {
     let mut pace = Pace::default();
     let (mut committing, mut applying) = (FuturesUnordered::new(), FuturesUnordered::new());
     let mut gathered = Vec::new();
@@ -326,7 +326,7 @@ fn answer_of(result: ClientWriteResult<TypeConfig>) -> Attempt<Answer> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::member::{Alone, first_of};
+    use crate::tests::member::{NoPeers, first_of};
     use futures::future::join_all;
     use quorate_mvcc::{Command, MemoryDb, Reply};
     use quorate_seams::World;
@@ -348,7 +348,7 @@ mod tests {
     fn each_caller_gets_its_own_outcome_whether_alone_or_among_many() {
         let (world, scratch) = (World::new(7), tempfile::tempdir().unwrap());
         let played = world.block_on(async {
-            let consensus = first_of(1, &world, MemoryDb::new(), Alone, scratch.path()).await;
+            let consensus = first_of(1, &world, MemoryDb::new(), NoPeers, scratch.path()).await;
             for alone in 2..12 {
                 let outcome = consensus.propose(put(alone.to_string())).await;
                 assert_eq!(revision(outcome), alone);

@@ -27,7 +27,7 @@ use std::io;
 use std::path::PathBuf;
 
 /// Election timeouts for which a member waits until another one sends its state.
-const PATIENCE: u32 = 30;
+const FETCH_TIMEOUTS: u32 = 30;
 /// Bytes of the log that are read at a time.
 const READ_BYTES: usize = 4 * 1024 * 1024;
 
@@ -99,7 +99,7 @@ impl<'a> Rebuild<'a> {
                     reason: error.to_string(),
                 })?;
             let timing = self.options.timing;
-            let give_up = clock.now() + PATIENCE * timing.election_max;
+            let give_up = clock.now() + FETCH_TIMEOUTS * timing.election_max;
             loop {
                 match self.ask_each(&known, transport, &scratch).await {
                     Ok(ReceivedSnapshot { vote, meta, copy }) => {

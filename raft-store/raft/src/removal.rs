@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_of_those_that_stay_must_say_so() {
+    fn removal_must_be_confirmed_by_a_majority_of_the_remaining_members() {
         let removed = |answers: &[(u64, &[u64])]| was_removed(MemberId(3), &told(answers));
         assert!(removed(&[(1, &[1, 2]), (2, &[1, 2])]));
         assert!(removed(&[(1, &[1])]), "one of two was removed");

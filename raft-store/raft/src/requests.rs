@@ -20,7 +20,7 @@ use quorate_types::{LogIndex, MemberId, Term};
 use std::time::Duration;
 
 /// How long a member may take to read its whole state.
-const WHOLE_STATE: Duration = Duration::from_secs(3600);
+const FULL_SCAN_TIMEOUT: Duration = Duration::from_secs(3600);
 
 impl Consensus {
     /// Proposes an encoded command through the current leader and waits until it is applied, both
@@ -177,7 +177,7 @@ impl Consensus {
         body: Bytes,
     ) -> Result<Bytes, CallError> {
         let peer = Peer { id, addr: addr.to_owned(), lane: Lane::Forward };
-        self.inner.node.transport.call(&peer, method, body, WHOLE_STATE).await
+        self.inner.node.transport.call(&peer, method, body, FULL_SCAN_TIMEOUT).await
     }
 }
 
@@ -213,10 +213,10 @@ mod tests {
 
     /// Reaches a member whose state takes a minute to read.
     #[derive(Debug)]
-    struct Large(SharedClock);
+    struct SlowTransport(SharedClock);
 
     #[async_trait]
-    impl Transport for Large {
+    impl Transport for SlowTransport {
         async fn call(
             &self,
             to: &Peer,
@@ -250,7 +250,7 @@ mod tests {
     fn a_member_has_time_to_read_a_large_state() {
         let (world, scratch) = (World::new(5), tempfile::tempdir().unwrap());
         let played = world.block_on(async {
-            let large = Large(world.clock(Host::HARNESS));
+            let large = SlowTransport(world.clock(Host::HARNESS));
             let consensus = first_of(1, &world, MemoryDb::new(), large, scratch.path()).await;
             let asked = consensus.ask_member(MemberId(2), "m2", Method::HashKv, Bytes::new());
             assert_eq!(asked.await.unwrap(), "hash");

@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 /// How often to check whether there is anything to purge.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Limits for the size of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,9 +48,10 @@ pub(crate) async fn drive(
     let found = ends(&raft).0;
     let mut looked_at = None;
     loop {
-        if timeout(&*clock, LOOK_AGAIN, made_durable.notified()).await.is_some() {
+        if timeout(&*clock, POLL_INTERVAL, made_durable.notified()).await.is_some() {
             // openraft learns of the snapshot a moment later.
-            let _ = timeout(&*clock, LOOK_AGAIN, newer_snapshot(&raft, looked_at.or(found))).await;
+            let _ =
+                timeout(&*clock, POLL_INTERVAL, newer_snapshot(&raft, looked_at.or(found))).await;
         }
         let mut stopped = false;
         let (snapshot, purged) = ends(&raft);
@@ -105,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_goes_is_durable_and_beyond_one_of_the_two_bounds() {
+    fn only_durable_entries_beyond_a_retention_limit_are_purged() {
         assert_eq!(purgeable(100, None, 30, None), Some(70));
         assert_eq!(purgeable(100, None, 130, None), None);
         assert_eq!(purgeable(100, None, 130, Some(60)), Some(60));

@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn the_most_that_was_seen_of_one_log_is_kept() {
+    fn the_highest_observed_position_of_a_log_is_kept() {
         let detector = RollbackDetector::default();
         detector.record(2, 0, progress(9, None));
         assert_eq!(detector.seen(2, 0), None, "a log without an incarnation proves nothing");
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_log_that_lacks_what_was_seen_is_refused() {
+    fn only_a_log_behind_its_observed_position_is_refused() {
         let answer = |seen: Option<LogProgress>| (1, HelloResponse::new(5, true, seen));
         let seen = progress(3, Some((3, 10)));
         let starts =

@@ -21,7 +21,7 @@ use thiserror::Error;
 
 /// openraft batches the notifications of completed disk writes for this long, in the path of every
 /// write. Such sleeps end at once here, because timers are no finer than a millisecond.
-const GATHERING: Duration = Duration::from_micros(1);
+const IO_BATCH_DELAY: Duration = Duration::from_micros(1);
 
 /// The runtime of consensus.
 pub(crate) struct SeamsRuntime(Driver);
@@ -135,7 +135,7 @@ impl AsyncRuntime for SeamsRuntime {
         let now = Moment::now();
         // Only sometimes in the simulation: virtual time stands still while tasks run, so a loop
         // that waits for this deadline would never reach it.
-        let at_once = deadline.0 - now <= GATHERING && may_block();
+        let at_once = deadline.0 - now <= IO_BATCH_DELAY && may_block();
         let long_ago = now - Duration::from_secs(1);
         sleep_until(if at_once { long_ago } else { deadline.0 })
     }
@@ -206,9 +206,9 @@ mod tests {
     }
 
     #[test]
-    fn whoever_goes_on_waiting_for_a_deadline_gets_there() {
+    fn a_repeated_short_sleep_reaches_its_deadline() {
         let arrived = quorate_seams::World::new(1).block_on(async {
-            let deadline = At::now() + GATHERING;
+            let deadline = At::now() + IO_BATCH_DELAY;
             for _ in 0..1000 {
                 if At::now() >= deadline {
                     return true;

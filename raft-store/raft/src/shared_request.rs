@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn those_who_come_while_a_request_is_under_way_share_the_next_one() {
+    async fn callers_during_a_request_share_the_next_one() {
         let asked = Arc::new(AtomicU64::new(0));
         let gates = Arc::new(Mutex::new(Vec::new()));
         let (count, doors) = (Arc::clone(&asked), Arc::clone(&gates));

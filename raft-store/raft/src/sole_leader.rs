@@ -92,7 +92,7 @@ impl SoleLeader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::member::{Alone, first_of};
+    use crate::tests::member::{NoPeers, first_of};
     use futures::FutureExt;
     use quorate_mvcc::MemoryDb;
     use quorate_seams::{Host, World};
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_one_voter_that_leads_and_has_caught_up_needs_to_ask_nobody() {
+    fn only_a_caught_up_sole_voter_skips_the_read_index() {
         let sole = SoleLeader::new(1);
         sole.members(&members(&[&[1]]));
         sole.voted(&Vote::new(3, 1));
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn who_votes_for_another_or_is_another_voter_does_not_lead() {
+    fn a_member_that_voted_for_another_or_is_not_the_voter_does_not_lead() {
         let sole = SoleLeader::new(1);
         sole.caught_up(Term(3));
         sole.members(&members(&[&[1]]));
@@ -149,7 +149,7 @@ mod tests {
     fn a_lone_member_reads_without_waiting_until_it_stops() {
         let (world, scratch) = (World::new(7), tempfile::tempdir().unwrap());
         let played = world.block_on(async {
-            let consensus = first_of(1, &world, MemoryDb::new(), Alone, scratch.path()).await;
+            let consensus = first_of(1, &world, MemoryDb::new(), NoPeers, scratch.path()).await;
             let clock = world.clock(Host::HARNESS);
             while consensus.confirm_leadership().await.is_none() {
                 clock.sleep(Duration::from_millis(10)).await;

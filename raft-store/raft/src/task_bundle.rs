@@ -47,7 +47,7 @@ thread_local! {
     /// Whether other tasks wait for the end of this poll; see [`yield_soon`].
     static YIELD_SOON: Cell<bool> = const { Cell::new(false) };
     /// Where the task that this thread is polling runs.
-    static PLACE: Cell<Place> = const { Cell::new(Place::Unbundled) };
+    static POLL_SITE: Cell<PollSite> = const { Cell::new(PollSite::Unbundled) };
     /// Whether that task has asked to move to a thread that may block.
     static MOVE_REQUESTED: Cell<bool> = const { Cell::new(false) };
     /// Whether it has had much work on that thread since it last waited.
@@ -55,7 +55,7 @@ thread_local! {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Place {
+enum PollSite {
     /// It belongs to no bundle.
     Unbundled,
     /// On the async thread, with the other tasks of its bundle.
@@ -73,20 +73,20 @@ pub(crate) fn yield_soon() {
 /// Whether the current task may wait for a disk: nothing outside its bundle would have to wait with
 /// it.
 pub(crate) fn may_wait_for_disk() -> bool {
-    PLACE.get() != Place::InBundle || !YIELD_SOON.get()
+    POLL_SITE.get() != PollSite::InBundle || !YIELD_SOON.get()
 }
 
 /// Moves the calling task to a thread that may block. It stays there until it has to wait for
 /// something that does not arrive within moments, so further work needs no other thread, however
 /// much there is. Returns `false`, without any effect, if the task belongs to no bundle.
 pub(crate) async fn move_to_blocking_thread() -> bool {
-    poll_fn(|_| match PLACE.get() {
-        Place::Unbundled => Poll::Ready(false),
-        Place::InBundle => {
+    poll_fn(|_| match POLL_SITE.get() {
+        PollSite::Unbundled => Poll::Ready(false),
+        PollSite::InBundle => {
             MOVE_REQUESTED.set(true);
             Poll::Pending
         }
-        Place::BlockingThread => {
+        PollSite::BlockingThread => {
             BUSY.set(true);
             Poll::Ready(true)
         }
@@ -202,7 +202,7 @@ impl BundledTask {
         loop {
             match self {
                 Self::Async(task) => {
-                    let polled = poll_at(Place::InBundle, task, waker);
+                    let polled = poll_at(PollSite::InBundle, task, waker);
                     if !MOVE_REQUESTED.take() || polled.is_ready() {
                         return polled;
                     }
@@ -223,15 +223,15 @@ impl BundledTask {
     }
 }
 
-fn poll_at(place: Place, task: &mut Task, waker: &Waker) -> Poll<()> {
+fn poll_at(site: PollSite, task: &mut Task, waker: &Waker) -> Poll<()> {
     /// Restores the place, also after a panic.
-    struct Restore(Place);
+    struct Restore(PollSite);
     impl Drop for Restore {
         fn drop(&mut self) {
-            PLACE.set(self.0);
+            POLL_SITE.set(self.0);
         }
     }
-    let _restore = Restore(PLACE.replace(place));
+    let _restore = Restore(POLL_SITE.replace(site));
     task.as_mut().poll(&mut Context::from_waker(waker))
 }
 
@@ -240,7 +240,7 @@ fn poll_while_woken(mut task: Task) -> Option<Task> {
     let woken =
         Arc::new(BlockingWaker { woken: AtomicBool::new(false), thread: thread::current() });
     let waker = Waker::from(Arc::clone(&woken));
-    while poll_at(Place::BlockingThread, &mut task, &waker).is_pending() {
+    while poll_at(PollSite::BlockingThread, &mut task, &waker).is_pending() {
         let goes_on = woken.take() || BUSY.take() && woken.is_woken_soon();
         if !goes_on {
             return Some(task);
@@ -433,7 +433,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_takes_long_while_somebody_waits_who_was_answered() {
+    async fn no_task_may_block_while_an_answered_caller_waits() {
         let (ask, mut asked) = mpsc::channel::<oneshot::Sender<bool>>(1);
         let task = bundled(|| {
             spawn(async move {
@@ -456,7 +456,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_was_answered_has_its_turn_although_there_is_more_to_do() {
+    async fn an_answered_caller_runs_while_the_bundle_has_more_work() {
         let (answer, answered) = oneshot::channel();
         let rounds = Arc::new(AtomicU64::new(0));
         let count = Arc::clone(&rounds);
@@ -482,7 +482,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_with_much_to_do_stays_on_its_thread_for_what_is_about_to_come() {
+    fn a_busy_task_lingers_on_its_blocking_thread() {
         let (hand, wakers) = std::sync::mpsc::channel::<Waker>();
         let wakes = thread::spawn(move || wakers.into_iter().for_each(Waker::wake));
         let stays = |_: &usize| {
@@ -519,8 +519,8 @@ mod tests {
                 yield_now().await;
                 assert!(move_to_blocking_thread().await, "it had nothing to wait for");
                 // Wakes nothing, so the bundle has to poll the task again by itself.
-                let back = |_: &mut Context<'_>| match PLACE.get() {
-                    Place::InBundle => Poll::Ready("back"),
+                let back = |_: &mut Context<'_>| match POLL_SITE.get() {
+                    PollSite::InBundle => Poll::Ready("back"),
                     _ => Poll::Pending,
                 };
                 poll_fn(back).await
@@ -532,7 +532,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_panic_is_known_to_all() {
+    async fn a_panic_reaches_all_join_handles() {
         for apart in [false, true] {
             let panics = async move {
                 if apart {

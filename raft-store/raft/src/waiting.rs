@@ -11,7 +11,6 @@ use quorate_mvcc::Reply;
 use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
 use std::collections::VecDeque;
-use std::sync::MutexGuard;
 
 /// See the module.
 pub(crate) struct Waiting {
@@ -77,7 +76,7 @@ mod tests {
     use tokio::sync::oneshot;
 
     #[test]
-    fn who_still_waits_gets_the_outcome_of_its_own_command_and_who_was_late_none() {
+    fn a_waiting_proposer_gets_its_own_outcome_and_a_timed_out_one_none() {
         let at = |seconds| Monotonic(Duration::from_secs(seconds));
         let (proposers, mut answers): (VecDeque<_>, Vec<_>) = [1, 1, 2, 7, 7]
             .map(|seconds| {

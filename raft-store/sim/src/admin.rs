@@ -15,9 +15,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The limit of members, former ones included.
-const MOST_IDS: u64 = 14;
+const MAX_IDS: u64 = 14;
 /// The time limit for a change, which must suffice while faults continue.
-const PATIENCE: Duration = Duration::from_secs(16);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(16);
 
 /// One operator.
 pub(crate) struct Operator {
@@ -79,7 +79,7 @@ impl Operator {
     /// Adds a member; false if that fails or the limit of members is reached.
     async fn grow(&self, promoted: bool) -> bool {
         let cluster = &self.cluster;
-        if cluster.newest_id() >= MOST_IDS {
+        if cluster.newest_id() >= MAX_IDS {
             return false;
         }
         let (id, addr) = cluster.add_machine();
@@ -150,7 +150,7 @@ impl Operator {
     /// Sends the change to random members until it is made.
     async fn carry_out(&self, change: MembershipChange) -> bool {
         let cluster = &self.cluster;
-        let give_up = cluster.control.now() + PATIENCE;
+        let give_up = cluster.control.now() + CHANGE_TIMEOUT;
         let mut last = None;
         while cluster.control.now() < give_up && !cluster.findings.any() {
             if let Some((via, core)) = self.whom_to_ask(&change) {
@@ -186,10 +186,10 @@ impl Operator {
             // A follower would forward the request, and the leader would continue with it.
             return;
         }
-        let (control, patience) = (&self.cluster.control, ms(self.random.below(40)));
+        let (control, limit) = (&self.cluster.control, ms(self.random.below(40)));
         let clock = control.clock(host_of(via));
         let begun = control.spawn_on(host_of(via), async move {
-            timeout(&*clock, patience, ask(&core, change)).await.is_some()
+            timeout(&*clock, limit, ask(&core, change)).await.is_some()
         });
         // The member may be paused or stopped.
         let _ = timeout(&*self.cluster.clock, ms(2500), begun).await;

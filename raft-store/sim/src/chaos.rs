@@ -474,8 +474,8 @@ impl Chaos {
     }
 
     /// Waits until a condition holds; false if it does not within the time limit.
-    async fn until(&self, patience: Duration, holds: impl Fn() -> bool) -> bool {
-        let ends = self.cluster.control.now() + patience;
+    async fn until(&self, limit: Duration, holds: impl Fn() -> bool) -> bool {
+        let ends = self.cluster.control.now() + limit;
         while !holds() {
             if self.cluster.control.now() >= ends {
                 return false;

@@ -52,9 +52,9 @@ where
     T: Send + 'static,
     F: Future<Output = Result<T, Error>> + Send + 'static,
 {
-    let patience = cluster.plan.request_timeout + Duration::from_millis(300);
+    let limit = cluster.plan.request_timeout + Duration::from_millis(300);
     let asked = cluster.control.spawn_on(host_of(id), request);
-    match timeout(&*cluster.clock, patience, asked).await {
+    match timeout(&*cluster.clock, limit, asked).await {
         Some(Ok(answer)) => answer,
         Some(Err(_)) | None => Err(Error::Timeout),
     }

@@ -16,7 +16,7 @@ use quorate_seams::{Control, Host, SharedClock, SharedRandom};
 use quorate_types::MemberId;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The host of a member.

@@ -15,10 +15,10 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// How long the main observer waits for a member before it switches to another one.
-const PATIENCE: Duration = Duration::from_millis(250);
+const SWITCH_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The limit of consecutive checks that are skipped because a member's state has not changed.
-const PASSED_OVER: u32 = 10;
+const MAX_SKIPPED_CHECKS: u32 = 10;
 
 /// The batches that a watch on a member delivers.
 pub(crate) struct Session {
@@ -100,7 +100,8 @@ pub(crate) async fn main_observer(
         let request = WatchRequest::new(KeyRange::all()).from(position.next());
         let request = request.with_prev_kv().with_progress();
         let mut session = watch(&cluster, id, core, request);
-        while let Some(Some(item)) = timeout(&*cluster.clock, PATIENCE, session.items.recv()).await
+        while let Some(Some(item)) =
+            timeout(&*cluster.clock, SWITCH_TIMEOUT, session.items.recv()).await
         {
             match item {
                 Ok(batch) => position = take(&cluster, &history, position, &batch),
@@ -162,7 +163,7 @@ pub(crate) async fn invariants(
         let Some((core, incarnation)) = cluster.core(id) else { continue };
         let (log, applied) = (core.log(), *core.consensus().applied().borrow());
         let now = Some((incarnation, log.state(), log.durable(), log.committed(), applied));
-        if now == checked && passed_over < PASSED_OVER {
+        if now == checked && passed_over < MAX_SKIPPED_CHECKS {
             passed_over += 1;
             continue;
         }

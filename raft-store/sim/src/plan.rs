@@ -64,7 +64,7 @@ pub(crate) struct Plan {
 }
 
 /// How long clients stay busy or quiet before this is decided again; also the longest pause of a quiet client.
-const SPELL: Duration = Duration::from_millis(250);
+const PHASE: Duration = Duration::from_millis(250);
 
 fn pick<T: Copy>(random: &dyn Random, values: &[T]) -> T {
     values[usize::try_from(random.below(values.len() as u64)).unwrap_or(0)]
@@ -108,9 +108,9 @@ impl Plan {
     /// The longest pause of a client before its next request. For a quarter of the time all clients are busy; otherwise
     /// most requests find the store idle.
     pub(crate) fn pause(&self, now: Duration) -> Duration {
-        let spell = u64::try_from(now.as_millis() / SPELL.as_millis()).unwrap_or(0);
+        let spell = u64::try_from(now.as_millis() / PHASE.as_millis()).unwrap_or(0);
         let is_busy = SeededRandom::new(self.seed ^ (spell << 32)).below(4) == 0;
-        if is_busy { self.think } else { SPELL }
+        if is_busy { self.think } else { PHASE }
     }
 
     fn faults(random: &dyn Random, seed: u64) -> Faults {

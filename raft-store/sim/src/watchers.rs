@@ -96,9 +96,9 @@ impl Watcher {
             let mut request = WatchRequest::new(range.clone()).from(begun).with_prev_kv();
             request.progress = progress;
             let mut session = watch(&self.cluster, id, core, request);
-            let patience = Duration::from_millis(400);
+            let limit = Duration::from_millis(400);
             while !self.stop.load(Ordering::Relaxed) {
-                let item = timeout(clock, patience, session.items.recv()).await;
+                let item = timeout(clock, limit, session.items.recv()).await;
                 match item {
                     Some(Some(Ok(batch))) => self.take(record, &batch),
                     Some(Some(Err(Error::Compacted { .. }))) => {

@@ -56,7 +56,7 @@ fn a_seed_does_the_same_in_another_process_and_after_other_seeds() {
 }
 
 #[test]
-fn help_and_what_is_no_option_run_nothing() {
+fn help_and_unknown_options_run_nothing() {
     let run = |word: &str| {
         let output = Command::new(env!("CARGO_BIN_EXE_quorate-sim")).arg(word).output().unwrap();
         let text = |bytes| String::from_utf8(bytes).unwrap();

@@ -17,14 +17,14 @@ use std::time::Duration;
 
 /// A network without any other member.
 #[derive(Debug)]
-struct Nobody;
+struct NoPeers;
 
 fn refused(to: &Peer) -> CallError {
     CallError::NotSent { peer: to.to_string(), reason: "nobody is there".to_owned() }
 }
 
 #[async_trait]
-impl Transport for Nobody {
+impl Transport for NoPeers {
     async fn call(&self, to: &Peer, _: Method, _: Bytes, _: Duration) -> Result<Bytes, CallError> {
         Err(refused(to))
     }
@@ -62,7 +62,7 @@ async fn start(world: &World, scratch: &Path) -> Result<MemberStore, Box<dyn std
         retention: Retention::default(),
         scratch: scratch.to_owned(),
     };
-    let parts = Parts { log, state, transport: Arc::new(Nobody), seams };
+    let parts = Parts { log, state, transport: Arc::new(NoPeers), seams };
     Ok(MemberStore::start(options, parts).await?)
 }
 

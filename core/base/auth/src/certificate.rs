@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn user_and_group_are_found_whatever_surrounds_them() {
+    fn the_subject_is_found_among_other_attributes() {
         let names = [
             (DnType::CountryName, "DE"),
             (DnType::OrganizationName, "system:masters"),
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_two_bytes_a_character_are_read() {
+    fn bmp_strings_are_decoded() {
         let mut params = CertificateParams::new(Vec::new()).unwrap();
         let name = DnValue::BmpString("röot".try_into().unwrap());
         params.distinguished_name.push(DnType::CommonName, name);
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn no_bytes_make_it_fail() {
+    fn arbitrary_bytes_never_panic() {
         let whole = certificate(&[(DnType::CommonName, "root")]);
         for cut in 0..whole.len() {
             assert_eq!(subject(&whole[..cut]), None, "{cut}");

@@ -59,7 +59,7 @@ mod tests {
     use quorate_seams::SeededRandom;
 
     #[test]
-    fn a_hash_fits_its_password_alone() {
+    fn a_hash_matches_only_its_password() {
         let random = SeededRandom::new(1);
         let hashed = hash("correct horse", 4, &random).unwrap();
         assert!(hashed.starts_with("$2a$04$") && hashed.len() == 60, "{hashed}");
@@ -84,14 +84,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_hash_fits_nothing() {
+    fn a_malformed_hash_matches_no_password() {
         for hash in [&b""[..], b"x", b"$2a$", b"\xff\xfe", b"$2a$04$short"] {
             assert!(!matches("", hash));
         }
     }
 
     #[test]
-    fn what_would_be_cut_off_is_refused() {
+    fn a_password_that_bcrypt_would_truncate_is_refused() {
         let random = SeededRandom::new(1);
         assert_eq!(hash(&"x".repeat(73), 4, &random), Err(Error::TooLong));
         assert!(hash(&"x".repeat(72), 4, &random).is_ok());

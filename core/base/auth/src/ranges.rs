@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_that_touch_are_one() {
+    fn adjacent_ranges_are_merged() {
         let span =
             |start: &'static str, end: &'static str| KeyRange::Span(start.into(), end.into());
         let set: Ranges =
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn one_key_never_opens_what_comes_after_it() {
+    fn a_single_key_does_not_cover_its_successors() {
         let set: Ranges = [KeyRange::Key("a".into())].iter().collect();
         assert!(set.contains(&KeyRange::Key("a".into())));
         assert!(!set.contains(&KeyRange::From("a".into())));

@@ -60,11 +60,11 @@ pub struct SimpleTokens {
 struct Table {
     ttl: Duration,
     // Keyed hashing: the time that a lookup takes reveals nothing about existing tokens.
-    tokens: HashMap<String, Held>,
+    tokens: HashMap<String, TokenEntry>,
     swept: Monotonic,
 }
 
-struct Held {
+struct TokenEntry {
     user: String,
     ends: Monotonic,
 }
@@ -137,7 +137,7 @@ impl TokenSink for SimpleTokens {
         let mut table = self.table();
         table.sweep(now);
         let ends = now + table.ttl;
-        table.tokens.insert(token, Held { user, ends });
+        table.tokens.insert(token, TokenEntry { user, ends });
     }
 
     fn revoked(&self, user: &str) {
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_ends_when_nobody_has_shown_it_for_its_time() {
+    fn an_unused_token_expires_after_its_ttl() {
         let (clock, tokens) = tokens();
         tokens.assigned("a.1".to_owned(), "alice".to_owned());
         clock.advance(Duration::from_secs(299));
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_that_ended_are_forgotten_without_being_asked_for() {
+    fn expired_tokens_are_swept_without_a_lookup() {
         let (clock, tokens) = tokens();
         for at in 0..50 {
             tokens.assigned(format!("a.{at}"), "alice".to_owned());
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_looks_like_a_token_is_one() {
+    fn only_well_formed_tokens_are_recognized() {
         assert_eq!(parse_simple("abc.12"), Some(12));
         for token in ["", "abc", ".12", "abc.", "abc.+1", "abc.1.2", "abc.99999999999999999999"] {
             assert_eq!(parse_simple(token), None, "{token:?}");
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_printed_tells_no_token() {
+    fn debug_output_hides_tokens() {
         let (_, tokens) = tokens();
         tokens.assigned("secret.1".to_owned(), "alice".to_owned());
         assert!(!format!("{tokens:?}").contains("secret"));

@@ -212,7 +212,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn manual_clock_wakes_only_those_who_are_due() {
+    async fn manual_clock_wakes_only_due_sleepers() {
         let clock = ManualClock::new();
         let early = clock.sleep(Duration::from_secs(1));
         let mut late = clock.sleep(Duration::from_secs(3));
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_since_the_machine_was_started_goes_on() {
+    fn boot_time_advances() {
         let clock = SystemClock::shared();
         let (before, began) = (clock.boot_time(), clock.now());
         while clock.now() == began {
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_deadline_after_the_end_of_time_never_comes() {
+    async fn an_overflowing_deadline_never_fires() {
         let manual = ManualClock::new();
         let clocks: [SharedClock; 3] =
             [SystemClock::shared(), crate::RuntimeClock::shared(), manual.clone()];

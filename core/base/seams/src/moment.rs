@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 /// The value of a [`Moment`] at the start of the process (or of the world), so that earlier moments
 /// can be represented.
-const BEFORE: Duration = Duration::from_secs(1_000_000_000);
+const START_OFFSET: Duration = Duration::from_secs(1_000_000_000);
 
 /// A point in monotonic time; comparable within one process, and in a world within one host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -34,7 +34,7 @@ impl Moment {
             Some(current) => Duration::from_nanos(current.scheduler.local_now(current.host)),
             None => start().elapsed(),
         };
-        Self(BEFORE + since)
+        Self(START_OFFSET + since)
     }
 }
 
@@ -75,13 +75,13 @@ pin_project_lite::pin_project! {
     /// Resolves once a moment has been reached.
     pub struct Sleep {
         #[pin]
-        runs: Runs,
+        runs: SleepKind,
     }
 }
 
 pin_project_lite::pin_project! {
     #[project = RunsProjection]
-    enum Runs {
+    enum SleepKind {
         Tokio { #[pin] sleep: tokio::time::Sleep },
         World { #[pin] sleep: WorldSleep },
     }
@@ -91,17 +91,17 @@ pin_project_lite::pin_project! {
 #[must_use]
 #[allow(clippy::disallowed_methods, reason = "this is the seam")]
 pub fn sleep_until(deadline: Moment) -> Sleep {
-    let since = deadline.0.saturating_sub(BEFORE);
+    let since = deadline.0.saturating_sub(START_OFFSET);
     let runs = match world::current() {
         Some(current) => {
-            Runs::World { sleep: WorldSleep::new(&current.scheduler, current.host, since) }
+            SleepKind::World { sleep: WorldSleep::new(&current.scheduler, current.host, since) }
         }
         None => {
             // A deadline that the machine cannot represent is as good as never.
             let at = start()
                 .checked_add(since)
                 .unwrap_or_else(|| start() + Duration::from_secs(86_400 * 365 * 30));
-            Runs::Tokio { sleep: tokio::time::sleep_until(at.into()) }
+            SleepKind::Tokio { sleep: tokio::time::sleep_until(at.into()) }
         }
     };
     Sleep { runs }

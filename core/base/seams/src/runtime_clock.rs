@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn paused_time_leaps_to_whoever_waits() {
+    async fn paused_time_advances_to_the_next_sleeper() {
         let clock = RuntimeClock::shared();
         let (start, wall) = (clock.now(), clock.wall());
         let day = Duration::from_secs(86_400);

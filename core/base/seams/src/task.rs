@@ -24,9 +24,9 @@ pub enum JoinError {
 }
 
 /// A task that keeps running when this handle is dropped; awaiting the handle returns its result.
-pub struct Detached<T>(Runs<T>);
+pub struct Detached<T>(Handle<T>);
 
-enum Runs<T> {
+enum Handle<T> {
     Tokio(JoinHandle<T>),
     World(WorldHandle<T>),
 }
@@ -40,21 +40,21 @@ where
     F::Output: Send + 'static,
 {
     Detached(match world::current() {
-        Some(current) => Runs::World(WorldHandle::spawn(&current, future)),
-        None => Runs::Tokio(tokio::spawn(future)),
+        Some(current) => Handle::World(WorldHandle::spawn(&current, future)),
+        None => Handle::Tokio(tokio::spawn(future)),
     })
 }
 
 impl<T> Detached<T> {
     pub(crate) fn of_world(handle: WorldHandle<T>) -> Self {
-        Self(Runs::World(handle))
+        Self(Handle::World(handle))
     }
 
     /// Stops the task at its next await point.
     pub fn abort(&self) {
         match &self.0 {
-            Runs::Tokio(handle) => handle.abort(),
-            Runs::World(handle) => handle.abort(),
+            Handle::Tokio(handle) => handle.abort(),
+            Handle::World(handle) => handle.abort(),
         }
     }
 
@@ -62,8 +62,8 @@ impl<T> Detached<T> {
     #[must_use]
     pub fn is_finished(&self) -> bool {
         match &self.0 {
-            Runs::Tokio(handle) => handle.is_finished(),
-            Runs::World(handle) => handle.is_finished(),
+            Handle::Tokio(handle) => handle.is_finished(),
+            Handle::World(handle) => handle.is_finished(),
         }
     }
 }
@@ -73,8 +73,8 @@ impl<T> Future for Detached<T> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         match &mut self.get_mut().0 {
-            Runs::World(handle) => Pin::new(handle).poll(cx),
-            Runs::Tokio(handle) => Pin::new(handle).poll(cx).map_err(|error| {
+            Handle::World(handle) => Pin::new(handle).poll(cx),
+            Handle::Tokio(handle) => Pin::new(handle).poll(cx).map_err(|error| {
                 if error.is_panic() {
                     JoinError::Panicked(error.to_string())
                 } else {
@@ -126,7 +126,7 @@ pub fn start_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
         if STARTS_FROM_RUNTIME.get() {
             return spawn_detached(async move { result(tokio::task::spawn_blocking(work)).await });
         }
-        return Detached(Runs::Tokio(tokio::task::spawn_blocking(work)));
+        return Detached(Handle::Tokio(tokio::task::spawn_blocking(work)));
     };
     let work = async {
         blocking_takes_time().await;

@@ -17,9 +17,9 @@ use std::thread;
 use std::time::Duration;
 
 /// A running thread.
-pub struct Thread(Runs);
+pub struct Thread(Handle);
 
-enum Runs {
+enum Handle {
     Machine { id: thread::ThreadId, handle: Mutex<Option<thread::JoinHandle<()>>> },
     World { slot: Work, _task: Detached<()> },
 }
@@ -42,14 +42,14 @@ impl Thread {
         let handle =
             thread::Builder::new().name(name.to_owned()).spawn(move || block_on(future))?;
         let id = handle.thread().id();
-        Ok(Self(Runs::Machine { id, handle: Mutex::new(Some(handle)) }))
+        Ok(Self(Handle::Machine { id, handle: Mutex::new(Some(handle)) }))
     }
 
     /// Waits until the future has ended; by then it must not wait for anyone else. Returns at once
     /// if called from the thread itself.
     pub fn join(&self) {
         match &self.0 {
-            Runs::Machine { id, handle } => {
+            Handle::Machine { id, handle } => {
                 let mut handle = handle.lock();
                 if *id != thread::current().id()
                     && let Some(handle) = handle.take()
@@ -58,7 +58,7 @@ impl Thread {
                     let _ = handle.join();
                 }
             }
-            Runs::World { slot, .. } => {
+            Handle::World { slot, .. } => {
                 // If it is locked, the caller is the thread itself.
                 if let Some(mut slot) = slot.try_lock() {
                     // If it is still pending, it never ends: its owner is gone.
@@ -77,7 +77,7 @@ fn poll_work(slot: &mut Option<BoxFuture<'static, ()>>, cx: &mut Context<'_>) ->
     polled
 }
 
-fn in_world(work: BoxFuture<'static, ()>) -> Runs {
+fn in_world(work: BoxFuture<'static, ()>) -> Handle {
     let slot: Work = Arc::new(Mutex::new(Some(work)));
     let work = Arc::clone(&slot);
     let task = spawn_detached(async move {
@@ -98,7 +98,7 @@ fn in_world(work: BoxFuture<'static, ()>) -> Runs {
             }
         }
     });
-    Runs::World { slot, _task: task }
+    Handle::World { slot, _task: task }
 }
 
 /// Parks this thread until it is unparked or the limit has passed. In a world it returns at once,
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machines_thread_waits_for_what_it_is_told_and_can_be_joined() {
+    fn a_system_thread_waits_for_its_future_and_can_be_joined() {
         let (ask, asked) = tokio::sync::oneshot::channel();
         let (answer, answers) = mpsc::channel();
         let thread = Thread::start("echo", echo(asked, answer)).unwrap();
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn in_a_world_it_takes_time_and_joining_finishes_it_at_once() {
+    fn a_simulated_thread_takes_time_and_finishes_when_joined() {
         let world = World::new(1);
         let clock = world.clock(Host::HARNESS);
         let ran = world.block_on(async {

@@ -15,7 +15,7 @@ const HOUR: Duration = Duration::from_secs(3600);
 /// Interval between two checks of the number of revisions.
 const REVISION_INTERVAL: Duration = Duration::from_secs(300);
 /// Revisions noted per compaction interval.
-const NOTES: u32 = 10;
+const SAMPLES_PER_INTERVAL: u32 = 10;
 
 /// Which history is compacted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,13 +44,13 @@ struct Periodic {
 impl Periodic {
     fn new(period: Duration, now: Monotonic) -> Self {
         let interval = period.min(HOUR);
-        let notes = period.as_nanos() / (interval / NOTES).as_nanos().max(1) + 1;
+        let notes = period.as_nanos() / (interval / SAMPLES_PER_INTERVAL).as_nanos().max(1) + 1;
         let notes = usize::try_from(notes).unwrap_or(usize::MAX);
         Self { interval, wait: period, last: now, noted: VecDeque::new(), notes }
     }
 
     fn pause(&self) -> Duration {
-        self.interval / NOTES
+        self.interval / SAMPLES_PER_INTERVAL
     }
 
     /// Notes the present revision. If a compaction is due, returns the revision of one period ago.

@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn spans_contain_what_any_of_their_ranges_contains() {
+    fn spans_are_the_union_of_their_ranges() {
         for seed in 0..200 {
             let random = SeededRandom::new(seed);
             let mut spans = Spans::default();
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_nested_transaction_has_what_is_left_of_the_operations() {
+    fn a_nested_txn_gets_the_remaining_operation_limit() {
         let puts = |count: usize| (0..count).map(|number| Op::put(format!("k{number}"), "v"));
         let around = |inner: usize, beside: usize| {
             let beside = (0..beside).map(|number| Op::put(format!("beside{number}"), "v"));
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn the_size_is_bounded_by_what_the_store_takes() {
+    fn the_request_size_is_limited() {
         let put = |bytes: usize| Txn::put("k", vec![0; bytes - 1]);
         let refused = |bytes, limit| Err(Error::TooLarge { bytes, limit });
         let limit = MAX_REQUEST_BYTES;

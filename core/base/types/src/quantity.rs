@@ -10,7 +10,7 @@ use std::str::FromStr;
 use thiserror::Error;
 
 /// The largest amount, in thousandths.
-const LARGEST: i128 = i64::MAX as i128 * 1000;
+const MAX_MILLIS: i128 = i64::MAX as i128 * 1000;
 /// How many decimals are read. The others only decide whether the amount is rounded up.
 const DECIMALS: usize = 15;
 
@@ -131,7 +131,7 @@ impl FromStr for Quantity {
         let product = digits.and_then(|digits| digits.checked_mul(factor));
         let rounded =
             |product: i128| product / divisor + i128::from(is_finer || product % divisor != 0);
-        let milli = product.map_or(LARGEST, rounded).min(LARGEST);
+        let milli = product.map_or(MAX_MILLIS, rounded).min(MAX_MILLIS);
         Ok(Self { milli: if negative { -milli } else { milli } })
     }
 }
@@ -191,13 +191,13 @@ mod tests {
         assert_eq!(milli("0.30000000000000004"), 301);
         assert_eq!(milli("0.30000000000000000"), 300);
         assert_eq!(milli("1.00000000000000000001Ki"), 1_024_001);
-        assert_eq!(milli("9223372036854775807"), LARGEST);
-        assert_eq!(milli("-999999999999999Ei"), -LARGEST);
-        assert_eq!(milli(&"9".repeat(50)), LARGEST);
+        assert_eq!(milli("9223372036854775807"), MAX_MILLIS);
+        assert_eq!(milli("-999999999999999Ei"), -MAX_MILLIS);
+        assert_eq!(milli(&"9".repeat(50)), MAX_MILLIS);
     }
 
     #[test]
-    fn nonsense_is_refused_with_the_text() {
+    fn invalid_quantities_are_refused_with_their_text() {
         for text in ["", "abc", "1.2.3", "1Qi", "10 Mi", "--1"] {
             let error = text.parse::<Quantity>().unwrap_err().to_string();
             assert!(error.contains(&format!("{text:?}")), "{error}");

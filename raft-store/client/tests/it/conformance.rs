@@ -15,7 +15,7 @@ enum Server {
 }
 
 /// Cases that do not hold over the wire, or not on one of the servers.
-const LEFT_OUT: &[(&str, Option<Server>)] = &[
+const EXCLUDED_CASES: &[(&str, Option<Server>)] = &[
     // A range without an end covers only the root, so etcd refuses these transactions: they put a
     // key and delete everything from it on.
     ("txn::a_deletion_without_an_end", None),
@@ -59,20 +59,21 @@ fn run(server: Server) {
     let seek = Remote { server, campaign: true };
     suite::run(&Suite::all().only("fencing::"), &seek);
     let plain = Remote { server, campaign: false };
-    let cases = LEFT_OUT.iter().fold(Suite::all().without("fencing::"), |cases, (case, only)| {
-        let concerned = only.is_none_or(|only| only == server);
-        if concerned { cases.without(case) } else { cases }
-    });
+    let cases =
+        EXCLUDED_CASES.iter().fold(Suite::all().without("fencing::"), |cases, (case, only)| {
+            let concerned = only.is_none_or(|only| only == server);
+            if concerned { cases.without(case) } else { cases }
+        });
     suite::run(&cases, &plain);
 }
 
 #[test]
-fn our_server_is_a_store_over_the_network() {
+fn quorate_etcd_conforms_to_the_store_contract() {
     run(Server::Quorate);
 }
 
 #[tokio::test]
-async fn a_stock_etcd_is_a_store_over_the_network() {
+async fn upstream_etcd_conforms_to_the_store_contract() {
     if upstream_etcd().await.is_some() {
         run(Server::Upstream);
     }

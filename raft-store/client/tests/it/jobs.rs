@@ -13,13 +13,13 @@ use std::net::SocketAddr;
 type Outcome = Result<(), Error>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_crates_jobs_run_on_ours() {
+async fn etcd_client_works_with_quorate_etcd() {
     let own = Quorate::start().await;
     all(own.addr).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_crates_jobs_run_on_a_stock_etcd() {
+async fn etcd_client_works_with_upstream_etcd() {
     if let Some(etcd) = upstream_etcd().await {
         ready(etcd.addr).await;
         all(etcd.addr).await;

@@ -20,7 +20,7 @@ async fn leads(store: &EtcdStore) -> Term {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_is_deposed_writes_nothing_more() {
+async fn a_deposed_leader_is_fenced() {
     let own = Quorate::start().await;
     let first = handle(own.addr, true).await;
     let old = leads(&first).await;
@@ -39,7 +39,7 @@ async fn who_is_deposed_writes_nothing_more() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_handle_that_only_looks_sees_who_leads_and_never_does() {
+async fn an_observer_sees_the_leader_and_never_campaigns() {
     let own = Quorate::start().await;
     let looks = handle(own.addr, false).await;
     let leader = handle(own.addr, true).await;
@@ -56,12 +56,12 @@ async fn a_handle_that_only_looks_sees_who_leads_and_never_does() {
 
 /// A clock that can simulate a sleeping machine.
 #[derive(Debug)]
-struct Laptop {
+struct SuspendableClock {
     clock: SharedClock,
     slept: AtomicU64,
 }
 
-impl Clock for Laptop {
+impl Clock for SuspendableClock {
     fn now(&self) -> Monotonic {
         self.clock.now()
     }
@@ -80,9 +80,10 @@ impl Clock for Laptop {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_whose_machine_has_slept_through_its_lease_knows_that_it_does_not_lead() {
+async fn a_leader_suspended_past_its_lease_steps_down() {
     let own = Quorate::start().await;
-    let laptop = Arc::new(Laptop { clock: SystemClock::shared(), slept: AtomicU64::new(0) });
+    let laptop =
+        Arc::new(SuspendableClock { clock: SystemClock::shared(), slept: AtomicU64::new(0) });
     let options = Options {
         campaign: true,
         leader_ttl: Duration::from_secs(600),

@@ -9,12 +9,10 @@ use quorate_test_support::etcd::Etcd;
 use quorate_types::limits::MAX_TXN_OPS;
 use quorate_types::{ClusterId, MemberId};
 use std::net::SocketAddr;
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// Room for the largest request of the contract, with longer keys and the enclosing transactions.
 const REQUEST_BYTES: usize = 4 << 20;
 
@@ -33,7 +31,7 @@ impl Quorate {
         let options = MemberOptions::new(ClusterId(7), MemberId(1), dir.path().join("m"), any);
         let seams = Seams::system();
         let member = Member::start(options, seams.clone()).await.unwrap();
-        member.wait_ready(PATIENCE).await.unwrap();
+        member.wait_ready(TIMEOUT).await.unwrap();
         let listener = Listener::bind(any).await.unwrap();
         let addr = listener.local_addr();
         let mut options = ServerOptions::default();
@@ -59,7 +57,7 @@ pub(crate) async fn ready(addr: SocketAddr) {
 
 /// A handle to the server at this address, once it responds.
 pub(crate) async fn handle(addr: SocketAddr, campaign: bool) -> EtcdStore {
-    let until = tokio::time::Instant::now() + PATIENCE;
+    let until = tokio::time::Instant::now() + TIMEOUT;
     loop {
         let options = Options {
             campaign,

@@ -48,14 +48,14 @@ async fn an_idle_handle_watches_from_now_on(addr: SocketAddr) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn watches_go_on_at_ours() {
+async fn watches_work_with_quorate_etcd() {
     let own = Quorate::start().await;
     requests_and_answers_are_as_large_as_the_servers_allow(own.addr).await;
     an_idle_handle_watches_from_now_on(own.addr).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn watches_go_on_at_a_stock_etcd() {
+async fn watches_work_with_upstream_etcd() {
     if let Some(etcd) = upstream_etcd().await {
         ready(etcd.addr).await;
         requests_and_answers_are_as_large_as_the_servers_allow(etcd.addr).await;

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_certificate_says_who_somebody_is_where_that_is_wanted_and_no_token_says_otherwise() {
+    async fn a_certificate_authenticates_if_enabled_and_there_is_no_token() {
         use crate::context::ServerOptions;
         use quorate_auth::AuthChange;
         use quorate_member::{Member, MemberOptions, Timing};
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_tells_the_name_in_its_certificate() {
+    fn a_connection_carries_the_common_name_of_its_certificate() {
         let mut connection = Connection::default();
         let mut extensions = Extensions::new();
         extensions.insert(connection.clone());
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn the_gateways_certificate_is_nobodys_name() {
+    fn the_gateways_certificate_authenticates_no_user() {
         assert_eq!(of(&[], Some("alice")).name, Some(ClientName("alice".into())));
         assert_eq!(of(&[("grpcgateway-accept", "*/*")], Some("alice")).name, None);
     }

@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_are_gos() {
+    fn durations_use_go_syntax() {
         for (text, seconds) in [("10m", 600), ("1h30m", 5400), ("300s", 300), ("1.5h", 5400)] {
             assert_eq!(duration(text), Some(Duration::from_secs(seconds)), "{text}");
         }
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn the_flag_says_which_tokens_there_are() {
+    fn the_auth_token_flag_selects_the_token_kind() {
         let ttl = Duration::from_secs(9);
         assert!(
             matches!(TokenKind::parse("simple", ttl), Ok(TokenKind::Simple { ttl: t }) if t == ttl)

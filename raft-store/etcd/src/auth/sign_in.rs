@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use tonic::Status;
 
 /// Most passwords hashed or compared at a time; others wait.
-const AT_ONCE: usize = 2;
+const MAX_CONCURRENT_HASHES: usize = 2;
 
 /// Hashes and compares passwords, a few at a time.
 #[derive(Debug)]
@@ -22,7 +22,7 @@ pub(crate) struct Passwords {
 
 impl Default for Passwords {
     fn default() -> Self {
-        Self { turns: Semaphore::new(AT_ONCE) }
+        Self { turns: Semaphore::new(MAX_CONCURRENT_HASHES) }
     }
 }
 

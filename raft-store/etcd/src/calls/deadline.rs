@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn limits_have_up_to_eight_digits_and_one_of_six_units() {
+    fn grpc_timeouts_have_up_to_eight_digits_and_one_of_six_units() {
         let of = |text: &str| {
             let mut headers = HeaderMap::new();
             headers.insert(HEADER, text.parse().unwrap());

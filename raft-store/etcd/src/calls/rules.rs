@@ -24,12 +24,12 @@ use tonic::{Code, Status};
 const CLIENT_VERSION: &str = "client-api-version";
 const HAS_LEADER: &str = "hasleader";
 /// Election timeouts without a leader after which streams that require one are ended (etcd's rule).
-const ENDED_AFTER: u32 = 3;
+const END_STREAMS_AFTER: u32 = 3;
 /// Election timeouts without a response from a leader after which this member reports that there is
 /// none; after a single one, the leader may just be busy.
 const MISSED_AFTER: u32 = 2;
 /// How long a member's role is cached.
-const ROLE_FOR: Duration = Duration::from_millis(100);
+const ROLE_CACHE_TTL: Duration = Duration::from_millis(100);
 /// Methods that a learner serves. Of ranges it serves only serializable ones; the KV service checks
 /// that.
 const FOR_LEARNERS: [&str; 6] =
@@ -95,7 +95,8 @@ impl Rules {
             member.id == own && member.role == Role::Learner
         };
         let learner = self.member.members().iter().any(is);
-        self.learner.store(micros(now + ROLE_FOR) << 1 | u64::from(learner), Ordering::Relaxed);
+        self.learner
+            .store(micros(now + ROLE_CACHE_TTL) << 1 | u64::from(learner), Ordering::Relaxed);
         learner
     }
 
@@ -144,7 +145,7 @@ fn is_for_learners(service: &str, method: &str) -> bool {
 
 /// Resolves once no leader has responded for long enough; never if the rules are dropped.
 async fn leaderless(mut missed: watch::Receiver<u32>) {
-    if missed.wait_for(|missed| *missed >= ENDED_AFTER).await.is_err() {
+    if missed.wait_for(|missed| *missed >= END_STREAMS_AFTER).await.is_err() {
         std::future::pending::<()>().await;
     }
 }
@@ -194,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn too_large_a_message_is_told_in_the_words_that_clients_know() {
+    fn an_oversized_message_gets_the_error_text_that_clients_expect() {
         let mut headers = HeaderMap::new();
         let words = "Error, decoded message length too large: found 9 bytes, the limit is: 7 bytes";
         Status::out_of_range(words).add_header(&mut headers).unwrap();

@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn claims_are_called_after_their_leases() {
+    fn claim_keys_are_named_after_their_leases() {
         let prefix = prefix(b"jobs");
         assert_eq!(claim_key(&prefix, 0x1234_abcd), "jobs/1234abcd");
         assert_eq!(claim_key(&prefix, -10), "jobs/-a", "as Go prints a negative number");

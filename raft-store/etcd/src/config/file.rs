@@ -2,7 +2,7 @@
 
 use super::error::ConfigError;
 use super::flags::{self, Flag, Kind};
-use super::input::Given;
+use super::input::FlagValues;
 use serde_json::{Map, Value};
 use std::path::Path;
 
@@ -18,11 +18,11 @@ const RENAMED: [(&str, &str); 4] = [
 ];
 
 /// Parses a configuration file. Unknown names are logged and ignored, as in etcd.
-pub(crate) fn parse(path: &Path, text: &str) -> Result<Given, ConfigError> {
+pub(crate) fn parse(path: &Path, text: &str) -> Result<FlagValues, ConfigError> {
     let failed = |reason: String| ConfigError::File { path: path.to_owned(), reason };
     let read: Option<Map<String, Value>> =
         serde_saphyr::from_str(text).map_err(|error| failed(error.to_string()))?;
-    let mut given = Given::default();
+    let mut given = FlagValues::default();
     for (name, value) in read.unwrap_or_default() {
         match SECTIONS.iter().find(|(section, _)| *section == name) {
             Some((_, prefix)) => section(&mut given, prefix, value),
@@ -33,7 +33,7 @@ pub(crate) fn parse(path: &Path, text: &str) -> Result<Given, ConfigError> {
     Ok(given)
 }
 
-fn section(given: &mut Given, prefix: &str, values: Value) -> Result<(), String> {
+fn section(given: &mut FlagValues, prefix: &str, values: Value) -> Result<(), String> {
     let values = match values {
         Value::Null => return Ok(()),
         Value::Object(values) => values,
@@ -53,7 +53,7 @@ fn section(given: &mut Given, prefix: &str, values: Value) -> Result<(), String>
     Ok(())
 }
 
-fn set(given: &mut Given, flag: &str, name: &str, value: Value) -> Result<(), String> {
+fn set(given: &mut FlagValues, flag: &str, name: &str, value: Value) -> Result<(), String> {
     let Some(flag) = flags::find(flag) else {
         given.notes.push(format!("unknown name {name:?} in the configuration file: ignored"));
         return Ok(());
@@ -91,7 +91,7 @@ fn text(flag: &Flag, value: Value) -> Result<Option<String>, String> {
 mod tests {
     use super::*;
 
-    fn read(text: &str) -> Result<Given, ConfigError> {
+    fn read(text: &str) -> Result<FlagValues, ConfigError> {
         parse(Path::new("etcd.yml"), text)
     }
 
@@ -118,7 +118,7 @@ mod tests {
         }
         assert!(!given.is_set("cors"));
         assert_eq!(given.notes.len(), 1, "{:?}", given.notes);
-        assert_eq!(read("").unwrap(), Given::default());
+        assert_eq!(read("").unwrap(), FlagValues::default());
     }
 
     #[test]

@@ -484,7 +484,7 @@ const OWN: &[Flag] =
     &[flag("announce-version", "", Kind::Text, "The version of etcd to report to clients.")];
 
 /// Very old flags that etcd itself accepts and ignores.
-const FORGOTTEN: [&str; 13] = [
+const IGNORED_FLAGS: [&str; 13] = [
     "cluster-active-size",
     "cluster-remove-delay",
     "cluster-sync-interval",
@@ -516,7 +516,7 @@ pub(crate) fn find(name: &str) -> Option<&'static Flag> {
 
 /// Whether etcd accepts and ignores this flag.
 pub(crate) fn is_forgotten(name: &str) -> bool {
-    FORGOTTEN.contains(&name)
+    IGNORED_FLAGS.contains(&name)
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// The text values of the flags that were set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Given {
+pub(crate) struct FlagValues {
     values: BTreeMap<&'static str, String>,
     /// Messages for the log.
     pub(crate) notes: Vec<String>,
@@ -18,13 +18,13 @@ pub(crate) struct Given {
 
 /// What a command line requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
+pub(crate) enum Invocation {
     Version,
     Help,
-    Serve { given: Given, file: Option<String> },
+    Serve { given: FlagValues, file: Option<String> },
 }
 
-impl Given {
+impl FlagValues {
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.values.get(name).map(String::as_str)
     }
@@ -58,8 +58,8 @@ impl Given {
 /// a value.
 pub(crate) fn command_line(
     mut arguments: impl Iterator<Item = String>,
-) -> Result<Asked, ConfigError> {
-    let mut given = Given::default();
+) -> Result<Invocation, ConfigError> {
+    let mut given = FlagValues::default();
     let (mut file, mut version) = (None, false);
     while let Some(argument) = arguments.next() {
         let dashes = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-'));
@@ -71,7 +71,7 @@ pub(crate) fn command_line(
             None => (text, None),
         };
         match name {
-            "h" | "help" => return Ok(Asked::Help),
+            "h" | "help" => return Ok(Invocation::Help),
             "version" => version = value.is_none_or(|value| value::switch(&value) == Some(true)),
             "config-file" => {
                 let value = value.or_else(|| arguments.next());
@@ -95,7 +95,7 @@ pub(crate) fn command_line(
             }
         }
     }
-    Ok(if version { Asked::Version } else { Asked::Serve { given, file } })
+    Ok(if version { Invocation::Version } else { Invocation::Serve { given, file } })
 }
 
 /// The environment variable of a flag.
@@ -105,9 +105,9 @@ fn variable(name: &str) -> String {
 
 /// Adds the values from the environment to those from the command line.
 pub(crate) fn environment(
-    mut given: Given,
+    mut given: FlagValues,
     variables: impl Iterator<Item = (String, String)>,
-) -> Result<Given, ConfigError> {
+) -> Result<FlagValues, ConfigError> {
     for (name, value) in variables.filter(|(name, _)| name.starts_with("ETCD_")) {
         let flag_name = name["ETCD_".len()..].to_lowercase().replace('_', "-");
         let Some(flag) = flags::find(&flag_name).filter(|_| variable(&flag_name) == name) else {
@@ -137,13 +137,13 @@ pub(crate) fn environment(
 mod tests {
     use super::*;
 
-    fn line(text: &str) -> Result<Asked, ConfigError> {
+    fn line(text: &str) -> Result<Invocation, ConfigError> {
         command_line(text.split_whitespace().map(str::to_owned))
     }
 
-    fn given(text: &str) -> Given {
+    fn given(text: &str) -> FlagValues {
         match line(text) {
-            Ok(Asked::Serve { given, .. }) => given,
+            Ok(Invocation::Serve { given, .. }) => given,
             other => panic!("{other:?}"),
         }
     }
@@ -159,8 +159,8 @@ mod tests {
         assert_eq!(read.get("data-dir"), Some("/d"));
         assert_eq!(read.get("force-new-cluster"), Some("true"));
         assert_eq!(read.get("strict-reconfig-check"), Some("false"));
-        assert_eq!(line("--version").unwrap(), Asked::Version);
-        assert_eq!(line("-h").unwrap(), Asked::Help);
+        assert_eq!(line("--version").unwrap(), Invocation::Version);
+        assert_eq!(line("-h").unwrap(), Invocation::Help);
         assert_eq!(told(line("--nam a")), "flag provided but not defined: -nam");
         assert_eq!(told(line("--name")), "flag needs an argument: -name");
         assert_eq!(told(line("gateway start")), "'gateway' is not a valid flag");

@@ -19,7 +19,7 @@ pub use help::{FlagNote, flags, help};
 pub use quorate_store::AutoCompaction as Compaction;
 pub use typed::{Config, LogOptions};
 
-use input::{Asked, command_line, environment};
+use input::{Invocation, command_line, environment};
 use std::path::Path;
 
 /// What a command line requests.
@@ -44,9 +44,9 @@ impl Config {
         variables: impl Iterator<Item = (String, String)>,
     ) -> Result<Command, ConfigError> {
         let (given, file) = match command_line(arguments)? {
-            Asked::Version => return Ok(Command::Version),
-            Asked::Help => return Ok(Command::Help),
-            Asked::Serve { given, file } => (given, file),
+            Invocation::Version => return Ok(Command::Version),
+            Invocation::Help => return Ok(Command::Help),
+            Invocation::Serve { given, file } => (given, file),
         };
         let variables: Vec<_> = variables.collect();
         let named = variables.iter().find(|(name, _)| name == "ETCD_CONFIG_FILE");

@@ -2,7 +2,7 @@
 
 use super::error::ConfigError;
 use super::flags;
-use super::input::Given;
+use super::input::FlagValues;
 use super::value;
 use quorate_member::net::{TlsOptions, TlsVersion, Url};
 use quorate_store::AutoCompaction as Compaction;
@@ -116,7 +116,7 @@ pub struct Config {
 
 /// Reads flags by name, with their defaults if they are not set. All values have been validated
 /// before.
-struct Reader<'a>(&'a Given);
+struct Reader<'a>(&'a FlagValues);
 
 impl Reader<'_> {
     fn text(&self, name: &str) -> String {
@@ -203,7 +203,7 @@ fn invalid<T>(text: String) -> Result<T, ConfigError> {
 }
 
 impl Config {
-    pub(crate) fn from_given(given: &Given) -> Result<Self, ConfigError> {
+    pub(crate) fn from_given(given: &FlagValues) -> Result<Self, ConfigError> {
         let read = Reader(given);
         let name = read.text("name");
         let advertise_peer = read.urls("initial-advertise-peer-urls")?;

@@ -17,9 +17,9 @@ use tonic::{Code, Status};
 /// Bytes of the prefix of each message on the wire.
 const PREFIX: usize = 5;
 /// Headers with this prefix are passed on as metadata without the prefix (etcd's rule).
-const PASSED_ON: &str = "grpc-metadata-";
+const METADATA_PREFIX: &str = "grpc-metadata-";
 /// Headers that are passed on unchanged.
-const KEPT: [&str; 2] = ["authorization", "grpc-timeout"];
+const FORWARDED_HEADERS: [&str; 2] = ["authorization", "grpc-timeout"];
 
 /// Makes calls to the services.
 #[derive(Clone, Debug)]
@@ -133,9 +133,9 @@ fn metadata(headers: &HeaderMap) -> HeaderMap {
     metadata.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     metadata.insert(header::TE, HeaderValue::from_static("trailers"));
     for (name, value) in headers {
-        let passed = name.as_str().strip_prefix(PASSED_ON);
+        let passed = name.as_str().strip_prefix(METADATA_PREFIX);
         let passed = passed.and_then(|rest| HeaderName::from_bytes(rest.as_bytes()).ok());
-        let kept = KEPT.contains(&name.as_str()).then(|| name.clone());
+        let kept = FORWARDED_HEADERS.contains(&name.as_str()).then(|| name.clone());
         if let Some(name) = passed.or(kept)
             && name != header::CONTENT_TYPE
             && name != header::TE

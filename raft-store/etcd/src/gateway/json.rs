@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_the_empty_message_and_nonsense_is_refused() {
+    fn an_empty_body_is_the_default_message_and_invalid_json_is_refused() {
         let put = message("etcdserverpb.KV/Put");
         assert_eq!(read(&put, b" \n").unwrap(), Vec::<u8>::new());
         for json in ["garbage", "[]", r#"{"key":5}"#, r#"{"key":"*"}"#, r#"{"lease":1.5}"#, "{"] {
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_cut_wherever_they_arrive_in_pieces() {
+    fn json_values_are_split_across_any_chunk_boundary() {
         let stream = br#"{"a":"}"}  {"b":[1,{"c":2}]}{}"#;
         for cut in 1..=stream.len() {
             let mut values = Values::default();

@@ -34,7 +34,7 @@ use tonic::service::Routes;
 /// Path prefixes of the routes; the older one is for clients of etcd 3.3 and 3.4.
 const PREFIXES: [&str; 2] = ["/v3", "/v3beta"];
 /// The header that etcd's gateway adds to each response.
-const TOLD: (HeaderName, HeaderValue) = (
+const GATEWAY_HEADER: (HeaderName, HeaderValue) = (
     HeaderName::from_static("grpc-metadata-content-type"),
     HeaderValue::from_static("application/grpc"),
 );
@@ -61,7 +61,7 @@ pub(crate) fn router(
             let descriptor = descriptor.clone();
             let handler = move |request: Request| {
                 let (caller, descriptor) = (caller.clone(), descriptor.clone());
-                Gate { caller, path: method, method: descriptor, most_bytes }.answer(request)
+                Handler { caller, path: method, method: descriptor, most_bytes }.answer(request)
             };
             let route = post(handler)
                 .fallback(async || (StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n"));
@@ -76,7 +76,7 @@ pub(crate) fn router(
 }
 
 /// Handles one request for its method.
-struct Gate {
+struct Handler {
     caller: Caller,
     path: &'static str,
     method: MethodDescriptor,
@@ -84,7 +84,7 @@ struct Gate {
     most_bytes: usize,
 }
 
-impl Gate {
+impl Handler {
     async fn answer(self, request: Request) -> Response {
         let streams = self.method.is_server_streaming();
         let answered = match streams {
@@ -108,14 +108,14 @@ impl Gate {
         let json = json::write(&self.method.output(), answer)?;
         let text = String::from_utf8(json).map_err(|error| Status::internal(error.to_string()))?;
         let mut response = crate::http::json(StatusCode::OK, text);
-        response.headers_mut().insert(TOLD.0, TOLD.1);
+        response.headers_mut().insert(GATEWAY_HEADER.0, GATEWAY_HEADER.1);
         Ok(response)
     }
 
     async fn stream(mut self, request: Request) -> Result<Response, Status> {
         let (parts, body) = request.into_parts();
         let (body, most_bytes) = (body.into_data_stream().boxed(), self.most_bytes);
-        let mut sent = Sent { body, values: Values::default(), most_bytes };
+        let mut sent = BodyValues { body, values: Values::default(), most_bytes };
         let input = self.method.input();
         // Parsed before the call starts, so that an invalid first message is answered with its own
         // error.
@@ -131,7 +131,8 @@ impl Gate {
         let messages = stream::iter(first).chain(rest);
         let answers = self.caller.call(self.path, &parts.headers, messages).await?;
         let lines = lines(answers, self.method.output());
-        let kind = [(header::CONTENT_TYPE, HeaderValue::from_static("application/json")), TOLD];
+        let kind =
+            [(header::CONTENT_TYPE, HeaderValue::from_static("application/json")), GATEWAY_HEADER];
         Ok((kind, Body::from_stream(lines)).into_response())
     }
 }
@@ -158,13 +159,13 @@ fn line(output: &prost_reflect::MessageDescriptor, answer: Bytes) -> Result<Byte
 }
 
 /// The JSON values in a request body.
-struct Sent {
+struct BodyValues {
     body: BoxStream<'static, Result<Bytes, axum::Error>>,
     values: Values,
     most_bytes: usize,
 }
 
-impl Sent {
+impl BodyValues {
     /// The next value; `None` after the last one.
     async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         loop {

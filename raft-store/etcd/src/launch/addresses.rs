@@ -8,8 +8,8 @@ use std::time::Duration;
 
 /// How long to retry a name lookup: in a new cluster, DNS names are often available only a little
 /// later.
-const PATIENCE: Duration = Duration::from_secs(30);
-const PAUSE: Duration = Duration::from_secs(1);
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The URLs that match none of the others. Names are resolved only if the texts differ.
 pub(super) async fn unmatched(urls: &[Url], among: &[Url], clock: &SharedClock) -> Vec<Url> {
@@ -45,10 +45,10 @@ async fn addresses(url: &Url, clock: &SharedClock) -> BTreeSet<SocketAddr> {
                 Ok(found) => return found.collect(),
                 Err(error) => tracing::warn!(%url, %error, "failed to resolve URL Host"),
             }
-            clock.sleep(PAUSE).await;
+            clock.sleep(RETRY_INTERVAL).await;
         }
     };
-    timeout(&**clock, PATIENCE, look).await.unwrap_or_default()
+    timeout(&**clock, RESOLVE_TIMEOUT, look).await.unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -57,7 +57,7 @@ mod tests {
     use quorate_seams::SystemClock;
 
     #[tokio::test]
-    async fn a_name_and_its_address_are_the_same_place() {
+    async fn a_host_name_equals_its_resolved_address() {
         let clock = SystemClock::shared();
         let urls = |text: &str| Url::list(text).unwrap();
         let same = async |one: &str, other: &str| are_same(&urls(one), &urls(other), &clock).await;

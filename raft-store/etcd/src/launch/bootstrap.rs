@@ -32,7 +32,7 @@ impl Bootstrap {
     /// cluster matter only if it was stopped before there was one: it goes on forming the cluster
     /// that it began with, if they still describe that one.
     pub(crate) fn known(config: &Config, cluster: ClusterId, member: MemberId) -> Self {
-        let described = own_urls(config).ok().map(|own| Self::founder(config, own));
+        let described = own_urls(config).ok().map(|own| Self::initial_member(config, own));
         let begun =
             described.filter(|it| !config.existing && (it.cluster, it.member) == (cluster, member));
         let peers = begun.map(|it| it.peers).unwrap_or_default();
@@ -43,11 +43,11 @@ impl Bootstrap {
     pub(crate) async fn forming(config: &Config, clock: &SharedClock) -> Result<Self, LaunchError> {
         let own = own_urls(config)?;
         check_advertised(config, own, clock).await?;
-        Ok(Self::founder(config, own))
+        Ok(Self::initial_member(config, own))
     }
 
     /// The member at these URLs of the cluster that `--initial-cluster` describes.
-    fn founder(config: &Config, own: &[Url]) -> Self {
+    fn initial_member(config: &Config, own: &[Url]) -> Self {
         let id = |urls: &[Url]| member_id(urls, &config.token, None);
         let members = config.initial_cluster.iter();
         let peers: BTreeMap<_, _> = members.map(|(_, urls)| (id(urls), join(urls))).collect();
@@ -163,7 +163,7 @@ mod tests {
     const TWO: &str = "--name a --initial-cluster a=http://127.0.0.1:1,b=http://127.0.0.1:2";
 
     #[tokio::test]
-    async fn all_who_form_a_cluster_compute_the_same() {
+    async fn initial_members_compute_the_same_ids() {
         let clock = SystemClock::shared();
         let forming = async |config: Config| Bootstrap::forming(&config, &clock).await.unwrap();
         let a = config(&format!("{TWO} --initial-advertise-peer-urls http://127.0.0.1:1"));
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_known_member_goes_on_forming_only_the_cluster_that_it_began_with() {
+    async fn a_restarted_member_bootstraps_only_its_original_cluster() {
         let same = config(&format!("{TWO} --initial-advertise-peer-urls http://127.0.0.1:1"));
         let begun = Bootstrap::forming(&same, &SystemClock::shared()).await.unwrap();
         let peers = |config: &Config, id| Bootstrap::known(config, begun.cluster, id).peers;
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_is_not_named_or_advertises_something_else_is_refused() {
+    async fn a_member_that_differs_from_initial_cluster_is_refused() {
         let clock = SystemClock::shared();
         let told = async |text: &str| {
             Bootstrap::forming(&config(text), &clock).await.unwrap_err().to_string()
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_host_may_be_named_in_one_flag_and_numbered_in_the_other() {
+    async fn flags_may_mix_host_names_and_addresses() {
         let text = "--name a --initial-cluster a=http://localhost:1 \
                     --initial-advertise-peer-urls http://127.0.0.1:1";
         assert!(Bootstrap::forming(&config(text), &SystemClock::shared()).await.is_ok());

@@ -4,7 +4,7 @@ use quorate_member::Member;
 use quorate_seams::SharedClock;
 use std::time::Duration;
 
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Retries until it succeeds or this member turns out to be removed.
 pub(crate) async fn publish(
@@ -18,7 +18,7 @@ pub(crate) async fn publish(
             Ok(_) => break,
             Err(error) => {
                 tracing::debug!(%error, "failed to publish local member to cluster through raft");
-                clock.sleep(PAUSE).await;
+                clock.sleep(RETRY_INTERVAL).await;
             }
         }
     }

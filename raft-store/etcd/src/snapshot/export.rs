@@ -23,13 +23,13 @@ pub(super) enum ExportError {
 }
 
 /// Whether there is still a reader.
-pub(super) type Wanted<'a> = &'a dyn Fn() -> bool;
+pub(super) type HasReader<'a> = &'a dyn Fn() -> bool;
 
 /// Determines the layout of the file that [`write`] writes.
 pub(super) fn measure(
     history: &History<'_>,
     members: &[pb::Member],
-    wanted: Wanted<'_>,
+    wanted: HasReader<'_>,
 ) -> Result<Layout, ExportError> {
     fill(Writer::measuring(PAGE_BYTES), history, members, wanted)
 }
@@ -40,7 +40,7 @@ pub(super) fn write(
     layout: Layout,
     history: &History<'_>,
     members: &[pb::Member],
-    wanted: Wanted<'_>,
+    wanted: HasReader<'_>,
 ) -> Result<(), ExportError> {
     fill(Writer::new(out, layout)?, history, members, wanted).map(drop)
 }
@@ -50,7 +50,7 @@ fn fill<W: Write>(
     mut writer: Writer<W>,
     history: &History<'_>,
     members: &[pb::Member],
-    wanted: Wanted<'_>,
+    wanted: HasReader<'_>,
 ) -> Result<Layout, ExportError> {
     let mut alarms: Vec<_> = history.alarms().map(encode_alarm).collect();
     alarms.sort();
@@ -91,7 +91,7 @@ fn auth<W: Write>(writer: &mut Writer<W>, tables: &AuthTables) -> Result<(), Wri
 fn changes<W: Write>(
     writer: &mut Writer<W>,
     history: &History<'_>,
-    wanted: Wanted<'_>,
+    wanted: HasReader<'_>,
 ) -> Result<(), ExportError> {
     writer.bucket(KEY.as_bytes())?;
     let (mut result, mut count) = (Ok(()), 0_u32);

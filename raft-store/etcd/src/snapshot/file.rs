@@ -124,13 +124,13 @@ impl SnapshotFile {
 
     /// The top-level buckets. An etcd has only a few; a file with very many is not from etcd.
     fn buckets(&self) -> Result<Vec<(Vec<u8>, Bucket)>, Error> {
-        const MOST: usize = 1000;
+        const MAX_BUCKETS: usize = 1000;
         let failed = |source| self.format(source);
         let mut buckets = Vec::new();
         let mut scan = self.database.scan(&self.database.root()).map_err(failed)?;
         while let Some(item) = scan.next_item().map_err(failed)? {
             match item {
-                Item::Bucket(name, bucket) if buckets.len() < MOST => {
+                Item::Bucket(name, bucket) if buckets.len() < MAX_BUCKETS => {
                     buckets.push((name.to_vec(), bucket));
                 }
                 Item::Bucket(name, _) => {

@@ -263,14 +263,14 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_changes_nothing_more_is_accepted() {
+    fn a_wal_without_unapplied_changes_is_accepted() {
         let bytes = file(&[entry(1, PUT), entry(2, RANGE), commit(2)]);
         checked(&bytes, 1).unwrap();
         checked(&[bytes, vec![0; 1000]].concat(), 1).unwrap();
     }
 
     #[test]
-    fn a_log_that_goes_on_is_refused() {
+    fn a_wal_with_unapplied_changes_is_refused() {
         let bytes = file(&[entry(1, PUT), commit(1), entry(2, RANGE), entry(3, PUT), commit(3)]);
         let error = checked(&bytes, 1).unwrap_err();
         let told = matches!(error, Error::Lagging { applied: 1, committed: 3, first: 3, .. });
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_end_is_an_end_and_damage_is_not() {
+    fn a_torn_tail_is_tolerated_and_corruption_is_not() {
         let whole = file(&[entry(1, PUT), entry(2, &[PUT, &[0x7f; 3000]].concat())]);
         for length in [whole.len() - 9, whole.len() - 1000] {
             checked(&whole[..length], 1).unwrap();

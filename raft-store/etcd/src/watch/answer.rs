@@ -20,7 +20,7 @@ const PREFIX: usize = 5;
 /// Nothing is joined to a message that is larger than this.
 const JOINED_BYTES: usize = 64 * 1024;
 /// Number of batches whose encoding is cached, for other watchers that are about to need it.
-const REMEMBERED: usize = 64;
+const CACHED_BATCHES: usize = 64;
 
 /// etcd's `WatchResponse` for several watches, with encoded events.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -135,7 +135,7 @@ impl Encoder {
         found.unwrap_or_else(|| {
             let bytes = encode(events);
             let mut recent = self.recent();
-            if recent.len() >= REMEMBERED {
+            if recent.len() >= CACHED_BATCHES {
                 recent.pop_front();
             }
             recent.push_back(Encoded { events: Arc::clone(events), bytes: bytes.clone() });
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn each_watch_is_sent_the_same_under_its_own_id() {
+    fn each_watch_gets_the_same_events_under_its_own_id() {
         let head = pb::WatchResponse {
             header: Some(pb::ResponseHeader { revision: 300, ..Default::default() }),
             fragment: true,
@@ -251,11 +251,11 @@ mod tests {
         let _watcher = Arc::clone(&events);
         let first = encoder.encode(&events);
         assert_eq!(first.as_ptr(), encoder.encode(&events).as_ptr());
-        for _ in 0..2 * REMEMBERED {
+        for _ in 0..2 * CACHED_BATCHES {
             let other: Arc<[Event]> = events.to_vec().into();
             let _watcher = Arc::clone(&other);
             assert_eq!(encoder.encode(&other), first);
         }
-        assert_eq!(encoder.recent().len(), REMEMBERED);
+        assert_eq!(encoder.recent().len(), CACHED_BATCHES);
     }
 }

@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_slowest_watch_decides() {
+    fn the_slowest_watch_determines_the_progress_revision() {
         let mut pending_progress = PendingProgress::new([1, 2, 3].into_iter());
         pending_progress.answered(1, Revision(9));
         pending_progress.answered(1, Revision(4));

@@ -29,7 +29,7 @@ use tonic::{Status, Streaming};
 /// stream.
 const NO_WATCH: i64 = -1;
 /// Bytes of events after which the client's requests are checked again.
-const GATHERED_BYTES: usize = 64 * 1024;
+const YIELD_BYTES: usize = 64 * 1024;
 /// Bytes that are sent at once: four HTTP/2 frames.
 const SENT_BYTES: usize = 64 * 1024;
 
@@ -355,7 +355,7 @@ impl Session {
 
     /// Delivers further batches that are available already, up to the size that is sent at once.
     fn deliver_more(&mut self) -> Result<(), Status> {
-        while self.gathered.0 < GATHERED_BYTES
+        while self.gathered.0 < YIELD_BYTES
             && let Some(delivery) = self.deliveries.next_alike_now()
         {
             self.deliver(delivery)?;

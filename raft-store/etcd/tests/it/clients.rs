@@ -4,7 +4,7 @@ use crate::support::{TestServer, soon};
 use quorate_test_support::etcd::Etcdctl;
 use quorate_test_support::{Need, installed, require};
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
@@ -106,14 +106,14 @@ async fn elect(program: &Etcdctl, own: &TestServer) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn etcdctl_of_this_machine() {
+async fn etcdctl_works() {
     if let Some(program) = Etcdctl::find() {
         jobs(&program).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn etcdctl_of_another_release() {
+async fn etcdctl_3_5_works() {
     if let Some(program) = installed("etcdctl-3.5").map(Etcdctl) {
         jobs(&program).await;
     }

@@ -8,59 +8,55 @@ use std::path::{Path, PathBuf};
 /// A method, its tests, and its differences from etcd.
 struct Row(&'static str, &'static [&'static str], &'static str);
 
-const DIFFERENTIAL: &str = "differential::answers_are_those_of_a_stock_etcd";
-const ETCDCTL: &str = "clients::etcdctl_of_this_machine";
+const DIFFERENTIAL: &str = "differential::responses_match_upstream_etcd";
+const ETCDCTL: &str = "clients::etcdctl_works";
 
 const JOIN: &str = "members::members_are_added_join_and_are_known_by_name_on_all";
 const LEARNER: &str = "members::a_learner_is_promoted_moved_and_removed_over_the_wire";
 
-const AUTH_SWITCH: &str = "auth::service::authentication_is_switched_on_by_a_root_and_off_again";
-const REAL_AUTH: &str = "auth::differential::a_real_etcd_answers_alike";
-const AUTH_ETCDCTL: &str = "auth::etcdctl::stock_etcdctl_administrates_users";
+const AUTH_SWITCH: &str = "auth::service::root_enables_and_disables_authentication";
+const REAL_AUTH: &str = "auth::differential::auth_responses_match_upstream_etcd";
+const AUTH_ETCDCTL: &str = "auth::etcdctl::etcdctl_manages_users_and_roles";
 
 const ROWS: &[Row] = &[
-    Row("KV/Range", &[DIFFERENTIAL, "failures::of_keys"], ""),
+    Row("KV/Range", &[DIFFERENTIAL, "failures::key_errors_match_etcd"], ""),
     Row(
         "KV/RangeStream",
         &[
             "range_stream::chunks_together_are_the_range",
-            "auth::recipes::chunks_locks_and_elections_are_their_callers",
+            "auth::recipes::range_streams_locks_and_elections_use_the_callers_permissions",
         ],
         "from etcd 3.7; like there, the JSON gateway does not offer it",
     ),
-    Row("KV/Put", &[DIFFERENTIAL, "failures::of_sizes"], ""),
+    Row("KV/Put", &[DIFFERENTIAL, "failures::size_errors_match_etcd"], ""),
     Row("KV/DeleteRange", &[DIFFERENTIAL], ""),
     Row(
         "KV/Txn",
-        &[DIFFERENTIAL, "failures::of_transactions"],
+        &[DIFFERENTIAL, "failures::txn_errors_match_etcd"],
         "at most 32 levels of nested transactions",
     ),
     Row(
         "KV/Compact",
-        &[DIFFERENTIAL, "failures::of_revisions"],
+        &[DIFFERENTIAL, "failures::revision_errors_match_etcd"],
         "`physical` has no effect: compaction is a watermark",
     ),
     Row(
         "Watch/Watch",
         &[
             DIFFERENTIAL,
-            "watch::ids_count_from_zero_on_each_stream_and_refusals_say_why",
-            "watch::one_revision_comes_whole_unless_fragments_were_asked_for",
-            "leader::without_one_calls_that_want_one_are_refused_and_streams_end",
+            "watch::watch_ids_start_at_zero_per_stream_and_refusals_have_a_reason",
+            "watch::a_revision_is_fragmented_only_on_request",
+            "leader::require_leader_fails_calls_and_ends_streams_without_a_leader",
         ],
         "a progress request that comes too early is answered later, not dropped",
     ),
     Row(
         "Lease/LeaseGrant",
-        &[DIFFERENTIAL, "lease::short_ones_are_made_longer_and_keys_are_told_on_demand"],
+        &[DIFFERENTIAL, "lease::short_ttls_are_raised_and_keys_are_listed_on_request"],
         "",
     ),
     Row("Lease/LeaseRevoke", &[DIFFERENTIAL], ""),
-    Row(
-        "Lease/LeaseKeepAlive",
-        &["lease::what_is_not_there_has_no_time_to_live", DIFFERENTIAL],
-        "",
-    ),
+    Row("Lease/LeaseKeepAlive", &["lease::a_missing_lease_has_no_time_to_live", DIFFERENTIAL], ""),
     Row("Lease/LeaseTimeToLive", &[DIFFERENTIAL], ""),
     Row("Lease/LeaseLeases", &[DIFFERENTIAL], "sorted by id, not by expiry"),
     Row(
@@ -74,14 +70,14 @@ const ROWS: &[Row] = &[
     Row("Cluster/MemberPromote", &[LEARNER], ""),
     Row(
         "Maintenance/Alarm",
-        &["health::an_alarm_makes_it_unhealthy_unless_it_is_excluded", ETCDCTL],
+        &["health::an_alarm_fails_the_health_check_unless_excluded", ETCDCTL],
         "",
     ),
-    Row("Maintenance/Status", &["health::one_version_is_told_everywhere", ETCDCTL], ""),
+    Row("Maintenance/Status", &["health::all_endpoints_report_the_same_version", ETCDCTL], ""),
     Row("Maintenance/Defragment", &[ETCDCTL], ""),
     Row(
         "Maintenance/Hash",
-        &["maintenance::a_hash_tells_whether_keys_and_leases_are_the_same"],
+        &["maintenance::the_hash_covers_keys_and_leases"],
         "a hash of keys, their history and leases, not of database bytes",
     ),
     Row("Maintenance/HashKV", &[DIFFERENTIAL], ""),
@@ -91,7 +87,7 @@ const ROWS: &[Row] = &[
     Row("Auth/AuthStatus", &[AUTH_SWITCH], ""),
     Row(
         "Auth/Authenticate",
-        &[REAL_AUTH, "auth::tokens::a_token_of_one_member_is_good_on_the_others_at_once"],
+        &[REAL_AUTH, "auth::tokens::a_token_is_valid_on_all_members_at_once"],
         "",
     ),
     Row("Auth/UserAdd", &[REAL_AUTH, AUTH_ETCDCTL], ""),
@@ -107,13 +103,9 @@ const ROWS: &[Row] = &[
     Row("Auth/RoleDelete", &[REAL_AUTH, AUTH_ETCDCTL], ""),
     Row("Auth/RoleGrantPermission", &[REAL_AUTH, AUTH_ETCDCTL], ""),
     Row("Auth/RoleRevokePermission", &[REAL_AUTH, AUTH_ETCDCTL], ""),
-    Row(
-        "Maintenance/Snapshot",
-        &["snapshot::export::a_real_etcd_restored_from_our_snapshot_equals_ours"],
-        "",
-    ),
-    Row("Lock/Lock", &["lock::one_holds_it_and_the_next_gets_it_when_he_lets_go"], ""),
-    Row("Lock/Unlock", &["lock::one_holds_it_and_the_next_gets_it_when_he_lets_go"], ""),
+    Row("Maintenance/Snapshot", &["snapshot::export::etcd_restores_an_exported_snapshot"], ""),
+    Row("Lock/Lock", &["lock::unlocking_passes_the_lock_to_the_next_waiter"], ""),
+    Row("Lock/Unlock", &["lock::unlocking_passes_the_lock_to_the_next_waiter"], ""),
     Row("Election/Campaign", &["election::leaders_follow_each_other_and_observers_see_them"], ""),
     Row("Election/Proclaim", &["election::leaders_follow_each_other_and_observers_see_them"], ""),
     Row("Election/Leader", &["election::leaders_follow_each_other_and_observers_see_them"], ""),
@@ -125,19 +117,15 @@ const ROWS: &[Row] = &[
 
 /// The same for plain HTTP paths.
 const PATHS: &[Row] = &[
-    Row("/health", &["health::health_and_checks_are_told_in_etcds_words"], ""),
-    Row(
-        "/livez, /readyz and their checks",
-        &["health::health_and_checks_are_told_in_etcds_words"],
-        "",
-    ),
-    Row("/version", &["health::one_version_is_told_everywhere"], ""),
+    Row("/health", &["health::health_endpoints_respond_like_etcd"], ""),
+    Row("/livez, /readyz and their checks", &["health::health_endpoints_respond_like_etcd"], ""),
+    Row("/version", &["health::all_endpoints_report_the_same_version"], ""),
     Row("/metrics", &["metrics::operations_and_calls_are_counted"], "see below"),
     Row(
         "/v3/…, /v3beta/…",
         &[
-            "gateway::failures_have_etcds_words_codes_and_statuses",
-            "differential::gateway::json_is_answered_as_a_stock_etcd_answers_it",
+            "gateway::errors_have_etcds_messages_codes_and_statuses",
+            "differential::gateway::json_responses_match_upstream_etcd",
         ],
         "no websockets",
     ),

@@ -27,7 +27,7 @@ fn is<T: std::fmt::Debug>(answer: Result<T, Status>, code: Code, text: &str) {
 const INVALID: Code = Code::InvalidArgument;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_keys() {
+async fn key_errors_match_etcd() {
     let own = TestServer::start().await;
     let mut kv = own.kv();
     own.put("k", "v").await;
@@ -57,7 +57,7 @@ async fn of_keys() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_transactions() {
+async fn txn_errors_match_etcd() {
     let own = TestServer::start().await;
     let mut kv = own.kv();
     is(kv.txn(txn(puts(129))).await, INVALID, "too many operations in txn request");
@@ -89,7 +89,7 @@ async fn of_transactions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_revisions() {
+async fn revision_errors_match_etcd() {
     let own = TestServer::start().await;
     let mut kv = own.kv();
     for _ in 0..5 {
@@ -111,7 +111,7 @@ async fn of_revisions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_leases() {
+async fn lease_errors_match_etcd() {
     let own = TestServer::start().await;
     let mut lease = own.lease();
     own.grant(7, 60).await;
@@ -125,7 +125,7 @@ async fn of_leases() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_sizes() {
+async fn size_errors_match_etcd() {
     let own = TestServer::start().await;
     let mut kv = own.kv();
     let large = |bytes: usize| put("k", vec![7; bytes]);
@@ -140,7 +140,7 @@ async fn of_sizes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_sizes_where_more_is_taken() {
+async fn a_raised_request_limit_is_enforced() {
     let mut options = ServerOptions::default();
     options.max_request_bytes = 4_000_000;
     let own = TestServer::with(options, |options| options).await;
@@ -155,7 +155,7 @@ async fn of_sizes_where_more_is_taken() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_what_is_not_there() {
+async fn unimplemented_calls_are_refused() {
     let own = TestServer::start().await;
     let mut wire = tonic::client::Grpc::new(own.channel.clone());
     for (path, text) in [

@@ -37,7 +37,7 @@ async fn keys_are_written_and_read_under_both_prefixes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn failures_have_etcds_words_codes_and_statuses() {
+async fn errors_have_etcds_messages_codes_and_statuses() {
     let own = TestServer::start().await;
     let missing = r#"{"error":"etcdserver: key is not provided","message":"etcdserver: key is not provided","code":3}"#;
     let put = post(own.addr, "/v3/kv/put", "").await;
@@ -74,7 +74,7 @@ async fn failures_have_etcds_words_codes_and_statuses() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watch_is_told_line_by_line_and_ends_with_its_reader() {
+async fn a_watch_streams_json_lines_and_ends_on_disconnect() {
     let own = TestServer::start().await;
     own.put("foo", "bar").await;
     let create = r#"{"create_request":{"key":"Zm9v","start_revision":"1"}}"#;
@@ -121,7 +121,7 @@ async fn metadata_goes_with_a_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_method_that_is_served_and_has_a_path_in_etcd_has_it_here() {
+async fn every_served_method_has_etcds_gateway_path() {
     let own = TestServer::start().await;
     let paths = [
         "/v3/kv/deleterange",
@@ -149,7 +149,7 @@ async fn every_method_that_is_served_and_has_a_path_in_etcd_has_it_here() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pages_are_answered_under_the_names_and_from_the_sites_that_are_listed() {
+async fn host_whitelist_and_cors_are_enforced() {
     let mut options = ServerOptions::default();
     options.hosts = vec!["127.0.0.1".to_owned()];
     options.origins = vec!["https://own.example".to_owned()];

@@ -31,7 +31,7 @@ async fn services_are_known_by_their_names() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn health_and_checks_are_told_in_etcds_words() {
+async fn health_endpoints_respond_like_etcd() {
     let own = TestServer::start().await;
     for path in ["/health", "/health?serializable=true", "/health?exclude=NOSPACE"] {
         let health = get(own.addr, path).await;
@@ -55,7 +55,7 @@ async fn health_and_checks_are_told_in_etcds_words() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_alarm_makes_it_unhealthy_unless_it_is_excluded() {
+async fn an_alarm_fails_the_health_check_unless_excluded() {
     let own = TestServer::with(ServerOptions::default(), |options| options.quota(1)).await;
     let put =
         quorate_etcd::proto::etcdserverpb::PutRequest { key: "k".into(), ..Default::default() };
@@ -71,7 +71,7 @@ async fn an_alarm_makes_it_unhealthy_unless_it_is_excluded() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_alarm_is_raised_and_disarmed_by_request_and_told_by_what_it_changed() {
+async fn alarm_requests_return_the_alarms_that_they_changed() {
     use quorate_etcd::proto::etcdserverpb::alarm_request::AlarmAction;
     use quorate_etcd::proto::etcdserverpb::maintenance_client::MaintenanceClient;
     use quorate_etcd::proto::etcdserverpb::{AlarmRequest, AlarmType, StatusRequest};
@@ -97,7 +97,7 @@ async fn an_alarm_is_raised_and_disarmed_by_request_and_told_by_what_it_changed(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_version_is_told_everywhere() {
+async fn all_endpoints_report_the_same_version() {
     let mut services = ServerOptions::default();
     services.version = "3.4.23".to_owned();
     let own = TestServer::with(services, |options| options).await;

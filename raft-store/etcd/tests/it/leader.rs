@@ -1,20 +1,16 @@
 //! Calls that require a leader.
 
 use crate::http::get;
-use crate::support::{PATIENCE, TestServer, soon, start_member, until};
+use crate::support::{TIMEOUT, TestServer, soon, start_member, until};
 use futures::StreamExt;
 use pb::watch_request::RequestUnion;
 use quorate_etcd::proto::etcdserverpb as pb;
-use quorate_etcd::{Listener, Server, ServerOptions};
-use quorate_member::{Member, MemberOptions};
+use quorate_etcd::ServerOptions;
+use quorate_member::MemberOptions;
 use quorate_seams::Seams;
 use quorate_store::Store;
-use quorate_types::{ClusterId, MemberId};
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use quorate_types::MemberId;
 use std::time::Duration;
-use tempfile::TempDir;
-use tonic::transport::Channel;
 use tonic::{Code, Request};
 
 /// The leader and the follower of a cluster of two.
@@ -37,7 +33,7 @@ fn watch() -> impl futures::Stream<Item = pb::WatchRequest> + Send + 'static {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_one_calls_that_want_one_are_refused_and_streams_end() {
+async fn require_leader_fails_calls_and_ends_streams_without_a_leader() {
     let (leader, follower) = leader_and_follower().await;
     let heartbeats = "etcd_network_peer_round_trip_time_seconds_bucket{To=";
     until("the time that heartbeats take", || async {
@@ -94,12 +90,12 @@ async fn leadership_has_moved_once_the_call_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_learner_serves_what_needs_no_vote() {
+async fn a_learner_serves_only_serializable_reads_and_status() {
     let first = TestServer::cluster(1, ServerOptions::default(), Seams::system(), |it| it).await;
     let (first, addr) = (&first[0], quorate_seams::unused_loopback(1).unwrap()[0]);
     first.member.add_learner(MemberId(2), addr.to_string()).await.unwrap();
     let started = start_member(MemberId(2), addr, Seams::system(), MemberOptions::join).await;
-    started.0.wait_ready(PATIENCE).await.unwrap();
+    started.0.wait_ready(TIMEOUT).await.unwrap();
     let served = TestServer::serve(started, Seams::system(), ServerOptions::default()).await;
     let (learner, channel) = (&served.member, served.channel.clone());
     until("the learner's knowledge of itself", || async { learner.members().len() == 2 }).await;

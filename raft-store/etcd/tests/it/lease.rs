@@ -5,7 +5,7 @@ use futures::StreamExt;
 use quorate_etcd::proto::etcdserverpb as pb;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_there_has_no_time_to_live() {
+async fn a_missing_lease_has_no_time_to_live() {
     let own = TestServer::start().await;
     let mut lease = own.lease();
     let ids = futures::stream::iter([5, 99].map(|id| pb::LeaseKeepAliveRequest { id }));
@@ -24,7 +24,7 @@ async fn what_is_not_there_has_no_time_to_live() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn short_ones_are_made_longer_and_keys_are_told_on_demand() {
+async fn short_ttls_are_raised_and_keys_are_listed_on_request() {
     let own = TestServer::start().await;
     let mut lease = own.lease();
     for ttl in [-5, 0, 1] {

@@ -6,7 +6,7 @@ use quorate_etcd::proto::v3lockpb::{LockRequest, UnlockRequest};
 use tonic::Code;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_holds_it_and_the_next_gets_it_when_he_lets_go() {
+async fn unlocking_passes_the_lock_to_the_next_waiter() {
     let own = TestServer::start().await;
     let mut lock = LockClient::new(own.channel.clone());
     let (first, second) = (own.grant(0x77, 60).await, own.grant(0x78, 60).await);
@@ -26,7 +26,7 @@ async fn one_holds_it_and_the_next_gets_it_when_he_lets_go() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_stops_waiting_leaves_no_claim() {
+async fn a_cancelled_waiter_leaves_no_key() {
     let own = TestServer::start().await;
     let mut lock = LockClient::new(own.channel.clone());
     let (first, second) = (own.grant(1, 60).await, own.grant(2, 60).await);
@@ -41,7 +41,7 @@ async fn who_stops_waiting_leaves_no_claim() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lease_that_ends_lets_go_and_one_that_is_none_is_refused() {
+async fn an_ended_lease_releases_the_lock_and_an_unknown_one_is_refused() {
     let own = TestServer::start().await;
     let mut lock = LockClient::new(own.channel.clone());
     let held = lock.lock(LockRequest { name: "l".into(), lease: 0 }).await.unwrap().into_inner();

@@ -10,7 +10,7 @@ async fn hash(own: &TestServer) -> u32 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hash_tells_whether_keys_and_leases_are_the_same() {
+async fn the_hash_covers_keys_and_leases() {
     let own = TestServer::start().await;
     own.put("k", "1").await;
     let first = hash(&own).await;

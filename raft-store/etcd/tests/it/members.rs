@@ -1,7 +1,7 @@
 //! Servers started from flags: added members join, and every member is known to all.
 
 use crate::http::get;
-use crate::support::{PATIENCE, soon, until};
+use crate::support::{TIMEOUT, soon, until};
 use quorate_etcd::config::{Command, Config};
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::{Etcd, InitialCluster};
@@ -22,7 +22,7 @@ struct Started {
 
 async fn start(root: &Path, name: &str, peer: &str, cluster: &str, more: &[&str]) -> Started {
     let started = start_without_leader(root, name, peer, cluster, more).await;
-    started.etcd.member().wait_ready(PATIENCE).await.unwrap();
+    started.etcd.member().wait_ready(TIMEOUT).await.unwrap();
     started
 }
 
@@ -179,7 +179,7 @@ async fn an_etcds_directory_is_not_taken_for_an_empty_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_goes_on_from_its_directory_whatever_the_flags_say_about_the_cluster() {
+async fn a_restart_ignores_the_initial_cluster_flags() {
     let root = tempfile::tempdir().unwrap();
     let at = free_url();
     let a = start(root.path(), "a", &at, &format!("a={at}"), &[]).await;
@@ -220,7 +220,7 @@ async fn servers_that_were_stopped_before_they_met_form_their_cluster() {
         servers.push(start_without_leader(root.path(), name, at, &cluster, &[]).await);
     }
     for server in &servers {
-        server.etcd.member().wait_ready(PATIENCE).await.unwrap();
+        server.etcd.member().wait_ready(TIMEOUT).await.unwrap();
         until("all vote", || async { server.etcd.member().voters().len() == 3 }).await;
     }
     for server in servers {
@@ -247,7 +247,7 @@ async fn a_server_that_was_killed_before_it_formed_its_cluster_forms_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_only_member_that_is_left_leads_at_once() {
+async fn the_last_remaining_member_leads_at_once() {
     let root = tempfile::tempdir().unwrap();
     let (at_a, at_b) = (free_url(), free_url());
     let both = format!("a={at_a},b={at_b}");

@@ -75,7 +75,7 @@ async fn large_values_make_chunks_of_about_one_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_needs_the_whole_range_is_not_served_in_chunks() {
+async fn requests_that_need_the_whole_range_are_not_streamed() {
     let own = TestServer::start().await;
     let sorted = pb::RangeRequest { sort_order: 2, ..prefixed("k") };
     let filtered = pb::RangeRequest { min_mod_revision: 2, ..prefixed("k") };

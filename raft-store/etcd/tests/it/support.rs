@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use tonic::transport::{Channel, Endpoint};
 
 /// Time limit for everything that a test waits for.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 pub(crate) const CLUSTER: ClusterId = ClusterId(7);
 /// The id of the member in a cluster of one.
@@ -45,7 +45,7 @@ impl TestServer {
         adapt: impl FnOnce(MemberOptions) -> MemberOptions,
     ) -> Self {
         let (member, dir) = start_member(MEMBER, ANY_PORT, Seams::system(), adapt).await;
-        member.wait_ready(PATIENCE).await.unwrap();
+        member.wait_ready(TIMEOUT).await.unwrap();
         Self::serve((member, dir), Seams::system(), services).await
     }
 
@@ -64,7 +64,7 @@ impl TestServer {
             servers.push(Self::serve(member.await, seams.clone(), services.clone()).await);
         }
         for server in &servers {
-            server.member.wait_ready(PATIENCE).await.unwrap();
+            server.member.wait_ready(TIMEOUT).await.unwrap();
         }
         servers
     }
@@ -146,13 +146,13 @@ pub(crate) async fn channel(addr: SocketAddr) -> Channel {
 /// The result of a future, which must complete in time.
 pub(crate) async fn soon<F: Future>(future: F) -> F::Output {
     let clock = Seams::system().clock;
-    quorate_seams::timeout(&*clock, PATIENCE, future).await.expect("in time")
+    quorate_seams::timeout(&*clock, TIMEOUT, future).await.expect("in time")
 }
 
 /// Repeats a check until it returns true.
 pub(crate) async fn until<F: Future<Output = bool>>(what: &str, ask: impl Fn() -> F) {
     let clock = Seams::system().clock;
-    let end = clock.now() + PATIENCE;
+    let end = clock.now() + TIMEOUT;
     while !ask().await {
         assert!(clock.now() < end, "{what} has not come to be");
         clock.sleep(Duration::from_millis(10)).await;

@@ -49,7 +49,7 @@ fn revision(answer: &pb::WatchResponse) -> i64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ids_count_from_zero_on_each_stream_and_refusals_say_why() {
+async fn watch_ids_start_at_zero_per_stream_and_refusals_have_a_reason() {
     let own = TestServer::start().await;
     for _ in 0..2 {
         let mut stream = Stream::open(&own).await;
@@ -78,7 +78,7 @@ async fn ids_count_from_zero_on_each_stream_and_refusals_say_why() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watch_is_cancelled_once_and_who_asks_no_more_still_listens() {
+async fn a_watch_is_cancelled_once_and_survives_a_half_close() {
     let own = TestServer::start().await;
     let mut stream = Stream::open(&own).await;
     stream.create(on("a")).await;
@@ -100,7 +100,7 @@ async fn a_watch_is_cancelled_once_and_who_asks_no_more_still_listens() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn history_comes_after_the_creation_and_what_is_compacted_is_said_once() {
+async fn history_follows_the_created_response_and_compaction_is_reported_once() {
     let own = TestServer::start().await;
     for value in ["1", "2", "3"] {
         own.put("k", value).await;
@@ -126,7 +126,7 @@ async fn history_comes_after_the_creation_and_what_is_compacted_is_said_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn progress_is_told_for_the_whole_stream_after_its_events() {
+async fn progress_covers_the_whole_stream_and_follows_its_events() {
     let own = TestServer::start().await;
     let mut stream = Stream::open(&own).await;
     stream.create(on("k")).await;
@@ -141,7 +141,7 @@ async fn progress_is_told_for_the_whole_stream_after_its_events() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_revision_comes_whole_unless_fragments_were_asked_for() {
+async fn a_revision_is_fragmented_only_on_request() {
     let own = TestServer::start().await;
     let all = pb::WatchCreateRequest { range_end: "l".into(), ..on("k") };
     let fragments = pb::WatchCreateRequest { fragment: true, ..all.clone() };
@@ -178,7 +178,7 @@ async fn one_revision_comes_whole_unless_fragments_were_asked_for() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn filters_leave_out_and_nobody_watches_nothing() {
+async fn filters_drop_events_and_an_empty_key_is_accepted() {
     let own = TestServer::start().await;
     let mut stream = Stream::open(&own).await;
     let deletions =
@@ -219,7 +219,7 @@ async fn a_watch_that_is_behind_catches_up_in_few_messages() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_watches_of_a_key_are_told_each_revision_once_until_they_are_cancelled() {
+async fn many_watches_of_a_key_get_each_revision_once_until_cancelled() {
     const WATCHES: i64 = 300;
     let own = TestServer::start().await;
     let mut stream = Stream::open(&own).await;

@@ -10,7 +10,7 @@ use quorate_types::LogIndex;
 
 /// The state that every new segment repeats, so that the segments before it can be deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Carried {
+pub(crate) struct CarriedState {
     /// How often the log has been opened.
     pub(crate) openings: u64,
     /// Index of the first entry that is left; meaningless if none is.
@@ -22,7 +22,7 @@ pub(crate) struct Carried {
     pub(crate) vote: Option<Bytes>,
 }
 
-impl Carried {
+impl CarriedState {
     /// Purges entries up to an id; an id below an earlier purge changes nothing.
     pub(crate) fn purge(&mut self, upto: LogId) {
         if self.purged.is_none_or(|purged| purged.index < upto.index) {
@@ -34,7 +34,7 @@ impl Carried {
 /// One record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Frame {
-    State(Carried),
+    State(CarriedState),
     Entry(Entry),
     Vote(Bytes),
     Committed(Option<LogId>),
@@ -140,7 +140,7 @@ impl Frame {
             return None;
         }
         let vote = voted.then_some(vote);
-        Some(Self::State(Carried { openings, first, last, purged, committed, vote }))
+        Some(Self::State(CarriedState { openings, first, last, purged, committed, vote }))
     }
 }
 

@@ -23,7 +23,7 @@ fn any_frame() -> impl Strategy<Value = Frame> {
         (any::<u64>(), any::<u64>(), maybe(), maybe(), maybe(), proptest::option::of(any_bytes()));
     prop_oneof![
         state.prop_map(|(openings, first, last, purged, committed, vote)| {
-            Frame::State(Carried { openings, first, last, purged, committed, vote })
+            Frame::State(CarriedState { openings, first, last, purged, committed, vote })
         }),
         (any_id(), any_bytes()).prop_map(|(id, payload)| Frame::Entry(Entry { id, payload })),
         any_bytes().prop_map(Frame::Vote),
@@ -141,7 +141,7 @@ fn the_bytes_are_those_that_the_first_release_wrote() {
         seed: 0,
         incarnation: 0xaea5_f748_9ad6_6600,
     };
-    let state = Frame::State(Carried { openings: 1, ..Carried::default() });
+    let state = Frame::State(CarriedState { openings: 1, ..CarriedState::default() });
     let vote = |bytes: &'static [u8]| Frame::Vote(Bytes::from_static(bytes));
     let entry = |term, index, payload: &'static [u8]| {
         Frame::Entry(Entry { id: id(term, index), payload: Bytes::from_static(payload) })

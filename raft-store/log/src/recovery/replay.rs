@@ -3,7 +3,7 @@
 //! Invariant: slots are contiguous from `first`. `absent` are the indexes of entries in segments
 //! that have been deleted; a later purge or truncation must account for them.
 
-use crate::format::{Carried, Frame, FrameLocation};
+use crate::format::{CarriedState, Frame, FrameLocation};
 use crate::types::LogId;
 use crate::view::{Slot, SlotState};
 use quorate_types::LogIndex;
@@ -25,7 +25,7 @@ pub(crate) struct Replay {
 /// Everything that the log held.
 #[derive(Debug)]
 pub(crate) struct Replayed {
-    pub(crate) carried: Carried,
+    pub(crate) carried: CarriedState,
     pub(crate) first: u64,
     pub(crate) slots: VecDeque<Slot>,
 }
@@ -58,7 +58,7 @@ impl Replay {
                 "entries are missing that were not purged: a segment before this one is gone",
             );
         }
-        let carried = Carried {
+        let carried = CarriedState {
             openings: self.openings,
             first: self.first,
             last: self.last(),
@@ -69,8 +69,8 @@ impl Replay {
         Ok(Replayed { carried, first: self.first, slots: self.slots })
     }
 
-    fn start(&mut self, carried: &Carried) {
-        let Carried { openings, first, last, purged, committed, vote } = carried.clone();
+    fn start(&mut self, carried: &CarriedState) {
+        let CarriedState { openings, first, last, purged, committed, vote } = carried.clone();
         let held = last.filter(|last| purged.is_none_or(|purged| last.index > purged.index));
         self.absent = held.map(|last| first..=last.index.0);
         self.first = last.map_or(first, |id| id.index.0.saturating_add(1));
@@ -78,7 +78,7 @@ impl Replay {
         (self.purged, self.committed, self.vote) = (purged, committed, vote);
     }
 
-    fn compare(&mut self, carried: &Carried) -> Result<(), &'static str> {
+    fn compare(&mut self, carried: &CarriedState) -> Result<(), &'static str> {
         let same = carried.vote == self.vote
             && carried.committed == self.committed
             && carried.purged == self.purged

@@ -1,6 +1,6 @@
 //! Group commit, the order of callbacks, and the counters.
 
-use crate::support::{DIR, HANG, append, callback, entries, id, identity, open, small, wait};
+use crate::support::{DIR, TIMEOUT, append, callback, entries, id, identity, open, small, wait};
 use quorate_log::{Error, Options, RaftLog};
 use quorate_seams::{Crash, SimDisk};
 use quorate_types::LogIndex;
@@ -27,7 +27,7 @@ fn calls_queued_during_a_sync_share_the_next_one_and_are_answered_in_order() {
     };
     disk.hold_syncs();
     log.append(entries(1, 1, 1, 10), note(1)).unwrap();
-    assert!(disk.wait_for_held_sync(HANG));
+    assert!(disk.wait_for_held_sync(TIMEOUT));
     for index in 2..=18 {
         log.append(entries(1, index, 1, 10), note(index)).unwrap();
     }
@@ -38,7 +38,7 @@ fn calls_queued_during_a_sync_share_the_next_one_and_are_answered_in_order() {
     assert!(order.lock().unwrap().is_empty(), "nothing is acknowledged before its sync");
     assert!(log.stats().queued_bytes > 0);
     disk.release_syncs();
-    ended.recv_timeout(HANG).unwrap();
+    ended.recv_timeout(TIMEOUT).unwrap();
     assert_eq!(*order.lock().unwrap(), (1..=20).collect::<Vec<_>>());
     assert_eq!(log.stats().groups - groups, 2);
     assert_eq!(disk.data_syncs() - syncs, 2);
@@ -56,7 +56,7 @@ fn a_lone_entry_is_durable_and_answered_when_the_call_returns() {
         log.append_at_once(entries(1, index, 1, 500), done).unwrap();
         // If the machine was busy, the disk has counted as slow since then.
         let answer =
-            if index == 1 { result.try_recv().ok() } else { result.recv_timeout(HANG).ok() };
+            if index == 1 { result.try_recv().ok() } else { result.recv_timeout(TIMEOUT).ok() };
         answer.unwrap().unwrap();
         let found = open(&disk.survivor(Crash::LoseAll, 0)).unwrap();
         assert_eq!((found.state().last, found.committed()), (Some(id(1, index)), log.committed()));
@@ -68,7 +68,7 @@ fn a_lone_entry_is_durable_and_answered_when_the_call_returns() {
     disk.fail_sync_after(0);
     let (done, result) = callback();
     log.append_at_once(entries(1, 32, 1, 10), done).unwrap();
-    let failed = result.recv_timeout(HANG).unwrap();
+    let failed = result.recv_timeout(TIMEOUT).unwrap();
     assert!(matches!(failed, Err(Error::Poisoned { .. })), "{failed:?}");
     let late = append(&log, entries(1, 33, 1, 10));
     assert!(matches!(late, Err(Error::Poisoned { .. })), "{late:?}");
@@ -81,13 +81,13 @@ fn an_entry_that_is_not_alone_waits_for_the_thread_and_not_for_the_disk() {
     disk.hold_syncs();
     let (first, first_result) = callback();
     log.append(entries(1, 1, 1, 10), first).unwrap();
-    assert!(disk.wait_for_held_sync(HANG));
+    assert!(disk.wait_for_held_sync(TIMEOUT));
     let (second, second_result) = callback();
     log.append_at_once(entries(1, 2, 1, 10), second).unwrap();
     assert!(second_result.try_recv().is_err(), "it would have hung otherwise");
     disk.release_syncs();
-    first_result.recv_timeout(HANG).unwrap().unwrap();
-    second_result.recv_timeout(HANG).unwrap().unwrap();
+    first_result.recv_timeout(TIMEOUT).unwrap().unwrap();
+    second_result.recv_timeout(TIMEOUT).unwrap().unwrap();
     assert_eq!(log.durable(), Some(id(1, 2)));
 }
 
@@ -129,7 +129,7 @@ fn committed_causes_no_sync_and_rides_with_the_next_group() {
 }
 
 #[test]
-fn closing_makes_everything_durable_and_refuses_what_comes_later() {
+fn closing_syncs_everything_and_refuses_later_calls() {
     let disk = SimDisk::new();
     let log = open(&disk).unwrap();
     let (done, result) = callback();
@@ -162,7 +162,7 @@ fn a_callback_may_drop_the_last_handle_or_panic_without_harm() {
     log.append(entries(1, 3, 1, 10), Box::new(drop_it)).unwrap();
     let waiter = std::thread::spawn(move || drop(log));
     disk.release_syncs();
-    ended.recv_timeout(HANG).unwrap().unwrap();
+    ended.recv_timeout(TIMEOUT).unwrap().unwrap();
     waiter.join().unwrap();
     // The log's thread may still be closing, so the next start gets a separate disk.
     let disk = disk.crash(Crash::KeepAll, 0);

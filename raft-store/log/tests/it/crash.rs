@@ -1,7 +1,7 @@
 //! Random histories with crashes: everything acknowledged is there, and the log equals some prefix
 //! of the calls.
 
-use crate::support::{HANG, Model, callback, entries, id, open};
+use crate::support::{Model, TIMEOUT, callback, entries, id, open};
 use bytes::Bytes;
 use proptest::prelude::*;
 use quorate_log::{Error, RaftLog};
@@ -145,7 +145,7 @@ impl History {
         let mut acknowledged = 0;
         let mut alive = true;
         for call in pending {
-            match call.early.unwrap_or_else(|| call.result.recv_timeout(HANG).unwrap()) {
+            match call.early.unwrap_or_else(|| call.result.recv_timeout(TIMEOUT).unwrap()) {
                 Ok(()) => {
                     assert!(alive, "an acknowledgement after a failure");
                     acknowledged = call.state;
@@ -207,7 +207,7 @@ fn live(disk: &SimDisk, history: &mut History, life: &Life) -> SimDisk {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
     #[test]
-    fn whatever_crashes_the_log_is_a_prefix_that_holds_all_that_was_acknowledged(
+    fn after_any_crash_the_log_is_a_prefix_with_all_acknowledged_entries(
         lives in proptest::collection::vec(any_life(), 1..5),
     ) {
         let mut disk = SimDisk::new();

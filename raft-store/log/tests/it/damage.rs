@@ -150,7 +150,7 @@ fn a_torn_tail_is_cut_and_the_cut_is_logged() {
     disk.hold_syncs();
     let (done, result) = callback();
     log.append(entries(1, 3, 2, 1500), done).unwrap();
-    assert!(disk.wait_for_held_sync(crate::support::HANG));
+    assert!(disk.wait_for_held_sync(crate::support::TIMEOUT));
     // The first sectors of the group are written, the last ones are not.
     let crashed = (0..100).map(|seed| disk.survivor(Crash::Prefix, seed)).find_map(|disk| {
         let events = Arc::new(Mutex::new(Vec::new()));

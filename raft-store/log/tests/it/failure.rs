@@ -1,6 +1,6 @@
 //! Failed writes, failed syncs, a full disk.
 
-use crate::support::{HANG, append, callback, entries, id, open, wait};
+use crate::support::{TIMEOUT, append, callback, entries, id, open, wait};
 use quorate_log::Error;
 use quorate_seams::{Crash, SimDisk};
 
@@ -14,11 +14,11 @@ fn the_first_failed_sync_ends_all_acknowledgements() {
     let (first, first_result) = callback();
     let (second, second_result) = callback();
     log.append(entries(1, 2, 1, 10), first).unwrap();
-    assert!(disk.wait_for_held_sync(HANG));
+    assert!(disk.wait_for_held_sync(TIMEOUT));
     log.append(entries(1, 3, 1, 10), second).unwrap();
     disk.release_syncs();
     for result in [first_result, second_result] {
-        let result = result.recv_timeout(HANG).unwrap();
+        let result = result.recv_timeout(TIMEOUT).unwrap();
         assert!(matches!(result, Err(Error::Poisoned { .. })), "{result:?}");
     }
     let late = wait(|done| log.save_vote("late".into(), done));
@@ -31,7 +31,7 @@ fn the_first_failed_sync_ends_all_acknowledgements() {
 }
 
 #[test]
-fn what_is_found_after_a_failed_sync_is_made_durable_before_it_is_shown() {
+fn entries_recovered_after_a_failed_sync_are_synced_before_use() {
     let disk = SimDisk::new();
     let log = open(&disk).unwrap();
     disk.fail_sync_after(0);
@@ -45,7 +45,7 @@ fn what_is_found_after_a_failed_sync_is_made_durable_before_it_is_shown() {
 }
 
 #[test]
-fn a_start_that_rotates_first_makes_durable_what_it_found() {
+fn recovered_entries_are_synced_before_a_rotation_at_start() {
     let mut rotated = 0;
     for size in (3000..3800).step_by(32) {
         let disk = SimDisk::new();
@@ -53,7 +53,7 @@ fn a_start_that_rotates_first_makes_durable_what_it_found() {
         disk.hold_syncs();
         let (done, _result) = callback();
         log.append(entries(1, 1, 1, size), done).unwrap();
-        assert!(disk.wait_for_held_sync(HANG));
+        assert!(disk.wait_for_held_sync(TIMEOUT));
         // The process dies between write and sync; the machine dies during the next start.
         let found = disk.survivor(Crash::KeepAll, 0);
         disk.release_syncs();
@@ -120,7 +120,7 @@ fn a_full_disk_is_named_and_nothing_acknowledged_is_lost() {
 }
 
 #[test]
-fn an_entry_that_rots_on_disk_is_an_error_to_the_reader() {
+fn bit_rot_in_an_entry_is_a_read_error() {
     let disk = SimDisk::new();
     let log = open(&disk).unwrap();
     append(&log, entries(1, 1, 1, 900)).unwrap();

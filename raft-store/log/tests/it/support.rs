@@ -11,7 +11,7 @@ use std::time::Duration;
 
 pub(crate) const DIR: &str = "/data/log";
 /// Time limit that is exceeded only if something hangs.
-pub(crate) const HANG: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) fn identity() -> Identity {
     Identity { cluster: ClusterId(0xc1), member: MemberId(3) }
@@ -47,7 +47,7 @@ pub(crate) fn callback() -> (Done, Receiver<Result<(), Error>>) {
 pub(crate) fn wait(call: impl FnOnce(Done) -> Result<(), Error>) -> Result<(), Error> {
     let (done, result) = callback();
     call(done)?;
-    result.recv_timeout(HANG).expect("the callback came")
+    result.recv_timeout(TIMEOUT).expect("the callback came")
 }
 
 pub(crate) fn append(log: &RaftLog, entries: Vec<Entry>) -> Result<(), Error> {

@@ -1,6 +1,6 @@
 //! Backups taken while the store serves, and new clusters restored from them.
 
-use crate::cluster::{PATIENCE, eventually, free_addresses, options, peers, start, start_ready};
+use crate::cluster::{TIMEOUT, eventually, free_addresses, options, peers, start, start_ready};
 use futures::future::join;
 use quorate_auth::AuthChange;
 use quorate_member::{
@@ -72,7 +72,7 @@ async fn a_backup_becomes_a_cluster_of_three_that_others_can_join() {
         running.push(start(options).await);
     }
     for member in &running {
-        member.wait_ready(PATIENCE).await.unwrap();
+        member.wait_ready(TIMEOUT).await.unwrap();
         assert_eq!(member.status().revision, revision);
         assert_eq!(member.hash_kv(revision).await.unwrap(), hash);
         assert_eq!(member.members(), members);
@@ -93,7 +93,7 @@ async fn a_backup_becomes_a_cluster_of_three_that_others_can_join() {
         Err(error) => panic!("{error}"),
     })
     .await;
-    fourth.wait_ready(PATIENCE).await.unwrap();
+    fourth.wait_ready(TIMEOUT).await.unwrap();
     assert_eq!(fourth.hash_kv(revision).await.unwrap(), hash);
 }
 
@@ -167,7 +167,7 @@ async fn a_restored_member_without_its_log_and_state_does_not_start_over() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_revision_comes_again_that_clients_have_seen_since_the_backup() {
+async fn a_revision_bump_prevents_reuse_of_revisions_after_a_restore() {
     let root = tempfile::tempdir().unwrap();
     let (member, file) = backed_up(root.path()).await;
     let last = member.status().revision;

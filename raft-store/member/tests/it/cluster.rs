@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Unused loopback addresses. While a member of another test is down, its port must not be taken by
 /// a member that its peers would call instead.
@@ -51,14 +51,14 @@ pub(crate) async fn start(options: MemberOptions) -> Member {
 /// Starts a member, and waits until it is ready.
 pub(crate) async fn start_ready(options: MemberOptions) -> Member {
     let member = start(options).await;
-    member.wait_ready(PATIENCE).await.unwrap();
+    member.wait_ready(TIMEOUT).await.unwrap();
     member
 }
 
 /// Waits until all members are ready.
 pub(crate) async fn all_ready(members: &[Member]) {
     for member in members {
-        member.wait_ready(PATIENCE).await.unwrap();
+        member.wait_ready(TIMEOUT).await.unwrap();
     }
 }
 
@@ -100,13 +100,13 @@ pub(crate) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool)
             clock.sleep(Duration::from_millis(5)).await;
         }
     };
-    assert!(timeout(&*clock, PATIENCE, wait).await.is_some(), "never: {what}");
+    assert!(timeout(&*clock, TIMEOUT, wait).await.is_some(), "never: {what}");
 }
 
 /// Sorts the leader to the front.
 pub(crate) async fn leader_first(mut members: Vec<Member>) -> Vec<Member> {
     let clock = SystemClock::shared();
-    let give_up = clock.now() + PATIENCE;
+    let give_up = clock.now() + TIMEOUT;
     while members.iter().all(|member| member.status().leading().is_none()) {
         assert!(clock.now() < give_up, "never: one member leads");
         clock.sleep(Duration::from_millis(5)).await;

@@ -1,7 +1,7 @@
 //! The store conformance suite, on a single member and on a follower in a cluster of three.
 
 use crate::cluster::{
-    PATIENCE, all_ready, free_addresses, leader_first, options, start, start_ready,
+    all_ready, free_addresses, leader_first, options, start, start_ready,
 };
 use crate::suite;
 use async_trait::async_trait;
@@ -25,7 +25,7 @@ impl StoreFactory for OneMember {
 struct FollowerOfThree;
 
 /// Each case sends a request only once, so the leader must not change, however busy the machine is.
-const CALM: Timing = Timing {
+const NO_ELECTIONS: Timing = Timing {
     heartbeat: Duration::from_millis(50),
     election_min: Duration::from_millis(1300),
     election_max: Duration::from_millis(2600),
@@ -38,7 +38,7 @@ impl StoreFactory for FollowerOfThree {
         let addresses = free_addresses(3);
         let mut members = Vec::new();
         for id in 1..=3 {
-            members.push(start(options(root.path(), id, &addresses).timing(CALM)).await);
+            members.push(start(options(root.path(), id, &addresses).timing(NO_ELECTIONS)).await);
         }
         all_ready(&members).await;
         let members = leader_first(members).await;

@@ -1,6 +1,6 @@
 //! Damage in the files of a state: the member ends, and rebuilds the state when it starts.
 
-use crate::cluster::{PATIENCE, eventually, free_addresses, leader_first, options, start};
+use crate::cluster::{TIMEOUT, eventually, free_addresses, leader_first, options, start};
 use crate::refusals::content;
 use futures::StreamExt;
 use quorate_member::{Error, Member, MemberOptions};
@@ -63,7 +63,7 @@ const DAMAGES: [Damage; 7] = [
 
 async fn ready(options: &MemberOptions) -> Member {
     let member = start(options.clone()).await;
-    eventually("it is ready", async || member.wait_ready(PATIENCE).await.is_ok()).await;
+    eventually("it is ready", async || member.wait_ready(TIMEOUT).await.is_ok()).await;
     member
 }
 
@@ -96,7 +96,7 @@ async fn assert_whole(member: &Member) {
 }
 
 async fn failure(member: &Member) -> String {
-    let ended = timeout(&*SystemClock::shared(), PATIENCE, member.ended()).await;
+    let ended = timeout(&*SystemClock::shared(), TIMEOUT, member.ended()).await;
     ended.expect("it ends").unwrap_err().to_string()
 }
 
@@ -179,11 +179,11 @@ async fn a_member_without_its_whole_log_fetches_the_state_and_keeps_its_vote() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_fetches_the_state_without_a_leader_and_keeps_what_only_its_log_has() {
+async fn a_member_fetches_the_state_without_a_leader_and_keeps_its_log_tail() {
     let root = tempfile::tempdir().unwrap();
     let (members, options_of) = three(root.path()).await;
     let [leader, damaged, behind] = &members[..] else { panic!("there are three") };
-    behind.wait_ready(PATIENCE).await.unwrap();
+    behind.wait_ready(TIMEOUT).await.unwrap();
     behind.shutdown().await.unwrap();
     // Fewer entries than the log keeps.
     fill(leader, KEYS..KEYS + 1).await;
@@ -198,7 +198,7 @@ async fn a_member_fetches_the_state_without_a_leader_and_keeps_what_only_its_log
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_meets_damage_ends_the_member_which_names_the_file() {
+async fn corruption_found_by_any_reader_stops_the_member_and_names_the_file() {
     for finder in ["read", "compaction", "backup"] {
         let root = tempfile::tempdir().unwrap();
         let options = options(root.path(), 1, &free_addresses(1));

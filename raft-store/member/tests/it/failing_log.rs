@@ -1,7 +1,7 @@
 //! The disk of the raft log fails: the member reports it, releases everything, and can start again.
 //! Or the disk is slow.
 
-use crate::cluster::{PATIENCE, eventually, free_addresses, leader_first, options};
+use crate::cluster::{TIMEOUT, eventually, free_addresses, leader_first, options};
 use quorate_member::{Member, MemberOptions};
 use quorate_seams::{Crash, Seams, SimDisk, SystemClock, timeout};
 use quorate_store::{RangeRequest, Store, Txn};
@@ -27,7 +27,7 @@ async fn members(root: &Path, addresses: &[SocketAddr]) -> (Vec<Member>, BTreeMa
 }
 
 async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
-    let done = timeout(&*SystemClock::shared(), PATIENCE, future).await;
+    let done = timeout(&*SystemClock::shared(), TIMEOUT, future).await;
     done.unwrap_or_else(|| panic!("never: {what}"))
 }
 
@@ -54,7 +54,7 @@ async fn fails(victim: usize) {
 
     let found = disk.crash(Crash::LoseAll, 0);
     let again = start(&options(root.path(), victim.id().0, &addresses), &found).await;
-    again.wait_ready(PATIENCE).await.unwrap();
+    again.wait_ready(TIMEOUT).await.unwrap();
     assert_eq!(again.range(RangeRequest::key("before")).await.unwrap().count, 1);
     again.shutdown().await.unwrap();
     assert!(within("shutdown is no failure", again.ended()).await.is_ok());

@@ -1,7 +1,7 @@
 //! A disk that is really full, on a small tmpfs. Writes fail with the reason, nothing acknowledged
 //! is lost, and the member works again once there is space.
 
-use crate::cluster::{PATIENCE, free_addresses, options, start, start_ready};
+use crate::cluster::{TIMEOUT, free_addresses, options, start_ready};
 use quorate_member::{Member, MemberOptions};
 use quorate_seams::{Random, SeededRandom, SystemClock, timeout};
 use quorate_store::{RangeRequest, Store, Txn};
@@ -67,7 +67,7 @@ async fn a_full_disk_below_the_state_alone_stops_the_member_with_the_reason() {
     let member = start_ready(options.clone()).await;
     // After a write with an unknown outcome, the next write returns the reason.
     let (acknowledged, _) = fill(&member).await;
-    let ended = timeout(&*SystemClock::shared(), PATIENCE, member.ended()).await;
+    let ended = timeout(&*SystemClock::shared(), TIMEOUT, member.ended()).await;
     let error = ended.expect("it ends").unwrap_err().to_string();
     assert!(acknowledged > 0 && error.contains("disk is full"), "{acknowledged}: {error}");
     member.kill().await;

@@ -1,7 +1,7 @@
 //! Membership changes while the cluster serves.
 
 use crate::cluster::{
-    PATIENCE, all_ready, cluster, eventually, free_addresses, impatient, leader_first, options,
+    TIMEOUT, all_ready, cluster, eventually, free_addresses, impatient, leader_first, options,
     start, start_all, start_ready,
 };
 use quorate_member::{Member, MemberOptions, MembershipError, Role, force_new_cluster};
@@ -38,7 +38,7 @@ async fn promote(via: &Member, id: MemberId) {
 async fn same_state(members: &[&Member], revision: Revision) {
     let mut hashes = Vec::new();
     for member in members {
-        member.wait_ready(PATIENCE).await.unwrap();
+        member.wait_ready(TIMEOUT).await.unwrap();
         hashes.push(member.hash_kv(revision).await.unwrap());
     }
     assert!(hashes.windows(2).all(|pair| pair[0] == pair[1]), "{hashes:?}");
@@ -88,7 +88,7 @@ async fn a_member_that_was_to_join_a_cluster_never_forms_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_no_majority_has_is_not_answered_as_made() {
+async fn a_membership_change_without_a_quorum_is_not_acknowledged() {
     let root = tempfile::tempdir().unwrap();
     let members = impatient(root.path()).await;
     let [leader, second, third] = &members[..] else { panic!("three members") };
@@ -158,10 +158,10 @@ async fn a_member_that_moved_is_found_by_the_leader_that_led_before() {
 async fn a_member_with_an_emptied_directory_takes_no_part_until_it_is_replaced() {
     let root = tempfile::tempdir().unwrap();
     let addresses = free_addresses(4);
-    let founders = &addresses[..3];
-    let members = start_all(root.path(), founders).await;
+    let initial = &addresses[..3];
+    let members = start_all(root.path(), initial).await;
     let [first, second, third] = &members[..] else { panic!("three members") };
-    first.wait_ready(PATIENCE).await.unwrap();
+    first.wait_ready(TIMEOUT).await.unwrap();
     put_many(first, "before", 20).await;
     eventually("the cluster knows the logs of its voters", async || {
         members.iter().all(|it| it.recognises(third.id()))
@@ -170,7 +170,7 @@ async fn a_member_with_an_emptied_directory_takes_no_part_until_it_is_replaced()
     third.kill().await;
     std::fs::remove_dir_all(root.path().join("member-3")).unwrap();
 
-    let emptied = start(options(root.path(), 3, founders)).await;
+    let emptied = start(options(root.path(), 3, initial)).await;
     eventually("the emptied member refuses", async || {
         let refused = emptied.range(RangeRequest::key("before/0")).await;
         matches!(&refused, Err(Error::Fatal { reason }) if reason.contains("emptied"))
@@ -181,7 +181,7 @@ async fn a_member_with_an_emptied_directory_takes_no_part_until_it_is_replaced()
     assert!(alone.is_err(), "the emptied member counts for no majority: {alone:?}");
     emptied.kill().await;
 
-    let first = start_ready(options(root.path(), 1, founders)).await;
+    let first = start_ready(options(root.path(), 1, initial)).await;
     eventually("the emptied member is removed", async || first.remove(MemberId(3)).await.is_ok())
         .await;
     let fourth = start(joining(root.path(), 4, &addresses)).await;
@@ -193,7 +193,7 @@ async fn a_member_with_an_emptied_directory_takes_no_part_until_it_is_replaced()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_whose_directory_was_set_back_does_not_start() {
+async fn a_member_with_a_rolled_back_directory_does_not_start() {
     let root = tempfile::tempdir().unwrap();
     let addresses = free_addresses(3);
     let mut members = leader_first(start_all(root.path(), &addresses).await).await;
@@ -254,7 +254,7 @@ fn copy_dir(from: &Path, to: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn changes_that_cannot_be_right_are_refused_from_every_member() {
+async fn invalid_membership_changes_are_refused_on_every_member() {
     let root = tempfile::tempdir().unwrap();
     let members = leader_first(cluster(root.path().to_owned(), 3).await).await;
     let before = members[0].members();
@@ -305,15 +305,15 @@ async fn a_member_that_was_removed_finds_out() {
         }
     };
     let clock = SystemClock::shared();
-    let found = timeout(&*clock, PATIENCE, first).await;
+    let found = timeout(&*clock, TIMEOUT, first).await;
     assert_eq!(found, Some("the one that goes"));
     // Also the leader, which may never learn who leads after it.
     leader.remove(leader.id()).await.unwrap();
-    assert_eq!(timeout(&*clock, PATIENCE, leader.core().removed()).await, Some(()));
+    assert_eq!(timeout(&*clock, TIMEOUT, leader.core().removed()).await, Some(()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_voter_stays() {
+async fn the_last_voter_cannot_be_removed() {
     let root = tempfile::tempdir().unwrap();
     let member = start_ready(options(root.path(), 1, &free_addresses(1))).await;
     let error = member.remove(MemberId(1)).await.unwrap_err();
@@ -321,7 +321,7 @@ async fn the_last_voter_stays() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_members_publish_is_known_to_all_and_one_that_joins_asks_for_its_vote() {
+async fn published_attributes_replicate_and_a_joining_member_promotes_itself() {
     let root = tempfile::tempdir().unwrap();
     let addresses = free_addresses(2);
     let first = start_ready(options(root.path(), 1, &addresses[..1])).await;
@@ -350,13 +350,13 @@ async fn what_members_publish_is_known_to_all_and_one_that_joins_asks_for_its_vo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_left_of_a_cluster_without_majority_goes_on_alone_by_force() {
+async fn force_new_cluster_recovers_from_a_lost_quorum() {
     let root = tempfile::tempdir().unwrap();
     let addresses = free_addresses(3);
     let members = start_all(root.path(), &addresses).await;
     all_ready(&members).await;
     let last = put_many(&members[0], "kept", 20).await;
-    members[0].wait_ready(PATIENCE).await.unwrap();
+    members[0].wait_ready(TIMEOUT).await.unwrap();
     for member in &members {
         member.kill().await;
     }
@@ -373,7 +373,7 @@ async fn what_is_left_of_a_cluster_without_majority_goes_on_alone_by_force() {
 }
 
 #[tokio::test]
-async fn force_makes_no_member_of_a_wrong_directory() {
+async fn force_new_cluster_refuses_a_wrong_directory() {
     let root = tempfile::tempdir().unwrap();
     let wrong = options(root.path(), 1, &free_addresses(1));
     let dir = wrong.data_dir.clone();

@@ -6,7 +6,7 @@ use quorate_store::{KeyRange, RangeRequest, Store, Txn, WatchRequest};
 use quorate_types::Revision;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn metrics_count_what_happened_and_read_as_prometheus_reads() {
+async fn metrics_count_events_in_prometheus_format() {
     let root = tempfile::tempdir().unwrap();
     let members = leader_first(cluster(root.path().to_owned(), 3).await).await;
     let leader = &members[0];

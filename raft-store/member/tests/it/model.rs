@@ -2,7 +2,7 @@
 //! that survive a change of leaders, and repeated requests.
 
 use crate::cluster::{
-    PATIENCE, cluster, eventually, free_addresses, leader_first, options, start, start_ready,
+    cluster, eventually, free_addresses, leader_first, options, start, start_ready,
 };
 use bytes::Bytes;
 use futures::future::join_all;
@@ -193,7 +193,7 @@ async fn hand_over(members: &[Member]) -> &Member {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_left_of_a_lease_is_handed_over_and_a_renewal_takes_it_back() {
+async fn the_remaining_ttl_is_handed_over_and_a_renewal_resets_it() {
     let root = tempfile::tempdir().unwrap();
     let clock = ManualClock::new();
     let _going = let_go(&clock);

@@ -1,13 +1,13 @@
 //! Reads that a member answers from its applied state.
 
-use crate::cluster::{PATIENCE, cluster, eventually, impatient, leader_first};
+use crate::cluster::{TIMEOUT, cluster, eventually, impatient, leader_first};
 use futures::StreamExt;
 use quorate_member::Member;
 use quorate_seams::{SystemClock, timeout};
 use quorate_store::{Error, KeyRange, Op, OpResponse, RangeRequest, Store, Txn, WatchRequest};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_is_answered_by_a_follower_finds_the_change_there() {
+async fn a_follower_reads_its_own_acknowledged_writes() {
     let root = tempfile::tempdir().unwrap();
     let members = leader_first(cluster(root.path().to_owned(), 3).await).await;
     let follower = &members[1];
@@ -19,7 +19,7 @@ async fn who_is_answered_by_a_follower_finds_the_change_there() {
     }
     let mut watch = follower.watch(WatchRequest::new(KeyRange::Key("k".into()))).await.unwrap();
     follower.txn(Txn::put("k", "after")).await.unwrap();
-    let told = timeout(&*SystemClock::shared(), PATIENCE, watch.next()).await.unwrap();
+    let told = timeout(&*SystemClock::shared(), TIMEOUT, watch.next()).await.unwrap();
     assert_eq!(told.unwrap().unwrap().events[0].kv.value, "after", "and not what was before");
 }
 

@@ -1,6 +1,6 @@
 //! Data directories on which a member refuses to start, and which it leaves unchanged.
 
-use crate::cluster::{PATIENCE, free_addresses, options, start, start_ready};
+use crate::cluster::{TIMEOUT, free_addresses, options, start_ready};
 use quorate_member::{Error, Member, MemberOptions};
 use quorate_seams::Seams;
 use quorate_store::{RangeRequest, Store, Txn};
@@ -160,7 +160,7 @@ async fn a_damaged_state_is_refused_or_read_right_and_never_served_wrong() {
                 continue;
             };
             // It may detect the damage only when it reads; its responses must be correct.
-            let ready = member.wait_ready(PATIENCE).await.is_ok();
+            let ready = member.wait_ready(TIMEOUT).await.is_ok();
             if ready && let Ok(found) = member.hash_kv(revision).await {
                 assert_eq!(found.hash, hash.hash, "{} at {at}", path.display());
                 served += 1;

@@ -1,7 +1,7 @@
 //! Stopping, crashing and restarting members within one process.
 
 use crate::cluster::{
-    PATIENCE, cluster, eventually, free_addresses, impatient, leader_first, options, start,
+    cluster, eventually, free_addresses, impatient, leader_first, options, start,
     start_all, start_ready,
 };
 use futures::future::join_all;
@@ -44,7 +44,7 @@ async fn a_killed_member_comes_back_with_every_acknowledged_write() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_member_serves_reads_and_writes_whoever_leads() {
+async fn leader_and_followers_serve_reads_and_writes() {
     let root = tempfile::tempdir().unwrap();
     let members = leader_first(cluster(root.path().to_owned(), 3).await).await;
     for (number, writer) in members.iter().enumerate() {
@@ -79,7 +79,7 @@ async fn two_of_three_go_on_when_the_leader_dies_and_it_rejoins() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_quorum_a_write_fails_and_says_what_is_known() {
+async fn without_a_quorum_a_write_fails_and_reports_its_certainty() {
     let root = tempfile::tempdir().unwrap();
     let members = impatient(root.path()).await;
     put(&members[0], "key", "v").await;
@@ -94,7 +94,7 @@ async fn without_a_quorum_a_write_fails_and_says_what_is_known() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_was_away_too_long_gets_the_whole_state() {
+async fn a_member_behind_the_purged_log_gets_a_snapshot() {
     let root = tempfile::tempdir().unwrap();
     let addresses = free_addresses(3);
     let small = |id| options(root.path(), id, &addresses).snapshots(50, 20);

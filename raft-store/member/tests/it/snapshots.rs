@@ -1,7 +1,7 @@
 //! Snapshots between members: only what the receiver lacks is sent, and a broken connection costs
 //! only the data in flight.
 
-use crate::cluster::{PATIENCE, eventually, free_addresses, options, start, start_ready};
+use crate::cluster::{eventually, free_addresses, options, start, start_ready};
 use quorate_member::{Member, MemberOptions, SnapshotTraffic};
 use quorate_seams::{Task, spawn};
 use quorate_store::{Store, Txn};
@@ -141,14 +141,14 @@ async fn carry(caller: TcpStream, called: TcpStream, most: usize, cut: &AtomicBo
 }
 
 /// Number of bytes that the first connection forwards before it breaks.
-const CARRIED: usize = 8_000_000;
+const BYTES_BEFORE_BREAK: usize = 8_000_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transfer_whose_connection_breaks_goes_on_where_it_was() {
+async fn a_snapshot_transfer_resumes_after_a_broken_connection() {
     let root = tempfile::tempdir().unwrap();
     let addresses = free_addresses(2);
     let (leader, revision) = large(root.path(), &addresses).await;
-    let proxy = Proxy::before(addresses[1], CARRIED).await;
+    let proxy = Proxy::before(addresses[1], BYTES_BEFORE_BREAK).await;
     let learner = start(joining(root.path(), &addresses)).await;
     leader.add_learner(MemberId(2), proxy.addr.to_string()).await.unwrap();
     same([&leader, &learner], revision).await;
@@ -158,6 +158,6 @@ async fn a_transfer_whose_connection_breaks_goes_on_where_it_was() {
     assert!(received.reused_bytes > 1_000_000, "{received:?}");
     let whole = leader.metrics().await.unwrap().state_bytes;
     // Files received before the break are not sent again; data in flight at that time may be.
-    let most = CARRIED as u64 + whole - received.reused_bytes + 200_000;
+    let most = BYTES_BEFORE_BREAK as u64 + whole - received.reused_bytes + 200_000;
     assert!(received.received_bytes < most, "{received:?} of {whole}");
 }

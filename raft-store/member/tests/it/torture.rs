@@ -10,7 +10,7 @@
 mod library;
 mod plan;
 
-use crate::cluster::{PATIENCE, eventually};
+use crate::cluster::{TIMEOUT, eventually};
 use crate::process::{Answer, Process};
 use crate::trial::Trial;
 use library::Library;
@@ -27,7 +27,7 @@ const FAULTS: usize = 10;
 /// Time to wait for the failing call before the cycle is abandoned.
 const NOT_REACHED: Duration = Duration::from_secs(4);
 /// Number of writes after which a member that was down needs a snapshot.
-const AWAY: usize = 300;
+const WRITES_UNTIL_SNAPSHOT: usize = 300;
 
 /// A number from the environment variable `QUORATE_` plus the name.
 pub(crate) fn asked_for(name: &str, default: usize) -> usize {
@@ -120,7 +120,9 @@ impl Cycle<'_> {
         tuning.environment = self.library.environment(plan, &report);
         trial.member(victim).kill().await;
         if plan.role == Role::Receiver {
-            trial.goes_on("the others write what the victim will lack", AWAY).await;
+            trial
+                .goes_on("the others write what the victim will lack", WRITES_UNTIL_SNAPSHOT)
+                .await;
         }
         let member = trial.start(victim, &tuning);
         let other = (victim + 1) % trial.count();
@@ -131,7 +133,7 @@ impl Cycle<'_> {
             trial.member(other).kill().await;
             // Without the victim there may be no quorum, if it dies early or its disk has failed
             // already while the third member still needs a snapshot.
-            let enough = trial.acknowledged() + AWAY;
+            let enough = trial.acknowledged() + WRITES_UNTIL_SNAPSHOT;
             eventually("the others write what it will lack", async || {
                 trial.acknowledged() >= enough || report.exists() || member.ended().await.is_some()
             })
@@ -193,7 +195,7 @@ impl Cycle<'_> {
                 clock.sleep(Duration::from_millis(2)).await;
             }
         };
-        if timeout(&*clock, PATIENCE * 2, ended_or_ready).await.is_none() {
+        if timeout(&*clock, TIMEOUT * 2, ended_or_ready).await.is_none() {
             let status = member.ask("status").await;
             let said = member.complaints();
             panic!("it neither ends nor is ready ({ready:?}), status {status:?}: {said}");

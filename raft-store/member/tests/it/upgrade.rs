@@ -20,14 +20,14 @@ fn older() -> Tuning {
 }
 
 /// Number of writes that must be acknowledged between two steps.
-const SOME: usize = 20;
+const WRITES_PER_STEP: usize = 20;
 
 /// Stops a member and restarts it as `release`, while the others keep serving.
 async fn exchange(trial: &Trial, at: usize, release: &Tuning) {
     trial.member(at).stop().await;
-    trial.goes_on("two members write", SOME).await;
+    trial.goes_on("two members write", WRITES_PER_STEP).await;
     trial.start(at, release).must("ready").await;
-    trial.goes_on("three members write", SOME).await;
+    trial.goes_on("three members write", WRITES_PER_STEP).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

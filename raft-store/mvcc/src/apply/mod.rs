@@ -30,7 +30,7 @@ use crate::db::{Batch, Family};
 use crate::invariants;
 use crate::meta::Meta;
 use crate::overlay::Overlay;
-use crate::recent::{Remembered, Remembering};
+use crate::recent::{CachedView, Remembered};
 use crate::{ApplyEntry, Command, EntryKind, Error, LeaseChange, Machines, Outcome, Reply};
 use bytes::Bytes;
 use quorate_auth::AuthState;
@@ -57,7 +57,7 @@ pub(crate) struct Effects {
 /// limits the changes visited for compaction. Changes are collected for watchers only if `watched`
 /// is true.
 pub(crate) fn apply<'a>(
-    view: &'a Remembering<'a>,
+    view: &'a CachedView<'a>,
     meta: Meta,
     auth: Arc<AuthState>,
     entries: Vec<ApplyEntry>,
@@ -106,7 +106,7 @@ struct Position {
 struct Machine<'a> {
     state: Overlay<'a>,
     /// The state before the batch, with cached keys.
-    recent: &'a Remembering<'a>,
+    recent: &'a CachedView<'a>,
     /// Keys that the batch has written; see [`Effects::written`].
     written: Vec<(Bytes, Option<Remembered>)>,
     meta: Meta,

@@ -77,7 +77,7 @@ fn an_entry_that_was_applied_before_has_no_effect() {
 }
 
 #[test]
-fn what_watchers_are_told_does_not_keep_the_entry_in_memory() {
+fn events_do_not_keep_their_entry_in_memory() {
     let mut bench = Bench::new();
     let _watch = bench.mvcc.watch(WatchRequest::new(KeyRange::all()));
     for command in [Txn::put("k", "v"), Txn::ops([Op::put("k", "w"), Op::put("l", "v")])] {
@@ -225,7 +225,7 @@ fn a_put_alone_is_applied_as_a_transaction() {
 }
 
 #[test]
-fn a_key_is_written_over_what_it_was_whether_that_is_remembered_or_read() {
+fn overwriting_a_key_is_the_same_with_and_without_the_cache() {
     let all_after = |reopens: bool| {
         let mut bench = Bench::new();
         bench.run(grant(8)).unwrap();
@@ -343,7 +343,7 @@ fn revoking_several_leases_takes_one_revision_and_ignores_unknown_ones() {
 }
 
 #[test]
-fn a_key_lives_by_the_lease_of_its_last_put() {
+fn a_key_is_attached_to_the_lease_of_its_last_put() {
     let mut bench = Bench::new();
     bench.run(grant(1)).unwrap();
     bench.run(grant(2)).unwrap();
@@ -444,7 +444,7 @@ fn the_window_of_requests_forgets_the_oldest_and_no_other() {
 }
 
 #[test]
-fn an_answer_too_large_to_remember_is_told_to_have_been_applied() {
+fn a_response_too_large_to_cache_is_reported_as_already_applied() {
     use quorate_store::RequestId;
     let mut bench = Bench::new();
     bench.run(Command::Txn(Txn::put("large", vec![7; 10_000]))).unwrap();
@@ -458,7 +458,7 @@ fn an_answer_too_large_to_remember_is_told_to_have_been_applied() {
 }
 
 #[test]
-fn a_full_state_refuses_what_makes_it_grow_and_nothing_else() {
+fn a_full_state_refuses_only_growth() {
     let alarm = Alarm { member: MemberId(7), kind: AlarmKind::NoSpace };
     let mut bench = Bench::new();
     bench.put("k", "1");
@@ -487,7 +487,7 @@ fn a_full_state_refuses_what_makes_it_grow_and_nothing_else() {
 }
 
 #[test]
-fn checkpoints_of_leases_are_kept_and_taken_back() {
+fn lease_checkpoints_are_stored_and_cleared() {
     let mut bench = Bench::new();
     bench.run(grant(1)).unwrap();
     let left = |bench: &Bench| bench.mvcc.lease(LeaseId(1)).unwrap().unwrap().remaining_seconds;

@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_damaged_is_an_error() {
+    fn a_corrupt_record_is_an_error() {
         for (key, value) in [(&b"s"[..], &b"\xff"[..]), (b"uroot", b"\xff"), (b"r\xff", b"")] {
             let db = MemoryDb::new();
             let mut batch = Batch::default();

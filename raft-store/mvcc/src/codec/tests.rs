@@ -279,7 +279,7 @@ fn outcome() -> impl Strategy<Value = Outcome> {
 
 proptest! {
     #[test]
-    fn commands_survive_the_way_there_and_back(command in command()) {
+    fn commands_round_trip(command in command()) {
         let bytes = command.encode().unwrap();
         prop_assert_eq!(Command::decode(bytes).unwrap(), command);
     }
@@ -324,13 +324,13 @@ proptest! {
     }
 
     #[test]
-    fn outcomes_survive_the_way_there_and_back(outcome in outcome()) {
+    fn outcomes_round_trip(outcome in outcome()) {
         let bytes = encode_outcome(&outcome).unwrap();
         prop_assert_eq!(decode_outcome(bytes).unwrap(), outcome);
     }
 
     #[test]
-    fn replies_survive_the_way_there_and_back(reply in reply()) {
+    fn replies_round_trip(reply in reply()) {
         prop_assert_eq!(Reply::decode(reply.encode().unwrap()).unwrap(), reply);
     }
 
@@ -356,7 +356,7 @@ proptest! {
 }
 
 #[test]
-fn what_is_nested_too_deep_to_be_read_back_is_not_written() {
+fn excessive_nesting_is_not_encoded() {
     let batches = (0..9).fold(Command::Batch(vec![]), |inner, _| Command::Batch(vec![inner]));
     assert!(matches!(batches.encode(), Err(CodecError::Unsupported(_))));
     let nested = |depth: usize| {
@@ -384,7 +384,7 @@ fn foreign_bytes_nested_without_end_are_an_error_not_a_stack_overflow() {
 }
 
 #[test]
-fn what_the_first_version_wrote_is_read_and_written_alike() {
+fn the_encoding_of_version_one_is_stable() {
     let txn = Txn::ops([Op::put("k", "v"), Op::delete("d"), Op::Range(RangeRequest::key("r"))]);
     let txn = txn.when(Compare::absent("k")).fenced(Some(Term(3)));
     let written: &[u8] = b"\x01\x0a\x2f\x0a\x0b\x0a\x05\x0a\x01k\x10\x01\x10\x01\x28\x00\x12\x08\x12\x06\x0a\x01k\x12\x01v\x12\x09\x1a\x07\x0a\x05\x0a\x01d\x10\x01\x12\x09\x0a\x07\x0a\x05\x0a\x01r\x10\x01\x20\x03";
@@ -394,7 +394,7 @@ fn what_the_first_version_wrote_is_read_and_written_alike() {
 }
 
 #[test]
-fn only_what_is_new_is_written_in_the_new_version() {
+fn only_new_commands_use_the_new_version() {
     let version = |command: Command| command.encode().unwrap()[0];
     assert_eq!(version(Command::Txn(Txn::put("k", "v"))), 1);
     let sorted = RangeRequest::key("k").sorted(SortTarget::Value, true);

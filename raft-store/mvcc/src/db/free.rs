@@ -12,7 +12,7 @@ use rocksdb::{CompactOptions, LiveFile};
 
 /// Bytes of the lowest level that are rewritten at a time; the work can be stopped between two
 /// pieces.
-const PIECE: usize = 64 * 1024 * 1024;
+const STEP_BYTES: usize = 64 * 1024 * 1024;
 
 /// Rewrites the files that hold deleted keys, piece by piece, while `go_on` returns true.
 pub(super) fn rewrite(opened: &Opened, go_on: &dyn Fn() -> bool) -> Result<(), Error> {
@@ -45,7 +45,7 @@ fn boundaries(files: &[LiveFile], family: Family) -> Vec<Vec<u8>> {
     let mut bytes = 0;
     let mut boundaries = Vec::new();
     for file in files {
-        if bytes >= PIECE {
+        if bytes >= STEP_BYTES {
             boundaries.extend(file.start_key.clone());
             bytes = 0;
         }

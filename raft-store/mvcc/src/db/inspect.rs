@@ -3,8 +3,8 @@
 //! Opening a database for writing is no way to find out whether it is damaged: RocksDB takes a
 //! truncated `MANIFEST` for an older state, and deletes the files that this state does not use.
 
-use super::place::Place;
 use super::rocks::{RocksDb, RocksOptions, failed_to_read};
+use super::state_dir::StateDir;
 use crate::db::{self, Batch, Family, MemoryDb, StateDb};
 use crate::meta::{Meta, identify};
 use crate::{Applied, Error};
@@ -42,18 +42,18 @@ impl RocksDb {
 }
 
 fn inspect(root: &Path, whole_up_to: u64, found: &mut Inspection) -> Result<(), Error> {
-    let Some(place) = Place::find(root)? else { return Ok(()) };
-    let dir = place.active()?;
+    let Some(state_dir) = StateDir::find(root)? else { return Ok(()) };
+    let dir = state_dir.active()?;
     found.bytes = table_bytes(&dir)?;
     if found.bytes == 0 && !dir.join("CURRENT").exists() {
         return Ok(());
     }
     let (db, families) = open(&dir)?;
     found.applied = applied(&db)?;
-    if found.bytes <= whole_up_to || place.is_marked_damaged() {
+    if found.bytes <= whole_up_to || state_dir.is_marked_damaged() {
         read_all(&db, &families)?;
         // What was reported has passed, or the files were put right.
-        place.unmark_damaged()?;
+        state_dir.unmark_damaged()?;
     }
     Ok(())
 }

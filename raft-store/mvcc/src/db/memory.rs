@@ -10,7 +10,7 @@ use quorate_seams::sync::Mutex;
 use rpds::RedBlackTreeMapSync;
 use std::ops::Bound;
 use std::path::Path;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 type Map = RedBlackTreeMapSync<(Family, Bytes), Bytes>;
 

@@ -15,13 +15,13 @@ mod free;
 mod inspect;
 mod memory;
 #[cfg(feature = "rocks")]
-mod place;
-#[cfg(feature = "rocks")]
 mod rocks;
 #[cfg(feature = "rocks")]
 mod rocks_view;
 #[cfg(feature = "rocks")]
 mod stall;
+#[cfg(feature = "rocks")]
+mod state_dir;
 
 #[cfg(feature = "rocks")]
 pub use inspect::Inspection;
@@ -61,7 +61,7 @@ impl Family {
         [Self::Rev, Self::Cur, Self::Idx, Self::Lease, Self::Asked, Self::Auth, Self::Meta];
 
     /// Its index in [`Family::ALL`].
-    pub(crate) fn place(self) -> usize {
+    pub(crate) fn index(self) -> usize {
         self as usize
     }
 
@@ -83,7 +83,7 @@ impl Family {
 /// Writes that take effect together; the last write of a key wins. `None` deletes a key.
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
-    /// Indexed by [`Family::place`].
+    /// Indexed by [`Family::index`].
     writes: [Writes; Family::ALL.len()],
     /// Bytes of all keys and values.
     bytes: usize,
@@ -112,7 +112,7 @@ impl Batch {
         let of = |value: &Option<Bytes>| value.as_ref().map_or(0, Bytes::len);
         self.bytes += key.len() + of(&value);
         let size = key.len();
-        if let Some(before) = self.writes[family.place()].by_key.insert(key, value) {
+        if let Some(before) = self.writes[family.index()].by_key.insert(key, value) {
             self.bytes -= size + of(&before);
         }
     }
@@ -122,7 +122,7 @@ impl Batch {
     pub(crate) fn add(&mut self, family: Family, key: impl Into<Bytes>, value: Bytes) {
         let key = key.into();
         self.bytes += key.len() + value.len();
-        self.writes[family.place()].added.push((key, Some(value)));
+        self.writes[family.index()].added.push((key, Some(value)));
     }
 
     /// Sorts everything that was added.
@@ -140,7 +140,7 @@ impl Batch {
     /// The write to a key, if there is one.
     #[must_use]
     pub fn written(&self, family: Family, key: &[u8]) -> Option<&Option<Bytes>> {
-        let Writes { by_key, added } = &self.writes[family.place()];
+        let Writes { by_key, added } = &self.writes[family.index()];
         let added = || added.iter().find_map(|(at, value)| (at == key).then_some(value));
         by_key.get(key).or_else(added)
     }
@@ -151,7 +151,7 @@ impl Batch {
         family: Family,
         start: &[u8],
     ) -> impl Iterator<Item = (&'a [u8], Option<&'a Bytes>)> + use<'a> {
-        let Writes { by_key, added } = &self.writes[family.place()];
+        let Writes { by_key, added } = &self.writes[family.index()];
         debug_assert!(added.is_empty(), "writes are settled before they are read in order");
         by_key
             .range::<[u8], _>((Bound::Included(start), Bound::Unbounded))
@@ -161,7 +161,7 @@ impl Batch {
     /// All writes, grouped by family.
     pub fn iter(&self) -> impl Iterator<Item = (Family, &[u8], Option<&Bytes>)> {
         Family::ALL.into_iter().flat_map(|family| {
-            let Writes { by_key, added } = &self.writes[family.place()];
+            let Writes { by_key, added } = &self.writes[family.index()];
             let added = added.iter().map(|one| (&one.0, &one.1));
             let writes = added.chain(by_key);
             writes.map(move |(key, value)| (family, key.as_ref(), value.as_ref()))
@@ -345,8 +345,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn families_are_listed_in_the_order_of_their_places() {
-        let places: Vec<usize> = Family::ALL.into_iter().map(Family::place).collect();
+    fn families_are_listed_in_index_order() {
+        let places: Vec<usize> = Family::ALL.into_iter().map(Family::index).collect();
         assert_eq!(places, (0..Family::ALL.len()).collect::<Vec<_>>());
     }
 

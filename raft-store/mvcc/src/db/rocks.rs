@@ -9,9 +9,9 @@
 //! a loop instead of waiting would never end.
 
 use super::damage::Damage;
-use super::place::{Place, adopt};
 use super::rocks_view::RocksView;
 use super::stall::{Waiting, is_held_up, watched};
+use super::state_dir::{StateDir, adopt};
 use super::{free, inspect};
 use crate::Error;
 use crate::db::{Batch, Family, SharedView, StateDb, View};
@@ -59,7 +59,7 @@ impl Default for RocksOptions {
 /// A RocksDB database in its own directory.
 #[derive(Debug)]
 pub struct RocksDb {
-    place: Place,
+    state_dir: StateDir,
     options: RocksOptions,
     cache: SharedCache,
     damage: Arc<Damage>,
@@ -72,12 +72,12 @@ pub struct RocksDb {
 pub(super) struct Opened {
     // Field order matters: `db` is dropped before `remains`.
     pub(super) db: DB,
-    remains: Remains,
+    remains: DirCleanup,
     damage: Arc<Damage>,
 }
 
 /// Removes the directory of a replaced database once that is closed.
-struct Remains {
+struct DirCleanup {
     path: PathBuf,
     replaced: AtomicBool,
 }
@@ -91,14 +91,14 @@ impl RocksDb {
     /// The directory holds something else or has another format ([`Error::Format`], nothing is
     /// changed), is in use, or cannot be opened.
     pub fn open(root: &Path, options: RocksOptions) -> Result<Self, Error> {
-        let place = Place::open(root)?;
+        let state_dir = StateDir::open(root)?;
         let cache = SharedCache(Cache::new_lru_cache(options.block_cache_bytes));
-        let damage = Arc::new(Damage::new(place.clone()));
-        let opened = Opened::open(&place.active()?, &options, &cache, &damage)?;
+        let damage = Arc::new(Damage::new(state_dir.clone()));
+        let opened = Opened::open(&state_dir.active()?, &options, &cache, &damage)?;
         // The engine's lock is held now, so no other process can be using what is removed.
-        place.sweep()?;
+        state_dir.sweep()?;
         let active = RwLock::new(Arc::new(opened));
-        Ok(Self { place, options, cache, damage, active, replacing: Mutex::new(()) })
+        Ok(Self { state_dir, options, cache, damage, active, replacing: Mutex::new(()) })
     }
 
     fn opened(&self) -> Arc<Opened> {
@@ -163,11 +163,11 @@ impl StateDb for RocksDb {
                 expected: "a checkpoint".into(),
             });
         }
-        let path = self.place.next()?;
+        let path = self.state_dir.next()?;
         adopt(dir, &path)?;
         // After a failure, the next replacement or open removes the directory.
         let opened = self.adopt(&path, accept)?;
-        self.place.advance()?;
+        self.state_dir.advance()?;
         let mut active = self.active.write();
         let old = std::mem::replace(&mut *active, opened);
         drop(active);
@@ -227,7 +227,7 @@ impl Opened {
         }
         let db = DB::open_cf_descriptors(&database, path, families);
         let db = db.map_err(|error| damage.record(failed("open")(error)))?;
-        let remains = Remains { path: path.to_owned(), replaced: AtomicBool::new(false) };
+        let remains = DirCleanup { path: path.to_owned(), replaced: AtomicBool::new(false) };
         Ok(Self { db, remains, damage: Arc::clone(damage) })
     }
 
@@ -260,7 +260,7 @@ impl Opened {
         let capacity = usize::try_from(batch.bytes()).unwrap_or(0) + 16 * batch.len();
         let mut writes = WriteBatch::with_capacity_bytes(capacity);
         for (family, key, value) in batch.iter() {
-            let family = families[family.place()];
+            let family = families[family.index()];
             match value {
                 Some(value) => writes.put_cf(family, key, value),
                 None => writes.delete_cf(family, key),
@@ -305,7 +305,7 @@ impl Opened {
     }
 }
 
-impl Drop for Remains {
+impl Drop for DirCleanup {
     fn drop(&mut self) {
         if *self.replaced.get_mut()
             && let Err(error) = std::fs::remove_dir_all(&self.path)
@@ -459,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_reads_much_leaves_the_cache_to_others() {
+    fn large_scans_bypass_the_block_cache() {
         let dir = tempfile::tempdir().unwrap();
         let db = RocksDb::open(dir.path(), RocksOptions::default()).unwrap();
         let mut batch = Batch::default();

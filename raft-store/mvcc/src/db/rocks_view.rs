@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 /// Bytes that one scan may put into the block cache: a larger scan would displace what other
 /// readers need.
-const CACHED: usize = 1024 * 1024;
+const MAX_CACHED_BYTES: usize = 1024 * 1024;
 
 /// A snapshot together with its database.
 pub(super) struct RocksView(Held);
@@ -46,7 +46,7 @@ impl RocksView {
         }))
     }
 
-    /// Scans, and puts what it reads into the cache until `CACHED` bytes were visited.
+    /// Scans, and puts what it reads into the cache until `MAX_CACHED_BYTES` bytes were visited.
     fn walk(
         &self,
         family: Family,
@@ -65,7 +65,7 @@ impl RocksView {
             if let Some(end) = end {
                 options.set_iterate_upper_bound(end);
             }
-            snapshot.raw_iterator_cf_opt(families[family.place()], options)
+            snapshot.raw_iterator_cf_opt(families[family.index()], options)
         };
         let mut at = open(cached > 0);
         at.seek(start);
@@ -94,7 +94,7 @@ impl View for RocksView {
     fn value(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, Error> {
         let Moment { options, families, .. } = self.0.borrow_dependent();
         let opened = self.0.borrow_owner();
-        let found = opened.db.get_pinned_cf_opt(families[family.place()], key, options);
+        let found = opened.db.get_pinned_cf_opt(families[family.index()], key, options);
         let found = found.map_err(opened.failed_to_read("read"))?;
         Ok(found.map(|value| Bytes::copy_from_slice(&value)))
     }
@@ -106,7 +106,7 @@ impl View for RocksView {
         end: Option<&[u8]>,
         visit: &mut Visit<'_>,
     ) -> Result<(), Error> {
-        self.walk(family, start, end, CACHED, visit)
+        self.walk(family, start, end, MAX_CACHED_BYTES, visit)
     }
 
     fn scan_once(

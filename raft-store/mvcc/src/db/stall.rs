@@ -17,13 +17,13 @@ use std::thread;
 use std::time::Duration;
 
 /// Interval between checks of RocksDB's state.
-const PAUSE: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// Number of consecutive checks with something waiting, an earlier failure and no background work
 /// running after which RocksDB has given up: one second.
-const GIVEN_UP: u32 = 500;
+const MAX_IDLE_POLLS: u32 = 500;
 /// Number of failures during one wait after which waiting is pointless: RocksDB retries some kinds
 /// of work every second without end.
-const IN_VAIN: u64 = 3;
+const MAX_FAILURES: u64 = 3;
 
 /// The operation that waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +65,7 @@ impl Stall {
         let before = *self.failures.get_or_insert(failures);
         let works = number(db, NUM_RUNNING_FLUSHES)? + number(db, NUM_RUNNING_COMPACTIONS)? > 0;
         self.idle = if held_up && failures > 0 && !works { self.idle + 1 } else { 0 };
-        Ok(self.idle >= GIVEN_UP || held_up && failures - before >= IN_VAIN)
+        Ok(self.idle >= MAX_IDLE_POLLS || held_up && failures - before >= MAX_FAILURES)
     }
 }
 
@@ -96,7 +96,7 @@ pub(super) fn watched(
 fn watch(db: &DB, what: Waiting, done: &AtomicBool) -> bool {
     let mut stall = Stall::default();
     while !done.load(Ordering::Acquire) {
-        thread::park_timeout(PAUSE);
+        thread::park_timeout(POLL_INTERVAL);
         if stall.is_in_vain(db, what).unwrap_or_default() {
             // This ends the blocked operation with an error.
             db.cancel_all_background_work(false);

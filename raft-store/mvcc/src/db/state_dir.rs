@@ -25,35 +25,35 @@ const DAMAGED: &str = "DAMAGED";
 
 /// A directory that holds one active state.
 #[derive(Clone, Debug)]
-pub(super) struct Place {
+pub(super) struct StateDir {
     root: PathBuf,
 }
 
-impl Place {
+impl StateDir {
     /// Opens the directory; creates and marks it if it is new.
     pub(super) fn open(root: &Path) -> Result<Self, Error> {
         let private = DirBuilder::new().recursive(true).mode(0o700).create(root);
         private.map_err(Error::io("create the directory", root))?;
-        let place = Self { root: root.to_owned() };
-        match place.text("FORMAT")? {
+        let state_dir = Self { root: root.to_owned() };
+        match state_dir.text("FORMAT")? {
             Some(mark) if mark == MARK => {}
-            Some(mark) => return Err(place.foreign(format!("has format {:?}", mark.trim()))),
-            None if place.is_new()? => place.publish("FORMAT", MARK)?,
-            None => return Err(place.foreign("holds something else".into())),
+            Some(mark) => return Err(state_dir.foreign(format!("has format {:?}", mark.trim()))),
+            None if state_dir.is_new()? => state_dir.publish("FORMAT", MARK)?,
+            None => return Err(state_dir.foreign("holds something else".into())),
         }
-        if place.text("ACTIVE")?.is_none() {
-            place.publish("ACTIVE", &format!("{}\n", name(1)))?;
+        if state_dir.text("ACTIVE")?.is_none() {
+            state_dir.publish("ACTIVE", &format!("{}\n", name(1)))?;
         }
-        place.number()?;
-        Ok(place)
+        state_dir.number()?;
+        Ok(state_dir)
     }
 
     /// An existing directory, unchanged; `None` if it has no mark or pointer of this format, which
-    /// [`Place::open`] writes or refuses.
+    /// [`StateDir::open`] writes or refuses.
     pub(super) fn find(root: &Path) -> Result<Option<Self>, Error> {
-        let place = Self { root: root.to_owned() };
-        let is_ours = place.text("FORMAT")?.is_some_and(|mark| mark == MARK);
-        Ok((is_ours && place.text("ACTIVE")?.is_some()).then_some(place))
+        let state_dir = Self { root: root.to_owned() };
+        let is_ours = state_dir.text("FORMAT")?.is_some_and(|mark| mark == MARK);
+        Ok((is_ours && state_dir.text("ACTIVE")?.is_some()).then_some(state_dir))
     }
 
     /// Records durably that RocksDB has reported damage.
@@ -83,7 +83,7 @@ impl Place {
         Ok(self.root.join(name(self.number()? + 1)))
     }
 
-    /// Makes the state in [`Place::next`] the active one.
+    /// Makes the state in [`StateDir::next`] the active one.
     pub(super) fn advance(&self) -> Result<(), Error> {
         self.publish("ACTIVE", &format!("{}\n", name(self.number()? + 1)))
     }
@@ -180,7 +180,7 @@ mod tests {
     fn a_directory_with_other_files_is_refused_and_left_alone() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("thesis.txt"), "years of work").unwrap();
-        let error = Place::open(dir.path()).unwrap_err();
+        let error = StateDir::open(dir.path()).unwrap_err();
         assert!(error.to_string().contains("holds something else"), "{error}");
         assert_eq!(listing(dir.path()), ["thesis.txt"]);
     }
@@ -189,7 +189,7 @@ mod tests {
     fn a_directory_of_another_version_is_refused_and_left_alone() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("FORMAT"), "quorate-state 7\n").unwrap();
-        let error = Place::open(dir.path()).unwrap_err();
+        let error = StateDir::open(dir.path()).unwrap_err();
         assert!(error.to_string().contains("quorate-state 7"), "{error}");
         assert_eq!(listing(dir.path()), ["FORMAT"]);
     }
@@ -197,20 +197,20 @@ mod tests {
     #[test]
     fn a_crash_before_the_pointer_moves_rolls_back_and_after_it_finishes() {
         let dir = tempfile::tempdir().unwrap();
-        let place = Place::open(dir.path()).unwrap();
-        let old = place.active().unwrap();
-        let new = place.next().unwrap();
+        let state_dir = StateDir::open(dir.path()).unwrap();
+        let old = state_dir.active().unwrap();
+        let new = state_dir.next().unwrap();
         fs::create_dir(&old).unwrap();
         fs::create_dir(&new).unwrap();
 
-        let reopened = Place::open(dir.path()).unwrap();
+        let reopened = StateDir::open(dir.path()).unwrap();
         reopened.sweep().unwrap();
         assert_eq!(reopened.active().unwrap(), old);
         assert!(old.exists() && !new.exists(), "an installation without pointer is undone");
 
         fs::create_dir(&new).unwrap();
-        place.advance().unwrap();
-        let reopened = Place::open(dir.path()).unwrap();
+        state_dir.advance().unwrap();
+        let reopened = StateDir::open(dir.path()).unwrap();
         reopened.sweep().unwrap();
         assert_eq!(reopened.active().unwrap(), new);
         assert!(new.exists() && !old.exists(), "the replaced state is removed");

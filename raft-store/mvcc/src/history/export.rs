@@ -14,7 +14,7 @@ use std::ops::ControlFlow;
 
 /// Most keys changed by the compacted revision that are kept in memory; with more, each key is
 /// looked up.
-const MOST_REMEMBERED: usize = 100_000;
+const MAX_CACHED_KEYS: usize = 100_000;
 
 /// Receives the revision key and the key-value message of a change, and decides whether to
 /// continue.
@@ -140,8 +140,8 @@ impl History<'_> {
         let (start, end) = (rev_start(compacted), rev_start(compacted.next()));
         self.view.scan(Family::Rev, &start, Some(&end), &mut |bytes, value| {
             keys.insert(decode_kv(Bytes::copy_from_slice(value), bytes)?.key);
-            Ok(if keys.len() > MOST_REMEMBERED { Step::Stop } else { Step::Next })
+            Ok(if keys.len() > MAX_CACHED_KEYS { Step::Stop } else { Step::Next })
         })?;
-        Ok((keys.len() <= MOST_REMEMBERED).then_some(keys))
+        Ok((keys.len() <= MAX_CACHED_KEYS).then_some(keys))
     }
 }

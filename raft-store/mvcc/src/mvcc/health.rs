@@ -43,7 +43,7 @@ impl Mvcc {
             let mut next = None;
             now.view.scan_once(family, &std::mem::take(&mut start), None, &mut |key, value| {
                 if left == 0 {
-                    next = Some(ScrubPosition { family: family.place(), key: key.to_vec() });
+                    next = Some(ScrubPosition { family: family.index(), key: key.to_vec() });
                     return Ok(Step::Stop);
                 }
                 left = left.saturating_sub(key.len() + value.len());

@@ -26,14 +26,14 @@ pub(super) struct Newest {
     /// Keys cached up to the last computed batch.
     recent: RecentKeys,
     /// That batch, until readers see it.
-    ahead: Weak<Ahead>,
+    ahead: Weak<PendingBatch>,
     /// Its last entry.
     last: Option<LogIndex>,
 }
 
 /// A batch that is not written yet, and the metadata of the state once it is.
 #[derive(Debug)]
-struct Ahead {
+struct PendingBatch {
     /// The last entry before it.
     after: Option<LogIndex>,
     batch: Batch,
@@ -45,7 +45,7 @@ struct Ahead {
 #[derive(Debug)]
 #[must_use = "nothing has happened yet"]
 pub struct Prepared {
-    ahead: Arc<Ahead>,
+    ahead: Arc<PendingBatch>,
     auth: AuthEffects,
     outcomes: Vec<Option<Outcome>>,
     leases: Vec<LeaseChange>,
@@ -123,7 +123,7 @@ impl Mvcc {
             apply::apply(&view, meta, auth, entries, machines, *compaction_step, watched)?;
         invariants::check_batch(before, &effects)?;
         newest.recent.written(effects.written);
-        let ahead = Arc::new(Ahead {
+        let ahead = Arc::new(PendingBatch {
             after: before.applied.index,
             batch: effects.batch,
             meta: effects.meta,

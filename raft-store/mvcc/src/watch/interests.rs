@@ -100,7 +100,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whoever_watches_a_key_is_found_once(
+        fn each_watcher_of_a_key_is_found_once(
             ranges in vec((range(), any::<bool>()), 0..12),
             key in key(),
         ) {

@@ -20,8 +20,8 @@ mod waking;
 mod watchers;
 
 pub(crate) use history::since;
-pub(crate) use ring::{Place, Ring};
-pub use set::{Told, WatchSet};
+pub(crate) use ring::{Cursor, Ring};
+pub use set::{WatchItem, WatchSet};
 pub(crate) use stream::{Watcher, refused};
 
 use quorate_store::Event;

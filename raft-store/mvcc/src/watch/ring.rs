@@ -9,7 +9,7 @@ use quorate_store::{Error as Refusal, Event, KeyRange};
 use quorate_types::Revision;
 use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::task::Poll;
 
 /// Bytes that an event takes besides its keys and values.
@@ -119,18 +119,18 @@ impl Ring {
 
     /// Adds a watcher that starts at the revision `from`, or at the next one for
     /// [`Revision::NONE`].
-    pub(crate) fn join(self: &Arc<Self>, interest: KeyRange, from: Revision) -> Place {
+    pub(crate) fn join(self: &Arc<Self>, interest: KeyRange, from: Revision) -> Cursor {
         let mut recent = self.recent.lock();
         let last = recent.last;
         let next = if from == Revision::NONE { last.next() } else { from };
         let watcher = recent.watchers.join(&interest, next, last);
         drop(recent);
-        Place { ring: Arc::clone(self), watcher, interest, next, looked: Revision::NONE }
+        Cursor { ring: Arc::clone(self), watcher, interest, next, looked: Revision::NONE }
     }
 
     /// Adds a set of watchers that are woken together.
-    pub(crate) fn join_set(self: &Arc<Self>) -> SetPlace {
-        SetPlace { ring: Arc::clone(self), set: self.recent.lock().watchers.open_set() }
+    pub(crate) fn join_set(self: &Arc<Self>) -> SetCursor {
+        SetCursor { ring: Arc::clone(self), set: self.recent.lock().watchers.open_set() }
     }
 
     /// At most `most` revisions from `next` on; `None` if the ring starts after `next`.
@@ -152,7 +152,7 @@ impl Ring {
 
 /// A watcher's cursor in the ring.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct Cursor {
     ring: Arc<Ring>,
     watcher: u64,
     interest: KeyRange,
@@ -162,7 +162,7 @@ pub(crate) struct Place {
     looked: Revision,
 }
 
-impl Place {
+impl Cursor {
     /// Waits until there is something for the watcher; returns the revision to read from.
     ///
     /// # Errors
@@ -192,7 +192,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for Cursor {
     fn drop(&mut self) {
         let waker = self.ring.recent.lock().watchers.leave(self.watcher, &self.interest);
         drop(waker);
@@ -201,12 +201,12 @@ impl Drop for Place {
 
 /// The cursors of a set of watchers in the ring.
 #[derive(Debug)]
-pub(crate) struct SetPlace {
+pub(crate) struct SetCursor {
     ring: Arc<Ring>,
     set: u64,
 }
 
-impl SetPlace {
+impl SetCursor {
     /// Adds a watcher that needs everything from `next` on; returns its id.
     pub(crate) fn join(&self, interest: &KeyRange, next: Revision) -> u64 {
         let mut recent = self.ring.recent.lock();
@@ -255,7 +255,7 @@ impl SetPlace {
     }
 }
 
-impl Drop for SetPlace {
+impl Drop for SetCursor {
     fn drop(&mut self) {
         let waker = self.ring.recent.lock().watchers.close_set(self.set);
         drop(waker);

@@ -14,7 +14,7 @@
 
 use super::Pulled;
 use super::batches::for_each_batch;
-use super::ring::{Ring, SetPlace};
+use super::ring::{Ring, SetCursor};
 use super::stream::{stopped, yield_now};
 use super::watchers::{ById, Due, DueWatcher, interest};
 use crate::Mvcc;
@@ -25,11 +25,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Weak};
 
 /// Number of watches that are checked for events before other tasks may run.
-const LOOKS: usize = 64;
+const CHECKS_PER_YIELD: usize = 64;
 
 /// The next batch or error of a watch in a set, with the id that the client gave the watch. After
 /// an error, the watch has ended.
-pub type Told = (i64, Result<WatchBatch, Refusal>);
+pub type WatchItem = (i64, Result<WatchBatch, Refusal>);
 
 /// What several watches of a set deliver alike: their ids, and a sequence of batches, at least one
 /// of each. After an error, all of these watches have ended.
@@ -45,7 +45,7 @@ fn alone(number: i64, told: Result<WatchBatch, Refusal>) -> SharedDelivery {
 #[derive(Debug)]
 pub struct WatchSet {
     mvcc: Weak<Mvcc>,
-    place: SetPlace,
+    cursor: SetCursor,
     /// Keyed by their ids in the ring.
     groups: ById<Group>,
     /// The group of each watch.
@@ -55,7 +55,7 @@ pub struct WatchSet {
     /// Batches that were found and not delivered yet.
     ready: VecDeque<SharedDelivery>,
     /// The rest for the first watch of the first entry in `ready`, if it was delivered in part.
-    begun: VecDeque<Told>,
+    begun: VecDeque<WatchItem>,
     /// Watches that owe a progress report.
     asked: BTreeSet<i64>,
     /// The part of the history that was read last, and its first revision; often the next group
@@ -85,7 +85,7 @@ impl WatchSet {
     pub(crate) fn new(mvcc: &Arc<Mvcc>, ring: &Arc<Ring>) -> Self {
         Self {
             mvcc: Arc::downgrade(mvcc),
-            place: ring.join_set(),
+            cursor: ring.join_set(),
             groups: ById::default(),
             numbers: BTreeMap::new(),
             due: VecDeque::new(),
@@ -107,7 +107,7 @@ impl WatchSet {
         };
         // This watch may need previous key-value pairs, which the cached part may not have.
         self.read = None;
-        let id = self.place.join(&interest(&request), next);
+        let id = self.cursor.join(&interest(&request), next);
         let numbers = [number].into();
         self.numbers.insert(number, id);
         self.groups.insert(id, Group { numbers, request, next, looked: Revision::NONE });
@@ -125,9 +125,9 @@ impl WatchSet {
         let Some(group) = self.groups.get_mut(&id) else { return };
         if group.numbers.len() > 1 {
             group.numbers.retain(|of| *of != number);
-            self.place.remove_watch(id);
+            self.cursor.remove_watch(id);
         } else if let Some(group) = self.groups.remove(&id) {
-            self.place.leave(id, &interest(&group.request));
+            self.cursor.leave(id, &interest(&group.request));
         }
     }
 
@@ -140,7 +140,7 @@ impl WatchSet {
     }
 
     /// Waits for the next batch or error of any watch. Cancel safe.
-    pub async fn next(&mut self) -> Told {
+    pub async fn next(&mut self) -> WatchItem {
         loop {
             if let Some(told) = self.next_now() {
                 return told;
@@ -161,7 +161,7 @@ impl WatchSet {
     }
 
     /// The next batch or error of any watch, if it is available without waiting.
-    pub fn next_now(&mut self) -> Option<Told> {
+    pub fn next_now(&mut self) -> Option<WatchItem> {
         if self.begun.is_empty() {
             self.find();
             let (numbers, told) = self.ready.front_mut()?;
@@ -191,7 +191,7 @@ impl WatchSet {
     /// Waits until there may be something to deliver.
     async fn wait(&mut self) {
         if self.due.is_empty() && self.asked.is_empty() {
-            let due_watchers = self.place.due().await;
+            let due_watchers = self.cursor.due().await;
             self.take_over(due_watchers);
         } else {
             // The last look found nothing for any watch, or a revision is about to be published:
@@ -202,7 +202,7 @@ impl WatchSet {
 
     /// Looks for something to deliver, unless there is something already.
     fn find(&mut self) {
-        for _ in 0..LOOKS {
+        for _ in 0..CHECKS_PER_YIELD {
             if !self.ready.is_empty() {
                 return;
             }
@@ -212,7 +212,7 @@ impl WatchSet {
             }
             self.read = None;
             let answered = self.answered();
-            let (due_watchers, published) = self.place.due_now();
+            let (due_watchers, published) = self.cursor.due_now();
             if !due_watchers.is_empty() {
                 self.take_over(due_watchers);
             } else if self.asked.is_empty() || answered > Some(published) {
@@ -256,7 +256,7 @@ impl WatchSet {
             // The group has received that already, with an earlier part.
             Some(None) => return,
             Some(Some(due)) => self.read(due.first).map(|read| (due, read)),
-            None => Err(self.place.end()),
+            None => Err(self.cursor.end()),
         };
         match found {
             Ok((due, read)) => self.queue_batches(id, due, read),
@@ -267,7 +267,7 @@ impl WatchSet {
     /// Ends all watches of a group.
     fn end(&mut self, id: u64, error: Refusal) {
         if let Some(Group { numbers, request, .. }) = self.groups.remove(&id) {
-            self.place.leave(id, &interest(&request));
+            self.cursor.leave(id, &interest(&request));
             for number in &numbers {
                 self.numbers.remove(number);
                 self.asked.remove(number);
@@ -306,7 +306,7 @@ impl WatchSet {
             let id = *id;
             self.due.pop_front();
             let Some(Group { numbers, request, .. }) = self.groups.remove(&id) else { return };
-            self.place.merge(id, &interest(&request), into);
+            self.cursor.merge(id, &interest(&request), into);
             self.numbers.extend(numbers.iter().map(|number| (*number, into)));
             if let Some(group) = self.groups.get_mut(&into) {
                 group.numbers.extend(numbers);
@@ -329,7 +329,7 @@ impl WatchSet {
 impl Drop for WatchSet {
     fn drop(&mut self) {
         for (id, group) in &self.groups {
-            self.place.leave(*id, &interest(&group.request));
+            self.cursor.leave(*id, &interest(&group.request));
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::batches::for_each_batch;
 use super::watchers::interest;
-use super::{Place, Ring};
+use super::{Cursor, Ring};
 use crate::Mvcc;
 use futures::StreamExt;
 use futures::future::{Either, select};
@@ -17,7 +17,7 @@ use tokio::sync::watch;
 #[derive(Debug)]
 pub(crate) struct Watcher {
     mvcc: Weak<Mvcc>,
-    place: Place,
+    cursor: Cursor,
     request: WatchRequest,
     rings: Option<watch::Receiver<u64>>,
     /// Whether the `ProgressBell` has rung and was not answered yet.
@@ -29,11 +29,11 @@ pub(crate) struct Watcher {
 
 impl Watcher {
     pub(crate) fn new(mvcc: &Arc<Mvcc>, ring: &Arc<Ring>, request: WatchRequest) -> Self {
-        let place = ring.join(interest(&request), request.from);
+        let cursor = ring.join(interest(&request), request.from);
         let rings = request.bell.as_ref().map(ProgressBell::listen);
         let mvcc = Arc::downgrade(mvcc);
         let ready = VecDeque::new();
-        Self { mvcc, place, request, rings, asked: false, ready, ended: false }
+        Self { mvcc, cursor, request, rings, asked: false, ready, ended: false }
     }
 
     pub(crate) fn stream(self) -> WatchStream {
@@ -66,7 +66,7 @@ impl Watcher {
 
     async fn pull(&mut self) -> Result<(), Refusal> {
         let rung = rung(self.asked, &mut self.rings);
-        let due = match select(pin!(self.place.due()), pin!(rung)).await {
+        let due = match select(pin!(self.cursor.due()), pin!(rung)).await {
             Either::Left((due, _)) => Some(due?),
             Either::Right(((), _)) => None,
         };
@@ -78,7 +78,7 @@ impl Watcher {
         let state = self.mvcc.upgrade().ok_or_else(stopped)?;
         let pulled = state.since(due, self.request.prev_kv)?;
         for_each_batch(&pulled, due, &self.request, |batch| self.ready.push_back(batch));
-        self.place.looked(pulled.complete);
+        self.cursor.looked(pulled.complete);
         Ok(())
     }
 
@@ -86,7 +86,7 @@ impl Watcher {
     /// watchers yet.
     fn report(&mut self) {
         let answered = self.mvcc.upgrade().map(|state| state.revision());
-        let delivered = self.place.delivered();
+        let delivered = self.cursor.delivered();
         self.asked = answered > Some(delivered);
         if !self.asked {
             self.ready.push_back(WatchBatch::progress(delivered));

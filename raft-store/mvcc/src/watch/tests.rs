@@ -3,7 +3,7 @@
 use super::set::SharedDelivery;
 use super::stream::yield_now;
 use crate::db::StateDb;
-use crate::{ApplyEntry, Command, EntryKind, MemoryDb, Mvcc, Options, Told, WatchSet};
+use crate::{ApplyEntry, Command, EntryKind, MemoryDb, Mvcc, Options, WatchItem, WatchSet};
 use futures::{FutureExt, StreamExt};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -115,13 +115,13 @@ fn expected(all: &[Event], request: &WatchRequest) -> Vec<Event> {
 }
 
 /// Everything that the watches of a set can deliver already.
-fn drain_set(set: &mut WatchSet) -> Vec<Told> {
+fn drain_set(set: &mut WatchSet) -> Vec<WatchItem> {
     drain_by(|| set.next().now_or_never().map(|one| vec![one]))
 }
 
 /// As [`drain_set`], taken with `next_alike`.
-fn drain_alike(set: &mut WatchSet) -> Vec<Told> {
-    let each = |(numbers, told): SharedDelivery| -> Vec<Told> {
+fn drain_alike(set: &mut WatchSet) -> Vec<WatchItem> {
+    let each = |(numbers, told): SharedDelivery| -> Vec<WatchItem> {
         let told: Vec<_> = match told {
             Ok(batches) => batches.into_iter().map(Ok).collect(),
             Err(error) => vec![Err(error)],
@@ -131,7 +131,7 @@ fn drain_alike(set: &mut WatchSet) -> Vec<Told> {
     drain_by(|| set.next_alike().now_or_never().map(each))
 }
 
-fn drain_by(mut take: impl FnMut() -> Option<Vec<Told>>) -> Vec<Told> {
+fn drain_by(mut take: impl FnMut() -> Option<Vec<WatchItem>>) -> Vec<WatchItem> {
     let mut told = Vec::new();
     let mut silent = 0;
     // A set that yields is not ready once, although it has more.
@@ -185,7 +185,7 @@ fn check_told(
 
 proptest! {
     #[test]
-    fn each_watch_of_a_set_is_told_what_it_would_be_told_alone(
+    fn each_watch_of_a_set_gets_the_same_events_as_alone(
         txns in vec(vec(op(), 1..4), 1..30),
         group in 1usize..6,
         // Each watcher is added after some groups, and the set is polled after some.
@@ -227,7 +227,7 @@ proptest! {
     }
 
     #[test]
-    fn every_watcher_is_told_what_it_asked_for_once_and_in_order(
+    fn every_watcher_gets_its_events_once_and_in_order(
         txns in vec(vec(op(), 1..4), 1..30),
         group in 1usize..6,
         watchers in vec(watcher(), 1..5),
@@ -286,13 +286,13 @@ fn the_watches_of_a_set_wake_it_once_report_progress_when_asked_and_end_by_thems
     assert_eq!(drain_set(&mut set), [(1, Err(compacted))]);
     mvcc.stop_watching();
     let ended = drain_set(&mut set);
-    let unavailable = |told: &Told| matches!(told.1, Err(Refusal::Unavailable { .. }));
+    let unavailable = |told: &WatchItem| matches!(told.1, Err(Refusal::Unavailable { .. }));
     assert!(ended.len() == 3 && ended.iter().all(unavailable), "{ended:?}");
     assert_eq!(mvcc.watchers(), 0);
 }
 
 #[test]
-fn watches_that_have_the_same_to_tell_are_told_at_once() {
+fn watches_with_the_same_events_are_delivered_together() {
     let mvcc = open(&Arc::default(), 100);
     let mut set = mvcc.watch_set();
     let of_a = || WatchRequest::new(KeyRange::Key("a".into()));
@@ -320,7 +320,7 @@ fn watches_that_have_the_same_to_tell_are_told_at_once() {
 }
 
 #[test]
-fn what_is_announced_later_is_told_once_and_never_to_a_watch_from_now() {
+fn late_events_are_delivered_once_and_never_to_a_newer_watch() {
     let mvcc = open(&Arc::default(), 100);
     let mut before = mvcc.watch(WatchRequest::new(KeyRange::all()));
     let entry = ApplyEntry {
@@ -344,7 +344,7 @@ fn what_is_announced_later_is_told_once_and_never_to_a_watch_from_now() {
 }
 
 #[test]
-fn who_comes_while_nobody_is_told_reads_the_history() {
+fn a_watch_opened_before_the_announcement_reads_the_history() {
     let mvcc = open(&Arc::default(), 100);
     apply(&mvcc, &[put("a", "0")]);
     let entry = ApplyEntry {
@@ -367,7 +367,7 @@ fn who_comes_while_nobody_is_told_reads_the_history() {
 }
 
 #[test]
-fn a_bell_is_answered_once_after_everything_before_it() {
+fn a_progress_request_is_answered_once_after_all_earlier_events() {
     let mvcc = open(&Arc::default(), 2);
     let bell = ProgressBell::new();
     let mut stream = mvcc.watch(all_from(1).with_bell(&bell));
@@ -385,7 +385,7 @@ fn a_bell_is_answered_once_after_everything_before_it() {
 }
 
 #[test]
-fn ring_and_history_tell_the_same_of_a_key_that_one_revision_changes_twice() {
+fn ring_and_history_agree_on_a_key_changed_twice_in_a_revision() {
     let nested = |txn| Op::Txn(txn);
     let ops = [
         nested(Txn::put("new", "2")),
@@ -526,7 +526,7 @@ impl Wake for Wakes {
 }
 
 #[test]
-fn a_change_wakes_those_who_watch_its_key_and_nobody_else() {
+fn a_change_wakes_only_the_watchers_of_its_key() {
     let mvcc = open(&Arc::default(), 100);
     let ranges = [
         KeyRange::Key("a/1".into()),
@@ -565,7 +565,7 @@ fn waiting(mvcc: &Arc<Mvcc>, many: usize) -> (Vec<WatchStream>, Arc<Wakes>) {
 }
 
 #[tokio::test]
-async fn of_many_watchers_few_are_woken_at_a_time_and_others_have_their_turns_in_between() {
+async fn watchers_are_woken_in_batches_that_yield_in_between() {
     const MANY: usize = 1000;
     let turns = spawn_detached(async {
         let mvcc = open(&Arc::default(), 100);

@@ -12,7 +12,7 @@ use std::vec::IntoIter;
 use tokio::runtime::Handle;
 
 /// Number of watchers woken at a time. Other tasks wait for at most that many watchers to run.
-const AT_ONCE: usize = 64;
+const WAKE_BATCH: usize = 64;
 
 /// Wakes the first watchers now and the others in parts from a task.
 pub(super) fn wake(wakers: Vec<Waker>) {
@@ -34,7 +34,7 @@ struct Waking(IntoIter<Waker>);
 impl Waking {
     /// Wakes the next ones; returns whether there are more.
     fn wake_some(&mut self) -> bool {
-        self.0.by_ref().take(AT_ONCE).for_each(Waker::wake);
+        self.0.by_ref().take(WAKE_BATCH).for_each(Waker::wake);
         !self.0.as_slice().is_empty()
     }
 }

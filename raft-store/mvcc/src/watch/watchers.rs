@@ -15,13 +15,13 @@ use std::task::{Poll, Waker};
 
 /// A map keyed by ids that are assigned here in sequence, so no client can choose them to collide.
 /// Its iteration order is the same in every process.
-pub(crate) type ById<T> = HashMap<u64, T, BuildHasherDefault<Spread>>;
+pub(crate) type ById<T> = HashMap<u64, T, BuildHasherDefault<IdHasher>>;
 
 /// A hasher that spreads consecutive ids.
 #[derive(Debug, Default)]
-pub(crate) struct Spread(u64);
+pub(crate) struct IdHasher(u64);
 
-impl Hasher for Spread {
+impl Hasher for IdHasher {
     fn finish(&self) -> u64 {
         self.0
     }

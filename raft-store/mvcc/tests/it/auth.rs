@@ -133,7 +133,7 @@ fn a_key_cannot_be_attached_to_a_lease_with_keys_of_others() {
 }
 
 #[test]
-fn what_is_judged_is_the_place_in_the_log() {
+fn authorization_uses_the_state_at_the_log_index() {
     let mvcc = memory();
     setup(&mvcc);
     let alice = now(&mvcc, "alice");
@@ -148,7 +148,7 @@ fn what_is_judged_is_the_place_in_the_log() {
 }
 
 #[test]
-fn a_request_that_was_let_in_before_checking_began_is_refused_after() {
+fn a_request_proposed_before_auth_was_enabled_is_refused() {
     let mvcc = memory();
     let anonymous = |command| by(Caller::anonymous(), command);
     let write = || anonymous(Command::Txn(Txn::put("k", "v")));
@@ -193,7 +193,7 @@ fn only_root_changes_users_compacts_and_commands_machines() {
 }
 
 #[test]
-fn a_repeated_request_tells_its_answer_to_nobody_else() {
+fn a_cached_response_is_not_returned_to_another_user() {
     use quorate_store::RequestId;
     let mvcc = memory();
     setup(&mvcc);
@@ -204,9 +204,9 @@ fn a_repeated_request_tells_its_answer_to_nobody_else() {
 
 /// Records the token changes that it receives.
 #[derive(Debug, Default)]
-struct Told(Mutex<Vec<String>>);
+struct TokenRecorder(Mutex<Vec<String>>);
 
-impl TokenSink for Told {
+impl TokenSink for TokenRecorder {
     fn assigned(&self, token: String, user: String) {
         self.0.lock().unwrap().push(format!("{token}={user}"));
     }
@@ -221,11 +221,11 @@ impl TokenSink for Told {
 }
 
 #[test]
-fn tokens_are_told_of_in_the_order_of_the_log() {
+fn token_changes_are_reported_in_log_order() {
     let mvcc = memory();
-    let told = Arc::new(Told::default());
+    let told = Arc::new(TokenRecorder::default());
     assert!(mvcc.follow_tokens(Arc::clone(&told) as _));
-    assert!(!mvcc.follow_tokens(Arc::new(Told::default())), "only one is told");
+    assert!(!mvcc.follow_tokens(Arc::new(TokenRecorder::default())), "only one is told");
     setup(&mvcc);
     let sign_in = |user: &str, prefix: &str, revision| {
         change(AuthChange::SignIn { user: user.into(), revision, prefix: prefix.into() })
@@ -261,7 +261,7 @@ fn users_survive_a_restart_and_move_with_the_state() {
     assert_eq!(source.auth_gate(), source.auth().revision());
 
     let target = open(&dir.path().join("target"));
-    let told = Arc::new(Told::default());
+    let told = Arc::new(TokenRecorder::default());
     target.follow_tokens(Arc::clone(&told) as _);
     for user in ["alice", "gone"] {
         run(&target, change(AuthChange::add_user(user, "hash"))).unwrap();
@@ -275,7 +275,7 @@ fn users_survive_a_restart_and_move_with_the_state() {
 }
 
 #[test]
-fn what_was_replayed_is_the_same_state() {
+fn replay_gives_the_same_auth_state() {
     let mut history = secured();
     let alice = Caller::new("alice", 7);
     history.extend([

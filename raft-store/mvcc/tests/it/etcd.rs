@@ -10,7 +10,7 @@ use bytes::Bytes;
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use quorate_mvcc::{Command, MemoryDb, Mvcc, Options, Outcome, Reply};
-use quorate_seams::{SystemClock, timeout, unused_loopback};
+use quorate_seams::{SystemClock, timeout};
 use quorate_store::{
     Compare, CompareOp, CompareTarget, KeyRange, KeyValue, Op, OpResponse, PutOp, RangeRequest,
     SortTarget, Txn, TxnResponse,
@@ -18,9 +18,6 @@ use quorate_store::{
 use quorate_test_support::etcd::{Etcd, Etcdctl};
 use quorate_types::Revision;
 use serde_json::{Map, Value, json};
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -283,7 +280,7 @@ const HISTORIES: usize = 8;
 const PARTS: usize = 8;
 
 #[tokio::test]
-async fn a_real_etcd_gives_the_same_answers_and_the_same_hashes() {
+async fn responses_and_hashes_match_upstream_etcd() {
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]);
     let mut runner = TestRunner::new_with_rng(Config::default(), rng);
     let (mut run, mut hashes) = (0, 0);

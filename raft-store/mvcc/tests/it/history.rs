@@ -72,7 +72,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_copy_cannot_be_told_from_the_original(
+    fn a_loaded_export_equals_the_original(
         before in commands(),
         after in commands(),
         reads in vec(read(), 0..8),
@@ -88,7 +88,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_told_does_not_depend_on_how_far_the_sweep_has_come(before in commands()) {
+    fn an_export_does_not_depend_on_the_progress_of_the_sweep(before in commands()) {
         let before = nameless(before);
         let (lazy, eager) = (empty(0), empty(1024));
         apply(&lazy, &before);
@@ -98,7 +98,7 @@ proptest! {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn an_invalid_history_is_refused() {
     let put = |key: &str| crate::script::put(key, "v");
     let source = empty(0);
     apply(&source, &[put("a"), put("b")]);

@@ -73,7 +73,7 @@ fn a_reader_that_has_begun_finishes_on_the_replaced_state() {
 }
 
 #[test]
-fn what_is_no_checkpoint_is_refused_and_the_state_stays() {
+fn an_invalid_checkpoint_is_refused_and_the_state_stays() {
     let dir = tempfile::tempdir().unwrap();
     let target = filled(&dir.path().join("target"), 3);
     let empty = dir.path().join("empty");

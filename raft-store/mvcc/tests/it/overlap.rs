@@ -73,7 +73,7 @@ fn rows(db: &MemoryDb) -> Vec<(Family, Vec<u8>, Vec<u8>)> {
 }
 
 #[test]
-fn a_transaction_compares_what_is_not_written_yet() {
+fn a_comparison_sees_the_unwritten_batch() {
     let any = Compare { range: KeyRange::prefix("k"), ..Compare::present("k") };
     for compare in [Compare::mod_revision("k", Revision(2)), any] {
         let last = Command::Txn(Txn::put("l", "1").when(compare));
@@ -108,7 +108,7 @@ fn a_lease_that_is_being_granted_takes_keys_and_gives_them_back() {
 }
 
 #[test]
-fn what_is_being_compacted_cannot_be_read() {
+fn revisions_of_a_pending_compaction_cannot_be_read() {
     let before = [put("k", "1"), put("k", "2"), Command::Compact { revision: Revision(3) }];
     let read = |revision| {
         let request = RangeRequest::key("k").at(Revision(revision));
@@ -152,7 +152,7 @@ fn nothing_is_written_out_of_order() {
 }
 
 #[test]
-fn what_is_never_written_leaves_no_trace() {
+fn a_dropped_batch_leaves_no_trace() {
     let (_, mvcc) = open(0);
     apply(&mvcc, &[put("k", "1")]);
     drop(mvcc.prepare(entries(2, &[put("k", "2"), put("l", "1")])).unwrap());
@@ -164,7 +164,7 @@ fn what_is_never_written_leaves_no_trace() {
 }
 
 #[test]
-fn who_watches_before_a_batch_is_written_is_told_of_it_afterwards() {
+fn a_watch_opened_before_a_batch_is_written_gets_its_events() {
     let (_, mvcc) = open(0);
     let prepared = mvcc.prepare(entries(1, &[put("k", "1")])).unwrap();
     let mut watch = mvcc.watch(WatchRequest::new(KeyRange::all()));
@@ -175,9 +175,9 @@ fn who_watches_before_a_batch_is_written_is_told_of_it_afterwards() {
 
 /// A machine with a bug.
 #[derive(Debug)]
-struct Mistaken;
+struct PanickingMachine;
 
-impl Machine for Mistaken {
+impl Machine for PanickingMachine {
     fn name(&self) -> &str {
         "mistaken"
     }
@@ -189,7 +189,7 @@ impl Machine for Mistaken {
 
 #[test]
 fn entries_overlap_after_a_panic() {
-    let machines = Machines::default().with(Arc::new(Mistaken));
+    let machines = Machines::default().with(Arc::new(PanickingMachine));
     let options = Options { machines, ..Options::default() };
     let mvcc = Mvcc::open(Arc::new(MemoryDb::new()), options).unwrap();
     let mistake = Command::Custom { machine: "mistaken".to_owned(), body: Bytes::new() };

@@ -1,5 +1,5 @@
 use super::*;
-use crate::tests::member::{Alone, first_of};
+use crate::tests::member::{NoPeers, first_of};
 use bytes::Bytes;
 use futures::FutureExt;
 use quorate_log::Identity;
@@ -106,7 +106,7 @@ fn committed(index: u64) -> RaftLog {
 
 /// With a single runtime thread, a blocked write would deadlock the test.
 #[tokio::test]
-async fn a_database_that_is_behind_holds_up_nobody_else() {
+async fn a_write_stall_does_not_block_the_runtime() {
     let (db, is_behind, let_go) = behind();
     let mut applier = applier(db, Options::default());
     is_behind.store(true, Ordering::Relaxed);
@@ -119,9 +119,9 @@ async fn a_database_that_is_behind_holds_up_nobody_else() {
 /// An application's state machine that releases two writes of the database: that of its own batch
 /// and the one before.
 #[derive(Debug)]
-struct LetsGo(Sender<()>);
+struct ReleasingMachine(Sender<()>);
 
-impl Machine for LetsGo {
+impl Machine for ReleasingMachine {
     fn name(&self) -> &str {
         "lets-go"
     }
@@ -140,37 +140,37 @@ impl Machine for LetsGo {
 #[tokio::test]
 async fn a_batch_is_computed_on_the_one_that_is_being_written() {
     let (db, is_behind, let_go) = behind();
-    let machines = Machines::default().with(Arc::new(LetsGo(let_go)));
+    let machines = Machines::default().with(Arc::new(ReleasingMachine(let_go)));
     let mut applier = applier(db, Options { machines, ..Options::default() });
     applier.check_against(committed(2));
     is_behind.store(true, Ordering::Relaxed);
-    applier.apply_batch(batch(1, &put(), BRIEF_BYTES + 1)).await.unwrap();
+    applier.apply_batch(batch(1, &put(), INLINE_BYTES + 1)).await.unwrap();
     assert_eq!(*applier.applied.borrow(), None, "nobody hears of it before it is written");
     assert_eq!(applier.state.revision(), Revision(1));
     let command = Command::Custom { machine: "lets-go".to_owned(), body: Bytes::new() };
-    applier.apply_batch(batch(2, &command, BRIEF_BYTES + 1)).await.unwrap();
+    applier.apply_batch(batch(2, &command, INLINE_BYTES + 1)).await.unwrap();
     assert_eq!(*applier.applied.borrow(), Some(LogIndex(2)));
     assert_eq!(applier.state.range(&RangeRequest::key("found")).unwrap().kvs[0].value, "v");
 }
 
 #[tokio::test]
-async fn what_was_computed_on_a_batch_that_failed_is_never_written() {
+async fn a_batch_computed_on_a_failed_one_is_never_written() {
     let db = FaultyDb::default();
     let broken = Arc::clone(&db.broken);
     let mut applier = applier(db, Options::default());
     applier.check_against(committed(2));
     broken.store(true, Ordering::Relaxed);
-    applier.apply_batch(batch(1, &put(), BRIEF_BYTES + 1)).await.unwrap();
-    let failed = applier.apply_batch(batch(2, &put(), BRIEF_BYTES + 1)).await.unwrap_err();
+    applier.apply_batch(batch(1, &put(), INLINE_BYTES + 1)).await.unwrap();
+    let failed = applier.apply_batch(batch(2, &put(), INLINE_BYTES + 1)).await.unwrap_err();
     assert!(failed.to_string().contains("the disk broke"), "{failed}");
     assert_eq!((applier.state.revision(), *applier.applied.borrow()), (Revision(1), None));
 }
 
 /// An application's state machine with a bug.
 #[derive(Debug)]
-struct Mistaken;
+struct PanickingMachine;
 
-impl Machine for Mistaken {
+impl Machine for PanickingMachine {
     fn name(&self) -> &str {
         "mistaken"
     }
@@ -182,7 +182,7 @@ impl Machine for Mistaken {
 
 #[tokio::test]
 async fn a_panic_leaves_a_reason() {
-    let machines = Machines::default().with(Arc::new(Mistaken));
+    let machines = Machines::default().with(Arc::new(PanickingMachine));
     let mut applier = applier(MemoryDb::new(), Options { machines, ..Options::default() });
     let command = Command::Custom { machine: "mistaken".to_owned(), body: Bytes::new() };
     let applied = AssertUnwindSafe(applier.apply_batch(batch(1, &command, 0))).catch_unwind();
@@ -199,7 +199,7 @@ fn a_member_whose_state_fails_says_why() {
     let db = FaultyDb::default();
     let broken = Arc::clone(&db.broken);
     let played = world.block_on(async {
-        let consensus = first_of(1, &world, db, Alone, scratch.path()).await;
+        let consensus = first_of(1, &world, db, NoPeers, scratch.path()).await;
         let put = || Command::Txn(Txn::put("k", "v")).encode().unwrap();
         consensus.propose(put()).await.unwrap();
         broken.store(true, Ordering::Relaxed);

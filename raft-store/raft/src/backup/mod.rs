@@ -31,7 +31,7 @@ use std::path::Path;
 
 /// The log id at which a restored cluster begins. Everything before it is in the restored state,
 /// and members that join receive that state as a snapshot.
-const FIRST: (u64, u64) = (1, 1);
+const FIRST_LOG_ID: (u64, u64) = (1, 1);
 
 impl Consensus {
     /// Writes the applied state of this member to a new file and returns its size in bytes. Reads
@@ -134,28 +134,34 @@ pub fn restore(
         receive_in_place(file::Frames::open(backup)?, &scratch)?
     };
     state.install(&copy.join("state")).map_err(io::Error::other)?;
-    found(state, cluster, members)
+    bootstrap_state(state, cluster, members)
 }
 
 /// Makes an existing state the initial state of a new cluster with these members. Blocks.
 ///
 /// # Errors
 /// The state cannot be written.
-pub fn found(
+pub fn bootstrap_state(
     state: &Mvcc,
     cluster: ClusterId,
     members: &[ClusterMember],
 ) -> Result<Restored, io::Error> {
-    let (term, index) = FIRST;
+    let (term, index) = FIRST_LOG_ID;
     let applied = Applied {
         index: Some(LogIndex(index)),
         term: Term(term),
         membership: encode_membership(&membership(members)?),
     };
-    state.found(cluster, applied).map_err(io::Error::other)?;
+    state.bootstrap(cluster, applied).map_err(io::Error::other)?;
     let last = quorate_log::LogId { term: Term(term), index: LogIndex(index) };
     let first = members.first().map_or(0, |member| member.id.0);
     Ok(Restored { last, vote: encode_vote(&Vote::new(term, first)) })
+}
+
+/// The former name of [`bootstrap_state`].
+#[deprecated(note = "renamed to `bootstrap_state`")]
+pub fn found(state: &Mvcc, cluster: ClusterId, members: &[ClusterMember]) -> io::Result<Restored> {
+    bootstrap_state(state, cluster, members)
 }
 
 fn membership(members: &[ClusterMember]) -> Result<StoredMembership, io::Error> {
@@ -164,5 +170,5 @@ fn membership(members: &[ClusterMember]) -> Result<StoredMembership, io::Error> 
     let voters = members.iter().filter(|member| member.role == Role::Voter);
     let voters: BTreeSet<u64> = voters.map(|member| member.id.0).collect();
     let membership = Membership::new(vec![voters], nodes).map_err(io::Error::other)?;
-    Ok(StoredMembership::new(Some(log_id(FIRST.0, FIRST.1)), membership))
+    Ok(StoredMembership::new(Some(log_id(FIRST_LOG_ID.0, FIRST_LOG_ID.1)), membership))
 }

@@ -78,11 +78,11 @@ mod tests {
 
     /// Member 2: a learner that has not been started yet, or a leader whose first answer gets lost.
     #[derive(Debug, Default)]
-    struct Second {
+    struct FakePeer {
         asked: AtomicUsize,
     }
 
-    impl Second {
+    impl FakePeer {
         fn change(&self, to: &Peer) -> Result<Bytes, CallError> {
             let answer = match self.asked.fetch_add(1, Ordering::Relaxed) {
                 0 => {
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[async_trait]
-    impl Transport for Second {
+    impl Transport for FakePeer {
         async fn call(
             &self,
             to: &Peer,
@@ -144,7 +144,7 @@ mod tests {
     fn a_request_that_arrives_again_does_not_undo_a_removal() {
         let (world, scratch) = (World::new(5), tempfile::tempdir().unwrap());
         let played = world.block_on(async {
-            let second = Second::default();
+            let second = FakePeer::default();
             let leader = first_of(1, &world, MemoryDb::new(), second, scratch.path()).await;
             leader.read_barrier().await.unwrap();
             let serve = async |request: Bytes| match leader.serve_change(request).await {
@@ -176,7 +176,7 @@ mod tests {
     fn a_change_that_may_have_been_made_and_undone_is_not_made_again() {
         let (world, scratch) = (World::new(5), tempfile::tempdir().unwrap());
         let played = world.block_on(async {
-            let second = Second::default();
+            let second = FakePeer::default();
             let asker = first_of(2, &world, MemoryDb::new(), second, scratch.path()).await;
             follow(MemberId(2), &asker, &world).await;
             let add =
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_and_answers_survive_the_way_also_from_older_members() {
+    fn requests_and_responses_round_trip_also_from_older_members() {
         let seen = Some(log_id(3, 47));
         assert_eq!(decode_request(encode_request(&add(), seen)).unwrap(), (add(), seen));
         assert_eq!(decode_request(wire::encode_change(&add())).unwrap(), (add(), None));

@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_member_says_of_itself_is_noted_once_and_kept_when_it_moves() {
+    fn published_attributes_are_recorded_once_and_survive_a_move() {
         let urls = ["http://c:1".to_owned()];
         let planned = publish(&members(), MemberId(1), "one", &urls);
         let Ok(Some(ChangeMembers::SetNodes(nodes))) = planned else { panic!("{planned:?}") };

@@ -28,7 +28,7 @@ fn members(groups: &[&[u64]]) -> Membership {
 }
 
 #[test]
-fn only_answers_to_what_was_sent_since_make_a_majority() {
+fn only_acks_of_later_requests_count_towards_the_quorum() {
     let (acks, three) = (QuorumAcks::default(), members(&[&[1, 2, 3]]));
     let before = acks.next();
     let read = acks.next();
@@ -43,7 +43,7 @@ fn only_answers_to_what_was_sent_since_make_a_majority() {
 }
 
 #[test]
-fn while_voters_change_both_groups_must_follow() {
+fn joint_consensus_needs_both_majorities() {
     let (acks, changing) = (QuorumAcks::default(), members(&[&[1, 2, 3], &[1, 4, 5]]));
     let read = acks.next();
     acks.record(2, acks.next());

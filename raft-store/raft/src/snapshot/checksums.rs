@@ -10,9 +10,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// Shorter files are read every time.
-const REMEMBERED_BYTES: u64 = 1024 * 1024;
+const CACHE_FROM_BYTES: u64 = 1024 * 1024;
 /// Limit of cached checksums; when it is exceeded, the cache is cleared.
-const REMEMBERED: usize = 16 * 1024;
+const MAX_CACHED: usize = 16 * 1024;
 const BUFFER_BYTES: usize = 256 * 1024;
 
 /// Identifies the content of a file: device, inode, length, time of the last change.
@@ -28,14 +28,14 @@ impl Checksums {
         let mut file = File::open(path)?;
         let found = file.metadata()?;
         let identity = (found.dev(), found.ino(), found.len(), found.mtime(), found.mtime_nsec());
-        let lasting = found.len() >= REMEMBERED_BYTES;
+        let lasting = found.len() >= CACHE_FROM_BYTES;
         if lasting && let Some(sum) = self.lock().get(&identity) {
             return Ok(*sum);
         }
         let sum = checksum(&mut file)?;
         if lasting {
             let mut known = self.lock();
-            if known.len() >= REMEMBERED {
+            if known.len() >= MAX_CACHED {
                 known.clear();
             }
             known.insert(identity, sum);

@@ -17,7 +17,6 @@ use quorate_seams::{SharedClock, Task, spawn, timeout};
 use quorate_types::LogIndex;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::MutexGuard;
 use std::time::Duration;
 use tokio::sync::mpsc;
 

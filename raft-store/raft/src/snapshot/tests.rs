@@ -52,7 +52,7 @@ fn content(copy: &ScratchDir, name: &str) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn a_transfer_goes_on_where_it_broke_off_even_if_more_files_are_sent() {
+async fn a_transfer_resumes_even_if_more_files_are_sent() {
     let dir = tempfile::tempdir().unwrap();
     let (receiver, traffic) = receiver(dir.path());
     let (a, b, c) = (file("a", b"abcd"), file("b", b"efgh"), file("c", b""));
@@ -95,7 +95,7 @@ async fn a_newer_offer_takes_over_from_a_transfer_that_hangs() {
 }
 
 #[tokio::test]
-async fn what_is_kept_of_another_file_of_that_name_is_not_used() {
+async fn a_partial_file_with_other_content_is_not_reused() {
     let dir = tempfile::tempdir().unwrap();
     let (receiver, _) = receiver(dir.path());
     let broken = vec![header(vec![file("a", b"abcd")]), chunk(0, 0, b"ab")];
@@ -117,7 +117,7 @@ async fn what_is_kept_of_another_file_of_that_name_is_not_used() {
 }
 
 #[tokio::test]
-async fn a_file_that_does_not_add_up_is_refused_and_sent_anew() {
+async fn a_file_with_a_wrong_checksum_is_refused_and_resent() {
     let dir = tempfile::tempdir().unwrap();
     let (receiver, _) = receiver(dir.path());
     let a = file("a", b"abcd");
@@ -142,7 +142,7 @@ async fn a_sender_that_knows_no_offers_and_no_sums_is_served() {
 }
 
 #[tokio::test]
-async fn frames_that_no_sender_sends_are_refused() {
+async fn invalid_frames_are_refused() {
     let dir = tempfile::tempdir().unwrap();
     let (receiver, _) = receiver(dir.path());
     let a = || header(vec![file("a", b"abcd")]);

@@ -20,10 +20,10 @@ use std::time::Duration;
 
 /// The transport of a member without peers.
 #[derive(Debug)]
-pub(crate) struct Alone;
+pub(crate) struct NoPeers;
 
 #[async_trait]
-impl Transport for Alone {
+impl Transport for NoPeers {
     async fn call(&self, _: &Peer, _: Method, _: Bytes, _: Duration) -> Result<Bytes, CallError> {
         panic!("there is nobody to call")
     }

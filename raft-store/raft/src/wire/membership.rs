@@ -205,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_and_what_came_of_them_survive_the_way_there_and_back() {
+    fn membership_changes_and_their_results_round_trip() {
         let id = MemberId(7);
         let addr = || "host:1".to_owned();
         for change in [

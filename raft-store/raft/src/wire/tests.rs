@@ -77,7 +77,7 @@ fn appends_and_replies_survive_the_round_trip() {
 }
 
 #[test]
-fn what_members_say_of_each_other_survives_the_round_trip() {
+fn hello_messages_round_trip() {
     let question = HelloRequest { member: 3, incarnation: 8 };
     assert_eq!(decode_hello_request(encode_hello_request(&question)).unwrap(), question);
     assert_eq!(decode_hello_request(Bytes::new()).unwrap(), HelloRequest::default());
@@ -95,7 +95,7 @@ fn what_members_say_of_each_other_survives_the_round_trip() {
 }
 
 #[test]
-fn answers_of_a_leader_say_which_log_and_which_entry_led_to_them() {
+fn leader_replies_carry_incarnation_and_log_index() {
     let done = |index| Attempt::Done(Reply { body: Bytes::from_static(b"x"), index });
     let refused = Attempt::Refused("no".to_owned());
     for reply in [done(None), done(Some(LogIndex(7))), refused, Attempt::Unknown("?".to_owned())] {

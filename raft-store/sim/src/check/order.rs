@@ -18,14 +18,14 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The limit of states in the search for one key.
 const STATES: usize = 2000;
 /// The limit of pending operations; each has a bit.
-const MOST_OPEN: usize = 64;
+const MAX_PENDING: usize = 64;
 
 /// A value, identified by the operation that wrote it; `None` if the key does not exist.
 type Value = Option<u64>;
 
 /// The effect of an operation on one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Act {
+enum Effect {
     Read(Value),
     Write(Value),
     /// Reads the first value, then writes the second.
@@ -39,7 +39,7 @@ struct Call {
     invoked: LogicalTime,
     /// `None` if the outcome is unknown: the operation may take effect at any later time, or never.
     returned: Option<LogicalTime>,
-    act: Act,
+    act: Effect,
 }
 
 /// Searches for an order for every key. Returns the number of keys for which that was too hard.
@@ -88,7 +88,7 @@ fn call(operation: &Operation, key: &Bytes) -> Option<Call> {
                 && request.consistency == Consistency::Linearizable
                 && request.limit == 0;
             let inside = now && request.range.contains(key);
-            (inside.then(|| Act::Read(value_in(answer, key)))?, true)
+            (inside.then(|| Effect::Read(value_in(answer, key)))?, true)
         }
         (Request::Txn(txn), Response::Txn(answer)) => (answered(txn, answer, key)?, true),
         (Request::Txn(txn), Response::Unknown) => (unknown(txn, key)?, false),
@@ -129,19 +129,19 @@ fn demanded(txn: &Txn, key: &Bytes) -> Option<Value> {
     })
 }
 
-fn answered(txn: &Txn, answer: &TxnResponse, key: &Bytes) -> Option<Act> {
+fn answered(txn: &Txn, answer: &TxnResponse, key: &Bytes) -> Option<Effect> {
     let ops = if answer.succeeded { &txn.success } else { &txn.failure };
     let demanded = demanded(txn, key).filter(|_| answer.succeeded);
     match (effect(ops, key), demanded) {
-        (Some(after), Some(before)) => Some(Act::ReadWrite(before, after)),
+        (Some(after), Some(before)) => Some(Effect::ReadWrite(before, after)),
         (Some(after), None) => match was(ops, answer, key) {
-            Some(before) => Some(Act::ReadWrite(before, after)),
-            None => Some(Act::Write(after)),
+            Some(before) => Some(Effect::ReadWrite(before, after)),
+            None => Some(Effect::Write(after)),
         },
-        (None, Some(before)) => Some(Act::Read(before)),
+        (None, Some(before)) => Some(Effect::Read(before)),
         (None, None) => ops.iter().zip(&answer.responses).find_map(|pair| match pair {
             (Op::Range(request), OpResponse::Range(range)) if request.range.contains(key) => {
-                Some(Act::Read(value_in(range, key)))
+                Some(Effect::Read(value_in(range, key)))
             }
             _ => None,
         }),
@@ -163,11 +163,11 @@ fn was(ops: &[Op], answer: &TxnResponse, key: &Bytes) -> Option<Value> {
     })
 }
 
-fn unknown(txn: &Txn, key: &Bytes) -> Option<Act> {
+fn unknown(txn: &Txn, key: &Bytes) -> Option<Effect> {
     let after = effect(&txn.success, key)?;
     Some(match demanded(txn, key) {
-        Some(before) => Act::Perhaps(before, after),
-        None => Act::Write(after),
+        Some(before) => Effect::Perhaps(before, after),
+        None => Effect::Write(after),
     })
 }
 
@@ -175,12 +175,14 @@ fn unknown(txn: &Txn, key: &Bytes) -> Option<Act> {
 fn drop_unobserved(calls: &mut Vec<Call>) {
     let mut seen = BTreeSet::new();
     for call in calls.iter() {
-        if let Act::Read(value) | Act::ReadWrite(value, _) | Act::Perhaps(value, _) = call.act {
+        if let Effect::Read(value) | Effect::ReadWrite(value, _) | Effect::Perhaps(value, _) =
+            call.act
+        {
             seen.insert(value);
         }
     }
     calls.retain(|call| match call.act {
-        Act::Write(value) | Act::Perhaps(_, value) if call.returned.is_none() => {
+        Effect::Write(value) | Effect::Perhaps(_, value) if call.returned.is_none() => {
             seen.contains(&value)
         }
         _ => true,
@@ -197,11 +199,11 @@ enum Verdict {
 /// The value, and a bit for each pending operation that has taken effect.
 type RegisterState = (Value, u64);
 
-fn step(value: Value, act: Act) -> Option<Value> {
+fn step(value: Value, act: Effect) -> Option<Value> {
     match act {
-        Act::Read(seen) => (seen == value).then_some(value),
-        Act::Write(after) => Some(after),
-        Act::ReadWrite(before, after) | Act::Perhaps(before, after) => {
+        Effect::Read(seen) => (seen == value).then_some(value),
+        Effect::Write(after) => Some(after),
+        Effect::ReadWrite(before, after) | Effect::Perhaps(before, after) => {
             (before == value).then_some(after)
         }
     }
@@ -241,7 +243,7 @@ fn search(calls: &[Call]) -> Verdict {
 /// operations with unknown outcomes.
 #[derive(Default)]
 struct Open {
-    calls: Vec<Option<(usize, Act)>>,
+    calls: Vec<Option<(usize, Effect)>>,
     /// Operations that only read.
     reads: u64,
     /// Operations with unknown outcomes, which need not take effect.
@@ -252,7 +254,7 @@ impl Open {
     /// Adds an operation; false if there are too many.
     fn begin(&mut self, number: usize, call: &Call) -> bool {
         let free = self.calls.iter().position(Option::is_none).unwrap_or(self.calls.len());
-        if free == MOST_OPEN {
+        if free == MAX_PENDING {
             return false;
         }
         if free == self.calls.len() {
@@ -260,7 +262,7 @@ impl Open {
         }
         self.calls[free] = Some((number, call.act));
         match (call.act, call.returned) {
-            (Act::Read(_), _) => self.reads |= 1 << free,
+            (Effect::Read(_), _) => self.reads |= 1 << free,
             (_, None) => self.optional |= 1 << free,
             _ => {}
         }
@@ -277,12 +279,12 @@ impl Open {
     }
 
     fn bit(&self, number: usize) -> Option<u64> {
-        let is_it = |call: &Option<(usize, Act)>| call.is_some_and(|(it, _)| it == number);
+        let is_it = |call: &Option<(usize, Effect)>| call.is_some_and(|(it, _)| it == number);
         self.calls.iter().position(is_it).map(|at| 1 << at)
     }
 
     /// The operations that have not taken effect, with their bits.
-    fn left(&self, done: u64) -> impl Iterator<Item = (u64, Act)> {
+    fn left(&self, done: u64) -> impl Iterator<Item = (u64, Effect)> {
         let calls = self.calls.iter().enumerate();
         let calls = calls.filter_map(|(at, call)| call.map(|(_, act)| (1_u64 << at, act)));
         calls.filter(move |(bit, _)| done & bit == 0)
@@ -322,7 +324,7 @@ impl Open {
 
     /// Lets reads take effect as soon as they can, because they change nothing.
     fn with_reads(&self, (value, done): RegisterState) -> RegisterState {
-        let fitting = self.left(done).filter(|(_, act)| *act == Act::Read(value));
+        let fitting = self.left(done).filter(|(_, act)| *act == Effect::Read(value));
         (value, fitting.fold(done, |done, (bit, _)| done | bit))
     }
 
@@ -351,7 +353,7 @@ mod tests {
     use super::*;
     use quorate_seams::{Random, SeededRandom};
 
-    fn call(invoked: LogicalTime, returned: LogicalTime, act: Act) -> Call {
+    fn call(invoked: LogicalTime, returned: LogicalTime, act: Effect) -> Call {
         Call { invoked, returned: Some(returned), act }
     }
 
@@ -361,36 +363,38 @@ mod tests {
 
     #[test]
     fn a_read_sees_the_last_write_or_a_concurrent_one() {
-        let write = call(1, 4, Act::Write(Some(1)));
-        assert!(is_ordered(&[write, call(2, 3, Act::Read(Some(1)))]));
-        assert!(is_ordered(&[write, call(2, 3, Act::Read(None))]));
-        assert!(is_ordered(&[write, call(5, 6, Act::Read(Some(1)))]));
-        assert!(!is_ordered(&[write, call(5, 6, Act::Read(None))]));
+        let write = call(1, 4, Effect::Write(Some(1)));
+        assert!(is_ordered(&[write, call(2, 3, Effect::Read(Some(1)))]));
+        assert!(is_ordered(&[write, call(2, 3, Effect::Read(None))]));
+        assert!(is_ordered(&[write, call(5, 6, Effect::Read(Some(1)))]));
+        assert!(!is_ordered(&[write, call(5, 6, Effect::Read(None))]));
     }
 
     #[test]
     fn two_reads_never_see_writes_in_different_orders() {
-        let first = call(1, 10, Act::Write(Some(1)));
-        let second = call(2, 10, Act::Write(Some(2)));
-        let seen = |a, b| [call(3, 4, Act::Read(Some(a))), call(5, 6, Act::Read(Some(b)))];
+        let first = call(1, 10, Effect::Write(Some(1)));
+        let second = call(2, 10, Effect::Write(Some(2)));
+        let seen = |a, b| [call(3, 4, Effect::Read(Some(a))), call(5, 6, Effect::Read(Some(b)))];
         assert!(is_ordered(&[&[first, second][..], &seen(1, 2)].concat()));
         assert!(is_ordered(&[&[first, second][..], &seen(2, 1)].concat()));
-        let back = [call(7, 8, Act::Read(Some(1)))];
+        let back = [call(7, 8, Effect::Read(Some(1)))];
         assert!(!is_ordered(&[&[first, second][..], &seen(1, 2), &back].concat()));
     }
 
     #[test]
     fn a_lost_write_may_take_effect_late_and_only_once() {
-        let lost = Call { invoked: 1, returned: None, act: Act::Write(Some(1)) };
+        let lost = Call { invoked: 1, returned: None, act: Effect::Write(Some(1)) };
         let reads = |values: &[Value]| {
             let read =
-                |(at, value): (u64, &Value)| call(10 + 2 * at, 11 + 2 * at, Act::Read(*value));
+                |(at, value): (u64, &Value)| call(10 + 2 * at, 11 + 2 * at, Effect::Read(*value));
             (0..).zip(values).map(read).collect::<Vec<_>>()
         };
         assert!(is_ordered(&[&[lost][..], &reads(&[None, None, Some(1)])].concat()));
         assert!(!is_ordered(&[&[lost][..], &reads(&[None, Some(1), None])].concat()));
-        let race =
-            [call(2, 3, Act::ReadWrite(None, Some(5))), call(4, 5, Act::ReadWrite(None, Some(6)))];
+        let race = [
+            call(2, 3, Effect::ReadWrite(None, Some(5))),
+            call(4, 5, Effect::ReadWrite(None, Some(6))),
+        ];
         assert!(!is_ordered(&race), "a compare that both win");
     }
 
@@ -415,9 +419,9 @@ mod tests {
             let invoked = 2 * random.below(12);
             let returned = (random.below(4) > 0).then(|| invoked + 1 + 2 * random.below(6));
             let act = match random.below(3) {
-                0 if returned.is_some() => Act::Read(value()),
-                1 => Act::ReadWrite(value(), value()),
-                _ => Act::Write(value()),
+                0 if returned.is_some() => Effect::Read(value()),
+                1 => Effect::ReadWrite(value(), value()),
+                _ => Effect::Write(value()),
             };
             Call { invoked, returned, act }
         };
@@ -433,9 +437,10 @@ mod tests {
 
     #[test]
     fn many_lost_calls_are_no_harder_than_a_few() {
-        let lost = |at| Call { invoked: at, returned: None, act: Act::Write(None) };
-        let seen =
-            |at| [call(at, at + 1, Act::Write(Some(at))), call(at + 2, at + 3, Act::Read(None))];
+        let lost = |at| Call { invoked: at, returned: None, act: Effect::Write(None) };
+        let seen = |at| {
+            [call(at, at + 1, Effect::Write(Some(at))), call(at + 2, at + 3, Effect::Read(None))]
+        };
         let calls: Vec<Call> =
             (1..50).map(lost).chain((25..50).flat_map(|at| seen(4 * at))).collect();
         assert!(is_ordered(&calls));

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 /// The interval between two reports, in seconds.
-const EVERY: u64 = 10;
+const INTERVAL_SECONDS: u64 = 10;
 
 /// Decides when progress is reported.
 pub(crate) struct Progress {
@@ -25,7 +25,7 @@ impl Progress {
 
     /// Whether a report is due; true for only one of several threads that ask.
     pub(crate) fn is_due(&self) -> bool {
-        let times = self.begun.elapsed().as_secs() / EVERY;
+        let times = self.begun.elapsed().as_secs() / INTERVAL_SECONDS;
         self.said.fetch_max(times, Ordering::Relaxed) < times
     }
 }

@@ -12,7 +12,7 @@ const KEEP_ALIVE: Duration = Duration::from_millis(600);
 /// The additional delay of a stream's data after packet loss.
 const RETRANSMIT: Duration = Duration::from_millis(60);
 /// How often a cut link is checked.
-const TRY_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The direction of a stream.
 #[derive(Clone, Copy, Debug)]
@@ -102,7 +102,7 @@ impl<T> Receiver<T> {
                 self.queue.close();
                 return Received::Broken;
             }
-            clock.sleep(TRY_AGAIN).await;
+            clock.sleep(POLL_INTERVAL).await;
         }
         if self.net.chance(self.net.state.lock().network_faults.reset / self.traffic.rarer()) {
             self.queue.close();

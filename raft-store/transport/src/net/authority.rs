@@ -15,7 +15,7 @@ const HEADERS: u8 = 1;
 const PADDED: u8 = 0x08;
 const PRIORITY: u8 = 0x20;
 /// Larger first headers are passed on without parsing.
-const MOST: usize = 64 * 1024;
+const MAX_HEADER_BYTES: usize = 64 * 1024;
 /// Index of `:authority` in HPACK's static table.
 const AUTHORITY: usize = 1;
 /// The new value: a literal of one byte without Huffman coding. No value is shorter, so the HPACK
@@ -52,7 +52,7 @@ impl AuthorityRewriter {
             self.begun = true;
         }
         while let Some(length) = self.frame_length() {
-            if length > MOST {
+            if length > MAX_HEADER_BYTES {
                 return self.release(out);
             }
             if self.held.len() < length {

@@ -11,14 +11,14 @@ use super::Socket;
 use quorate_seams::sync::Mutex;
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// Size limit of the buffer; further writes wait until it has been sent.
-const MOST: usize = 64 * 1024;
+const MAX_BUFFER_BYTES: usize = 64 * 1024;
 /// Initial capacity: enough for the responses to a few calls.
-const FEW: usize = 2 * 1024;
+const INITIAL_BUFFER_BYTES: usize = 2 * 1024;
 
 /// A buffering socket; see the module documentation. Clones share the socket.
 #[derive(Debug)]
@@ -43,9 +43,10 @@ struct Shared<S> {
 impl<S: AsyncWrite + Unpin> Shared<S> {
     /// Buffers as many bytes as there is room for.
     fn gather(&mut self, bytes: &[u8]) -> usize {
-        let room = MOST.saturating_sub(self.out.len()).min(bytes.len());
+        let room = MAX_BUFFER_BYTES.saturating_sub(self.out.len()).min(bytes.len());
         if self.out.capacity() - self.out.len() < room {
-            let whole = if self.out.is_empty() { room.max(FEW) } else { MOST };
+            let whole =
+                if self.out.is_empty() { room.max(INITIAL_BUFFER_BYTES) } else { MAX_BUFFER_BYTES };
             self.out.reserve_exact(whole - self.out.len());
         }
         self.out.extend_from_slice(&bytes[..room]);
@@ -105,7 +106,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Gathered<S> {
         pieces: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let mut shared = self.0.lock();
-        if shared.out.len() >= MOST {
+        if shared.out.len() >= MAX_BUFFER_BYTES {
             ready!(shared.poll_send(cx))?;
         }
         Poll::Ready(Ok(pieces.iter().map(|piece| shared.gather(piece)).sum()))
@@ -134,7 +135,7 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
     #[tokio::test]
-    async fn what_is_written_goes_out_when_its_owner_says_so_and_at_the_end() {
+    async fn writes_are_buffered_until_poll_send_or_shutdown() {
         let (near, mut far) = duplex(1 << 20);
         let gathered = Gathered::new(near);
         let mut writer = gathered.clone();
@@ -155,7 +156,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn more_than_there_is_room_for_arrives_whole_and_in_order() {
+    async fn writes_larger_than_the_buffer_arrive_whole_and_in_order() {
         let (near, mut far) = duplex(1000);
         let gathered = Gathered::new(near);
         let mut writer = gathered.clone();

@@ -23,7 +23,7 @@ const HANDSHAKE: Duration = Duration::from_secs(10);
 /// Most accepted connections that wait for the server.
 const BACKLOG: usize = 128;
 /// Pause after a failure to accept a connection, most often because file descriptors have run out.
-const PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 /// First byte of every TLS connection.
 const TLS_HANDSHAKE: u8 = 0x16;
 
@@ -211,7 +211,7 @@ impl Acceptor {
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection");
-                    self.clock.sleep(PAUSE).await;
+                    self.clock.sleep(ACCEPT_RETRY).await;
                 }
             }
         }

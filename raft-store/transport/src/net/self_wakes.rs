@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_is_woken_for_what_others_do_and_not_for_what_it_does_itself() {
+    fn a_task_is_rescheduled_for_outside_wakes_and_not_for_its_own() {
         let task = Arc::new(Task::default());
         let waker = Waker::from(Arc::clone(&task));
         let (mut polls, other) = (0, AtomicWaker::new());

@@ -145,7 +145,7 @@ where
     B::Data: Send,
     B::Error: Into<BoxError>,
 {
-    let called = Called { service, caller: socket.connect_info() };
+    let called = ConnectionService { service, caller: socket.connect_info() };
     let (calls, socket) = (Calls::default(), Gathered::new(socket));
     let (builder, said) = (serving.builder(calls.clone()), socket.clone());
     let mut driven = pin!(builder.serve_connection(TokioIo::new(socket), called));
@@ -175,12 +175,12 @@ where
 }
 
 /// The service as used by one connection.
-struct Called<S> {
+struct ConnectionService<S> {
     service: S,
     caller: Caller,
 }
 
-impl<S> hyper::service::Service<Request<Incoming>> for Called<S>
+impl<S> hyper::service::Service<Request<Incoming>> for ConnectionService<S>
 where
     S: Service<Request<Body>> + Clone,
 {
@@ -241,9 +241,9 @@ mod tests {
 
     /// Answers every path except one, which panics.
     #[derive(Clone)]
-    struct Fragile;
+    struct PanickingService;
 
-    impl Service<Request<Body>> for Fragile {
+    impl Service<Request<Body>> for PanickingService {
         type Response = Response<Body>;
         type Error = Infallible;
         type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
@@ -283,12 +283,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn many_calls_given_up_in_one_moment_do_not_end_the_connection() {
+    async fn a_burst_of_cancelled_calls_does_not_end_the_connection() {
         let sockets = Sockets::bind(&[Url::plain("127.0.0.1:0")], None).await.unwrap();
         let addr = sockets.addr().unwrap();
         let (_alive, living) = watch::channel(());
         let connections = sockets.accept(SystemClock::shared(), living);
-        let _serving = spawn(serve(connections, Fragile, Serving::new()));
+        let _serving = spawn(serve(connections, PanickingService, Serving::new()));
         // `POST http /`, without a body.
         let call = |stream| frame(HEADERS, 5, stream, &[0x83, 0x86, 0x84]);
         let cancel = |stream| frame(RESET, 0, stream, &[0, 0, 0, 8]);
@@ -319,7 +319,7 @@ mod tests {
         let addr = sockets.addr().unwrap();
         let (_alive, living) = watch::channel(());
         let connections = sockets.accept(SystemClock::shared(), living);
-        let _serving = spawn(serve(connections, Fragile, Serving::new()));
+        let _serving = spawn(serve(connections, PanickingService, Serving::new()));
         let endpoint = Endpoint::from_shared(format!("http://{addr}")).unwrap();
         let channel = endpoint.connect().await.unwrap();
         for _ in 0..3 {

@@ -26,7 +26,7 @@ const SUPPORTED: [(&str, SupportedCipherSuite); 8] = [
 /// Suites that etcd accepts and that cannot be selected here, because they are weak, or belong to
 /// TLS 1.3 and are always offered. They are ignored in a list, which is refused only if nothing
 /// else is left.
-const LEFT_OUT: [&str; 17] = [
+const IGNORED_SUITES: [&str; 17] = [
     "TLS_RSA_WITH_RC4_128_SHA",
     "TLS_RSA_WITH_3DES_EDE_CBC_SHA",
     "TLS_RSA_WITH_AES_128_CBC_SHA",
@@ -56,7 +56,7 @@ pub(crate) fn provider(names: &[String]) -> Result<CryptoProvider, TlsError> {
     for name in names {
         match SUPPORTED.iter().find(|(known, _)| known == name) {
             Some((_, suite)) => chosen.push(*suite),
-            None if LEFT_OUT.contains(&name.as_str()) => {
+            None if IGNORED_SUITES.contains(&name.as_str()) => {
                 tracing::warn!(%name, "ignoring an unsupported cipher suite");
             }
             None => return Err(TlsError::Cipher(name.clone())),

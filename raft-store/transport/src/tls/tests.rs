@@ -2,14 +2,11 @@
 
 use super::{ClientTls, TlsOptions, TlsVersion, self_signed};
 use crate::tests::{Echo, KEEP_ALIVE, LIMIT, identity};
-use crate::{GrpcTransport, Identity, KeepAlive, Listener, Server, Url, describe};
-use async_trait::async_trait;
+use crate::{GrpcTransport, KeepAlive, Listener, Server, Url, describe};
 use bytes::Bytes;
-use futures::StreamExt;
-use futures::stream::BoxStream;
-use quorate_raft::{Inbound, Lane, Method, Peer, Transport};
+use quorate_raft::{Lane, Method, Peer, Transport};
 use quorate_seams::SystemClock;
-use quorate_types::{ClusterId, MemberId};
+use quorate_types::MemberId;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, IsCa, Issuer,
     KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SerialNumber,
@@ -210,7 +207,7 @@ async fn one_address_takes_both_kinds_of_connections_if_both_urls_name_it() {
 }
 
 #[tokio::test]
-async fn certificates_that_members_made_themselves_encrypt() {
+async fn self_signed_certificates_encrypt() {
     let dir = tempfile::tempdir().unwrap();
     let now = Duration::from_secs(1_800_000_000);
     let make = |versions| {

@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn no_byte_can_be_changed_and_none_makes_it_fail() {
+    fn a_changed_byte_is_rejected_without_panic() {
         let whole = request(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
         for cut in 0..whole.len() {
             assert_eq!(SigningRequest::read(&whole[..cut]), None, "{cut}");

@@ -19,7 +19,7 @@ fn read(resources: &[&str], providers: &Value) -> Encryption {
 }
 
 #[test]
-fn a_value_is_read_with_its_key_and_for_its_place_only() {
+fn a_value_decrypts_only_with_its_key_and_storage_path() {
     for cipher in ["aesgcm", "secretbox"] {
         let with =
             |letter| read(&["secrets"], &json!([{ cipher: { "keys": [key("k", letter)] } }]));
@@ -89,7 +89,7 @@ fn resources_are_named_as_in_kubernetes() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused_by_its_path() {
+fn invalid_configurations_are_refused_with_the_field_path() {
     let keys = |keys: Value| json!([{ "aesgcm": { "keys": keys } }]);
     for (providers, path) in [
         (json!([]), "resources[0].providers:"),

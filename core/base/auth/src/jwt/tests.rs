@@ -36,7 +36,7 @@ fn cases() -> Vec<(&'static str, &'static str, Option<&'static str>)> {
 }
 
 #[test]
-fn every_method_verifies_what_it_signs_until_it_ends() {
+fn every_algorithm_verifies_its_tokens_until_they_expire() {
     for (method, private, public) in cases() {
         let jwt = signer(method, private.as_bytes(), public);
         let token = jwt.sign("alice", 7, at(1000)).unwrap();
@@ -53,7 +53,7 @@ fn every_method_verifies_what_it_signs_until_it_ends() {
 }
 
 #[test]
-fn a_token_that_was_touched_is_void() {
+fn a_tampered_token_is_invalid() {
     for (method, private, public) in cases() {
         let jwt = signer(method, private.as_bytes(), public);
         let token = jwt.sign("alice", 7, at(1000)).unwrap();
@@ -74,7 +74,7 @@ fn forged(header: &str, claims: &str, key: &Jwt) -> String {
 }
 
 #[test]
-fn the_method_is_not_the_tokens_choice() {
+fn a_token_cannot_choose_the_algorithm() {
     let rsa = signer("RS256", RSA_PKCS8.as_bytes(), Some(RSA_SPKI));
     let claims = r#"{"username":"root","revision":7,"exp":2000}"#;
     // The public key used as a secret: the classic algorithm confusion.

@@ -228,7 +228,7 @@ proptest! {
     }
 
     #[test]
-    fn tokens_end_with_whatever_they_stand_for(changes in prop::collection::vec(change(), 0..60)) {
+    fn tokens_are_revoked_with_their_credentials(changes in prop::collection::vec(change(), 0..60)) {
         let mut state = AuthState::default();
         for change in &changes {
             let was_enabled = state.is_enabled();

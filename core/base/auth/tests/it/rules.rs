@@ -50,7 +50,7 @@ fn put(key: &'static str) -> PutOp {
 }
 
 #[test]
-fn everything_that_a_transaction_might_do_is_checked_at_any_depth() {
+fn every_operation_of_a_txn_is_authorized_at_any_depth() {
     let denied = [
         Txn::default().when(Compare::absent("w/1")),
         Txn::ops([Op::Range(RangeRequest::key("w/1"))]),
@@ -78,7 +78,7 @@ fn everything_that_a_transaction_might_do_is_checked_at_any_depth() {
 }
 
 #[test]
-fn what_the_roles_permit_passes() {
+fn requests_within_the_roles_permissions_pass() {
     for txn in [
         Txn::ops([Op::Put(PutOp { lease: LeaseId(1), ..put("w/1") })]),
         Txn::ops([Op::Put(PutOp { prev_kv: true, ..put("rw/1") })]),
@@ -93,7 +93,7 @@ fn what_the_roles_permit_passes() {
 }
 
 #[test]
-fn a_range_that_only_begins_where_the_permission_does_is_refused() {
+fn a_range_that_extends_past_the_permission_is_denied() {
     let state = state();
     let alice = Caller::new("alice", state.revision());
     for range in [
@@ -108,7 +108,7 @@ fn a_range_that_only_begins_where_the_permission_does_is_refused() {
 }
 
 #[test]
-fn only_root_is_in_charge() {
+fn only_root_may_administer() {
     let state = state();
     let now = state.revision();
     let check = |user: &str, revision| state.check_root(&Caller::new(user, revision));
@@ -122,7 +122,7 @@ fn only_root_is_in_charge() {
 }
 
 #[test]
-fn leases_belong_to_who_may_write_or_read_their_keys() {
+fn lease_access_requires_permission_on_the_attached_keys() {
     let state = state();
     let caller = |user: &str| Caller::new(user, state.revision());
     let (own, foreign) = (["w/1".into()], ["w/1".into(), "secret".into()]);
@@ -139,7 +139,7 @@ fn leases_belong_to_who_may_write_or_read_their_keys() {
 }
 
 #[test]
-fn one_may_ask_about_oneself_and_ones_roles() {
+fn a_user_may_read_its_own_record_and_roles() {
     let state = state();
     let alice = Caller::new("alice", state.revision());
     assert_eq!(state.check_about_user(&alice, "alice"), Ok(()));
@@ -151,7 +151,7 @@ fn one_may_ask_about_oneself_and_ones_roles() {
 }
 
 #[test]
-fn a_watch_goes_on_for_as_long_as_its_reader_may_read() {
+fn a_watch_lasts_as_long_as_its_read_permission() {
     let mut state = state();
     let alice = Caller::new("alice", state.revision());
     let range = KeyRange::prefix("r/");

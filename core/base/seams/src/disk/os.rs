@@ -207,7 +207,7 @@ mod tests {
     use quorate_test_support::{Need, require};
 
     #[test]
-    fn slices_land_one_after_the_other_even_when_there_are_many() {
+    fn many_slices_are_written_in_order() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
         let file = OsDisk.open(&path, Open::CreateNew).unwrap();
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_could_read_is_taken_from_them_alone() {
+    fn restricting_removes_only_the_permissions_of_others() {
         let root = tempfile::tempdir().unwrap();
         let (file, link) = (root.path().join("file"), root.path().join("link"));
         std::fs::write(&file, "secret").unwrap();
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_name_is_taken_from_no_other_file() {
+    fn rename_new_never_overwrites() {
         let root = tempfile::tempdir().unwrap();
         let [one, other, name] = ["one", "other", "name"].map(|name| root.path().join(name));
         std::fs::write(&one, "one").unwrap();
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_library_makes_in_a_private_directory_is_private() {
+    fn files_in_a_private_directory_inherit_its_mode() {
         let root = tempfile::tempdir().unwrap();
         let need = Need::Platform("access control lists");
         let Some(()) = require(need, OsDisk::keep_private(root.path())) else { return };
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_else_can_read_what_is_created() {
+    fn created_files_are_private() {
         let root = tempfile::tempdir().unwrap();
         let (outer, inner) = (root.path().join("a"), root.path().join("a/b"));
         OsDisk.create_dir_all(&inner).unwrap();
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn the_directory_of_a_mere_name_is_the_working_directory() {
+    fn the_parent_of_a_bare_name_is_the_working_directory() {
         OsDisk.sync_dir(Path::new("vote").parent().unwrap()).unwrap();
     }
 

@@ -124,7 +124,7 @@ fn blocking_work_takes_time_and_a_panic_is_reported() {
 }
 
 #[test]
-fn a_world_that_stands_still_says_so() {
+fn a_deadlocked_world_reports_it() {
     let world = World::new(1);
     assert!(matches!(world.block_on(std::future::pending::<()>()), Err(Stuck::Idle { .. })));
     let never = world.clock(Host(1)).sleep(Duration::MAX);

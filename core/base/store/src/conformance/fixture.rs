@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a case waits for one answer or event unless [`Fixture::with_patience`] says otherwise.
-const PATIENCE: Duration = Duration::from_secs(30);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The clock of the store's leases.
 #[derive(Clone, Debug)]
@@ -65,7 +65,7 @@ impl Fixture {
     #[must_use]
     pub fn new(store: SharedStore, clock: ClockControl) -> Self {
         let real = SystemClock::shared();
-        Self { store, clock, real, patience: PATIENCE, kept: Vec::new() }
+        Self { store, clock, real, patience: DEFAULT_TIMEOUT, kept: Vec::new() }
     }
 
     /// Keeps what the store depends on (members, directories) until the case has ended.

@@ -67,7 +67,7 @@ async fn a_fence_of_another_term_is_refused_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn ordered_failures_hit_the_next_transactions_in_order() {
+async fn injected_failures_hit_the_next_transactions_in_order() {
     let store = MemoryStore::new(ManualClock::new());
     store.fail_next(Error::unavailable("no quorum"));
     store.fail_next_after_applying(Error::Timeout);

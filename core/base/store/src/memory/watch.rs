@@ -13,7 +13,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 /// A batch is closed at the first whole revision with which it holds this many events.
-const ENOUGH_EVENTS: usize = 512;
+const BATCH_EVENTS: usize = 512;
 
 /// The position of one watcher.
 struct Cursor {
@@ -29,7 +29,7 @@ struct Cursor {
 }
 
 /// The result of looking at the history.
-enum Look {
+enum ScanResult {
     Deliver(WatchBatch),
     /// Nothing to deliver before something changes or a lease ends.
     Wait(Option<Monotonic>),
@@ -60,10 +60,10 @@ impl Cursor {
             // Marked as seen before the look, so that no change after it is missed.
             self.changed.borrow_and_update();
             match self.look() {
-                Ok(Look::Deliver(batch)) => {
+                Ok(ScanResult::Deliver(batch)) => {
                     self.ready.extend(batch.fragments(self.request.fragment));
                 }
-                Ok(Look::Wait(deadline)) => self.wait(deadline).await,
+                Ok(ScanResult::Wait(deadline)) => self.wait(deadline).await,
                 Err(error) => {
                     self.ended = true;
                     return Some((Err(error), self));
@@ -72,7 +72,7 @@ impl Cursor {
         }
     }
 
-    fn look(&mut self) -> Result<Look, Error> {
+    fn look(&mut self) -> Result<ScanResult, Error> {
         let shared = Arc::clone(&self.shared);
         shared.with(|state, _| {
             let history = &state.history;
@@ -81,16 +81,16 @@ impl Cursor {
             }
             if self.next > history.current() {
                 return Ok(match self.asked() {
-                    true => Look::Deliver(WatchBatch::progress(history.current())),
-                    false => Look::Wait(state.leases.next_deadline()),
+                    true => ScanResult::Deliver(WatchBatch::progress(history.current())),
+                    false => ScanResult::Wait(state.leases.next_deadline()),
                 });
             }
-            let (events, revision) = history.events_from(self.next, &self.request, ENOUGH_EVENTS);
+            let (events, revision) = history.events_from(self.next, &self.request, BATCH_EVENTS);
             self.next = revision.next();
             if events.is_empty() && !self.request.progress && !self.asked() {
-                return Ok(Look::Wait(state.leases.next_deadline()));
+                return Ok(ScanResult::Wait(state.leases.next_deadline()));
             }
-            Ok(Look::Deliver(WatchBatch::new(revision, events.into())))
+            Ok(ScanResult::Deliver(WatchBatch::new(revision, events.into())))
         })
     }
 

@@ -21,15 +21,15 @@ const SWITCHES: [&str; 2] = ["skip-hash-check", "mark-compacted"];
 
 /// The command line is syntactically valid, but its values are not usable.
 #[derive(Debug)]
-pub(crate) struct Misused(pub(crate) String);
+pub(crate) struct UsageError(pub(crate) String);
 
-impl fmt::Display for Misused {
+impl fmt::Display for UsageError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl std::error::Error for Misused {}
+impl std::error::Error for UsageError {}
 
 /// The parsed command line.
 #[derive(Debug, Default)]

@@ -18,7 +18,7 @@ mod arguments;
 mod status;
 mod wal_dir;
 
-use arguments::{Arguments, Failure, Misused};
+use arguments::{Arguments, Failure, UsageError};
 use quorate_etcd::snapshot::{Imported, RevisionBump, SnapshotFile, import_above};
 use quorate_etcd::{InitialCluster, InitialMember};
 use quorate_member::Restore;
@@ -46,7 +46,7 @@ async fn main() -> ExitCode {
         Ok(told) => tell(&told),
         Err(error) => {
             tell_failure(&*error);
-            if error.is::<Misused>() { ExitCode::from(BAD_ARGUMENTS) } else { ExitCode::FAILURE }
+            if error.is::<UsageError>() { ExitCode::from(BAD_ARGUMENTS) } else { ExitCode::FAILURE }
         }
     }
 }
@@ -74,7 +74,7 @@ async fn run() -> Result<String, Failure> {
         }
         ["snapshot", "restore", file] => restore(open(file, &arguments)?, &arguments).await,
         ["import", dir] => restore(SnapshotFile::open_data_dir(dir)?, &arguments).await,
-        _ => Err(Misused(format!("unknown command; usage:\n{USAGE}")).into()),
+        _ => Err(UsageError(format!("unknown command; usage:\n{USAGE}")).into()),
     }
 }
 
@@ -86,12 +86,14 @@ fn open(file: &str, arguments: &Arguments) -> Result<SnapshotFile, Failure> {
 }
 
 /// With only one of the flags, the cluster would reuse old revisions (etcd's rule).
-fn bump(arguments: &Arguments) -> Result<RevisionBump, Misused> {
+fn bump(arguments: &Arguments) -> Result<RevisionBump, UsageError> {
     let bump = arguments.get("bump-revision", "0").parse::<u32>();
-    let bump = bump.map_err(|error| Misused(format!("--bump-revision: {error}")))?;
+    let bump = bump.map_err(|error| UsageError(format!("--bump-revision: {error}")))?;
     match (bump, arguments.is_on("mark-compacted")) {
-        (0, true) => Err(Misused("--mark-compacted requires --bump-revision".to_owned())),
-        (1.., false) => Err(Misused("--mark-compacted required if --bump-revision > 0".to_owned())),
+        (0, true) => Err(UsageError("--mark-compacted requires --bump-revision".to_owned())),
+        (1.., false) => {
+            Err(UsageError("--mark-compacted required if --bump-revision > 0".to_owned()))
+        }
         _ => Ok(RevisionBump(bump)),
     }
 }

@@ -1,11 +1,11 @@
 //! The output of `snapshot status`, in the formats of `etcdutl`.
 
-use crate::arguments::Misused;
+use crate::arguments::UsageError;
 use quorate_etcd::snapshot::SnapshotStatus;
 use serde_json::json;
 
 /// Prints hash, revision, number of keys and size: as a line, a table, JSON or separate fields.
-pub(crate) fn write(status: &SnapshotStatus, form: &str) -> Result<String, Misused> {
+pub(crate) fn write(status: &SnapshotStatus, form: &str) -> Result<String, UsageError> {
     let SnapshotStatus { hash, revision, total_keys, total_bytes, version } = status;
     Ok(match form {
         "simple" => format!("{hash:x}, {revision}, {total_keys}, {total_bytes}\n"),
@@ -33,7 +33,7 @@ pub(crate) fn write(status: &SnapshotStatus, form: &str) -> Result<String, Misus
         ),
         other => {
             let known = "simple, table, json, fields";
-            return Err(Misused(format!("unknown output format {other:?}: use one of {known}")));
+            return Err(UsageError(format!("unknown output format {other:?}: use one of {known}")));
         }
     })
 }
@@ -80,7 +80,7 @@ mod tests {
     use quorate_types::Revision;
 
     #[test]
-    fn a_snapshot_is_told_in_every_form() {
+    fn snapshot_status_is_printed_in_every_format() {
         let status = SnapshotStatus {
             hash: 0xfe01_cf57,
             revision: Revision(10),

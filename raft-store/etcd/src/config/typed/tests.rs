@@ -1,9 +1,9 @@
 use super::*;
-use crate::config::input::{Asked, command_line};
+use crate::config::input::{Invocation, command_line};
 
 fn config(text: &str) -> Result<Config, ConfigError> {
     match command_line(text.split_whitespace().map(str::to_owned))? {
-        Asked::Serve { given, .. } => Config::from_given(&given),
+        Invocation::Serve { given, .. } => Config::from_given(&given),
         other => panic!("{other:?}"),
     }
 }
@@ -13,7 +13,7 @@ fn told(text: &str) -> String {
 }
 
 #[test]
-fn nothing_given_is_etcds_default() {
+fn defaults_match_etcd() {
     let config = config("").unwrap();
     assert_eq!(config.data_dir, PathBuf::from("default.etcd"));
     let urls = vec!["http://localhost:2380".parse().unwrap()];
@@ -53,7 +53,7 @@ fn compaction_is_hours_a_time_or_revisions() {
 }
 
 #[test]
-fn contradictions_are_refused_in_etcds_words() {
+fn conflicting_flags_are_refused_with_etcds_messages() {
     for (text, wanted) in [
         ("--listen-client-urls http://127.0.0.1:1", "--advertise-client-urls is required"),
         (
@@ -75,7 +75,7 @@ fn contradictions_are_refused_in_etcds_words() {
 }
 
 #[test]
-fn tls_is_read_for_clients_and_members_apart() {
+fn client_and_peer_tls_are_configured_separately() {
     let text = "--cert-file c --key-file k --client-crl-file r --peer-cert-allowed-cn a,b \
         --peer-client-cert-auth --cipher-suites X,Y --tls-min-version TLS1.3";
     let config = config(text).unwrap();

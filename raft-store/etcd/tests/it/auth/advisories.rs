@@ -141,7 +141,7 @@ async fn every_rpc(client: &Client) -> Vec<(&'static str, Result<(), (Code, Stri
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_rpc_is_open_to_who_has_not_said_who_they_are() {
+async fn no_rpc_is_open_to_unauthenticated_callers() {
     let cluster = Cluster::one().await;
     let client = cluster.client(0);
     client.secure().await;
@@ -233,7 +233,7 @@ async fn a_watch_never_sees_more_than_its_permission() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_watch_ends_when_its_reader_may_not_read_any_more() {
+async fn a_watch_ends_when_its_read_permission_is_revoked() {
     let cluster = Cluster::one().await;
     let client = cluster.client(0);
     let (root, alice) = client.secure().await;

@@ -3,10 +3,9 @@
 use crate::support::put;
 use quorate_etcd::proto::authpb;
 use quorate_etcd::proto::etcdserverpb as pb;
-use std::net::SocketAddr;
 use std::str::FromStr;
 use tonic::metadata::MetadataValue;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
 pub(crate) type Kv = pb::kv_client::KvClient<Channel>;

@@ -10,11 +10,8 @@ use crate::support::{channel, put, until};
 use prost::Message;
 use quorate_etcd::proto::authpb;
 use quorate_etcd::proto::etcdserverpb as pb;
-use quorate_seams::{Random, SeededRandom, SystemClock, timeout};
+use quorate_seams::{Random, SeededRandom};
 use quorate_test_support::etcd::Etcd;
-use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 use tonic::{Code, Response, Status};
 
 const STEPS: usize = 700;
@@ -253,7 +250,7 @@ impl Pair {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_real_etcd_answers_alike() {
+async fn auth_responses_match_upstream_etcd() {
     let Some(etcd) = Etcd::start(&["--bcrypt-cost", "4"]).await else { return };
     let theirs = Client::new(channel(etcd.addr).await);
     until("a write to etcd", || async { theirs.put("up", "1").await.is_ok() }).await;

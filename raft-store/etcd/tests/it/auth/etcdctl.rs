@@ -4,7 +4,6 @@ use super::cluster::Cluster;
 use quorate_seams::spawn_blocking;
 use quorate_test_support::etcd::Etcdctl;
 use std::net::SocketAddr;
-use std::process::Command;
 
 /// An etcdctl for one server.
 struct Admin(Etcdctl, SocketAddr);
@@ -88,7 +87,7 @@ fn administrate(etcdctl: &Admin) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stock_etcdctl_administrates_users() {
+async fn etcdctl_manages_users_and_roles() {
     let Some(etcdctl) = Etcdctl::find() else { return };
     let cluster = Cluster::one().await;
     let etcdctl = Admin(etcdctl, cluster.0[0].addr);

@@ -33,7 +33,7 @@ async fn campaign(client: &Client, name: &'static str) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn chunks_locks_and_elections_are_their_callers() {
+async fn range_streams_locks_and_elections_use_the_callers_permissions() {
     let cluster = Cluster::one().await;
     let nobody = cluster.client(0);
     let (root, alice) = nobody.secure().await;

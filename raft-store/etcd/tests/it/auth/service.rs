@@ -1,6 +1,6 @@
 //! The rules and error texts of the Auth service.
 
-use super::client::{Client, denied, refusal, told};
+use super::client::{denied, refusal, told};
 use super::cluster::Cluster;
 use quorate_etcd::proto::authpb;
 use quorate_etcd::proto::authpb::permission::Type;
@@ -10,7 +10,7 @@ use tonic::Code::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn authentication_is_switched_on_by_a_root_and_off_again() {
+async fn root_enables_and_disables_authentication() {
     let cluster = Cluster::one().await;
     let client = cluster.client(0);
     assert_eq!(client.enable().await, refusal(FailedPrecondition, "root user does not exist"));
@@ -43,7 +43,7 @@ async fn authentication_is_switched_on_by_a_root_and_off_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn refusals_of_changes_have_etcds_words() {
+async fn auth_errors_have_etcds_messages() {
     let cluster = Cluster::one().await;
     let client = cluster.client(0);
     let (root, alice) = client.secure().await;
@@ -96,7 +96,7 @@ async fn refusals_of_changes_have_etcds_words() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn users_and_roles_are_told_to_those_they_concern() {
+async fn users_may_read_only_their_own_user_and_roles() {
     let cluster = Cluster::one().await;
     let client = cluster.client(0);
     let (root, alice) = client.secure().await;

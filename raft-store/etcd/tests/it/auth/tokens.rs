@@ -1,6 +1,6 @@
 //! Tokens are valid on every member, for a limited time, and until their user changes.
 
-use super::client::{Client, denied, refusal, told};
+use super::client::{denied, refusal, told};
 use super::cluster::{Cluster, cheap};
 use futures::future::BoxFuture;
 use quorate_auth::jwt::{Algorithm, Jwt, KeyFiles};
@@ -14,12 +14,12 @@ use tonic::Code::{InvalidArgument, Unauthenticated};
 
 /// The system clock, which can be advanced.
 #[derive(Debug)]
-struct Ahead {
+struct OffsetClock {
     clock: SharedClock,
     by: Mutex<Duration>,
 }
 
-impl Clock for Ahead {
+impl Clock for OffsetClock {
     fn now(&self) -> Monotonic {
         self.clock.now() + *self.by.lock().unwrap()
     }
@@ -34,7 +34,7 @@ impl Clock for Ahead {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_token_of_one_member_is_good_on_the_others_at_once() {
+async fn a_token_is_valid_on_all_members_at_once() {
     let cluster = Cluster::of(3, cheap(), Seams::system()).await;
     let clients = [cluster.client(0), cluster.client(1), cluster.client(2)];
     clients[0].secure().await;
@@ -71,11 +71,11 @@ async fn a_token_of_one_member_is_good_on_the_others_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_token_that_nobody_shows_ends_with_its_time() {
+async fn an_unused_token_expires() {
     let mut options = cheap();
     let ttl = Duration::from_secs(1000);
     options.auth.tokens = TokenKind::Simple { ttl };
-    let clock = Arc::new(Ahead { clock: SystemClock::shared(), by: Mutex::default() });
+    let clock = Arc::new(OffsetClock { clock: SystemClock::shared(), by: Mutex::default() });
     let seams = Seams { clock: Arc::clone(&clock) as _, ..Seams::system() };
     let cluster = Cluster::of(1, options, seams).await;
     let client = cluster.client(0);
@@ -88,7 +88,7 @@ async fn a_token_that_nobody_shows_ends_with_its_time() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_token_ends_with_its_password_and_its_user() {
+async fn a_token_is_revoked_with_its_password_or_user() {
     let cluster = Cluster::one().await;
     let client = cluster.client(0);
     client.secure().await;
@@ -112,7 +112,7 @@ async fn a_token_ends_with_its_password_and_its_user() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_signed_token_is_good_until_users_change() {
+async fn a_jwt_is_valid_until_the_auth_revision_changes() {
     let files = KeyFiles { private: Some(b"a secret of some length"), public: None };
     let jwt = Arc::new(Jwt::new(Algorithm::Hs256, files, Duration::from_secs(60)).unwrap());
     let mut options = cheap();

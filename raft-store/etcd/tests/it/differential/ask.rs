@@ -11,28 +11,28 @@ use tonic::transport::Channel;
 use tonic::{Response, Status};
 
 /// One server with its clients.
-pub(crate) struct Asked {
+pub(crate) struct Target {
     kv: KvClient<Channel>,
     lease: LeaseClient<Channel>,
 }
 
 /// The response of a server.
-pub(crate) struct Said {
+pub(crate) struct Reply {
     pub(crate) text: String,
     /// The revision in the header; 0 for an error.
     pub(crate) revision: i64,
 }
 
-fn said<T: Mask + Debug>(answer: Result<Response<T>, Status>) -> Said {
+fn said<T: Mask + Debug>(answer: Result<Response<T>, Status>) -> Reply {
     match answer {
         Ok(answer) => {
             let mut answer = answer.into_inner();
             let revision = answer.mask();
-            Said { text: format!("{answer:?}"), revision }
+            Reply { text: format!("{answer:?}"), revision }
         }
         Err(status) => {
             let text = format!("{:?}: {}", status.code(), status.message());
-            Said { text, revision: 0 }
+            Reply { text, revision: 0 }
         }
     }
 }
@@ -51,13 +51,13 @@ fn settle(range: &mut pb::RangeResponse, target: i32) {
     }
 }
 
-impl Asked {
+impl Target {
     pub(crate) fn new(channel: Channel) -> Self {
         let kv = KvClient::new(channel.clone()).max_decoding_message_size(usize::MAX);
         Self { kv, lease: LeaseClient::new(channel) }
     }
 
-    pub(crate) async fn ask(&mut self, operation: Operation) -> Said {
+    pub(crate) async fn ask(&mut self, operation: Operation) -> Reply {
         match operation {
             Operation::Put(put) => said(self.kv.put(put).await),
             Operation::Range(range) => {

@@ -114,7 +114,7 @@ fn mask(value: &mut Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn json_is_answered_as_a_stock_etcd_answers_it() {
+async fn json_responses_match_upstream_etcd() {
     let Some(etcd) = Etcd::start(&[]).await else { return };
     let own = TestServer::start().await;
     for (path, body) in POSTS {

@@ -11,7 +11,7 @@ mod mask;
 mod replay;
 
 use crate::support::{TestServer, channel};
-use ask::Asked;
+use ask::Target;
 use draw::{Draw, Operation};
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_seams::Seams;
@@ -23,19 +23,19 @@ use tonic::transport::Channel;
 /// Number of operations between comparisons of hashes and watches.
 const INTERVAL: u64 = 250;
 /// Number of operations between progress messages of a long run.
-const TOLD: u64 = 10_000;
+const PROGRESS_INTERVAL: u64 = 10_000;
 /// Number of operations in an ordinary run, which is also limited in time.
 const OPS: u64 = 3_000;
 const LIMIT: Duration = Duration::from_secs(15);
 /// Number of recent operations that are printed when responses differ.
-const REMEMBERED: usize = 20;
+const RECENT_OPERATIONS: usize = 20;
 
 fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|text| text.parse().expect("a number"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn answers_are_those_of_a_stock_etcd() {
+async fn responses_match_upstream_etcd() {
     let Some(etcd) = Etcd::start(&[]).await else { return };
     let own = TestServer::start().await;
     println!("ours is at {}, theirs at {}", own.addr, etcd.addr);
@@ -44,13 +44,13 @@ async fn answers_are_those_of_a_stock_etcd() {
     let clock = Seams::system().clock;
     let end = clock.now() + LIMIT;
     let upstream = channel(etcd.addr).await;
-    let (mut ours, mut theirs) = (Asked::new(own.channel.clone()), Asked::new(upstream.clone()));
+    let (mut ours, mut theirs) = (Target::new(own.channel.clone()), Target::new(upstream.clone()));
     let mut draw = Draw::new(seed);
     let mut recent: VecDeque<Operation> = VecDeque::new();
     let mut done = 0;
     while done < asked.unwrap_or(OPS) && (asked.is_some() || clock.now() < end) {
         let operation = draw.operation();
-        if recent.len() == REMEMBERED {
+        if recent.len() == RECENT_OPERATIONS {
             recent.pop_front();
         }
         recent.push_back(operation.clone());
@@ -64,7 +64,7 @@ async fn answers_are_those_of_a_stock_etcd() {
         );
         draw.learn(own_answer.revision);
         done += 1;
-        if done % TOLD == 0 {
+        if done % PROGRESS_INTERVAL == 0 {
             println!("{done} operations, {} watches", draw.watches());
         }
         if done % INTERVAL == 0 {

@@ -2,7 +2,7 @@
 //! in whole revisions.
 
 use super::draw::Draw;
-use crate::support::{PATIENCE, TestServer, channel, soon};
+use crate::support::{TIMEOUT, TestServer, channel, soon};
 use bytes::Bytes;
 use futures::StreamExt;
 use pb::watch_client::WatchClient;
@@ -20,7 +20,7 @@ const WATCHES: u64 = 6;
 
 /// The events that a watch has delivered.
 #[derive(Debug, Default, PartialEq)]
-struct Told {
+struct Delivered {
     canceled: bool,
     reason: String,
     compacted: i64,
@@ -81,7 +81,7 @@ pub(super) async fn same_events(
 /// All events from the start of a watch up to the last of two changes that are made for it. Uses a
 /// separate connection, because the client's HTTP/2 library counts data for a cancelled stream
 /// against the whole connection.
-async fn told(addr: SocketAddr, watch: pb::WatchCreateRequest) -> Told {
+async fn told(addr: SocketAddr, watch: pb::WatchCreateRequest) -> Delivered {
     let channel = &channel(addr).await;
     let create =
         pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch.clone())) };
@@ -96,11 +96,11 @@ async fn told(addr: SocketAddr, watch: pb::WatchCreateRequest) -> Told {
     // Read concurrently: a client that leaves too many small frames unread loses its connection.
     let mut marked = std::pin::pin!(mark(channel, &watch));
     let mut last = None;
-    let mut told = Told {
+    let mut told = Delivered {
         canceled: created.canceled,
         reason: created.cancel_reason.clone(),
         created_at: created.header.unwrap().revision,
-        ..Told::default()
+        ..Delivered::default()
     };
     let mut fragments = false;
     let clock = SystemClock::shared();
@@ -112,7 +112,7 @@ async fn told(addr: SocketAddr, watch: pb::WatchCreateRequest) -> Told {
                 last = Some(at);
                 continue;
             }
-            answer = timeout(&*clock, PATIENCE, answers.message()), if !told.canceled => {
+            answer = timeout(&*clock, TIMEOUT, answers.message()), if !told.canceled => {
                 let silent = || panic!("{addr} is silent, {last:?} is to come: {watch:?}, {told:?}");
                 answer.unwrap_or_else(silent).unwrap().unwrap()
             }

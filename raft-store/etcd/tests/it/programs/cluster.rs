@@ -5,20 +5,18 @@ use super::etcd::start;
 use quorate_seams::{Random, SeededRandom, SystemClock};
 use quorate_test_support::etcd::{Etcd, free_url};
 use serde_json::{Value, json};
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-struct Three {
+struct Cluster {
     root: tempfile::TempDir,
     peers: [String; 3],
 }
 
-impl Three {
+impl Cluster {
     fn new() -> Self {
         Self { root: tempfile::tempdir().unwrap(), peers: [(); 3].map(|()| free_url()) }
     }
@@ -64,7 +62,7 @@ impl Three {
 /// Repeats a check until it returns something.
 async fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let clock = SystemClock::shared();
-    let end = clock.now() + PATIENCE;
+    let end = clock.now() + TIMEOUT;
     loop {
         if let Some(found) = look() {
             return found;
@@ -99,7 +97,7 @@ async fn leader(servers: &[Etcd]) -> usize {
 
 #[tokio::test]
 async fn a_lost_leader_is_in_the_logs_and_a_removed_member_ends() {
-    let three = Three::new();
+    let three = Cluster::new();
     let mut servers = three.start_all().await;
     let leader = leader(&servers).await;
     let [stays, goes] = [1, 2].map(|after| (leader + after) % 3);
@@ -122,8 +120,8 @@ async fn a_lost_leader_is_in_the_logs_and_a_removed_member_ends() {
 }
 
 #[tokio::test]
-async fn alarms_silent_members_and_what_they_cost_are_in_the_logs() {
-    let three = Three::new();
+async fn alarms_and_unreachable_members_are_logged() {
+    let three = Cluster::new();
     let mut servers = three.start_all().await;
     let leader = leader(&servers).await;
     let [first, second] = [1, 2].map(|after| (leader + after) % 3);
@@ -170,8 +168,8 @@ fn flip(dir: &Path) {
 }
 
 #[tokio::test]
-async fn a_member_with_a_damaged_state_ends_is_missed_by_name_and_starts_again() {
-    let three = Three::new();
+async fn a_corrupt_member_exits_is_reported_by_name_and_restarts() {
+    let three = Cluster::new();
     let [_first, _second, mut third] = three.start_all().await;
     let random = SeededRandom::new(1);
     let value: String = (0..25_000).map(|_| format!("{:016x}", random.next_u64())).collect();
@@ -198,8 +196,8 @@ async fn a_member_with_a_damaged_state_ends_is_missed_by_name_and_starts_again()
 }
 
 #[tokio::test]
-async fn a_member_whose_data_is_gone_ends_and_says_what_to_do() {
-    let three = Three::new();
+async fn a_member_that_lost_its_data_exits_and_names_the_remedy() {
+    let three = Cluster::new();
     let [_first, _second, third] = three.start_all().await;
     drop(third);
     std::fs::remove_dir_all(three.dir(2)).unwrap();

@@ -4,7 +4,7 @@ use quorate_test_support::etcd::{Etcd, free_url};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 pub(crate) fn start(root: &Path, peer: &str, flags: &[&str]) -> Etcd {
@@ -37,7 +37,7 @@ fn everything_in(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn systemd_is_told_and_the_data_is_private() {
+fn systemd_is_notified_and_the_data_is_private() {
     let root = tempfile::tempdir().unwrap();
     let socket = listen(root.path());
     let mut server = start(root.path(), &free_url(), &[]);
@@ -51,7 +51,7 @@ fn systemd_is_told_and_the_data_is_private() {
 }
 
 #[test]
-fn the_first_of_several_members_does_not_hold_up_who_starts_the_others() {
+fn readiness_is_notified_before_the_other_members_start() {
     let root = tempfile::tempdir().unwrap();
     let socket = listen(root.path());
     let (own, nobody) = (free_url(), free_url());

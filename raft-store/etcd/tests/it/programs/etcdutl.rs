@@ -35,7 +35,7 @@ fn told(output: &Output) -> (bool, String) {
 }
 
 #[tokio::test]
-async fn a_restored_directory_serves_what_was_in_the_file() {
+async fn a_restored_directory_serves_the_keys_of_the_snapshot() {
     let root = tempfile::tempdir().unwrap();
     let (file, dir) = (file(root.path()), root.path().join("data"));
     let (file, dir) = (file.to_str().unwrap(), dir.to_str().unwrap());
@@ -100,7 +100,7 @@ async fn a_restore_takes_etcds_flags() {
 }
 
 #[test]
-fn what_is_not_understood_is_refused() {
+fn invalid_arguments_are_refused() {
     let cases: [(&[&str], &str); 5] = [
         (&[], "unknown command"),
         (&["snapshot", "save"], "unknown command"),

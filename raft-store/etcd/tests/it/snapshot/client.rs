@@ -1,6 +1,6 @@
 //! Requests to a server, quorate-etcd or a real etcd.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::proto::mvccpb::KeyValue;
 use quorate_seams::{SystemClock, timeout};
@@ -39,7 +39,7 @@ impl Client {
                 clock.sleep(Duration::from_millis(50)).await;
             }
         };
-        assert!(timeout(&*clock, PATIENCE, answers).await.is_some(), "no server at {addr}");
+        assert!(timeout(&*clock, TIMEOUT, answers).await.is_some(), "no server at {addr}");
         client
     }
 

@@ -7,9 +7,9 @@ use quorate_etcd::proto::etcdserverpb as pb;
 
 /// Pseudo-random numbers from a seed.
 #[derive(Clone, Debug)]
-pub(crate) struct Dice(u64);
+pub(crate) struct Rng(u64);
 
-impl Dice {
+impl Rng {
     pub(crate) fn new(seed: u64) -> Self {
         Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
     }
@@ -72,26 +72,26 @@ impl Dice {
 
 /// Sends requests, some of which are refused; returns the status code of every response.
 pub(crate) async fn drive(client: &mut Client, seed: u64, requests: usize) -> Vec<tonic::Code> {
-    let mut dice = Dice::new(seed);
+    let mut rng = Rng::new(seed);
     let mut codes = Vec::new();
     let mut revision = 1;
     for _ in 0..requests {
-        let answer = match dice.roll(20) {
-            0..=8 => client.kv.put(dice.put()).await.map(|put| put.into_inner().header),
+        let answer = match rng.roll(20) {
+            0..=8 => client.kv.put(rng.put()).await.map(|put| put.into_inner().header),
             9..=12 => {
-                client.kv.delete_range(dice.delete()).await.map(|gone| gone.into_inner().header)
+                client.kv.delete_range(rng.delete()).await.map(|gone| gone.into_inner().header)
             }
-            13..=15 => client.kv.txn(dice.txn()).await.map(|txn| txn.into_inner().header),
+            13..=15 => client.kv.txn(rng.txn()).await.map(|txn| txn.into_inner().header),
             16 => {
-                let request = pb::LeaseRevokeRequest { id: dice.lease() };
+                let request = pb::LeaseRevokeRequest { id: rng.lease() };
                 client.lease.lease_revoke(request).await.map(|lease| lease.into_inner().header)
             }
             17 | 18 => {
-                let request = pb::LeaseGrantRequest { id: dice.lease(), ttl: 5000 };
+                let request = pb::LeaseGrantRequest { id: rng.lease(), ttl: 5000 };
                 client.lease.lease_grant(request).await.map(|lease| lease.into_inner().header)
             }
             _ => {
-                let back = i64::try_from(dice.roll(8)).unwrap();
+                let back = i64::try_from(rng.roll(8)).unwrap();
                 let request = pb::CompactionRequest { revision: revision - back, physical: true };
                 client.kv.compact(request).await.map(|compaction| compaction.into_inner().header)
             }

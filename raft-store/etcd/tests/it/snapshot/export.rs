@@ -8,7 +8,7 @@ use crate::support::TestServer;
 use quorate_etcd::snapshot::SnapshotFile;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_real_etcd_restored_from_our_snapshot_equals_ours() {
+async fn etcd_restores_an_exported_snapshot() {
     let Some(upstream) = Upstream::find() else { return };
     for seed in [1, 2] {
         let root = tempfile::tempdir().unwrap();

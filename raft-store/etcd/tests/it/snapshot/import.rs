@@ -18,7 +18,7 @@ fn reason(error: quorate_member::Error) -> Error {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ours_from_a_real_snapshot_equals_the_real_one() {
+async fn an_imported_snapshot_equals_its_etcd() {
     let Some(upstream) = Upstream::find() else { return };
     for seed in [3, 4] {
         let root = tempfile::tempdir().unwrap();
@@ -43,7 +43,7 @@ async fn ours_from_a_real_snapshot_equals_the_real_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ours_from_the_data_directory_of_a_stopped_etcd_equals_it() {
+async fn an_imported_data_directory_equals_its_etcd() {
     let Some(upstream) = Upstream::find() else { return };
     let root = tempfile::tempdir().unwrap();
     let theirs = root.path().join("theirs");

@@ -56,7 +56,7 @@ async fn damaged_snapshots_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_etcd_would_not_write_is_named() {
+async fn invalid_database_contents_are_named() {
     let cases: [(&str, &[u8], &[u8], &str); 7] = [
         ("key", b"short", b"", "not a valid revision key"),
         ("key", b"\0\0\0\0\0\0\0\0_\0\0\0\0\0\0\0\0", b"", "out of range"),
@@ -76,7 +76,7 @@ async fn what_etcd_would_not_write_is_named() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_directory_that_holds_something_is_left_alone() {
+async fn a_non_empty_directory_is_left_alone() {
     let root = tempfile::tempdir().unwrap();
     let path = crafted(root.path(), "meta", b"other", b"");
     let dir = root.path().join("ours");

@@ -29,7 +29,7 @@ pub(crate) async fn save(ours: &TestServer) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ours_from_our_own_snapshot_equals_ours() {
+async fn an_exported_snapshot_imports_unchanged() {
     let root = tempfile::tempdir().unwrap();
     for seed in [8, 9] {
         let dir = root.path().join(format!("{seed}"));
@@ -52,7 +52,7 @@ async fn ours_from_our_own_snapshot_equals_ours() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_reader_that_stands_still_holds_up_nothing_and_sees_one_moment() {
+async fn a_stalled_reader_blocks_nothing_and_sees_one_revision() {
     let root = tempfile::tempdir().unwrap();
     let ours = TestServer::start_in(&root.path().join("ours")).await;
     let mut client = Client::connect(ours.addr).await;
@@ -97,7 +97,7 @@ async fn a_reader_that_stands_still_holds_up_nothing_and_sees_one_moment() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_readers_that_stand_still_hold_up_nothing() {
+async fn many_stalled_readers_block_nothing() {
     let root = tempfile::tempdir().unwrap();
     let ours = TestServer::start_in(&root.path().join("ours")).await;
     let mut client = Client::connect(ours.addr).await;

@@ -29,7 +29,7 @@ impl Library {
         vec![
             ("LD_PRELOAD", text(&self.0)),
             ("FAULT_CALLS", plan.calls.to_owned()),
-            ("FAULT_PATH", plan.place.directory().to_owned()),
+            ("FAULT_PATH", plan.target.directory().to_owned()),
             ("FAULT_DO", plan.deed.clone()),
             ("FAULT_AFTER", plan.after.to_string()),
             ("FAULT_TIMES", plan.times.to_string()),

@@ -5,13 +5,13 @@ use quorate_seams::{Random, SeededRandom};
 
 /// The files that are affected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum FaultTarget {
     Log,
     State,
     Transfer,
 }
 
-impl Place {
+impl FaultTarget {
     /// The part of a path that identifies these files.
     pub(super) fn directory(self) -> &'static str {
         match self {
@@ -46,7 +46,7 @@ pub(super) struct Plan {
     pub(super) role: Role,
     /// The victim as an offset from the leader.
     pub(super) offset: usize,
-    pub(super) place: Place,
+    pub(super) target: FaultTarget,
     /// The kind of system call.
     pub(super) calls: &'static str,
     /// The action, as in `faults.c`.
@@ -78,22 +78,26 @@ fn pick<'a, T>(random: &SeededRandom, from: &'a [T]) -> &'a T {
 impl Plan {
     pub(super) fn draw(random: &SeededRandom, members: usize) -> Self {
         let alone = members == 1;
-        let place = *pick(random, &[Place::Log, Place::Log, Place::State, Place::Transfer]);
+        let target = *pick(
+            random,
+            &[FaultTarget::Log, FaultTarget::Log, FaultTarget::State, FaultTarget::Transfer],
+        );
         // A single member neither sends nor receives snapshots.
-        let place = if alone && place == Place::Transfer { Place::Log } else { place };
-        let role = match place {
+        let target =
+            if alone && target == FaultTarget::Transfer { FaultTarget::Log } else { target };
+        let role = match target {
             _ if alone => Role::Leader,
-            Place::Transfer => *pick(random, &[Role::Receiver, Role::Sender]),
+            FaultTarget::Transfer => *pick(random, &[Role::Receiver, Role::Sender]),
             _ => *pick(random, &[Role::Follower, Role::Leader]),
         };
-        let calls = *pick(random, calls_of(place));
+        let calls = *pick(random, calls_of(target));
         let deed = pick(random, deeds_of(calls)).to_string();
         let deed = if deed == "delay:" {
             format!("delay:{}", pick(random, &[10, 50, 200, 1000]))
         } else {
             deed
         };
-        let usual = usual_calls(place, calls);
+        let usual = usual_calls(target, calls);
         let after = match random.below(3) {
             0 => random.below(usual.min(4)),
             _ => random.below(usual),
@@ -102,12 +106,12 @@ impl Plan {
         let times = if slow { 1 + random.below(10) } else { *pick(random, &[1, 1, 0]) };
         let offset = usize::try_from(random.below(u64::try_from(members).unwrap())).unwrap();
         let mut tuning = tuning(random);
-        if place == Place::Log && !matches!(calls, "write" | "sync") {
+        if target == FaultTarget::Log && !matches!(calls, "write" | "sync") {
             // With the smallest segments, new ones are started most often.
             tuning.segment = 16 << 10;
         }
-        let ends = ends(place, calls, &deed);
-        Self { role, offset, place, calls, deed, after, times, ends, tuning }
+        let ends = ends(target, calls, &deed);
+        Self { role, offset, target, calls, deed, after, times, ends, tuning }
     }
 
     /// Whether the process is killed without a message.
@@ -130,11 +134,13 @@ impl Plan {
     }
 }
 
-fn calls_of(place: Place) -> &'static [&'static str] {
-    match place {
-        Place::Log => &["write", "write", "sync", "sync", "sync", "rename", "create", "allocate"],
-        Place::State => &["write", "sync", "sync", "rename", "create", "read"],
-        Place::Transfer => &["write", "sync", "create", "read"],
+fn calls_of(target: FaultTarget) -> &'static [&'static str] {
+    match target {
+        FaultTarget::Log => {
+            &["write", "write", "sync", "sync", "sync", "rename", "create", "allocate"]
+        }
+        FaultTarget::State => &["write", "sync", "sync", "rename", "create", "read"],
+        FaultTarget::Transfer => &["write", "sync", "create", "read"],
     }
 }
 
@@ -148,26 +154,26 @@ fn deeds_of(calls: &str) -> &'static [&'static str] {
 }
 
 /// The approximate number of these calls within a few seconds.
-fn usual_calls(place: Place, calls: &str) -> u64 {
-    match (place, calls) {
-        (Place::Log, "write" | "sync") => 300,
-        (Place::Log, "rename") => 8,
+fn usual_calls(target: FaultTarget, calls: &str) -> u64 {
+    match (target, calls) {
+        (FaultTarget::Log, "write" | "sync") => 300,
+        (FaultTarget::Log, "rename") => 8,
         // Segments are recycled, so few are created.
-        (Place::Log, _) => 2,
-        (Place::State, "write" | "read") => 200,
-        (Place::State, _) => 30,
-        (Place::Transfer, _) => 8,
+        (FaultTarget::Log, _) => 2,
+        (FaultTarget::State, "write" | "read") => 200,
+        (FaultTarget::State, _) => 30,
+        (FaultTarget::Transfer, _) => 8,
     }
 }
 
 /// A log that has failed once never continues. RocksDB may retry by itself, and the state can be
 /// rebuilt; a failed snapshot is sent again.
-fn ends(place: Place, calls: &str, deed: &str) -> Ends {
-    match (place, calls, deed) {
+fn ends(target: FaultTarget, calls: &str, deed: &str) -> Ends {
+    match (target, calls, deed) {
         (_, _, "kill" | "late") => Ends::Must,
         (_, _, "short") => Ends::Never,
         (_, _, deed) if deed.starts_with("delay") => Ends::Never,
-        (Place::Log, "write" | "sync" | "rename" | "create" | "allocate", _) => Ends::Must,
+        (FaultTarget::Log, "write" | "sync" | "rename" | "create" | "allocate", _) => Ends::Must,
         _ => Ends::May,
     }
 }

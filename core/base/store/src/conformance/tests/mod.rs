@@ -61,7 +61,7 @@ async fn the_wrapper_without_a_fault_passes() {
 }
 
 #[tokio::test]
-async fn every_fault_is_caught_by_the_case_that_is_there_for_it() {
+async fn every_injected_fault_is_caught_by_its_case() {
     let mut missed = Vec::new();
     for (fault, name) in CATALOGUE {
         let suite = Suite::all().only(name);
