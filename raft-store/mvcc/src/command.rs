@@ -161,3 +161,12 @@ pub struct ApplyEntry {
     /// Its content.
     pub kind: EntryKind,
 }
+
+#[cfg(test)]
+impl ApplyEntry {
+    /// The entry of a command in the first term.
+    pub(crate) fn of(index: u64, command: &Command) -> Self {
+        let kind = EntryKind::Command(command.encode().unwrap());
+        Self { index: LogIndex(index), term: Term(1), kind }
+    }
+}

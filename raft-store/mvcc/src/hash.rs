@@ -84,20 +84,16 @@ fn any_live(view: &dyn View, revision: Revision) -> Result<bool, Error> {
 #[cfg(test)]
 mod tests {
     use crate::layout::{CURRENT_HEAD, Change, encode_current, encode_tombstone, rev_key};
-    use crate::{ApplyEntry, Command, EntryKind, MemoryDb, Mvcc, Options};
+    use crate::{ApplyEntry, Command, MemoryDb, Mvcc, Options};
     use quorate_store::{KeyValue, Txn};
-    use quorate_types::{LogIndex, Revision, Term};
+    use quorate_types::Revision;
     use std::sync::Arc;
 
     /// The hash up to the last revision after applying these commands, the first of them at
     /// revision 2.
     fn hashed(commands: &[Command]) -> u32 {
         let mvcc = Mvcc::open(Arc::new(MemoryDb::new()), Options::default()).unwrap();
-        let entries = (1..).zip(commands).map(|(index, command)| ApplyEntry {
-            index: LogIndex(index),
-            term: Term(1),
-            kind: EntryKind::Command(command.encode().unwrap()),
-        });
+        let entries = (1..).zip(commands).map(|(index, command)| ApplyEntry::of(index, command));
         mvcc.apply(entries.collect()).unwrap();
         mvcc.hash_kv(Revision::NONE).unwrap().hash
     }

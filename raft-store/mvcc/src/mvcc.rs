@@ -33,8 +33,8 @@ use quorate_store::{
 use quorate_types::{ClusterId, LeaseId, LogIndex, Revision};
 use stages::Newest;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Most revisions that a watcher takes from the ring at once.
 const PULL_REVISIONS: usize = 256;

@@ -109,11 +109,11 @@ impl Piece<'_> {
 #[cfg(test)]
 mod tests {
     use crate::db::{Family, View, Visit};
-    use crate::{ApplyEntry, Command, EntryKind, Error, MemoryDb, Mvcc, Options};
+    use crate::{ApplyEntry, Command, Error, MemoryDb, Mvcc, Options};
     use bytes::Bytes;
     use quorate_store::{KeyRange, RangeRequest, Txn};
+    use quorate_types::Revision;
     use quorate_types::limits::PAGE_BYTES;
-    use quorate_types::{LogIndex, Revision, Term};
     use std::cell::RefCell;
     use std::sync::Arc;
 
@@ -167,9 +167,8 @@ mod tests {
     }
 
     fn put_bytes(mvcc: &Mvcc, index: u64, key: &str, bytes: usize) {
-        let command = Command::Txn(Txn::put(key.to_owned(), vec![b'v'; bytes])).encode().unwrap();
-        let kind = EntryKind::Command(command);
-        mvcc.apply(vec![ApplyEntry { index: LogIndex(index), term: Term(1), kind }]).unwrap();
+        let command = Command::Txn(Txn::put(key.to_owned(), vec![b'v'; bytes]));
+        mvcc.apply(vec![ApplyEntry::of(index, &command)]).unwrap();
     }
 
     /// Reads a range at a revision, in pages of two keys.

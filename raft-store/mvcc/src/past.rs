@@ -51,19 +51,18 @@ pub(crate) fn read(
 
 #[cfg(test)]
 mod tests {
-    use crate::{ApplyEntry, Command, EntryKind, MemoryDb, Mvcc, Options};
+    use crate::{ApplyEntry, Command, MemoryDb, Mvcc, Options};
     use quorate_store::{KeyRange, RangeRequest, Txn};
-    use quorate_types::{LogIndex, Revision, Term};
+    use quorate_types::Revision;
     use std::sync::Arc;
 
     #[test]
     fn historical_reads_ignore_later_changes() {
         let mvcc = Mvcc::open(Arc::new(MemoryDb::new()), Options::default()).unwrap();
-        let mut index = LogIndex(0);
+        let mut index = 0;
         let mut apply = |txn: Txn| {
-            index = LogIndex(index.0 + 1);
-            let kind = EntryKind::Command(Command::Txn(txn).encode().unwrap());
-            mvcc.apply(vec![ApplyEntry { index, term: Term(1), kind }]).unwrap();
+            index += 1;
+            mvcc.apply(vec![ApplyEntry::of(index, &Command::Txn(txn))]).unwrap();
             mvcc.revision()
         };
         let keys = ["b", "c", "d", "e", "f", "g", "h"];

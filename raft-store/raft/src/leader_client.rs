@@ -181,11 +181,9 @@ impl LeaderClient {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::member::{first_of, follow};
-    use crate::transport::Transport;
+    use crate::tests::member::{UnaryTransport, first_of, follow};
     use crate::wire::{HelloResponse, Reply};
     use async_trait::async_trait;
-    use futures::stream::BoxStream;
     use quorate_mvcc::MemoryDb;
     use quorate_seams::World;
     use std::sync::atomic::{AtomicU64, Ordering};
@@ -198,14 +196,8 @@ mod tests {
     struct Leader(Arc<AtomicU64>);
 
     #[async_trait]
-    impl Transport for Leader {
-        async fn call(
-            &self,
-            to: &Peer,
-            method: Method,
-            _: Bytes,
-            _: Duration,
-        ) -> Result<Bytes, CallError> {
+    impl UnaryTransport for Leader {
+        async fn unary(&self, to: &Peer, method: Method, _: Duration) -> Result<Bytes, CallError> {
             let log = self.0.load(Ordering::Relaxed);
             match method {
                 Method::Hello => {
@@ -220,22 +212,6 @@ mod tests {
                     Err(CallError::Refused { peer: to.to_string(), reason })
                 }
             }
-        }
-
-        async fn append(
-            &self,
-            _: &Peer,
-            _: BoxStream<'static, Bytes>,
-        ) -> Result<BoxStream<'static, Result<Bytes, CallError>>, CallError> {
-            panic!("member 1 never leads")
-        }
-
-        async fn snapshot(
-            &self,
-            _: &Peer,
-            _: BoxStream<'static, Bytes>,
-        ) -> Result<Bytes, CallError> {
-            panic!("member 1 never leads")
         }
     }
 

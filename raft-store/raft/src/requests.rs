@@ -204,10 +204,8 @@ pub(crate) async fn read_index(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::member::first_of;
-    use crate::transport::Transport;
+    use crate::tests::member::{UnaryTransport, first_of};
     use async_trait::async_trait;
-    use futures::stream::BoxStream;
     use quorate_mvcc::MemoryDb;
     use quorate_seams::{Host, SharedClock, World, timeout};
 
@@ -216,33 +214,11 @@ mod tests {
     struct SlowTransport(SharedClock);
 
     #[async_trait]
-    impl Transport for SlowTransport {
-        async fn call(
-            &self,
-            to: &Peer,
-            _: Method,
-            _: Bytes,
-            limit: Duration,
-        ) -> Result<Bytes, CallError> {
+    impl UnaryTransport for SlowTransport {
+        async fn unary(&self, to: &Peer, _: Method, limit: Duration) -> Result<Bytes, CallError> {
             let read = timeout(&*self.0, limit, self.0.sleep(Duration::from_secs(60))).await;
             let late = || CallError::Lost { peer: to.to_string(), reason: "too late".to_owned() };
             read.map(|()| Bytes::from_static(b"hash")).ok_or_else(late)
-        }
-
-        async fn append(
-            &self,
-            _: &Peer,
-            _: BoxStream<'static, Bytes>,
-        ) -> Result<BoxStream<'static, Result<Bytes, CallError>>, CallError> {
-            panic!("there is nobody to append to")
-        }
-
-        async fn snapshot(
-            &self,
-            _: &Peer,
-            _: BoxStream<'static, Bytes>,
-        ) -> Result<Bytes, CallError> {
-            panic!("there is nobody to send to")
         }
     }
 

@@ -1,8 +1,6 @@
 //! The store conformance suite, on a single member and on a follower in a cluster of three.
 
-use crate::cluster::{
-    all_ready, free_addresses, leader_first, options, start, start_ready,
-};
+use crate::cluster::{all_ready, free_addresses, leader_first, options, start, start_ready};
 use crate::suite;
 use async_trait::async_trait;
 use quorate_auth::{AuthChange, Caller};

@@ -1,8 +1,8 @@
 //! Stopping, crashing and restarting members within one process.
 
 use crate::cluster::{
-    cluster, eventually, free_addresses, impatient, leader_first, options, start,
-    start_all, start_ready,
+    cluster, eventually, free_addresses, impatient, leader_first, options, start, start_all,
+    start_ready,
 };
 use futures::future::join_all;
 use quorate_member::Member;

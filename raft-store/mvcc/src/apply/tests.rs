@@ -377,7 +377,7 @@ fn a_state_of_another_cluster_is_refused() {
 }
 
 #[test]
-fn a_crash_loses_what_was_not_flushed_and_replay_restores_it() {
+fn a_crash_loses_unflushed_writes_and_replay_restores_them() {
     let mut bench = Bench::new();
     bench.put("a", "1");
     assert_eq!(bench.mvcc.durable_index(), None);

@@ -3,7 +3,7 @@
 use super::set::SharedDelivery;
 use super::stream::yield_now;
 use crate::db::StateDb;
-use crate::{ApplyEntry, Command, EntryKind, MemoryDb, Mvcc, Options, WatchItem, WatchSet};
+use crate::{ApplyEntry, Command, MemoryDb, Mvcc, Options, WatchItem, WatchSet};
 use futures::{FutureExt, StreamExt};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -12,7 +12,7 @@ use quorate_store::{
     Error as Refusal, Event, EventKind, KeyRange, Op, ProgressBell, Txn, WatchBatch, WatchRequest,
     WatchStream,
 };
-use quorate_types::{LogIndex, Revision, Term};
+use quorate_types::Revision;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -25,11 +25,7 @@ fn open(db: &Arc<MemoryDb>, ring_events: usize) -> Arc<Mvcc> {
 
 fn apply(mvcc: &Mvcc, commands: &[Command]) {
     let next = mvcc.applied().index.map_or(1, |index| index.0 + 1);
-    let entries = (next..).zip(commands).map(|(index, command)| ApplyEntry {
-        index: LogIndex(index),
-        term: Term(1),
-        kind: EntryKind::Command(command.encode().unwrap()),
-    });
+    let entries = (next..).zip(commands).map(|(index, command)| ApplyEntry::of(index, command));
     mvcc.apply(entries.collect()).unwrap();
 }
 
@@ -323,11 +319,7 @@ fn watches_with_the_same_events_are_delivered_together() {
 fn late_events_are_delivered_once_and_never_to_a_newer_watch() {
     let mvcc = open(&Arc::default(), 100);
     let mut before = mvcc.watch(WatchRequest::new(KeyRange::all()));
-    let entry = ApplyEntry {
-        index: LogIndex(1),
-        term: Term(1),
-        kind: EntryKind::Command(put("a", "1").encode().unwrap()),
-    };
+    let entry = ApplyEntry::of(1, &put("a", "1"));
     let (_, announcement) = mvcc.apply_quietly(vec![entry]).unwrap();
     assert_eq!(mvcc.revision(), Revision(2), "readers see it");
     assert!(drain(&mut before).is_empty());
@@ -347,11 +339,7 @@ fn late_events_are_delivered_once_and_never_to_a_newer_watch() {
 fn a_watch_opened_before_the_announcement_reads_the_history() {
     let mvcc = open(&Arc::default(), 100);
     apply(&mvcc, &[put("a", "0")]);
-    let entry = ApplyEntry {
-        index: LogIndex(2),
-        term: Term(1),
-        kind: EntryKind::Command(put("a", "1").encode().unwrap()),
-    };
+    let entry = ApplyEntry::of(2, &put("a", "1"));
     let (_, announcement) = mvcc.apply_quietly(vec![entry]).unwrap();
     let mut past = mvcc.watch(all_from(3));
     let mut now = mvcc.watch(WatchRequest::new(KeyRange::all()));

@@ -23,9 +23,28 @@ use std::time::Duration;
 pub(crate) struct NoPeers;
 
 #[async_trait]
-impl Transport for NoPeers {
-    async fn call(&self, _: &Peer, _: Method, _: Bytes, _: Duration) -> Result<Bytes, CallError> {
+impl UnaryTransport for NoPeers {
+    async fn unary(&self, _: &Peer, _: Method, _: Duration) -> Result<Bytes, CallError> {
         panic!("there is nobody to call")
+    }
+}
+
+/// A transport for a member that must replicate to nobody.
+#[async_trait]
+pub(crate) trait UnaryTransport: std::fmt::Debug + Send + Sync + 'static {
+    async fn unary(&self, to: &Peer, method: Method, limit: Duration) -> Result<Bytes, CallError>;
+}
+
+#[async_trait]
+impl<T: UnaryTransport> Transport for T {
+    async fn call(
+        &self,
+        to: &Peer,
+        method: Method,
+        _: Bytes,
+        limit: Duration,
+    ) -> Result<Bytes, CallError> {
+        self.unary(to, method, limit).await
     }
 
     async fn append(

@@ -2,7 +2,7 @@
 //! etcd.
 
 mod advisories;
-mod client;
+pub(crate) mod client;
 mod cluster;
 mod differential;
 mod etcdctl;

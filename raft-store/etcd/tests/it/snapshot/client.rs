@@ -12,7 +12,6 @@ use tonic::transport::Channel;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
-    pub(crate) auth: pb::auth_client::AuthClient<Channel>,
     pub(crate) kv: pb::kv_client::KvClient<Channel>,
     pub(crate) lease: pb::lease_client::LeaseClient<Channel>,
     pub(crate) maintenance: pb::maintenance_client::MaintenanceClient<Channel>,
@@ -24,7 +23,6 @@ impl Client {
         let endpoint = Channel::from_shared(format!("http://{addr}")).unwrap();
         let channel = endpoint.connect_lazy();
         let client = Self {
-            auth: pb::auth_client::AuthClient::new(channel.clone()),
             kv: pb::kv_client::KvClient::new(channel.clone()),
             lease: pb::lease_client::LeaseClient::new(channel.clone()),
             maintenance: pb::maintenance_client::MaintenanceClient::new(channel),
