@@ -84,20 +84,16 @@ fn any_live(view: &dyn View, revision: Revision) -> Result<bool, Error> {
 #[cfg(test)]
 mod tests {
     use crate::layout::{CURRENT_HEAD, Change, encode_current, encode_tombstone, rev_key};
-    use crate::{ApplyEntry, Command, EntryKind, MemoryDb, Mvcc, Options};
+    use crate::{ApplyEntry, Command, MemoryDb, Mvcc, Options};
     use quorate_store::{KeyValue, Txn};
-    use quorate_types::{LogIndex, Revision, Term};
+    use quorate_types::Revision;
     use std::sync::Arc;
 
     /// The hash up to the last revision after applying these commands, the first of them at
     /// revision 2.
     fn hashed(commands: &[Command]) -> u32 {
         let mvcc = Mvcc::open(Arc::new(MemoryDb::new()), Options::default()).unwrap();
-        let entries = (1..).zip(commands).map(|(index, command)| ApplyEntry {
-            index: LogIndex(index),
-            term: Term(1),
-            kind: EntryKind::Command(command.encode().unwrap()),
-        });
+        let entries = (1..).zip(commands).map(|(index, command)| ApplyEntry::of(index, command));
         mvcc.apply(entries.collect()).unwrap();
         mvcc.hash_kv(Revision::NONE).unwrap().hash
     }
@@ -147,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn below_the_compaction_only_what_is_live_at_the_hashed_revision_counts() {
+    fn below_the_compaction_only_keys_live_at_the_hashed_revision_count() {
         let hash = hashed(&[put("a"), put("b"), put("a"), compact(3)]);
         assert_eq!(hash, checksum(&[stored("b", 3, 3, 1), stored("a", 2, 4, 2)]));
     }
@@ -165,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_live_at_the_compaction_counts_when_nothing_is_live_later() {
+    fn keys_live_at_the_compaction_count_when_none_is_live_later() {
         let hash = hashed(&[put("a"), put("b"), delete("b"), compact(4), delete("a")]);
         let kept = [stored("a", 2, 2, 1), tombstone("a", 5)];
         assert_eq!(hash, checksum(&kept));

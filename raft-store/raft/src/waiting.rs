@@ -11,7 +11,6 @@ use quorate_mvcc::Reply;
 use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
 use std::collections::VecDeque;
-use std::sync::MutexGuard;
 
 /// See the module.
 pub(crate) struct Waiting {
@@ -28,12 +27,12 @@ impl Waiting {
 
     /// The deadline of the first caller that is still waiting; `None` if none is.
     pub(crate) fn deadline(&self) -> Option<Monotonic> {
-        self.lock().front().map(|first| first.deadline)
+        self.proposers.lock().front().map(|first| first.deadline)
     }
 
     /// Answers the first waiting caller with a timeout, if this was its deadline.
     pub(crate) fn expire(&self, deadline: Monotonic) {
-        let late = self.lock().pop_front_if(|first| first.deadline <= deadline);
+        let late = self.proposers.lock().pop_front_if(|first| first.deadline <= deadline);
         if let Some(proposer) = late {
             proposer.answer(Attempt::Unknown("timed out waiting for the outcome".to_owned()));
         }
@@ -41,7 +40,7 @@ impl Waiting {
 
     /// Answers all callers that are still waiting with the outcome of the entry.
     pub(crate) fn answer(&self, attempt: Attempt<Answer>) {
-        let proposers = std::mem::take(&mut *self.lock());
+        let proposers = std::mem::take(&mut *self.proposers.lock());
         // Deadlines pass in order, so the callers that have timed out were the first ones.
         let gone = self.count - proposers.len();
         if self.count == 1 {
@@ -63,10 +62,6 @@ impl Waiting {
             shared => share(proposers, &shared),
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, VecDeque<Proposer>> {
-        self.proposers.lock()
-    }
 }
 
 fn share(proposers: VecDeque<Proposer>, attempt: &Attempt<Answer>) {
@@ -81,7 +76,7 @@ mod tests {
     use tokio::sync::oneshot;
 
     #[test]
-    fn who_still_waits_gets_the_outcome_of_its_own_command_and_who_was_late_none() {
+    fn a_waiting_proposer_gets_its_own_outcome_and_a_timed_out_one_none() {
         let at = |seconds| Monotonic(Duration::from_secs(seconds));
         let (proposers, mut answers): (VecDeque<_>, Vec<_>) = [1, 1, 2, 7, 7]
             .map(|seconds| {

@@ -1,6 +1,6 @@
 //! Runs the conformance suite over the network, on our server and on a stock etcd.
 
-use crate::servers::{Own, Stock, handle};
+use crate::servers::{Quorate, handle, upstream_etcd};
 use crate::suite;
 use async_trait::async_trait;
 use quorate_store::conformance::{ClockControl, Fixture, StoreFactory, Suite};
@@ -10,12 +10,12 @@ use std::sync::Arc;
 /// The server that each case starts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Server {
-    Own,
-    Stock,
+    Quorate,
+    Upstream,
 }
 
 /// Cases that do not hold over the wire, or not on one of the servers.
-const LEFT_OUT: &[(&str, Option<Server>)] = &[
+const EXCLUDED_CASES: &[(&str, Option<Server>)] = &[
     // A range without an end covers only the root, so etcd refuses these transactions: they put a
     // key and delete everything from it on.
     ("txn::a_deletion_without_an_end", None),
@@ -23,7 +23,7 @@ const LEFT_OUT: &[(&str, Option<Server>)] = &[
     // This case needs fractions of a second.
     ("lease::keep_alive_restores_the_whole_time", None),
     // Debian's etcd 3.4 removes a deletion too early.
-    ("compaction::a_watch_from_the_compacted_revision_on", Some(Server::Stock)),
+    ("compaction::a_watch_from_the_compacted_revision_on", Some(Server::Upstream)),
 ];
 
 struct Remote {
@@ -41,13 +41,13 @@ impl Remote {
 impl StoreFactory for Remote {
     async fn fresh(&self) -> Fixture {
         match self.server {
-            Server::Own => {
-                let own = Own::start().await;
+            Server::Quorate => {
+                let own = Quorate::start().await;
                 self.fixture(own.addr).await.keeping(own)
             }
-            Server::Stock => {
-                let stock = Stock::start().await.expect("a stock etcd");
-                self.fixture(stock.addr).await.keeping(stock)
+            Server::Upstream => {
+                let etcd = upstream_etcd().await.expect("a stock etcd");
+                self.fixture(etcd.addr).await.keeping(etcd)
             }
         }
     }
@@ -59,21 +59,22 @@ fn run(server: Server) {
     let seek = Remote { server, campaign: true };
     suite::run(&Suite::all().only("fencing::"), &seek);
     let plain = Remote { server, campaign: false };
-    let cases = LEFT_OUT.iter().fold(Suite::all().without("fencing::"), |cases, (case, only)| {
-        let concerned = only.is_none_or(|only| only == server);
-        if concerned { cases.without(case) } else { cases }
-    });
+    let cases =
+        EXCLUDED_CASES.iter().fold(Suite::all().without("fencing::"), |cases, (case, only)| {
+            let concerned = only.is_none_or(|only| only == server);
+            if concerned { cases.without(case) } else { cases }
+        });
     suite::run(&cases, &plain);
 }
 
 #[test]
-fn our_server_is_a_store_over_the_network() {
-    run(Server::Own);
+fn quorate_etcd_conforms_to_the_store_contract() {
+    run(Server::Quorate);
 }
 
 #[tokio::test]
-async fn a_stock_etcd_is_a_store_over_the_network() {
-    if Stock::start().await.is_some() {
-        run(Server::Stock);
+async fn upstream_etcd_conforms_to_the_store_contract() {
+    if upstream_etcd().await.is_some() {
+        run(Server::Upstream);
     }
 }

@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Unused loopback addresses. While a member of another test is down, its port must not be taken by
 /// a member that its peers would call instead.
@@ -48,6 +48,20 @@ pub(crate) async fn start(options: MemberOptions) -> Member {
     Member::start(options, Seams::system()).await.unwrap()
 }
 
+/// Starts a member, and waits until it is ready.
+pub(crate) async fn start_ready(options: MemberOptions) -> Member {
+    let member = start(options).await;
+    member.wait_ready(TIMEOUT).await.unwrap();
+    member
+}
+
+/// Waits until all members are ready.
+pub(crate) async fn all_ready(members: &[Member]) {
+    for member in members {
+        member.wait_ready(TIMEOUT).await.unwrap();
+    }
+}
+
 /// Starts a member on each of the addresses, with ids from one.
 pub(crate) async fn start_all(root: &Path, addresses: &[SocketAddr]) -> Vec<Member> {
     let mut members = Vec::new();
@@ -60,9 +74,7 @@ pub(crate) async fn start_all(root: &Path, addresses: &[SocketAddr]) -> Vec<Memb
 /// A ready cluster with `count` members.
 pub(crate) async fn cluster(root: PathBuf, count: u64) -> Vec<Member> {
     let members = start_all(&root, &free_addresses(usize::try_from(count).unwrap())).await;
-    for member in &members {
-        member.wait_ready(PATIENCE).await.unwrap();
-    }
+    all_ready(&members).await;
     members
 }
 
@@ -76,9 +88,7 @@ pub(crate) async fn impatient(root: &Path) -> Vec<Member> {
         options.request_timeout = Some(Duration::from_secs(3));
         members.push(start(options).await);
     }
-    for member in &members {
-        member.wait_ready(PATIENCE).await.unwrap();
-    }
+    all_ready(&members).await;
     leader_first(members).await
 }
 
@@ -90,13 +100,13 @@ pub(crate) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool)
             clock.sleep(Duration::from_millis(5)).await;
         }
     };
-    assert!(timeout(&*clock, PATIENCE, wait).await.is_some(), "never: {what}");
+    assert!(timeout(&*clock, TIMEOUT, wait).await.is_some(), "never: {what}");
 }
 
 /// Sorts the leader to the front.
 pub(crate) async fn leader_first(mut members: Vec<Member>) -> Vec<Member> {
     let clock = SystemClock::shared();
-    let give_up = clock.now() + PATIENCE;
+    let give_up = clock.now() + TIMEOUT;
     while members.iter().all(|member| member.status().leading().is_none()) {
         assert!(clock.now() < give_up, "never: one member leads");
         clock.sleep(Duration::from_millis(5)).await;

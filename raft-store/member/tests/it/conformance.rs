@@ -1,6 +1,6 @@
 //! The store conformance suite, on a single member and on a follower in a cluster of three.
 
-use crate::cluster::{PATIENCE, free_addresses, leader_first, options, start};
+use crate::cluster::{all_ready, free_addresses, leader_first, options, start, start_ready};
 use crate::suite;
 use async_trait::async_trait;
 use quorate_auth::{AuthChange, Caller};
@@ -15,8 +15,7 @@ struct OneMember;
 impl StoreFactory for OneMember {
     async fn fresh(&self) -> Fixture {
         let root = tempfile::tempdir().unwrap();
-        let member = start(options(root.path(), 1, &free_addresses(1))).await;
-        member.wait_ready(PATIENCE).await.unwrap();
+        let member = start_ready(options(root.path(), 1, &free_addresses(1))).await;
         Fixture::new(member.store(), ClockControl::Real).keeping(member).keeping(root)
     }
 }
@@ -24,7 +23,7 @@ impl StoreFactory for OneMember {
 struct FollowerOfThree;
 
 /// Each case sends a request only once, so the leader must not change, however busy the machine is.
-const CALM: Timing = Timing {
+const NO_ELECTIONS: Timing = Timing {
     heartbeat: Duration::from_millis(50),
     election_min: Duration::from_millis(1300),
     election_max: Duration::from_millis(2600),
@@ -37,11 +36,9 @@ impl StoreFactory for FollowerOfThree {
         let addresses = free_addresses(3);
         let mut members = Vec::new();
         for id in 1..=3 {
-            members.push(start(options(root.path(), id, &addresses).timing(CALM)).await);
+            members.push(start(options(root.path(), id, &addresses).timing(NO_ELECTIONS)).await);
         }
-        for member in &members {
-            member.wait_ready(PATIENCE).await.unwrap();
-        }
+        all_ready(&members).await;
         let members = leader_first(members).await;
         let follower = members[2].store();
         Fixture::new(follower, ClockControl::Real).keeping(members).keeping(root)
@@ -55,8 +52,7 @@ struct OnBehalfOfRoot;
 impl StoreFactory for OnBehalfOfRoot {
     async fn fresh(&self) -> Fixture {
         let root = tempfile::tempdir().unwrap();
-        let member = start(options(root.path(), 1, &free_addresses(1))).await;
-        member.wait_ready(PATIENCE).await.unwrap();
+        let member = start_ready(options(root.path(), 1, &free_addresses(1))).await;
         for change in [
             AuthChange::add_user("root", "hash"),
             AuthChange::grant_role("root", "root"),

@@ -2,8 +2,7 @@
 //! in whole revisions.
 
 use super::draw::Draw;
-use crate::own::{Own, PATIENCE, channel, soon};
-use crate::stock::Stock;
+use crate::support::{TIMEOUT, TestServer, channel, soon};
 use bytes::Bytes;
 use futures::StreamExt;
 use pb::watch_client::WatchClient;
@@ -11,6 +10,7 @@ use pb::watch_request::RequestUnion;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::proto::mvccpb::Event;
 use quorate_seams::{SystemClock, timeout};
+use quorate_test_support::etcd::Etcd;
 use std::net::SocketAddr;
 use tokio::sync::oneshot;
 use tonic::transport::Channel;
@@ -20,7 +20,7 @@ const WATCHES: u64 = 6;
 
 /// The events that a watch has delivered.
 #[derive(Debug, Default, PartialEq)]
-struct Told {
+struct Delivered {
     canceled: bool,
     reason: String,
     compacted: i64,
@@ -62,11 +62,17 @@ impl Draw {
     }
 }
 
-pub(super) async fn same_events(own: &Own, stock: &Stock, draw: &mut Draw, seed: u64, done: u64) {
+pub(super) async fn same_events(
+    own: &TestServer,
+    etcd: &Etcd,
+    draw: &mut Draw,
+    seed: u64,
+    done: u64,
+) {
     for _ in 0..WATCHES {
         let watch = draw.watch();
         let (ours, theirs) =
-            tokio::join!(told(own.addr, watch.clone()), told(stock.addr, watch.clone()));
+            tokio::join!(told(own.addr, watch.clone()), told(etcd.addr, watch.clone()));
         assert_eq!(ours, theirs, "seed {seed}, {done} operations, {watch:?}");
         draw.learn(ours.created_at + 2);
     }
@@ -75,7 +81,7 @@ pub(super) async fn same_events(own: &Own, stock: &Stock, draw: &mut Draw, seed:
 /// All events from the start of a watch up to the last of two changes that are made for it. Uses a
 /// separate connection, because the client's HTTP/2 library counts data for a cancelled stream
 /// against the whole connection.
-async fn told(addr: SocketAddr, watch: pb::WatchCreateRequest) -> Told {
+async fn told(addr: SocketAddr, watch: pb::WatchCreateRequest) -> Delivered {
     let channel = &channel(addr).await;
     let create =
         pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch.clone())) };
@@ -90,11 +96,11 @@ async fn told(addr: SocketAddr, watch: pb::WatchCreateRequest) -> Told {
     // Read concurrently: a client that leaves too many small frames unread loses its connection.
     let mut marked = std::pin::pin!(mark(channel, &watch));
     let mut last = None;
-    let mut told = Told {
+    let mut told = Delivered {
         canceled: created.canceled,
         reason: created.cancel_reason.clone(),
         created_at: created.header.unwrap().revision,
-        ..Told::default()
+        ..Delivered::default()
     };
     let mut fragments = false;
     let clock = SystemClock::shared();
@@ -106,7 +112,7 @@ async fn told(addr: SocketAddr, watch: pb::WatchCreateRequest) -> Told {
                 last = Some(at);
                 continue;
             }
-            answer = timeout(&*clock, PATIENCE, answers.message()), if !told.canceled => {
+            answer = timeout(&*clock, TIMEOUT, answers.message()), if !told.canceled => {
                 let silent = || panic!("{addr} is silent, {last:?} is to come: {watch:?}, {told:?}");
                 answer.unwrap_or_else(silent).unwrap().unwrap()
             }

@@ -1,0 +1,208 @@
+//! Three server processes, as an operator sees them when the leader is lost, a member is removed,
+//! or a disk is emptied or damaged.
+
+use super::etcd::start;
+use quorate_seams::{Random, SeededRandom, SystemClock};
+use quorate_test_support::etcd::{Etcd, free_url};
+use serde_json::{Value, json};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+struct Cluster {
+    root: tempfile::TempDir,
+    peers: [String; 3],
+}
+
+impl Cluster {
+    fn new() -> Self {
+        Self { root: tempfile::tempdir().unwrap(), peers: [(); 3].map(|()| free_url()) }
+    }
+
+    fn dir(&self, at: usize) -> PathBuf {
+        self.root.path().join(at.to_string())
+    }
+
+    fn start(&self, at: usize) -> Etcd {
+        let dir = self.dir(at);
+        std::fs::create_dir_all(&dir).unwrap();
+        let members = self.peers.iter().enumerate().map(|(at, peer)| format!("m{at}={peer}"));
+        let (name, log) = (format!("m{at}"), dir.join("log").display().to_string());
+        let cluster = members.collect::<Vec<_>>().join(",");
+        let flags = [
+            ["--name", &name],
+            ["--initial-cluster", &cluster],
+            ["--log-outputs", &log],
+            ["--heartbeat-interval", "50"],
+            ["--election-timeout", "500"],
+        ];
+        start(&dir, &self.peers[at], flags.as_flattened())
+    }
+
+    async fn start_all(&self) -> [Etcd; 3] {
+        let servers = [0, 1, 2].map(|at| self.start(at));
+        for server in &servers {
+            until("the server is healthy", || is_healthy(server).then_some(())).await;
+        }
+        servers
+    }
+
+    fn log(&self, at: usize) -> String {
+        std::fs::read_to_string(self.dir(at).join("log")).unwrap()
+    }
+
+    /// Waits until a server's log contains a text after this many bytes.
+    async fn tells(&self, at: usize, from: usize, text: &str) {
+        until(text, || self.log(at)[from..].contains(text).then_some(())).await;
+    }
+}
+
+/// Repeats a check until it returns something.
+async fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+    let clock = SystemClock::shared();
+    let end = clock.now() + TIMEOUT;
+    loop {
+        if let Some(found) = look() {
+            return found;
+        }
+        assert!(clock.now() < end, "not in time: {what}");
+        clock.sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// The response of a server to a JSON request; `None` while it does not respond.
+fn ask(server: &Etcd, path: &str, body: &Value) -> Option<Value> {
+    server.post(path, body).ok().map(|(_, body)| body).filter(|body| !body.is_null())
+}
+
+fn is_healthy(server: &Etcd) -> bool {
+    let read = json!({ "key": "aGVhbHRo" });
+    ask(server, "/v3/kv/range", &read).is_some_and(|answer| answer.get("header").is_some())
+}
+
+/// The ids of a server and of its leader.
+fn status(server: &Etcd) -> Option<(String, String)> {
+    let status = ask(server, "/v3/maintenance/status", &json!({}))?;
+    let text = |value: &Value| value.as_str().map(str::to_owned);
+    Some((text(&status["header"]["member_id"])?, text(&status["leader"])?))
+}
+
+/// The index of the server that leads.
+async fn leader(servers: &[Etcd]) -> usize {
+    let leads = |server: &Etcd| status(server).is_some_and(|(own, leader)| own == leader);
+    until("one of them leads", || servers.iter().position(leads)).await
+}
+
+#[tokio::test]
+async fn a_lost_leader_is_in_the_logs_and_a_removed_member_ends() {
+    let three = Cluster::new();
+    let mut servers = three.start_all().await;
+    let leader = leader(&servers).await;
+    let [stays, goes] = [1, 2].map(|after| (leader + after) % 3);
+    let before = three.log(stays).len();
+    servers[leader].kill();
+    three.tells(stays, before, "leader").await;
+    servers[leader] = three.start(leader);
+
+    let (id, _) = until("the member says who it is", || status(&servers[goes])).await;
+    until("it is removed", || {
+        let answer = ask(&servers[stays], "/v3/cluster/member/remove", &json!({ "ID": id }))?;
+        let gone = answer["message"].as_str().is_some_and(|text| text.contains("not found"));
+        (gone || answer.get("members").is_some()).then_some(())
+    })
+    .await;
+    three.tells(stays, before, "removed member").await;
+    let ended = until("its process ends", || servers[goes].ended()).await;
+    assert!(ended.success(), "another start would not help: {ended}");
+    assert!(three.log(goes).contains("permanently removed from the cluster"));
+}
+
+#[tokio::test]
+async fn alarms_and_unreachable_members_are_logged() {
+    let three = Cluster::new();
+    let mut servers = three.start_all().await;
+    let leader = leader(&servers).await;
+    let [first, second] = [1, 2].map(|after| (leader + after) % 3);
+    let before = three.log(leader).len();
+    for (action, told) in [("ACTIVATE", "alarm NOSPACE raised"), ("DEACTIVATE", "disarmed")] {
+        let alarm = json!({ "action": action, "memberID": "7", "alarm": "NOSPACE" });
+        until(action, || ask(&servers[leader], "/v3/maintenance/alarm", &alarm)).await;
+        three.tells(leader, before, told).await;
+    }
+    servers[first].kill();
+    three.tells(leader, before, "became inactive").await;
+    servers[second].kill();
+    three.tells(leader, before, "lost the quorum").await;
+    servers[second] = three.start(second);
+    // The member that returns may also win an election before it hears from the leader.
+    let (leader, follower) = until("the quorum is back, or another member leads", || {
+        let told = three.log(leader).split_off(before);
+        if told.contains("became active") && told.contains("the quorum is back") {
+            return Some((leader, second));
+        }
+        let (own, leads) = status(&servers[second])?;
+        (own == leads).then_some((second, leader))
+    })
+    .await;
+    until("the follower is healthy", || is_healthy(&servers[follower]).then_some(())).await;
+    let before = three.log(follower).len();
+    servers[leader].kill();
+    three.tells(follower, before, "lost leader").await;
+}
+
+/// Flips a bit in each large table file below a directory.
+fn flip(dir: &Path) {
+    for entry in std::fs::read_dir(dir).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            flip(&path);
+        } else if path.extension().is_some_and(|extension| extension == "sst")
+            && let Some(byte) = std::fs::read(&path).unwrap().get(100_000)
+        {
+            let file = std::fs::File::options().write(true).open(path).unwrap();
+            file.write_all_at(&[byte ^ 1], 100_000).unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_corrupt_member_exits_is_reported_by_name_and_restarts() {
+    let three = Cluster::new();
+    let [_first, _second, mut third] = three.start_all().await;
+    let random = SeededRandom::new(1);
+    let value: String = (0..25_000).map(|_| format!("{:016x}", random.next_u64())).collect();
+    let key = json!({ "key": "a2V5" });
+    for (path, body) in [
+        ("/v3/kv/put", json!({ "key": "a2V5", "value": value })),
+        ("/v3/maintenance/defragment", json!({})),
+    ] {
+        until(path, || ask(&third, path, &body).filter(|it| it.get("message").is_none())).await;
+    }
+    flip(&three.dir(2));
+    ask(&third, "/v3/kv/range", &key);
+    assert!(!until("its process ends", || third.ended()).await.success());
+    let log = three.log(2);
+    assert!(log.contains("(m2) no longer takes part") && log.contains(".sst"), "{log}");
+
+    let others = || three.log(0) + &three.log(1);
+    until("it is missed", || others().contains("(m2) have failed for").then_some(())).await;
+    assert!(!others().contains("openraft"), "{}", others());
+
+    let third = three.start(2);
+    let found = until("it serves", || ask(&third, "/v3/kv/range", &key)?.get("kvs").cloned()).await;
+    assert!(found[0]["value"] == value);
+}
+
+#[tokio::test]
+async fn a_member_that_lost_its_data_exits_and_names_the_remedy() {
+    let three = Cluster::new();
+    let [_first, _second, third] = three.start_all().await;
+    drop(third);
+    std::fs::remove_dir_all(three.dir(2)).unwrap();
+    let mut emptied = three.start(2);
+    let ended = until("its process ends", || emptied.ended()).await;
+    assert!(!ended.success());
+    assert!(three.log(2).contains("remove the member and add a new one"), "{}", three.log(2));
+}

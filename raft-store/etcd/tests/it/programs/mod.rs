@@ -1,0 +1,5 @@
+//! The programs as an operator runs them.
+
+mod cluster;
+mod etcd;
+mod etcdutl;
