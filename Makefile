@@ -107,7 +107,7 @@ mutants mutants-cluster:
 	@$(CARGO_TARGET_DIR)/mutants/sim/$(SIMULATION) --mutants $(LIMIT) $(MUTANTS)
 
 differential: prepare-tests
-	OPS=$(or $(OPS),200000) SEED=$(or $(SEED),1) $(CARGO) test --package quorate-etcd-tests --test it -- --nocapture differential
+	OPS=$(or $(OPS),200000) SEED=$(or $(SEED),1) $(CARGO) test --package quorate-etcd --package quorate-workspace --test it -- --nocapture differential::responses_match
 
 # Serially: each kill and each fault has the machine to itself.
 torture: prepare-tests
