@@ -30,78 +30,41 @@ pub mod access;
 mod admission;
 mod api;
 pub mod audit;
-mod backlog;
-mod body;
-mod body_error;
 mod browser;
-mod call;
-mod components;
-mod connection_table;
-mod conversion;
-mod cpu_pool;
-mod cpu_share;
+mod clients;
 #[cfg(feature = "dashboard")]
 mod dashboard;
 #[cfg(not(feature = "dashboard"))]
 #[path = "dashboard/absent.rs"]
 mod dashboard;
-mod decoded_body;
-mod discovery;
-mod dry_run;
-mod failure;
-mod fair_semaphore;
+mod endpoints;
+mod flow_control;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzz;
-mod gzip;
-mod health;
-#[cfg(feature = "kube")]
-mod in_process;
-mod kubeconfig;
-mod large_body;
-mod leader;
-mod logs;
-mod media;
 mod metrics;
-mod node_proxy;
-mod offload;
 mod openapi;
 mod outbound;
-mod paths;
 pub mod pki;
 mod protobuf;
-mod query;
-mod range_version;
-mod range_watcher;
-mod rate_limit;
-mod reply;
-mod route;
-mod select;
+mod request;
+mod response;
 mod served;
-mod served_version;
 mod server;
-mod service;
+mod storage;
 mod streams;
-mod table;
-#[cfg(target_os = "linux")]
-mod time_slice;
-mod tls;
-mod usage;
 mod verbs;
-mod wakeups;
-mod watch_cache;
-mod workers;
 
 pub use admission::Webhooks;
 pub use api::Api;
-pub use body_error::abort_on_error;
-pub use kubeconfig::{Kubeconfig, KubeconfigUser};
-pub use logs::{LogQuery, PodLogs};
+pub use clients::kubeconfig::{Kubeconfig, KubeconfigUser};
+pub use endpoints::logs::{LogQuery, PodLogs};
+pub use endpoints::paths::{PathReply, PathRequest, Paths};
 pub use outbound::PodReach;
-pub use paths::{PathReply, PathRequest, Paths};
-pub use reply::ResponseBody;
+pub use response::body_error::abort_on_error;
+pub use response::reply::ResponseBody;
+pub use server::tls::{ServerTls, TlsError};
 pub use server::{Server, ServerOptions};
 pub use streams::{
     Duplex, PodCommand, PodConnection, PodInput, PodOutput, PodResize, PodSession, PodStreamError,
     PodStreams, TerminalSize,
 };
-pub use tls::{ServerTls, TlsError};

@@ -1,8 +1,8 @@
 //! User impersonation by request headers.
 
 use super::{Action, Caller, User};
-use crate::failure::Failure;
-use crate::query::decode;
+use crate::request::query::decode;
+use crate::response::failure::Failure;
 use hyper::HeaderMap;
 
 const USER: &str = "impersonate-user";

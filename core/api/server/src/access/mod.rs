@@ -75,7 +75,7 @@ pub(crate) use notes::Notes;
 pub(crate) use request::{action, attempted};
 pub(crate) use write::may_write;
 
-use crate::failure::Failure;
+use crate::response::failure::Failure;
 use authenticate::AlwaysAdmin;
 use authorize::{AlwaysAllow, Masters};
 use hosts::Hosts;

@@ -1,10 +1,10 @@
 //! Determines the action of a request from its route.
 
 use super::{Action, ResourceAction, Target};
-use crate::call::Call;
-use crate::query::{Query, decode};
-use crate::route::{self, Route};
-use crate::select;
+use crate::request::call::Call;
+use crate::request::query::{Query, decode};
+use crate::request::route::{self, Route};
+use crate::request::select;
 use hyper::{Method, Uri};
 
 /// The action of a request. It is derived from the route that then handles the request, so the two cannot
@@ -125,7 +125,7 @@ mod tests {
     use super::*;
     use crate::access::tests::objects;
     use crate::access::{Access, Caller, User};
-    use crate::route::route;
+    use crate::request::route::route;
     use hyper::Request;
     use std::sync::Arc;
 

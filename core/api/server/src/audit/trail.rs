@@ -3,10 +3,10 @@
 use super::Audit;
 use super::policy::{Decision, Level, Stage};
 use crate::access::{self, Action, Caller, Notes, ResourceAction, Target, User};
-use crate::body;
-use crate::call::Call;
-use crate::gzip::Streamed;
-use crate::reply::Reply;
+use crate::request::body;
+use crate::request::call::Call;
+use crate::response::gzip::Streamed;
+use crate::response::reply::Reply;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Collected, Full};
 use hyper::header::{HeaderName, HeaderValue, USER_AGENT};

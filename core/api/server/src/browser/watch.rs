@@ -5,12 +5,12 @@
 
 use super::refused;
 use crate::Api;
-use crate::backlog::Client;
-use crate::connection_table::ConnectionPermit;
-use crate::failure::Failure;
+use crate::flow_control::backlog::Client;
+use crate::flow_control::connection_table::ConnectionPermit;
 use crate::metrics::LongRunning;
-use crate::query::Query;
-use crate::reply::{Reply, ResponseBody};
+use crate::request::query::Query;
+use crate::response::failure::Failure;
+use crate::response::reply::{Reply, ResponseBody};
 use crate::streams::{handshake, listed};
 use bytes::Bytes;
 use futures::{FutureExt, SinkExt, StreamExt};

@@ -1,6 +1,6 @@
 //! Replaces the dashboard if its feature is disabled.
 
-use crate::reply::Reply;
+use crate::response::reply::Reply;
 use hyper::Request;
 
 /// `None`: the API answers all requests.

@@ -8,7 +8,7 @@
 
 mod files;
 
-use crate::reply::{self, Reply};
+use crate::response::reply::{self, Reply};
 use bytes::Bytes;
 use files::{FILES, File};
 use hyper::header::{

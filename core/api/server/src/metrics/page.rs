@@ -1,12 +1,12 @@
 //! The response to `/metrics`.
 
 use super::{Counts, Labels, Metrics, MoreMetrics};
-use crate::backlog::Backlog;
-use crate::cpu_pool::CpuPool;
-use crate::failure::Failure;
-use crate::fair_semaphore::FairSemaphore;
-use crate::large_body::LARGE_BYTES;
-use crate::reply::{self, Reply};
+use crate::flow_control::backlog::Backlog;
+use crate::flow_control::cpu_pool::CpuPool;
+use crate::flow_control::fair_semaphore::FairSemaphore;
+use crate::flow_control::large_body::LARGE_BYTES;
+use crate::response::failure::Failure;
+use crate::response::reply::{self, Reply};
 use crate::served::Served;
 use quorate_metrics::{FORMAT, Page, Process, Type};
 use quorate_resources::Error;

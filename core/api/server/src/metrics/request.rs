@@ -1,7 +1,7 @@
 //! The labels of a request.
 
 use crate::access::{Action, Target};
-use crate::call::Call;
+use crate::request::call::Call;
 
 /// The labels of request metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

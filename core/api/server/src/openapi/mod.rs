@@ -5,7 +5,7 @@ mod gnostic;
 mod paths;
 mod v2;
 
-use crate::served_version::{self, ServedVersion};
+use crate::served::served_version::{self, ServedVersion};
 use bytes::Bytes;
 use quorate_resources::schema::{REFERENCE, Schemas};
 use quorate_resources::{KindInfo, Registry};

@@ -5,10 +5,10 @@
 
 use super::service;
 use crate::PodConnection;
-use crate::body_error::BodyError;
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::reply::Reply;
+use crate::request::call::Call;
+use crate::response::body_error::BodyError;
+use crate::response::failure::Failure;
+use crate::response::reply::Reply;
 use crate::served::Served;
 use bytes::Bytes;
 use futures::stream::{StreamExt, unfold};

@@ -1,8 +1,8 @@
 //! Admission of connections to pods, which are described with Kubernetes' option objects.
 
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::route::Target;
+use crate::request::call::Call;
+use crate::request::route::Target;
+use crate::response::failure::Failure;
 use crate::served::Served;
 use quorate_resources::{ObjectKey, PartRequest};
 use serde_json::{Value, json};

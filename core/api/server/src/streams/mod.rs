@@ -30,11 +30,11 @@ pub use source::{
     PodStreams, TerminalSize,
 };
 
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::logs::container;
-use crate::reply::Reply;
-use crate::route::Target;
+use crate::endpoints::logs::container;
+use crate::request::call::Call;
+use crate::request::route::Target;
+use crate::response::failure::Failure;
+use crate::response::reply::Reply;
 use crate::served::Served;
 use command::{Command, CommandOptions};
 use futures::FutureExt;

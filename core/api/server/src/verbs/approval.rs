@@ -4,10 +4,10 @@
 //! approves the request. All other signers run elsewhere, and write the certificate into the status.
 
 use crate::access::{Action, User};
-use crate::call::Call;
-use crate::failure::Failure;
 use crate::pki::CertificateRequest;
-use crate::route::Target;
+use crate::request::call::Call;
+use crate::request::route::Target;
+use crate::response::failure::Failure;
 use crate::served::Served;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -3,12 +3,12 @@
 use super::incoming::Incoming;
 use super::{approval, ephemeral, incoming, namespace, render};
 use crate::access::may_write;
-use crate::call::Call;
-use crate::conversion;
-use crate::failure::Failure;
-use crate::reply::{self, Reply};
-use crate::route::Target;
+use crate::request::call::Call;
+use crate::request::route::Target;
+use crate::response::failure::Failure;
+use crate::response::reply::{self, Reply};
 use crate::served::Served;
+use crate::served::conversion;
 use quorate_resources::ownership::{ManagedFields, Manager, write};
 use quorate_resources::{Change, Error, KindInfo, Object, ObjectKey, timestamp};
 use serde_json::{Value, json};

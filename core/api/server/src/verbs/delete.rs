@@ -1,12 +1,12 @@
 //! Deleting objects.
 
 use super::{list, namespace, render};
-use crate::body;
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::reply::{self, Reply};
-use crate::route::Target;
-use crate::select::Selection;
+use crate::request::body;
+use crate::request::call::Call;
+use crate::request::route::Target;
+use crate::request::select::Selection;
+use crate::response::failure::Failure;
+use crate::response::reply::{self, Reply};
 use crate::served::Served;
 use quorate_resources::custom::{definition_kind, served_kind};
 use quorate_resources::{

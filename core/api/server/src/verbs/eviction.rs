@@ -6,10 +6,10 @@
 //! controllers remove the condition.
 
 use super::delete;
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::reply::{self, Reply};
-use crate::route::Target;
+use crate::request::call::Call;
+use crate::request::route::Target;
+use crate::response::failure::Failure;
+use crate::response::reply::{self, Reply};
 use crate::served::Served;
 use quorate_kinds::{LabelSelector, PodDisruptionBudget, label_selector};
 use quorate_resources::{

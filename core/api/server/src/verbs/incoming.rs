@@ -1,8 +1,8 @@
 //! Reads objects from clients.
 
-use crate::call::{Call, Validation};
-use crate::failure::Failure;
-use crate::route::Target;
+use crate::request::call::{Call, Validation};
+use crate::request::route::Target;
+use crate::response::failure::Failure;
 use crate::served::Served;
 use quorate_resources::schema::{fill_texts, prune};
 use quorate_resources::{Error, KindInfo, Object, confusable};

@@ -23,10 +23,10 @@ mod watch;
 
 pub(crate) use review::{REVIEWS, Review, review};
 
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::reply::{self, Reply};
-use crate::route::Target;
+use crate::request::call::Call;
+use crate::request::route::Target;
+use crate::response::failure::Failure;
+use crate::response::reply::{self, Reply};
 use crate::served::Served;
 use hyper::Method;
 use quorate_resources::ObjectKey;

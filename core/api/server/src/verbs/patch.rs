@@ -1,11 +1,11 @@
 //! Patches objects, with the four patch types of Kubernetes.
 
 use super::{apply, change, render};
-use crate::body;
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::reply::{self, Reply};
-use crate::route::Target;
+use crate::request::body;
+use crate::request::call::Call;
+use crate::request::route::Target;
+use crate::response::failure::Failure;
+use crate::response::reply::{self, Reply};
 use crate::served::Served;
 use quorate_resources::ObjectKey;
 use quorate_resources::patch::{json_patch, merge_patch, strategic_patch};

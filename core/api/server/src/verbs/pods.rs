@@ -1,10 +1,10 @@
 //! Binds pods to nodes.
 
 use super::change;
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::reply::{self, Reply};
-use crate::route::Target;
+use crate::request::call::Call;
+use crate::request::route::Target;
+use crate::response::failure::Failure;
+use crate::response::reply::{self, Reply};
 use crate::served::Served;
 use quorate_resources::ObjectKey;
 use serde_json::{Value, json};

@@ -1,13 +1,13 @@
 //! Presents objects as the client has requested.
 
 use super::list::position;
-use crate::call::Call;
-use crate::conversion;
-use crate::failure::Failure;
-use crate::media::Form;
-use crate::reply::{self, Reply};
+use crate::request::call::Call;
+use crate::request::media::Form;
+use crate::response::failure::Failure;
+use crate::response::reply::{self, Reply};
+use crate::response::table::{self, Include, Style};
 use crate::served::Served;
-use crate::table::{self, Include, Style};
+use crate::served::conversion;
 use quorate_resources::{KindInfo, Object, Revision};
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -2,10 +2,10 @@
 
 use super::change;
 use super::patch::Patch;
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::reply::{self, Reply};
-use crate::route::Target;
+use crate::request::call::Call;
+use crate::request::route::Target;
+use crate::response::failure::Failure;
+use crate::response::reply::{self, Reply};
 use crate::served::Served;
 use hyper::Method;
 use quorate_resources::{Object, ObjectKey, ScalePaths};

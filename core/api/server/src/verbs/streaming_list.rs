@@ -5,15 +5,15 @@
 
 use super::chunks::{ChunkReader, cost, length, selected};
 use super::render;
-use crate::backlog::Reservation;
-use crate::call::Call;
-use crate::conversion;
-use crate::failure::Failure;
-use crate::gzip::to_pack;
-use crate::reply::{self, Reply};
-use crate::route::Target;
-use crate::select::Selection;
+use crate::flow_control::backlog::Reservation;
+use crate::request::call::Call;
+use crate::request::route::Target;
+use crate::request::select::Selection;
+use crate::response::failure::Failure;
+use crate::response::gzip::to_pack;
+use crate::response::reply::{self, Reply};
 use crate::served::Served;
+use crate::served::conversion;
 use bytes::Bytes;
 use futures::stream::{self, StreamExt};
 use quorate_resources::{KindInfo, PageRequest, decode_stored, write_stored};

@@ -8,16 +8,16 @@
 
 use super::chunks::{CHUNK_BYTES, ChunkReader, length, selected};
 use super::{list, render};
-use crate::call::Call;
-use crate::conversion;
-use crate::failure::Failure;
-use crate::leader::RequiresLeader;
-use crate::media::Form;
-use crate::reply::{self, Reply};
-use crate::route::Target;
-use crate::select::Selection;
+use crate::request::call::Call;
+use crate::request::media::Form;
+use crate::request::route::Target;
+use crate::request::select::Selection;
+use crate::response::failure::Failure;
+use crate::response::reply::{self, Reply};
 use crate::served::Served;
-use crate::watch_cache::{EventType, write_line};
+use crate::served::conversion;
+use crate::server::leader::RequiresLeader;
+use crate::storage::watch_cache::{EventType, write_line};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};

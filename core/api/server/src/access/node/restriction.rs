@@ -2,9 +2,9 @@
 
 use super::{MIRROR, NodeAuthorizer, NodeUser};
 use crate::access::Caller;
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::route::Target;
+use crate::request::call::Call;
+use crate::request::route::Target;
+use crate::response::failure::Failure;
 use quorate_resources::pod::references;
 use quorate_resources::{Error, Object, ObjectKey, OwnerReference};
 use serde_json::Value;

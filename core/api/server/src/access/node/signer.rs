@@ -7,10 +7,10 @@
 use super::joined::NodeName;
 use super::{BOOTSTRAPPERS, JoinTokens, NODE, NODES, NodeUser};
 use crate::access::User;
-use crate::call::Call;
-use crate::failure::Failure;
 use crate::pki::Authority;
-use crate::reply::{self, Reply};
+use crate::request::call::Call;
+use crate::response::failure::Failure;
+use crate::response::reply::{self, Reply};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::Method;

@@ -3,10 +3,10 @@
 mod access;
 mod identity;
 
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::reply::{self, Reply};
-use crate::route::ReviewTarget;
+use crate::request::call::Call;
+use crate::request::route::ReviewTarget;
+use crate::response::failure::Failure;
+use crate::response::reply::{self, Reply};
 use hyper::Method;
 use quorate_resources::{Error, FieldError, GroupKind, ObjectKey};
 use serde_json::{Value, json};

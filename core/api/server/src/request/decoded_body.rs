@@ -1,0 +1,55 @@
+//! Decodes large bodies on the threads for long work before their requests are handled. The threads that answer
+//! requests stay free for others.
+
+use crate::flow_control::large_body::LARGE_BYTES;
+use crate::request::body;
+use crate::request::call::Call;
+use crate::response::failure::Failure;
+use bytes::Bytes;
+use hyper::Method;
+use quorate_seams::sync::Mutex;
+use serde_json::Value;
+use std::sync::Arc;
+
+/// The decoded body of a request, if it was large and has not been taken yet. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DecodedBody(Option<Arc<Mutex<Option<Decoded>>>>);
+
+type Decoded = Result<Value, Failure>;
+
+impl DecodedBody {
+    /// Decodes the body of a request if it is large. If it is an object, the original bytes are dropped: nobody needs
+    /// them any more, and they take as much memory again.
+    pub(crate) async fn of(call: &mut Call, is_object: bool) -> Self {
+        if call.body.len() < LARGE_BYTES {
+            return Self::default();
+        }
+        let (method, media_type) = (call.method.clone(), call.media_type.clone());
+        let bytes = call.body.clone();
+        let content = call.cpu_pool.run(move || decode(&method, &media_type, &bytes)).await;
+        if is_object && matches!(content, Some(Ok(_))) {
+            call.body = Bytes::new();
+        }
+        Self(Some(Arc::new(Mutex::new(content))))
+    }
+
+    /// A copy of the decoded body, for code that inspects it before the request is handled.
+    pub(crate) fn copy(&self) -> Option<Value> {
+        let content = self.0.as_ref()?.lock();
+        content.as_ref()?.as_ref().ok().cloned()
+    }
+
+    /// Takes the decoded body; `None` if it was taken before.
+    pub(crate) fn take(&self) -> Option<Decoded> {
+        self.0.as_ref()?.lock().take()
+    }
+}
+
+/// Decodes a body as the handler of such a request does.
+fn decode(method: &Method, media_type: &str, bytes: &[u8]) -> Decoded {
+    match (method, media_type) {
+        (&Method::PATCH, "application/apply-patch+yaml") => body::yaml(bytes),
+        (&Method::PATCH, _) => body::json(bytes),
+        _ => body::object(media_type, bytes),
+    }
+}

@@ -1,0 +1,116 @@
+//! Presents objects as tables, or with their metadata only.
+
+use crate::request::query::Query;
+use crate::response::failure::Failure;
+use quorate_resources::custom::PathColumn;
+use quorate_resources::{Column, KindInfo, Object};
+use serde_json::{Value, json};
+
+/// The default columns.
+const PLAIN: &[Column] = &[
+    Column { format: "name", ..Column::new("Name", |object, _| json!(object.metadata.name)) },
+    Column {
+        kind: "date",
+        ..Column::new("Created At", |object, _| json!(object.metadata.creation_timestamp))
+    },
+];
+
+/// What each row contains besides its cells.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Include {
+    Nothing,
+    Metadata,
+    Object,
+}
+
+impl Include {
+    pub(crate) fn parse(query: &Query) -> Result<Self, Failure> {
+        match query.text("includeObject") {
+            None | Some("Metadata") => Ok(Self::Metadata),
+            Some("None") => Ok(Self::Nothing),
+            Some("Object") => Ok(Self::Object),
+            Some(text) => {
+                Err(Failure::parameter("includeObject", text, "must be None, Metadata or Object"))
+            }
+        }
+    }
+}
+
+/// How a table is presented.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Style {
+    pub(crate) version: &'static str,
+    pub(crate) include: Include,
+    /// The current time in seconds since the Unix epoch, to calculate ages.
+    pub(crate) now: i64,
+}
+
+/// A table of objects.
+pub(crate) fn table(
+    info: &KindInfo,
+    objects: &[Object],
+    metadata: &Value,
+    headings: bool,
+    style: Style,
+) -> Value {
+    let definitions = if headings { definitions(info) } else { Vec::new() };
+    let rows: Vec<Value> = objects.iter().map(|object| row(info, object, style)).collect();
+    json!({
+        "kind": "Table", "apiVersion": format!("meta.k8s.io/{}", style.version),
+        "metadata": metadata, "columnDefinitions": definitions, "rows": rows,
+    })
+}
+
+/// The columns of a kind without columns in its schema.
+fn columns(info: &KindInfo) -> &'static [Column] {
+    if info.columns.is_empty() { PLAIN } else { info.columns }
+}
+
+/// The columns of a CustomResourceDefinition.
+fn own(info: &KindInfo) -> Option<&[PathColumn]> {
+    let columns = &info.custom.as_ref()?.columns;
+    (!columns.is_empty()).then_some(columns)
+}
+
+/// The columns of a kind as tables describe them.
+pub(crate) fn definitions(info: &KindInfo) -> Vec<Value> {
+    if let Some(columns) = own(info) {
+        let of = |column: &PathColumn| {
+            json!({
+                "name": column.name, "type": column.kind, "format": column.format,
+                "description": column.description, "priority": column.priority,
+            })
+        };
+        return columns.iter().map(of).collect();
+    }
+    let of = |column: &Column| {
+        json!({
+            "name": column.name, "type": column.kind, "format": column.format,
+            "description": column.description, "priority": column.priority,
+        })
+    };
+    columns(info).iter().map(of).collect()
+}
+
+/// The row of an object.
+pub(crate) fn row(info: &KindInfo, object: &Object, style: Style) -> Value {
+    let cells: Vec<Value> = match own(info) {
+        Some(columns) => columns.iter().map(|it| it.cell(object, style.now)).collect(),
+        None => columns(info).iter().map(|it| (it.cell)(object, style.now)).collect(),
+    };
+    let mut row = json!({ "cells": cells });
+    match style.include {
+        Include::Nothing => {}
+        Include::Metadata => row["object"] = partial(object, style.version),
+        Include::Object => row["object"] = json!(object),
+    }
+    row
+}
+
+/// An object without its body.
+pub(crate) fn partial(object: &Object, version: &str) -> Value {
+    json!({
+        "kind": "PartialObjectMetadata", "apiVersion": format!("meta.k8s.io/{version}"),
+        "metadata": object.metadata,
+    })
+}

@@ -1,0 +1,110 @@
+//! The kinds that are served: built-in ones and those of CustomResourceDefinitions.
+//!
+//! When a definition has changed since the last request, registry, schemas and documents are generated again.
+//! Requests in progress keep the former ones.
+
+pub(crate) mod conversion;
+pub(crate) mod served_version;
+
+use crate::openapi::Documents;
+use crate::storage::dry_run::DryRun;
+use crate::storage::range_version::{RangeVersion, RangeVersionCache};
+use crate::storage::watch_cache::WatchCache;
+use quorate_resources::custom::{definition_kind, extended};
+use quorate_resources::schema::Schemas;
+use quorate_resources::{Error, Objects, PageRequest, Registry};
+use std::sync::{Arc, OnceLock};
+
+/// Kinds, schemas and documents at one moment. Cloning is cheap.
+#[derive(Clone, Debug)]
+pub(crate) struct Served(Arc<Parts>);
+
+#[derive(Debug)]
+struct Parts {
+    objects: Objects,
+    dry: Objects,
+    version: RangeVersion,
+    /// Detects changes of the definitions; `None` if the registry has no kind for them.
+    version_cache: Option<Arc<RangeVersionCache>>,
+    schemas: OnceLock<Schemas>,
+    documents: OnceLock<Documents>,
+    watch_cache: WatchCache,
+}
+
+impl Served {
+    /// The built-in kinds, before any definition is read.
+    pub(crate) fn new(base: &Objects) -> Self {
+        let definitions = base.key_range(&definition_kind(), None).ok();
+        let version_cache = definitions.map(|range| Arc::new(RangeVersionCache::new(range)));
+        Self::with(base, Arc::clone(base.registry()), RangeVersion::default(), version_cache)
+    }
+
+    fn with(
+        base: &Objects,
+        registry: Arc<Registry>,
+        version: RangeVersion,
+        version_cache: Option<Arc<RangeVersionCache>>,
+    ) -> Self {
+        let objects = base.with_registry(registry);
+        let dry = objects.over(Arc::new(DryRun(objects.store().clone())));
+        let (schemas, documents) = (OnceLock::new(), OnceLock::new());
+        let watch_cache = WatchCache::default();
+        Self(Arc::new(Parts {
+            objects,
+            dry,
+            version,
+            version_cache,
+            schemas,
+            documents,
+            watch_cache,
+        }))
+    }
+
+    /// The kinds to serve from now on; `None` if they have not changed.
+    pub(crate) async fn renewed(&self, base: &Objects) -> Result<Option<Self>, Error> {
+        let Some(version_cache) = &self.0.version_cache else { return Ok(None) };
+        let version = version_cache.now(base.store()).await?;
+        if version == self.0.version {
+            return Ok(None);
+        }
+        let definitions = base.page(PageRequest::new(definition_kind(), None)).await?.items;
+        let registry = extended(base.registry(), &definitions);
+        Ok(Some(Self::with(base, Arc::new(registry), version, Some(Arc::clone(version_cache)))))
+    }
+
+    pub(crate) fn registry(&self) -> &Registry {
+        self.0.objects.registry()
+    }
+
+    /// The objects; for a dry run, without writes.
+    pub(crate) fn objects(&self, dry_run: bool) -> &Objects {
+        if dry_run { &self.0.dry } else { &self.0.objects }
+    }
+
+    /// The latest changes, decoded once for all watches.
+    pub(crate) fn watch_cache(&self) -> &WatchCache {
+        &self.0.watch_cache
+    }
+
+    pub(crate) fn schemas(&self) -> &Schemas {
+        self.0.schemas.get_or_init(|| {
+            let mut schemas = quorate_kinds::schemas();
+            for info in self.registry().kinds() {
+                let Some(custom) = &info.custom else { continue };
+                let reversed: Vec<&str> = info.group.rsplit('.').collect();
+                let name = format!("{}.{}.{}", reversed.join("."), info.version, info.kind);
+                schemas.add(name.clone(), custom.schema.clone());
+                schemas.root(info.group_kind(), name);
+                for version in &custom.versions {
+                    let name = format!("{}.{}.{}", reversed.join("."), version.name, info.kind);
+                    schemas.add(name, version.schema.clone());
+                }
+            }
+            schemas
+        })
+    }
+
+    pub(crate) fn documents(&self) -> &Documents {
+        self.0.documents.get_or_init(|| Documents::new(self.registry(), self.schemas()))
+    }
+}
