@@ -8,8 +8,7 @@
 #![allow(clippy::missing_panics_doc, reason = "a panic is what a fuzz target reports")]
 
 use crate::protobuf;
-use crate::request::query::Query;
-use crate::request::select::Selection;
+use crate::request::{Query, Selection};
 use crate::{Api, streams};
 use bytes::Bytes;
 use futures::FutureExt;

@@ -34,9 +34,6 @@ mod browser;
 mod clients;
 #[cfg(feature = "dashboard")]
 mod dashboard;
-#[cfg(not(feature = "dashboard"))]
-#[path = "dashboard/absent.rs"]
-mod dashboard;
 mod endpoints;
 mod flow_control;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -68,3 +65,6 @@ pub use streams::{
     Duplex, PodCommand, PodConnection, PodInput, PodOutput, PodResize, PodSession, PodStreamError,
     PodStreams, TerminalSize,
 };
+
+/// An error whose cause is kept for its text alone.
+type BoxError = Box<dyn std::error::Error + Send + Sync>;

@@ -27,6 +27,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::{OwnedMutexGuard, mpsc};
+use tracing::Instrument;
 
 /// From this number of failures in a row on, a conflict is logged as a warning.
 const STALE_IS_NORMAL: u32 = 5;
@@ -117,6 +118,7 @@ impl Driver {
         let (reconciler, cache) = (Arc::clone(&self.reconciler), Arc::clone(&self.cache));
         let (objects, writes) = (self.objects.clone(), Arc::clone(&self.writes));
         let (counters, clock) = (Arc::clone(&self.counters), self.objects.seams().clock.clone());
+        let span = tracing::debug_span!("reconcile", reconciler = reconciler.name(), %key);
         async move {
             let _working = counters.begin();
             let begun = clock.now();
@@ -147,6 +149,7 @@ impl Driver {
             counters.end(&result, clock.now() - begun);
             Finished { key, result, spent }
         }
+        .instrument(span)
         .boxed()
     }
 

@@ -16,9 +16,6 @@ mod extend;
 mod patterns;
 #[cfg(feature = "rules")]
 mod rules;
-#[cfg(not(feature = "rules"))]
-#[path = "no_rules.rs"]
-mod rules;
 mod schema;
 mod validate;
 
@@ -29,7 +26,6 @@ pub use schema::schema_faults;
 
 use crate::{FieldError, KindInfo, Object};
 use patterns::Patterns;
-use rules::Rules;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -83,7 +79,8 @@ impl CustomVersion {
 #[derive(Debug, Default)]
 struct Compiled {
     patterns: Patterns,
-    rules: Rules,
+    #[cfg(feature = "rules")]
+    rules: rules::Rules,
 }
 
 impl CustomKind {
@@ -124,20 +121,25 @@ impl CustomKind {
     /// All differences between an object and the schema. If there are none, the violated CEL rules,
     /// some of which compare the object with its former state.
     #[must_use]
+    #[cfg_attr(not(feature = "rules"), allow(unused_variables, reason = "only rules read `old`"))]
     pub fn faults(&self, object: &Object, old: Option<&Object>) -> Vec<FieldError> {
-        let faults = validate::object(&self.schema, object, &self.compiled.patterns);
-        if !faults.is_empty() {
-            return faults;
+        match validate::object(&self.schema, object, &self.compiled.patterns) {
+            #[cfg(feature = "rules")]
+            faults if faults.is_empty() => self.compiled.rules.faults(&self.schema, object, old),
+            faults => faults,
         }
-        self.compiled.rules.faults(&self.schema, object, old)
     }
 }
 
 /// What is wrong with a CEL expression. This is always `None` without the feature `rules`, which
 /// checks expressions.
 #[must_use]
+#[cfg_attr(not(feature = "rules"), allow(unused_variables, reason = "nothing can check it"))]
 pub fn expression_fault(expression: &str) -> Option<String> {
-    rules::fault_in(expression)
+    #[cfg(feature = "rules")]
+    return rules::fault_in(expression);
+    #[cfg(not(feature = "rules"))]
+    None
 }
 
 #[cfg(test)]

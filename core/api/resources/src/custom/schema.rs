@@ -1,6 +1,6 @@
 //! Checks the schemas in CustomResourceDefinitions.
 
-use super::{patterns, rules};
+use super::patterns;
 use crate::{FieldError, Object, field};
 use serde_json::Value;
 
@@ -13,7 +13,8 @@ pub fn schema_faults(definition: &Object) -> Vec<FieldError> {
         let Some(schema) = version.pointer("/schema/openAPIV3Schema") else { continue };
         let path = format!("spec.versions[{index}].schema.openAPIV3Schema");
         malformed_patterns(schema, &path, &mut faults);
-        faults.extend(rules::malformed(schema, &path));
+        #[cfg(feature = "rules")]
+        faults.extend(super::rules::malformed(schema, &path));
     }
     faults
 }

@@ -3,7 +3,7 @@
 use super::node::is_hidden;
 use super::notes::Notes;
 use super::{Access, Action, FieldSelector, User, Verdict};
-use crate::response::failure::Failure;
+use crate::response::Failure;
 use quorate_resources::{Error, Objects};
 use std::sync::Arc;
 

@@ -6,7 +6,7 @@
 
 use super::Action;
 use crate::browser::is_same_origin;
-use crate::response::failure::Failure;
+use crate::response::Failure;
 use hyper::HeaderMap;
 use hyper::header::{HOST, HeaderName, ORIGIN};
 use hyper::http::request::Parts;

@@ -2,7 +2,7 @@
 
 use super::{Action, Caller, User};
 use crate::request::query::decode;
-use crate::response::failure::Failure;
+use crate::response::Failure;
 use hyper::HeaderMap;
 
 const USER: &str = "impersonate-user";

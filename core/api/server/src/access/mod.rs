@@ -75,7 +75,7 @@ pub(crate) use notes::Notes;
 pub(crate) use request::{action, attempted};
 pub(crate) use write::may_write;
 
-use crate::response::failure::Failure;
+use crate::response::Failure;
 use authenticate::AlwaysAdmin;
 use authorize::{AlwaysAllow, Masters};
 use hosts::Hosts;

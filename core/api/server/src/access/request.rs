@@ -1,15 +1,13 @@
 //! Determines the action of a request from its route.
 
 use super::{Action, ResourceAction, Target};
-use crate::request::call::Call;
-use crate::request::query::{Query, decode};
-use crate::request::route::{self, Route};
-use crate::request::select;
+use crate::request::query::decode;
+use crate::request::{Head, Query, Route, route, select};
 use hyper::{Method, Uri};
 
 /// The action of a request. It is derived from the route that then handles the request, so the two cannot
 /// differ.
-pub(crate) fn action(call: &Call, route: &Route<'_>) -> Action {
+pub(crate) fn action(head: &Head, route: &Route<'_>) -> Action {
     let target = match route {
         Route::Objects(target) => of_target(target),
         Route::Review(review) => ResourceAction {
@@ -25,13 +23,13 @@ pub(crate) fn action(call: &Call, route: &Route<'_>) -> Action {
         | Route::Components(_)
         | Route::Node(_)
         | Route::Proxy(_)
-        | Route::Usage(_) => match of_path(&call.path) {
+        | Route::Usage(_) => match of_path(&head.path) {
             Some(target) => target,
-            None => return on_path(&call.method, &call.path),
+            None => return on_path(&head.method, &head.path),
         },
-        _ => return on_path(&call.method, &call.path),
+        _ => return on_path(&head.method, &head.path),
     };
-    on_resource(&call.method, &call.query, target)
+    on_resource(&head.method, &head.query, target)
 }
 
 /// The action of a request whose user is not known. It has no route, so only the path counts.
@@ -123,18 +121,14 @@ fn verb(method: &Method, query: &Query, target: &ResourceAction) -> (String, Str
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::access::tests::objects;
-    use crate::access::{Access, Caller, User};
     use crate::request::route::route;
     use hyper::Request;
-    use std::sync::Arc;
 
     fn described(method: &str, uri: &str) -> String {
         let (head, ()) = Request::builder().method(method).uri(uri).body(()).unwrap().into_parts();
-        let caller = Caller::new(User::admin(), Arc::new(Access::open()), objects().1);
-        let call = Call::read(&head, caller).unwrap();
+        let head = Head::parse(&head).unwrap();
         let registry = quorate_kinds::registry();
-        let action = action(&call, &route(&call.path, &registry));
+        let action = action(&head, &route(&head.path, &registry));
         match &action.target {
             Target::Resource(target) if !target.name.is_empty() => {
                 format!("{action} named {}", target.name)

@@ -1,7 +1,7 @@
 //! Checks a write once its object is known. Whether the user may write objects of the kind at all was decided before.
 
 use super::{Caller, node, pod_security, rbac};
-use crate::response::failure::Failure;
+use crate::response::Failure;
 use quorate_resources::{KindInfo, Object};
 
 /// Rejects an object that the caller may not write, and collects warnings about it. `old` is the object before the

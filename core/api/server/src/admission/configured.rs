@@ -2,7 +2,7 @@
 
 use super::hook::Hook;
 use super::policy::Policy;
-use crate::storage::range_version::{RangeVersion, RangeVersionCache};
+use crate::storage::{RangeVersion, RangeVersionCache};
 use quorate_kinds::{
     MutatingWebhookConfiguration, ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
     ValidatingWebhookConfiguration,

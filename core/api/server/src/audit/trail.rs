@@ -3,10 +3,8 @@
 use super::Audit;
 use super::policy::{Decision, Level, Stage};
 use crate::access::{self, Action, Caller, Notes, ResourceAction, Target, User};
-use crate::request::body;
-use crate::request::call::Call;
-use crate::response::gzip::Streamed;
-use crate::response::reply::Reply;
+use crate::request::{Head, body};
+use crate::response::{Reply, Streamed};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Collected, Full};
 use hyper::header::{HeaderName, HeaderValue, USER_AGENT};
@@ -114,13 +112,15 @@ impl Trail {
     }
 
     /// Records the object in the request.
-    pub(crate) fn sent(&mut self, call: &Call) {
-        if self.level() < Level::Request || call.body.is_empty() {
+    pub(crate) fn sent(&mut self, head: &Head, bytes: &[u8]) {
+        if self.level() < Level::Request || bytes.is_empty() {
             return;
         }
         // Patches have media types of their own.
-        let object = serde_json::from_slice(&call.body).ok();
-        let object = object.or_else(|| call.object().ok()).or_else(|| body::yaml(&call.body).ok());
+        let object = serde_json::from_slice(bytes).ok();
+        let object = object
+            .or_else(|| body::object(&head.media_type, bytes).ok())
+            .or_else(|| body::yaml(bytes).ok());
         if let Some(object) = object {
             self.event.insert("requestObject".to_owned(), self.shown(object));
         }

@@ -15,8 +15,8 @@ pub(crate) use origin::{is_same_origin, refusal};
 pub(crate) use token::read_token;
 pub(crate) use watch::{Connection, is_watch, watch};
 
-use crate::request::media::Encoding;
-use crate::response::reply::{self, Reply};
+use crate::request::Encoding;
+use crate::response::{Reply, reply};
 use serde_json::json;
 
 /// A response to a request that does not reach the API.

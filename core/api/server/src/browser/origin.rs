@@ -5,7 +5,7 @@
 //! page.
 
 use super::refused;
-use crate::response::reply::Reply;
+use crate::response::Reply;
 use hyper::header::{HOST, ORIGIN, UPGRADE};
 use hyper::http::uri::Authority;
 use hyper::{HeaderMap, Method, Request};

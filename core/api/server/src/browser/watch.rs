@@ -5,12 +5,10 @@
 
 use super::refused;
 use crate::Api;
-use crate::flow_control::backlog::Client;
-use crate::flow_control::connection_table::ConnectionPermit;
+use crate::flow_control::{Client, ConnectionPermit};
 use crate::metrics::LongRunning;
-use crate::request::query::Query;
-use crate::response::failure::Failure;
-use crate::response::reply::{Reply, ResponseBody};
+use crate::request::Query;
+use crate::response::{Failure, Reply, ResponseBody};
 use crate::streams::{handshake, listed};
 use bytes::Bytes;
 use futures::{FutureExt, SinkExt, StreamExt};

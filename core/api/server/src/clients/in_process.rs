@@ -3,6 +3,7 @@
 //! Requests are passed to [`Api::handle`] directly. Only those that upgrade their connection (`exec`,
 //! `attach`, `port-forward`) get one: a pipe in memory with HTTP at both ends.
 
+use crate::BoxError;
 use crate::{Api, abort_on_error};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -24,7 +25,6 @@ const NAMESPACE: &str = "default";
 /// Buffer size of a pipe in each direction.
 const PIPE: usize = 64 << 10;
 
-type BoxError = Box<dyn Error + Send + Sync>;
 type Answer = Response<UnsyncBoxBody<Bytes, BoxError>>;
 
 impl Api {

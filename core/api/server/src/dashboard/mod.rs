@@ -8,7 +8,7 @@
 
 mod files;
 
-use crate::response::reply::{self, Reply};
+use crate::response::{Reply, reply};
 use bytes::Bytes;
 use files::{FILES, File};
 use hyper::header::{

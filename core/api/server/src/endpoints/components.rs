@@ -2,10 +2,8 @@
 //! here, so all of them are as healthy as its store.
 
 use crate::endpoints::health::is_ready;
-use crate::request::call::Call;
-use crate::request::media::Form;
-use crate::response::failure::Failure;
-use crate::response::reply::{self, Reply};
+use crate::request::{Call, Form};
+use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use hyper::Method;
 use quorate_resources::{Error, GroupKind, ObjectKey};

@@ -1,9 +1,8 @@
 //! Discovery: the served groups and resources, as separate lists and aggregated. Both are derived from one
 //! table.
 
-use crate::endpoints::components;
-use crate::endpoints::usage;
-use crate::response::reply::{self, Reply};
+use crate::endpoints::{components, usage};
+use crate::response::{Reply, reply};
 use crate::served::served_version;
 use bytes::Bytes;
 use hyper::header::{CONTENT_TYPE, HeaderValue};

@@ -1,8 +1,7 @@
 //! Health checks: `/livez`, `/readyz` and the older `/healthz`.
 
-use crate::request::call::Call;
-use crate::response::failure::Failure;
-use crate::response::reply::{self, Reply};
+use crate::request::Call;
+use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use quorate_store::RangeRequest;
 use std::time::Duration;

@@ -2,10 +2,8 @@
 //!
 //! The API does not know nodes: the application provides access to the output of pods ([`PodLogs`]).
 
-use crate::request::call::Call;
-use crate::request::route::Target;
-use crate::response::failure::Failure;
-use crate::response::reply::{self, Reply};
+use crate::request::{Call, Target};
+use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -109,7 +107,7 @@ pub(crate) async fn log(
     }
     if !follows {
         let expected = query.limit_bytes.unwrap_or(LOG_BYTES).min(LOG_BYTES);
-        let _room = call.reserve(usize::try_from(expected).unwrap_or_default()).await;
+        let _room = call.flow.reserve(usize::try_from(expected).unwrap_or_default()).await;
         let read = source.read_bytes(&key, &container, &query).await;
         return Ok(reply::text(200, read.map_err(Failure::BadRequest)?));
     }

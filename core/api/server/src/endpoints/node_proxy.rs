@@ -3,9 +3,8 @@
 //! Nodes have no HTTP server. These responses are derived from the pods in the store and from what agents have
 //! measured.
 
-use crate::request::call::Call;
-use crate::response::failure::Failure;
-use crate::response::reply::{self, Reply};
+use crate::request::Call;
+use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use hyper::Method;
 use quorate_kinds::{ContainerUsage, Node, NodeUsage, Pod};

@@ -1,10 +1,8 @@
 //! Additional paths of the application, served with the API's authentication and authorization.
 
 use crate::metrics::LongRunning;
-use crate::request::call::Call;
-use crate::response::failure::Failure;
-use crate::response::gzip::Streamed;
-use crate::response::reply::{self, Reply};
+use crate::request::Call;
+use crate::response::{Failure, Reply, Streamed, reply};
 use crate::server::leader::RequiresLeader;
 use async_trait::async_trait;
 use bytes::Bytes;

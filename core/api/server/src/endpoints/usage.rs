@@ -3,10 +3,8 @@
 //! These objects are not stored. They are calculated from what node agents have measured ([`NodeUsage`]).
 //! Pods and nodes without a measurement are left out.
 
-use crate::request::call::Call;
-use crate::request::select::Selection;
-use crate::response::failure::Failure;
-use crate::response::reply::{self, Reply};
+use crate::request::{Call, Selection};
+use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use hyper::Method;
 use quorate_kinds::{ContainerUsage, NodeUsage};

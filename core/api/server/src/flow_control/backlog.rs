@@ -9,11 +9,11 @@
 //! progress for hours. When there is none, the user for whom most is held loses the connection that has made no
 //! progress for longest.
 
-use crate::flow_control::cpu_share::{CpuShare, CpuShares, PermitWait};
-use crate::flow_control::large_body::LARGE_BYTES;
-use crate::flow_control::rate_limit::RateLimit;
-use crate::flow_control::wakeups::Wakeups;
-use crate::response::reply::ResponseBody;
+use super::cpu_share::{CpuShare, CpuShares, PermitWait};
+use super::large_body::LARGE_BYTES;
+use super::rate_limit::RateLimit;
+use super::wakeups::Wakeups;
+use crate::response::ResponseBody;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -102,17 +102,17 @@ impl Backlog {
 
     /// The limit on bytes per second.
     pub(crate) fn rate_limit(&self) -> MutexGuard<'_, RateLimit> {
-        self.0.rate_limit()
+        self.0.rate_limit.lock()
     }
 
     /// Sets the limit.
     pub(crate) fn limit(&self, bytes: usize) {
-        self.0.lock().limit = bytes;
+        self.0.held.lock().limit = bytes;
     }
 
     /// How many bytes are held, and how many clients were disconnected.
     pub(crate) fn figures(&self) -> (usize, u64) {
-        let held = self.0.lock();
+        let held = self.0.held.lock();
         (held.bytes, held.disconnects)
     }
 
@@ -121,16 +121,6 @@ impl Backlog {
         let signal = CloseSignal(Arc::new(Semaphore::new(0)));
         let user: Arc<str> = Arc::default();
         Client { shared: Arc::clone(&self.0), signal, share: self.0.shares.of(&user), user }
-    }
-}
-
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Held> {
-        self.held.lock()
-    }
-
-    fn rate_limit(&self) -> MutexGuard<'_, RateLimit> {
-        self.rate_limit.lock()
     }
 }
 
@@ -235,7 +225,7 @@ impl Client {
     pub(crate) fn named(&self, user: &str) -> Self {
         let user: Arc<str> = user.into();
         let now = self.shared.clock.now();
-        self.shared.rate_limit().note_request(&user, now);
+        self.shared.rate_limit.lock().note_request(&user, now);
         Self { share: self.shared.shares.of(&user), user, ..self.clone() }
     }
 
@@ -255,7 +245,7 @@ impl Client {
             return;
         }
         let now = self.shared.clock.now();
-        let wait = self.shared.rate_limit().take(&self.user, bytes, now);
+        let wait = self.shared.rate_limit.lock().take(&self.user, bytes, now);
         if !wait.is_zero() {
             self.shared.clock.sleep(wait).await;
         }
@@ -264,7 +254,7 @@ impl Client {
     /// Closes the connection.
     pub(crate) fn disconnect(&self) {
         self.signal.0.close();
-        self.shared.lock().disconnects += 1;
+        self.shared.held.lock().disconnects += 1;
     }
 
     /// Waits until the connection is to be closed.
@@ -291,7 +281,7 @@ impl Client {
     /// Like [`Client::reserve`], but does not wait.
     pub(crate) fn try_reserve(&self, bytes: usize) -> Option<Reservation> {
         let now = self.shared.clock.now();
-        let mut held = self.shared.lock();
+        let mut held = self.shared.held.lock();
         if !held.has_room(&self.user, bytes) {
             held.disconnect_stalled(now);
             return None;
@@ -305,7 +295,7 @@ impl Client {
     pub(crate) fn charge(&self, bytes: usize) -> Reservation {
         let now = self.shared.clock.now();
         let piece = Piece { bytes, since: now, signal: Some(self.signal.clone()) };
-        let mut held = self.shared.lock();
+        let mut held = self.shared.held.lock();
         let number = held.add(&self.user, piece);
         held.disconnect_idle(now);
         if held.bytes > held.limit {
@@ -318,7 +308,7 @@ impl Client {
     /// Counts the memory that is needed to produce a response, even if there is no room.
     pub(crate) fn reserve_anyway(&self, bytes: usize) -> Reservation {
         let piece = Piece { bytes, since: self.shared.clock.now(), signal: None };
-        let number = self.shared.lock().add(&self.user, piece);
+        let number = self.shared.held.lock().add(&self.user, piece);
         self.reservation(number)
     }
 
@@ -369,18 +359,18 @@ impl Reservation {
     pub(crate) fn await_sender(&mut self, client: &Client) {
         let now = self.shared.clock.now();
         let signal = Some(client.signal.clone());
-        self.number = self.shared.lock().renew(&self.user, self.number, signal, now);
+        self.number = self.shared.held.lock().renew(&self.user, self.number, signal, now);
     }
 
     /// The client has sent everything. However long the server takes now, that is no reason to disconnect it.
     pub(crate) fn received(&mut self) {
         let now = self.shared.clock.now();
-        self.number = self.shared.lock().renew(&self.user, self.number, None, now);
+        self.number = self.shared.held.lock().renew(&self.user, self.number, None, now);
     }
 
     /// Reduces the reservation to this many bytes.
     pub(crate) fn shrink(&self, bytes: usize) {
-        self.shared.lock().shrink(&self.user, self.number, bytes);
+        self.shared.held.lock().shrink(&self.user, self.number, bytes);
     }
 
     /// The same bytes, which count until their last use.
@@ -391,7 +381,7 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.shared.lock().remove(&self.user, self.number);
+        self.shared.held.lock().remove(&self.user, self.number);
     }
 }
 
@@ -429,7 +419,7 @@ impl TrackedBody {
         if self.reserves || self.permit_wait.is_some() {
             return Poll::Ready(());
         }
-        let is_full = || !self.client.shared.lock().has_room(&self.client.user, 0);
+        let is_full = || !self.client.shared.held.lock().has_room(&self.client.user, 0);
         if self.waits.is_none() && self.is_begun && is_full() {
             let client = self.client.clone();
             self.waits = Some(async move { drop(client.reserve(0).await) }.boxed());

@@ -1,21 +1,24 @@
 //! Decides which connection to close when the limit of connections is reached. Otherwise one user with very many
 //! connections, such as watches, would keep everybody else out.
 //!
-//! Place: beside the semaphore that limits the connections of a server. When it has no permit left, the server asks
-//! for room here.
+//! Place: between accepting a connection and serving it.
 //!
 //! Invariants: no user loses its only connection, or any while it has at most a tenth of the limit; the user with the
 //! most connections loses the one that has been idle for longest.
 
-use crate::flow_control::backlog::Client;
+use super::backlog::Client;
 use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// All open connections. Clones share them.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct ConnectionTable(Arc<Mutex<Taken>>);
+#[derive(Clone, Debug)]
+pub(crate) struct ConnectionTable {
+    taken: Arc<Mutex<Taken>>,
+    permits: Arc<Semaphore>,
+    limit: usize,
+}
 
 #[derive(Debug, Default)]
 struct Taken {
@@ -56,17 +59,31 @@ impl Taken {
 }
 
 impl ConnectionTable {
+    pub(crate) fn new(limit: usize) -> Self {
+        let limit = limit.min(Semaphore::MAX_PERMITS);
+        Self { taken: Arc::default(), permits: Arc::new(Semaphore::new(limit)), limit }
+    }
+
+    /// Waits until there is room for another connection, and makes room if a user has too many.
+    pub(crate) async fn acquire(&self) -> OwnedSemaphorePermit {
+        if let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() {
+            return permit;
+        }
+        self.disconnect_one();
+        Arc::clone(&self.permits).acquire_owned().await.expect("the semaphore is never closed")
+    }
+
     /// Adds a new connection.
     pub(crate) fn insert(&self, client: Client, permit: OwnedSemaphorePermit) -> ConnectionPermit {
-        let row = Mutex::new(self.0.lock().add(client.clone()));
+        let row = Mutex::new(self.taken.lock().add(client.clone()));
         ConnectionPermit { table: self.clone(), client, row, _permit: permit }
     }
 
-    /// Closes one connection if a user has too many of this limit.
-    pub(crate) fn disconnect_one(&self, places: usize) {
-        let mut taken = self.0.lock();
+    /// Closes one connection if a user has too many.
+    fn disconnect_one(&self) {
+        let mut taken = self.taken.lock();
         let Some(own) = taken.users.values_mut().max_by_key(|own| own.len()) else { return };
-        if own.len() > (places / 10).max(1)
+        if own.len() > (self.limit / 10).max(1)
             && let Some((_, client)) = own.pop_first()
         {
             client.disconnect();
@@ -78,7 +95,7 @@ impl ConnectionPermit {
     /// Records a response on the connection; its user is known by now.
     pub(crate) fn touch(&self, client: &Client) {
         let mut row = self.row.lock();
-        let mut taken = self.table.0.lock();
+        let mut taken = self.table.taken.lock();
         taken.remove(&row);
         *row = taken.add(client.clone());
     }
@@ -92,7 +109,7 @@ impl ConnectionPermit {
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         let row = self.row.get_mut();
-        self.table.0.lock().remove(row);
+        self.table.taken.lock().remove(row);
     }
 }
 
@@ -102,7 +119,6 @@ mod tests {
     use crate::flow_control::backlog::Backlog;
     use futures::FutureExt;
     use quorate_seams::ManualClock;
-    use tokio::sync::Semaphore;
 
     fn is_cut(client: &Client) -> bool {
         client.disconnected().now_or_never().is_some()
@@ -110,10 +126,10 @@ mod tests {
 
     #[test]
     fn who_has_most_connections_loses_the_one_that_is_used_least() {
-        let (table, places) = (ConnectionTable::default(), Arc::new(Semaphore::new(5)));
+        let table = ConnectionTable::new(5);
         let backlog = Backlog::new(ManualClock::new());
         let connect = |user: &str| {
-            let permit = Arc::clone(&places).try_acquire_owned().expect("a free place");
+            let permit = table.acquire().now_or_never().expect("a free permit");
             let client = backlog.client();
             let permit = table.insert(client.clone(), permit);
             let client = client.named(user);
@@ -124,16 +140,16 @@ mod tests {
         let many = [(); 4].map(|()| connect("mallory"));
         // The first connection is in use.
         many[0].1.touch(&many[0].0);
-        table.disconnect_one(5);
+        table.disconnect_one();
         assert_eq!(many.each_ref().map(|(client, _)| is_cut(client)), [false, true, false, false]);
-        table.disconnect_one(5);
-        table.disconnect_one(5);
+        table.disconnect_one();
+        table.disconnect_one();
         assert_eq!(many.each_ref().map(|(client, _)| is_cut(client)), [false, true, true, true]);
         // Every user has one connection left and keeps it.
-        table.disconnect_one(5);
+        table.disconnect_one();
         assert!(!is_cut(&many[0].0) && !is_cut(&alice.0));
         drop((alice, many));
-        assert!(table.0.lock().users.is_empty());
-        assert_eq!(places.available_permits(), 5);
+        assert!(table.taken.lock().users.is_empty());
+        assert_eq!(table.permits.available_permits(), 5);
     }
 }

@@ -5,9 +5,9 @@
 //! Invariant: a user with very many such requests has only few of them running, and requests of others are answered in
 //! between.
 
-use crate::flow_control::fair_semaphore::{FairSemaphore, Permit};
-use crate::flow_control::large_body::LARGE_BYTES;
-use crate::flow_control::workers::{Workers, run_in_place};
+use super::fair_semaphore::{FairSemaphore, Permit};
+use super::large_body::LARGE_BYTES;
+use super::workers::{Workers, run_in_place};
 use quorate_seams::spawn_blocking;
 use std::sync::Arc;
 

@@ -7,12 +7,11 @@
 //! Invariants: a permit is held only during a poll, never while a request waits for something; users do not wait for
 //! each other here.
 
-use crate::flow_control::wakeups::Wakeups;
+use super::wakeups::Wakeups;
 use futures::future::{BoxFuture, FutureExt};
 use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::num::NonZero;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 use tokio::sync::{MutexGuard, OwnedSemaphorePermit, Semaphore};
@@ -60,8 +59,7 @@ impl PermitWait {
 impl CpuShares {
     /// Gives each user all processors but one, which stays free to receive requests of others.
     pub(crate) fn new() -> Self {
-        let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
-        Self::with_permits(processors.max(2) - 1)
+        Self::with_permits(super::processors().max(2) - 1)
     }
 
     fn with_permits(most: usize) -> Self {

@@ -10,7 +10,7 @@
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, timeout};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -93,16 +93,12 @@ impl FairSemaphore {
         Self(Arc::new(Mutex::new(state)))
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock()
-    }
-
     fn permit(&self, user: &str) -> Permit {
         Permit { semaphore: Some(self.clone()), user: user.to_owned() }
     }
 
     pub(crate) fn count(&self) -> Count {
-        let state = self.lock();
+        let state = self.0.lock();
         let waiting = state.waiting.iter().flat_map(|(_, own)| own);
         let waiting = waiting.filter(|one| !one.is_closed()).count();
         Count { handled: state.taken, waiting, refused: state.refused }
@@ -112,7 +108,7 @@ impl FairSemaphore {
     pub(crate) async fn acquire_in_time(&self, clock: &dyn Clock, user: &str) -> Option<Permit> {
         let next = timeout(clock, LONGEST_WAIT, self.acquire(user)).await;
         if next.is_none() {
-            self.lock().refused[1] += 1;
+            self.0.lock().refused[1] += 1;
         }
         next.flatten()
     }
@@ -125,7 +121,7 @@ impl FairSemaphore {
     /// The same, with this limit of waiting requests of the user.
     pub(crate) async fn acquire_limited(&self, user: &str, most: usize) -> Option<Permit> {
         let waits = {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             let own = state.waiting.iter().position(|(name, _)| name == user);
             if own.is_none() && state.has_one_for(user) {
                 state.take(user);
@@ -154,7 +150,7 @@ impl FairSemaphore {
 
     /// Releases a user's permit and passes it on to the next request that still waits.
     fn release(&self, user: &str) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.give_back(user);
         while let Some((user, next)) = state.next() {
             state.take(&user);
@@ -172,23 +168,6 @@ impl Drop for Permit {
         if let Some(semaphore) = self.semaphore.take() {
             semaphore.release(&self.user);
         }
-    }
-}
-
-/// The permit of a request, which can be released before the request ends. Clones share it.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct SharedPermit(Arc<Mutex<Option<Permit>>>);
-
-impl SharedPermit {
-    /// Stores the permit.
-    pub(crate) fn set(&self, permit: Option<Permit>) {
-        *self.0.lock() = permit;
-    }
-
-    /// Releases the permit.
-    pub(crate) fn release(&self) {
-        let permit = self.0.lock().take();
-        drop(permit);
     }
 }
 
@@ -230,7 +209,7 @@ mod tests {
         assert!(ready(&mut gone).is_none());
         drop(hold);
         drop(gone);
-        let state = semaphore.lock();
+        let state = semaphore.0.lock();
         assert!(state.taken == 0 && state.users.is_empty() && state.waiting.is_empty());
     }
 
@@ -260,17 +239,5 @@ mod tests {
         clock.advance(LONGEST_WAIT);
         assert!(matches!((&mut late).now_or_never(), Some(None)));
         assert_eq!(semaphore.count(), Count { handled: 1, waiting: 0, refused: [0, 1] });
-    }
-
-    #[test]
-    fn a_place_is_given_back_once() {
-        let semaphore = FairSemaphore::new(2);
-        let permit = SharedPermit::default();
-        permit.set(semaphore.acquire("alice").now_or_never().flatten());
-        let clone = permit.clone();
-        clone.release();
-        drop(permit);
-        clone.release();
-        assert_eq!(semaphore.lock().taken, 0);
     }
 }

@@ -6,8 +6,8 @@
 //! Invariants: a request holds a permit from before its body becomes large until it is answered; a client that stops
 //! sending does not block others.
 
-use crate::flow_control::fair_semaphore::{FairSemaphore, Permit};
-use crate::response::failure::Failure;
+use super::fair_semaphore::{FairSemaphore, Permit};
+use crate::response::Failure;
 use quorate_seams::{SharedClock, timeout};
 use std::pin::pin;
 use std::sync::Arc;

@@ -5,7 +5,7 @@
 //!
 //! Invariant: no wake-up is lost, even during a poll.
 
-use crate::flow_control::cpu_pool::CpuPool;
+use super::cpu_pool::CpuPool;
 use futures::future::BoxFuture;
 use futures::task::AtomicWaker;
 use std::future::poll_fn;

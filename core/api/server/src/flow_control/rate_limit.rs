@@ -41,8 +41,7 @@ pub(crate) struct RateLimit {
 impl RateLimit {
     /// With the default rate for this machine.
     pub(crate) fn new() -> Self {
-        let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
-        let rate = BYTES_PER_PROCESSOR.saturating_mul(processors as u64);
+        let rate = BYTES_PER_PROCESSOR.saturating_mul(super::processors() as u64);
         Self {
             bytes_per_second: NonZero::new(rate).unwrap_or(NonZero::<u64>::MIN),
             full_at: BTreeMap::new(),

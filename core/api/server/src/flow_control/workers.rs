@@ -8,7 +8,7 @@
 //! first allocates again. With many threads that each work now and then, long texts would add up.
 
 #[cfg(target_os = "linux")]
-use crate::flow_control::time_slice::{self, lengthened};
+use super::time_slice::{self, lengthened};
 use quorate_seams::Thread;
 use quorate_seams::sync::Mutex;
 use std::panic::{AssertUnwindSafe, catch_unwind};

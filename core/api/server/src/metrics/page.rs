@@ -1,12 +1,8 @@
 //! The response to `/metrics`.
 
 use super::{Counts, Labels, Metrics, MoreMetrics};
-use crate::flow_control::backlog::Backlog;
-use crate::flow_control::cpu_pool::CpuPool;
-use crate::flow_control::fair_semaphore::FairSemaphore;
-use crate::flow_control::large_body::LARGE_BYTES;
-use crate::response::failure::Failure;
-use crate::response::reply::{self, Reply};
+use crate::flow_control::{CpuPool, FlowControl, LARGE_BYTES};
+use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use quorate_metrics::{FORMAT, Page, Process, Type};
 use quorate_resources::Error;
@@ -17,8 +13,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 pub(crate) async fn page(
     metrics: &Metrics,
     more: &MoreMetrics,
-    backlog: &Backlog,
-    levels: [(&str, &FairSemaphore); 3],
+    flow_control: &FlowControl,
     served: &Served,
     cpu_pool: &CpuPool,
 ) -> Result<Reply, Failure> {
@@ -27,8 +22,7 @@ pub(crate) async fn page(
         let mut page = Page::default();
         requests(&mut page, metrics);
         in_flight(&mut page, metrics);
-        held(&mut page, backlog);
-        queued(&mut page, levels);
+        flow_control.write_metrics(&mut page);
         page
     });
     objects(&mut page, served).await?;
@@ -92,46 +86,6 @@ fn in_flight(page: &mut Page, metrics: &Metrics) {
     let long = metrics.long.lock().clone();
     for (labels, gauge) in &long {
         page.value(name, &common(labels), read(gauge));
-    }
-}
-
-fn held(page: &mut Page, backlog: &Backlog) {
-    let (bytes, disconnects) = backlog.figures();
-    let help = "Memory held for clients: responses not read yet, and request bodies.";
-    page.one("apiserver_client_backlog_bytes", Type::Gauge, help, bytes);
-    let help = "Number of connections closed to stay within the connection and memory limits.";
-    page.one("apiserver_clients_cut_off_total", Type::Counter, help, disconnects);
-    let help = "Time that lists and large bodies have waited for the rate limits of their users.";
-    let throttled = backlog.rate_limit().throttled().as_secs_f64();
-    page.one("apiserver_client_throttled_seconds_total", Type::Counter, help, throttled);
-}
-
-/// The fair limits of concurrent requests, with the metric names of Kubernetes' API Priority and
-/// Fairness.
-fn queued(page: &mut Page, levels: [(&str, &FairSemaphore); 3]) {
-    let counts = levels.map(|(level, semaphore)| (level, semaphore.count()));
-    let of = |level| [("flow_schema", "users"), ("priority_level", level)];
-    let name = "apiserver_flowcontrol_current_executing_requests";
-    page.head(name, Type::Gauge, "Number of requests executing, by priority level.");
-    for (level, count) in &counts {
-        page.value(name, &of(*level), count.handled);
-    }
-    let name = "apiserver_flowcontrol_current_inqueue_requests";
-    page.head(name, Type::Gauge, "Number of requests waiting in queues, by priority level.");
-    for (level, count) in &counts {
-        page.value(name, &of(*level), count.waiting);
-    }
-    let name = "apiserver_flowcontrol_rejected_requests_total";
-    page.head(
-        name,
-        Type::Counter,
-        "Number of requests rejected with status 429, by priority level and reason.",
-    );
-    for (level, count) in &counts {
-        for (reason, refused) in ["queue-full", "time-out"].iter().zip(count.refused) {
-            let labels = [&of(*level)[..], &[("reason", *reason)]].concat();
-            page.value(name, &labels, refused);
-        }
     }
 }
 

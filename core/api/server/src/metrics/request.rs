@@ -1,7 +1,7 @@
 //! The labels of a request.
 
 use crate::access::{Action, Target};
-use crate::request::call::Call;
+use crate::request::Head;
 
 /// The labels of request metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,20 +34,20 @@ impl Labels {
 
 /// The labels of an authorized request. Resources that are not served are not named, because clients could
 /// choose any text.
-pub(crate) fn labels(call: &Call, action: &Action, served: bool) -> Labels {
+pub(crate) fn labels(head: &Head, action: &Action, served: bool) -> Labels {
     let verb = match action.verb.as_str() {
         "get" => "GET",
         "list" => "LIST",
         "watch" => "WATCH",
         "create" | "post" => "POST",
         "update" | "put" => "PUT",
-        "patch" if call.media_type == "application/apply-patch+yaml" => "APPLY",
+        "patch" if head.media_type == "application/apply-patch+yaml" => "APPLY",
         "patch" => "PATCH",
         "delete" => "DELETE",
         "deletecollection" => "DELETECOLLECTION",
         _ => "OTHER",
     };
-    let dry_run = call.dry_run().unwrap_or(false);
+    let dry_run = head.dry_run().unwrap_or(false);
     let Target::Resource(target) = &action.target else {
         return Labels { verb, dry_run, ..Labels::default() };
     };

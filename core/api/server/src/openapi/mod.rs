@@ -5,7 +5,7 @@ mod gnostic;
 mod paths;
 mod v2;
 
-use crate::served::served_version::{self, ServedVersion};
+use crate::served::{ServedVersion, served_version};
 use bytes::Bytes;
 use quorate_resources::schema::{REFERENCE, Schemas};
 use quorate_resources::{KindInfo, Registry};

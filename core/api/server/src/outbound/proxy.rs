@@ -5,10 +5,8 @@
 
 use super::service;
 use crate::PodConnection;
-use crate::request::call::Call;
-use crate::response::body_error::BodyError;
-use crate::response::failure::Failure;
-use crate::response::reply::Reply;
+use crate::request::Call;
+use crate::response::{BodyError, Failure, Reply};
 use crate::served::Served;
 use bytes::Bytes;
 use futures::stream::{StreamExt, unfold};

@@ -1,9 +1,9 @@
 //! Reads the bodies of requests, up to a limit.
 
-use crate::flow_control::backlog::{Client, Reservation};
-use crate::flow_control::large_body::{LARGE_BYTES, LargeBodyPermit};
+use crate::BoxError;
+use crate::flow_control::{Client, LARGE_BYTES, LargeBodyPermit, Reservation};
 use crate::protobuf::{self, ProtobufError};
-use crate::response::failure::Failure;
+use crate::response::Failure;
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
 use hyper::HeaderMap;
@@ -12,7 +12,6 @@ use hyper::header::EXPECT;
 use quorate_resources::manifest;
 use quorate_types::limits::MAX_MANIFEST_BYTES;
 use serde_json::Value;
-use std::error::Error;
 use std::pin::{Pin, pin};
 use tokio::task::yield_now;
 
@@ -28,6 +27,11 @@ const AS_OBJECT: usize = 8;
 /// After this many bytes, the task yields to others: a client may send faster than the server copies.
 const AT_ONCE: usize = 256 * 1024;
 
+/// The body of a request, not read yet.
+pub(crate) trait RequestBody: Body<Data = Bytes, Error: Into<BoxError>> {}
+
+impl<B: Body<Data = Bytes, Error: Into<BoxError>>> RequestBody for B {}
+
 /// Whether the client waits for `100 Continue` before it sends the body.
 pub(crate) fn is_held_back(headers: &HeaderMap) -> bool {
     headers.get(EXPECT).is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue"))
@@ -38,16 +42,12 @@ pub(crate) fn is_held_back(headers: &HeaderMap) -> bool {
 /// reserved until the last use of the bytes.
 ///
 /// Memory and the user's rate limit come before the permit: a request that waits for them must not hold one.
-pub(crate) async fn read<B>(
+pub(crate) async fn read<B: RequestBody>(
     body: B,
     is_held_back: bool,
     client: Option<&Client>,
     permit: &mut LargeBodyPermit,
-) -> Result<Bytes, Failure>
-where
-    B: Body<Data = Bytes>,
-    B::Error: Into<Box<dyn Error + Send + Sync>>,
-{
+) -> Result<Bytes, Failure> {
     let too_large = || Failure::BodyTooLarge { limit: MAX_MANIFEST_BYTES };
     let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
     let is_too_large = announced > MAX_MANIFEST_BYTES;
@@ -121,14 +121,10 @@ async fn throttle(client: Option<&Client>, bytes: usize) {
 }
 
 /// The next frame of a body.
-async fn next<B>(body: &mut Pin<&mut B>) -> Option<Result<Frame<Bytes>, Failure>>
-where
-    B: Body<Data = Bytes>,
-    B::Error: Into<Box<dyn Error + Send + Sync>>,
-{
+async fn next<B: RequestBody>(body: &mut Pin<&mut B>) -> Option<Result<Frame<Bytes>, Failure>> {
     let frame = body.frame().await?;
     Some(frame.map_err(|error| {
-        let error: Box<dyn Error + Send + Sync> = error.into();
+        let error: BoxError = error.into();
         Failure::bad(format!("the body cannot be read: {error}"))
     }))
 }
@@ -181,8 +177,7 @@ pub(crate) fn yaml(bytes: &[u8]) -> Result<Value, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::flow_control::backlog::Backlog;
-    use crate::flow_control::fair_semaphore::FairSemaphore;
+    use crate::flow_control::{Backlog, FairSemaphore};
     use futures::stream::iter;
     use futures::{FutureExt, StreamExt};
     use http_body_util::{Full, StreamBody};

@@ -1,10 +1,9 @@
 //! Decodes large bodies on the threads for long work before their requests are handled. The threads that answer
 //! requests stay free for others.
 
-use crate::flow_control::large_body::LARGE_BYTES;
-use crate::request::body;
-use crate::request::call::Call;
-use crate::response::failure::Failure;
+use crate::flow_control::{CpuPool, LARGE_BYTES};
+use crate::request::{Head, body};
+use crate::response::Failure;
 use bytes::Bytes;
 use hyper::Method;
 use quorate_seams::sync::Mutex;
@@ -20,15 +19,20 @@ type Decoded = Result<Value, Failure>;
 impl DecodedBody {
     /// Decodes the body of a request if it is large. If it is an object, the original bytes are dropped: nobody needs
     /// them any more, and they take as much memory again.
-    pub(crate) async fn of(call: &mut Call, is_object: bool) -> Self {
-        if call.body.len() < LARGE_BYTES {
+    pub(crate) async fn of(
+        body: &mut Bytes,
+        head: &Head,
+        cpu_pool: &CpuPool,
+        is_object: bool,
+    ) -> Self {
+        if body.len() < LARGE_BYTES {
             return Self::default();
         }
-        let (method, media_type) = (call.method.clone(), call.media_type.clone());
-        let bytes = call.body.clone();
-        let content = call.cpu_pool.run(move || decode(&method, &media_type, &bytes)).await;
+        let (method, media_type) = (head.method.clone(), head.media_type.clone());
+        let bytes = body.clone();
+        let content = cpu_pool.run(move || decode(&method, &media_type, &bytes)).await;
         if is_object && matches!(content, Some(Ok(_))) {
-            call.body = Bytes::new();
+            *body = Bytes::new();
         }
         Self(Some(Arc::new(Mutex::new(content))))
     }

@@ -1,9 +1,19 @@
 //! Reads requests: path, query, media types and body.
 
 pub(crate) mod body;
-pub(crate) mod call;
-pub(crate) mod decoded_body;
+mod call;
+mod decoded_body;
+mod head;
 pub(crate) mod media;
 pub(crate) mod query;
 pub(crate) mod route;
 pub(crate) mod select;
+
+pub(crate) use body::RequestBody;
+pub(crate) use call::Call;
+pub(crate) use decoded_body::DecodedBody;
+pub(crate) use head::{Head, Validation};
+pub(crate) use media::{Encoding, Form};
+pub(crate) use query::Query;
+pub(crate) use route::{ReviewTarget, Route, Target};
+pub(crate) use select::Selection;

@@ -1,6 +1,6 @@
 //! The parameters of a request's URL.
 
-use crate::response::failure::Failure;
+use crate::response::Failure;
 use percent_encoding::percent_decode_str;
 
 /// Decoded parameters in the order given.

@@ -1,11 +1,11 @@
 //! Maps paths to what they refer to.
 
-use crate::endpoints::components;
 use crate::endpoints::node_proxy::NodeTarget;
-use crate::endpoints::usage::{self, UsageTarget};
+use crate::endpoints::usage::UsageTarget;
+use crate::endpoints::{components, usage};
 use crate::outbound::ProxyTarget;
 use crate::request::query::decode;
-use crate::served::served_version::{self, ServedVersion};
+use crate::served::{ServedVersion, served_version};
 use crate::verbs::REVIEWS;
 use quorate_resources::{KindInfo, Registry};
 

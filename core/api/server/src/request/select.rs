@@ -1,7 +1,7 @@
 //! Label and field selectors of requests.
 
-use crate::request::query::Query;
-use crate::response::failure::Failure;
+use crate::request::Query;
+use crate::response::Failure;
 use quorate_resources::{KindInfo, Object, Selector};
 use serde_json::Value;
 

@@ -1,9 +1,7 @@
 //! Compresses large responses for clients that accept gzip.
 
-use crate::flow_control::backlog::{Client, Reservation};
-use crate::flow_control::cpu_pool::CpuPool;
-use crate::response::body_error::BodyError;
-use crate::response::reply::{Reply, ResponseBody};
+use crate::flow_control::{Client, CpuPool, Reservation};
+use crate::response::{BodyError, Reply, ResponseBody};
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -121,7 +119,7 @@ fn compress(plain: &[u8]) -> Option<Bytes> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::flow_control::backlog::Backlog;
+    use crate::flow_control::Backlog;
     use crate::request::media::Encoding;
     use crate::response::reply;
     use quorate_seams::ManualClock;

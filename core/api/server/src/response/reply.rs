@@ -1,9 +1,7 @@
 //! Responses: status, headers and body.
 
-use crate::request::media::Encoding;
-use crate::response::body_error::BodyError;
-use crate::response::failure::Failure;
-use crate::response::gzip::Streamed;
+use crate::request::Encoding;
+use crate::response::{BodyError, Failure, Streamed};
 use bytes::Bytes;
 use futures::Stream;
 use futures::StreamExt;

@@ -1,7 +1,7 @@
 //! Presents objects as tables, or with their metadata only.
 
-use crate::request::query::Query;
-use crate::response::failure::Failure;
+use crate::request::Query;
+use crate::response::Failure;
 use quorate_resources::custom::PathColumn;
 use quorate_resources::{Column, KindInfo, Object};
 use serde_json::{Value, json};

@@ -3,9 +3,8 @@
 //! Without a webhook, objects are the same in all versions, and this module does nothing.
 
 use crate::outbound::WebhookClient;
-use crate::request::call::Call;
-use crate::request::media::Form;
-use crate::response::failure::Failure;
+use crate::request::{Call, Form};
+use crate::response::Failure;
 use crate::served::Served;
 use quorate_resources::{KindInfo, Object};
 use serde_json::{Value, json};

@@ -6,10 +6,10 @@
 pub(crate) mod conversion;
 pub(crate) mod served_version;
 
+pub(crate) use served_version::ServedVersion;
+
 use crate::openapi::Documents;
-use crate::storage::dry_run::DryRun;
-use crate::storage::range_version::{RangeVersion, RangeVersionCache};
-use crate::storage::watch_cache::WatchCache;
+use crate::storage::{DryRun, RangeVersion, RangeVersionCache, WatchCache};
 use quorate_resources::custom::{definition_kind, extended};
 use quorate_resources::schema::Schemas;
 use quorate_resources::{Error, Objects, PageRequest, Registry};

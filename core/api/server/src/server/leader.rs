@@ -3,7 +3,7 @@
 //! A member that is cut off from the others learns of no changes, and its watches would stay silent. It may also still
 //! consider itself the leader, so its status is not enough: only a linearizable read proves that there is one.
 
-use crate::response::failure::Failure;
+use crate::response::Failure;
 use quorate_resources::{Error, Objects};
 use quorate_seams::timeout;
 use quorate_store::{Error as StoreError, RangeRequest};

@@ -5,35 +5,18 @@
 //! the memory held for clients is limited across all connections; all tasks of a connection end with the server,
 //! which completes requests in progress first; a server without a leader ends its watches and connections, so that
 //! clients move to another one.
-//!
-//! With the default limits, the memory held for clients should stay below 512 MiB. The second and third lines are
-//! estimates; `quorate-bench api greedy` measures the total, and the second line on its own:
-//!
-//! ```text
-//! responses not read yet, bodies, lists being encoded or compressed   128 MiB   `backlog`
-//! connections and watches that wait: 10,000 with some 15 KiB each     150 MiB   `connection_table`
-//! large bodies as objects: 8, a few times their 3 MiB                 100 MiB   `large_body`
-//! chunks of lists being read: one for each processor, 512 KiB each      1 MiB   `cpu_pool`
-//! ```
-//!
-//! In addition, a connection whose request headers are incomplete may hold 128 KiB for up to 30 seconds, and a
-//! connection with TLS holds up to 16 KiB of encrypted data that is not sent yet.
 
 pub(crate) mod leader;
 pub(crate) mod tls;
 
+use crate::Api;
 use crate::access::PeerCertificates;
 use crate::browser::{self, Connection};
-use crate::flow_control::backlog::Client;
-use crate::flow_control::connection_table::ConnectionTable;
+use crate::flow_control::{Client, ConnectionTable};
 use crate::metrics::LongRunning;
-use crate::response::body_error::{SentBody, abort_on_error};
-use crate::response::gzip::Streamed;
-use crate::response::reply::Reply;
-use crate::server::leader::{Leader, LeaderMonitor, NoLeader, RequiresLeader};
-use crate::server::tls::{self, ServerTls};
+use crate::response::body_error::abort_on_error;
+use crate::response::{Reply, SentBody, Streamed};
 use crate::streams::UpgradeSpawner;
-use crate::{Api, dashboard};
 use futures::stream::{StreamExt, unfold};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::body::{Body, Incoming};
@@ -42,6 +25,7 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use leader::{Leader, LeaderMonitor, NoLeader, RequiresLeader};
 use quorate_seams::{SharedClock, Task, TaskSet, spawn, timeout};
 use std::convert::Infallible;
 use std::future::Future;
@@ -51,8 +35,9 @@ use std::num::NonZero;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use tls::ServerTls;
 use tokio::net::{TcpListener, TcpStream, ToSocketAddrs};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{OwnedSemaphorePermit, watch};
 
 /// Time limit of a TLS handshake.
 const HANDSHAKE: Duration = Duration::from_secs(10);
@@ -179,15 +164,9 @@ impl Server {
     /// The address of the socket cannot be determined.
     pub fn on(api: Api, listener: TcpListener, options: ServerOptions) -> io::Result<Self> {
         let address = listener.local_addr()?;
-        if let Some(bytes) = options.unread {
-            api.backlog().limit(bytes);
-        }
-        if let Some(rate) = options.rate {
-            api.backlog().rate_limit().set(rate);
-        }
+        api.flow_control().configure(options.unread, options.rate);
         let (clock, connections) = (api.clock(), Arc::new(TaskSet::new()));
         let stopping = Arc::new(watch::Sender::new(false));
-        let most = options.connections.min(Semaphore::MAX_PERMITS);
         let leader = LeaderMonitor::default();
         let monitoring = spawn(leader.clone().run(api.objects().clone()));
         let acceptor = Acceptor {
@@ -196,10 +175,9 @@ impl Server {
             connections: Arc::clone(&connections),
             stopping: Arc::clone(&stopping),
             leader,
-            most,
-            table: ConnectionTable::default(),
+            table: ConnectionTable::new(options.connections),
         };
-        let accepting = spawn(acceptor.accept(listener, Arc::new(Semaphore::new(most))));
+        let accepting = spawn(acceptor.accept(listener));
         Ok(Self { address, accepting, _monitoring: monitoring, connections, stopping, clock })
     }
 
@@ -231,8 +209,6 @@ struct Acceptor {
     connections: Arc<TaskSet>,
     stopping: Arc<watch::Sender<bool>>,
     leader: LeaderMonitor,
-    /// The most connections.
-    most: usize,
     table: ConnectionTable,
 }
 
@@ -241,14 +217,13 @@ impl Acceptor {
         Signals { stopping: self.stopping.subscribe(), leader: self.leader.subscribe() }
     }
 
-    async fn accept(self, listener: TcpListener, permits: Arc<Semaphore>) {
+    async fn accept(self, listener: TcpListener) {
         loop {
             match listener.accept().await {
                 Ok((stream, _)) => {
                     // Small responses must not be delayed. If this fails, they are only slower.
                     let _ = stream.set_nodelay(true);
-                    // The semaphore is never closed.
-                    let Some(permit) = self.permit(&permits).await else { return };
+                    let permit = self.table.acquire().await;
                     self.connections.spawn(self.clone().serve(stream, permit));
                 }
                 Err(error) => {
@@ -259,19 +234,11 @@ impl Acceptor {
         }
     }
 
-    async fn permit(&self, permits: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
-        if let Ok(permit) = Arc::clone(permits).try_acquire_owned() {
-            return Some(permit);
-        }
-        self.table.disconnect_one(self.most);
-        Arc::clone(permits).acquire_owned().await.ok()
-    }
-
     /// Serves one connection. Its permit is held until the connection and everything upgraded from it have ended.
     async fn serve(mut self, stream: TcpStream, permit: OwnedSemaphorePermit) {
         let from = stream.peer_addr().ok().map(|from| from.ip());
         self.api = self.api.called_from(from);
-        let client = self.api.backlog().client();
+        let client = self.api.flow_control().client();
         let permit = Arc::new(self.table.insert(client.clone(), permit));
         let tasks = Arc::clone(&self.connections);
         let connection = Connection { tasks, permit, client: client.clone() };
@@ -454,8 +421,11 @@ async fn answer(
 
 /// Answers a request for the dashboard, or passes it to the API.
 async fn reply(api: &Api, mut request: Request<Incoming>, mut signals: Signals) -> Reply {
-    let own = dashboard::answer(&request).or_else(|| browser::refusal(&request));
-    if let Some(reply) = own {
+    #[cfg(feature = "dashboard")]
+    if let Some(reply) = crate::dashboard::answer(&request) {
+        return reply;
+    }
+    if let Some(reply) = browser::refusal(&request) {
         return reply;
     }
     browser::read_token(request.headers_mut());

@@ -8,13 +8,13 @@ async fn a_connection_takes_little() {
     let seams = Seams::system();
     let store = MemoryStore::new(seams.clock.clone());
     let api = Api::new(Objects::new(store, quorate_kinds::registry().into(), seams));
-    let (connections, table) = (Arc::default(), ConnectionTable::default());
+    let (connections, table) = (Arc::default(), ConnectionTable::new(1));
     let stopping = Arc::new(watch::Sender::new(false));
     let leader = LeaderMonitor::default();
-    let acceptor = Acceptor { api, tls: None, connections, stopping, leader, most: 1, table };
+    let acceptor = Acceptor { api, tls: None, connections, stopping, leader, table };
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-    let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
+    let permit = acceptor.table.acquire().await;
     let bytes = size_of_val(&acceptor.serve(stream, permit));
     assert!(bytes <= 2048, "there may be thousands, and each takes {bytes} bytes");
 }

@@ -1,6 +1,11 @@
 //! Layers over the store: dry runs, change detection and the cache of watches.
 
-pub(crate) mod dry_run;
-pub(crate) mod range_version;
-pub(crate) mod range_watcher;
+mod dry_run;
+mod range_version;
+mod range_watcher;
 pub(crate) mod watch_cache;
+
+pub(crate) use dry_run::DryRun;
+pub(crate) use range_version::{RangeVersion, RangeVersionCache};
+pub(crate) use range_watcher::RangeWatcher;
+pub(crate) use watch_cache::{EventType, WatchCache};

@@ -1,6 +1,6 @@
 //! Detects whether objects have changed since they were last read, without reading them.
 
-use crate::storage::range_watcher::RangeWatcher;
+use crate::storage::RangeWatcher;
 use quorate_resources::Error;
 use quorate_seams::sync::Mutex;
 use quorate_store::{Consistency, KeyRange, RangeRequest, SharedStore, Sort, SortTarget};

@@ -1,8 +1,7 @@
 //! Admission of connections to pods, which are described with Kubernetes' option objects.
 
-use crate::request::call::Call;
-use crate::request::route::Target;
-use crate::response::failure::Failure;
+use crate::request::{Call, Target};
+use crate::response::Failure;
 use crate::served::Served;
 use quorate_resources::{ObjectKey, PartRequest};
 use serde_json::{Value, json};

@@ -31,10 +31,8 @@ pub use source::{
 };
 
 use crate::endpoints::logs::container;
-use crate::request::call::Call;
-use crate::request::route::Target;
-use crate::response::failure::Failure;
-use crate::response::reply::Reply;
+use crate::request::{Call, Target};
+use crate::response::{Failure, Reply};
 use crate::served::Served;
 use command::{Command, CommandOptions};
 use futures::FutureExt;

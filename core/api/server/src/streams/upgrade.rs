@@ -1,8 +1,7 @@
 //! Upgrades the connection of a request to another protocol.
 
-use crate::flow_control::connection_table::ConnectionPermit;
-use crate::response::failure::Failure;
-use crate::response::reply::Reply;
+use crate::flow_control::ConnectionPermit;
+use crate::response::{Failure, Reply};
 use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Empty};
 use hyper::header::{CONNECTION, HeaderName, HeaderValue, UPGRADE};

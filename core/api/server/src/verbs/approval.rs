@@ -5,9 +5,8 @@
 
 use crate::access::{Action, User};
 use crate::pki::CertificateRequest;
-use crate::request::call::Call;
-use crate::request::route::Target;
-use crate::response::failure::Failure;
+use crate::request::{Call, Target};
+use crate::response::Failure;
 use crate::served::Served;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

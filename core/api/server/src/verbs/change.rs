@@ -3,12 +3,9 @@
 use super::incoming::Incoming;
 use super::{approval, ephemeral, incoming, namespace, render};
 use crate::access::may_write;
-use crate::request::call::Call;
-use crate::request::route::Target;
-use crate::response::failure::Failure;
-use crate::response::reply::{self, Reply};
-use crate::served::Served;
-use crate::served::conversion;
+use crate::request::{Call, Target};
+use crate::response::{Failure, Reply, reply};
+use crate::served::{Served, conversion};
 use quorate_resources::ownership::{ManagedFields, Manager, write};
 use quorate_resources::{Change, Error, KindInfo, Object, ObjectKey, timestamp};
 use serde_json::{Value, json};

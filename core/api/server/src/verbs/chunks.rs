@@ -1,10 +1,8 @@
 //! Reads stored objects in pieces of similar size in bytes, however large the objects are, all at one revision.
 
 use super::list::one_key;
-use crate::flow_control::cpu_pool::CpuPool;
-use crate::flow_control::large_body::LARGE_BYTES;
-use crate::request::route::Target;
-use crate::request::select::Selection;
+use crate::flow_control::{CpuPool, LARGE_BYTES};
+use crate::request::{Selection, Target};
 use crate::served::Served;
 use bytes::Bytes;
 use quorate_resources::{Error, KindInfo, Object, Objects, PageRequest, Revision, StoredPage};

@@ -1,12 +1,8 @@
 //! Deleting objects.
 
 use super::{list, namespace, render};
-use crate::request::body;
-use crate::request::call::Call;
-use crate::request::route::Target;
-use crate::request::select::Selection;
-use crate::response::failure::Failure;
-use crate::response::reply::{self, Reply};
+use crate::request::{Call, Selection, Target, body};
+use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use quorate_resources::custom::{definition_kind, served_kind};
 use quorate_resources::{
@@ -74,7 +70,7 @@ async fn empty(api: &Served, call: &Call, definition: &ObjectKey) -> Result<(), 
         }
     }
     // Other requests can be handled meanwhile, among them those that remove the finalizers.
-    call.permit.release();
+    call.flow.release();
     match timeout(&*objects.seams().clock, PATIENCE, none_left(objects, &info)).await {
         Some(ended) => Ok(ended?),
         None => Err(unfinished(&kind, definition)),

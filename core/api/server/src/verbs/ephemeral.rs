@@ -3,7 +3,7 @@
 //! Invariant: the list of ephemeral containers changes only through this subresource, which changes nothing
 //! else.
 
-use crate::response::failure::Failure;
+use crate::response::Failure;
 use quorate_resources::{Error, FieldError, FieldReason, KindInfo, Object};
 use serde_json::Value;
 

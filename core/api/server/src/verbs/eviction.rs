@@ -6,10 +6,8 @@
 //! controllers remove the condition.
 
 use super::delete;
-use crate::request::call::Call;
-use crate::request::route::Target;
-use crate::response::failure::Failure;
-use crate::response::reply::{self, Reply};
+use crate::request::{Call, Target};
+use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use quorate_kinds::{LabelSelector, PodDisruptionBudget, label_selector};
 use quorate_resources::{

@@ -1,8 +1,7 @@
 //! Reads objects from clients.
 
-use crate::request::call::{Call, Validation};
-use crate::request::route::Target;
-use crate::response::failure::Failure;
+use crate::request::{Call, Target, Validation};
+use crate::response::Failure;
 use crate::served::Served;
 use quorate_resources::schema::{fill_texts, prune};
 use quorate_resources::{Error, KindInfo, Object, confusable};

@@ -3,14 +3,10 @@
 use super::chunks::{ChunkReader, OBJECT_BYTES, cost, following, newest, selected};
 use super::token::Token;
 use super::{render, streaming_list};
-use crate::flow_control::cpu_pool::CpuPool;
-use crate::request::call::Call;
-use crate::request::route::Target;
-use crate::request::select::Selection;
-use crate::response::failure::Failure;
-use crate::response::reply::{self, Reply};
-use crate::served::Served;
-use crate::served::conversion;
+use crate::flow_control::CpuPool;
+use crate::request::{Call, Selection, Target};
+use crate::response::{Failure, Reply, reply};
+use crate::served::{Served, conversion};
 use bytes::Bytes;
 use quorate_resources::{Error, Object, ObjectKey, PageRequest, Revision, write_stored};
 use quorate_store::{Consistency, KeyRange, RangeRequest};
@@ -31,7 +27,7 @@ pub(super) async fn get(
         not_ahead(api, at_least).await?;
     }
     let (objects, kind) = (api.objects(false), target.info.group_kind());
-    let _room = call.reserve(OBJECT_BYTES).await;
+    let _room = call.flow.reserve(OBJECT_BYTES).await;
     if call.wants_as_stored(target.info) {
         let stored = objects.get_stored(&kind, key).await?;
         let mut text = Vec::new();
@@ -169,9 +165,9 @@ pub(super) async fn list(api: &Served, call: &Call, target: &Target<'_>) -> Resu
         metadata["continue"] = json!(token.to_text());
     }
     let items = conversion::shown(api, call, target.info, page.items).await?;
-    let _permit = call.cpu_pool.acquire().await;
+    let _permit = call.flow.cpu_pool.acquire().await;
     let render = || render::list(api, call, target.info, &items, &metadata);
-    call.cpu_pool.run_in_place(page.bytes, render)
+    call.flow.cpu_pool.run_in_place(page.bytes, render)
 }
 
 fn prefix(target: &Target<'_>) -> String {
@@ -238,13 +234,13 @@ async fn page(
     let whole = selection.is_everything();
     let mut chunks = ChunkReader::new(api, target, selection, options.request(target));
     let (mut items, mut bytes): (Vec<Object>, usize) = (Vec::new(), 0);
-    let (mut memory, mut is_long) = (call.reserve(chunks.expected()).await, false);
+    let (mut memory, mut is_long) = (call.flow.reserve(chunks.expected()).await, false);
     let next = 'page: loop {
         let most = if whole { limit - items.len() } else { usize::MAX };
-        let stored = chunks.next(most, &call.cpu_pool).await?;
-        call.throttle(cost(&stored)).await;
-        let permit = call.cpu_pool.acquire().await;
-        let found = selected(target.info, selection, &stored, &call.cpu_pool)?;
+        let stored = chunks.next(most, &call.flow.cpu_pool).await?;
+        call.flow.throttle(cost(&stored)).await;
+        let permit = call.flow.cpu_pool.acquire().await;
+        let found = selected(target.info, selection, &stored, &call.flow.cpu_pool)?;
         drop((stored, permit));
         for (object, length) in found {
             if items.len() == limit || bytes > PAGE_BYTES {
@@ -260,7 +256,7 @@ async fn page(
             // From now on, memory for the whole page is reserved: two requests with half of it each could block
             // each other.
             drop(memory.take());
-            memory = call.reserve(PAGE_BYTES).await;
+            memory = call.flow.reserve(PAGE_BYTES).await;
             is_long = true;
         }
     };

@@ -3,7 +3,7 @@
 //! Invariant: `spec.finalizers` changes only through the subresource. If a replaced manifest could remove them, a
 //! deleted namespace would disappear at once and leave its objects behind.
 
-use crate::response::failure::Failure;
+use crate::response::Failure;
 use quorate_resources::{Error, KindInfo, Object, ObjectKey};
 use serde_json::{Value, json};
 

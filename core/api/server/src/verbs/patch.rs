@@ -1,11 +1,8 @@
 //! Patches objects, with the four patch types of Kubernetes.
 
 use super::{apply, change, render};
-use crate::request::body;
-use crate::request::call::Call;
-use crate::request::route::Target;
-use crate::response::failure::Failure;
-use crate::response::reply::{self, Reply};
+use crate::request::{Call, Target, body};
+use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use quorate_resources::ObjectKey;
 use quorate_resources::patch::{json_patch, merge_patch, strategic_patch};

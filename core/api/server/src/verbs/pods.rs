@@ -1,10 +1,8 @@
 //! Binds pods to nodes.
 
 use super::change;
-use crate::request::call::Call;
-use crate::request::route::Target;
-use crate::response::failure::Failure;
-use crate::response::reply::{self, Reply};
+use crate::request::{Call, Target};
+use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use quorate_resources::ObjectKey;
 use serde_json::{Value, json};

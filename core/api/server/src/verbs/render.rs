@@ -1,13 +1,9 @@
 //! Presents objects as the client has requested.
 
 use super::list::position;
-use crate::request::call::Call;
-use crate::request::media::Form;
-use crate::response::failure::Failure;
-use crate::response::reply::{self, Reply};
-use crate::response::table::{self, Include, Style};
-use crate::served::Served;
-use crate::served::conversion;
+use crate::request::{Call, Form};
+use crate::response::{Failure, Include, Reply, Style, reply, table};
+use crate::served::{Served, conversion};
 use quorate_resources::{KindInfo, Object, Revision};
 use serde::Serialize;
 use serde_json::{Value, json};

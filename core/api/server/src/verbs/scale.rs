@@ -2,10 +2,8 @@
 
 use super::change;
 use super::patch::Patch;
-use crate::request::call::Call;
-use crate::request::route::Target;
-use crate::response::failure::Failure;
-use crate::response::reply::{self, Reply};
+use crate::request::{Call, Target};
+use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use hyper::Method;
 use quorate_resources::{Object, ObjectKey, ScalePaths};

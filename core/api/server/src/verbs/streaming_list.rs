@@ -5,15 +5,11 @@
 
 use super::chunks::{ChunkReader, cost, length, selected};
 use super::render;
-use crate::flow_control::backlog::Reservation;
-use crate::request::call::Call;
-use crate::request::route::Target;
-use crate::request::select::Selection;
-use crate::response::failure::Failure;
+use crate::flow_control::Reservation;
+use crate::request::{Call, Selection, Target};
 use crate::response::gzip::to_pack;
-use crate::response::reply::{self, Reply};
-use crate::served::Served;
-use crate::served::conversion;
+use crate::response::{Failure, Reply, reply};
+use crate::served::{Served, conversion};
 use bytes::Bytes;
 use futures::stream::{self, StreamExt};
 use quorate_resources::{KindInfo, PageRequest, decode_stored, write_stored};
@@ -35,12 +31,12 @@ struct Reader {
 impl Reader {
     /// Encodes the next objects. If they will be compressed, their memory stays reserved until then.
     async fn read(&mut self) -> Result<(Vec<u8>, Option<Reservation>), Failure> {
-        let memory = self.call.reserve(self.chunks.expected()).await;
-        let stored = self.chunks.next(usize::MAX, &self.call.cpu_pool).await?;
-        self.call.throttle(cost(&stored)).await;
+        let memory = self.call.flow.reserve(self.chunks.expected()).await;
+        let stored = self.chunks.next(usize::MAX, &self.call.flow.cpu_pool).await?;
+        self.call.flow.throttle(cost(&stored)).await;
         let mut text = match self.call.wants_as_stored(&self.info) {
             true => {
-                let cpu_pool = self.call.cpu_pool.clone();
+                let cpu_pool = self.call.flow.cpu_pool.clone();
                 let _permit = cpu_pool.acquire().await;
                 cpu_pool.run_in_place(length(&stored), || self.copied(&stored))?
             }
@@ -49,7 +45,7 @@ impl Reader {
         if self.chunks.is_over() {
             text.extend_from_slice(b"]}\n");
         }
-        Ok((text, memory.filter(|_| self.call.packs)))
+        Ok((text, memory.filter(|_| self.call.accepts_gzip)))
     }
 
     fn copied(&mut self, stored: &[KeyValue]) -> Result<Vec<u8>, Failure> {
@@ -67,7 +63,7 @@ impl Reader {
     }
 
     async fn rendered(&mut self, stored: &[KeyValue]) -> Result<Vec<u8>, Failure> {
-        let cpu_pool = &self.call.cpu_pool;
+        let cpu_pool = &self.call.flow.cpu_pool;
         let permit = cpu_pool.acquire().await;
         let found = selected(&self.info, &self.selection, stored, cpu_pool)?;
         drop(permit);

@@ -1,6 +1,6 @@
 //! Continue tokens: the position and revision of a list.
 
-use crate::response::failure::Failure;
+use crate::response::Failure;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;

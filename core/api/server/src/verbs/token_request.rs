@@ -1,10 +1,8 @@
 //! Issues service account tokens, for `kubectl create token` and for agents.
 
 use crate::access::{AccountTokens, BoundObject, TokenError};
-use crate::request::call::Call;
-use crate::request::route::Target;
-use crate::response::failure::Failure;
-use crate::response::reply::{self, Reply};
+use crate::request::{Call, Target};
+use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
 use quorate_resources::{Error, FieldError, GroupKind, ObjectKey, timestamp};

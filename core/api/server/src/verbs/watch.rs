@@ -8,16 +8,12 @@
 
 use super::chunks::{CHUNK_BYTES, ChunkReader, length, selected};
 use super::{list, render};
-use crate::request::call::Call;
-use crate::request::media::Form;
-use crate::request::route::Target;
-use crate::request::select::Selection;
-use crate::response::failure::Failure;
-use crate::response::reply::{self, Reply};
-use crate::served::Served;
-use crate::served::conversion;
+use crate::request::{Call, Form, Selection, Target};
+use crate::response::{Failure, Reply, reply};
+use crate::served::{Served, conversion};
 use crate::server::leader::RequiresLeader;
-use crate::storage::watch_cache::{EventType, write_line};
+use crate::storage::EventType;
+use crate::storage::watch_cache::write_line;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
@@ -167,9 +163,9 @@ impl Lines {
             render::style(api, call, version)?;
         }
         // Thousands of watches may last for hours, so they drop data that only writes need.
-        let (path, request) = (String::new(), Request::default());
+        let head = call.head.without_path();
         let as_stored = call.wants_renewed(info);
-        let call = Call { body: Bytes::new(), path, request, ..call.clone() };
+        let call = Call { body: Bytes::new(), head, request: Request::default(), ..call.clone() };
         Ok(Self {
             api: Served::clone(api),
             call,
@@ -205,8 +201,8 @@ impl Lines {
 
     /// Adds the next piece of the existing objects.
     async fn tell_existing(&mut self, mut existing: ChunkReader) -> Result<(), Failure> {
-        let (permit, _room) = self.call.reserve_with_permit(existing.expected()).await;
-        let cpu_pool = self.call.cpu_pool.with_permit();
+        let (permit, _room) = self.call.flow.reserve_with_permit(existing.expected()).await;
+        let cpu_pool = self.call.flow.cpu_pool.with_permit();
         let stored = existing.next(usize::MAX, &cpu_pool).await?;
         if self.copies() {
             let (added, info, pending) = (EventType::Added.text(), &self.info, &mut self.pending);
@@ -227,7 +223,7 @@ impl Lines {
         }
         let bytes = length(&stored);
         drop(stored);
-        self.call.throttle(bytes).await;
+        self.call.flow.throttle(bytes).await;
         if !existing.is_over() {
             self.existing = Some(Box::new(existing));
         } else if self.marked {

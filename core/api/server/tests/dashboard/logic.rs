@@ -17,10 +17,7 @@ fn copy(from: &Path, to: &Path) {
 
 #[test]
 fn reasons_amounts_and_the_screen_are_right() {
-    let Some(node) = crate::chromium::find(&["node", "nodejs"]) else {
-        println!("SKIP: there is no node on this machine");
-        return;
-    };
+    let Some(node) = quorate_test_support::installed("node") else { return };
     let home = tempfile::tempdir().unwrap();
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     copy(&here.join("src/dashboard/static"), &home.path().join("static"));

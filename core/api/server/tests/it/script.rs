@@ -10,6 +10,7 @@
 //! old` mark cases that only one of them supports, or handles differently.
 
 use crate::world::World;
+use quorate_test_support::installed;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -33,9 +34,7 @@ impl Kubectl {
 
     /// The program: `.ci/peers` fetches the old one.
     pub(crate) fn find(self) -> Option<PathBuf> {
-        let name = if self == Self::New { "kubectl" } else { "kubectl-1.20" };
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        std::env::split_paths(&path).map(|folder| folder.join(name)).find(|file| file.is_file())
+        installed(if self == Self::New { "kubectl" } else { "kubectl-1.20" })
     }
 }
 
@@ -116,10 +115,7 @@ pub(crate) fn counts() -> BTreeMap<String, usize> {
 
 /// Runs a script with a control plane of its own, with TLS and users or without authentication.
 pub(crate) async fn run(name: &str, secured: bool, kubectl: Kubectl) {
-    let Some(program) = kubectl.find() else {
-        println!("SKIP {name}: there is no {} kubectl on this machine", kubectl.name());
-        return;
-    };
+    let Some(program) = kubectl.find() else { return };
     let text = std::fs::read_to_string(folder().join(format!("scripts/{name}.txt"))).unwrap();
     let home = tempfile::tempdir().unwrap();
     let world = match secured {

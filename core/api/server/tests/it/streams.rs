@@ -210,10 +210,7 @@ fn noise(length: usize) -> Vec<u8> {
 }
 
 async fn commands(kubectl: Kubectl) {
-    let Some(program) = kubectl.find() else {
-        println!("SKIP: there is no such kubectl on this machine: {kubectl:?}");
-        return;
-    };
+    let Some(program) = kubectl.find() else { return };
     let fixture = Fixture::start(Access::open()).await;
     let script = "echo to be heard; echo a complaint >&2; exit 7";
     let output = fixture.run(&program, &["exec", "box", "--", "sh", "-c", script], b"").await;
@@ -245,10 +242,7 @@ async fn commands(kubectl: Kubectl) {
 }
 
 async fn files(kubectl: Kubectl) {
-    let Some(program) = kubectl.find() else {
-        println!("SKIP: there is no such kubectl on this machine: {kubectl:?}");
-        return;
-    };
+    let Some(program) = kubectl.find() else { return };
     let fixture = Fixture::start(Access::open()).await;
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();
@@ -281,10 +275,7 @@ async fn exchange(address: &str, data: &[u8]) -> Vec<u8> {
 }
 
 async fn ports(kubectl: Kubectl) {
-    let Some(program) = kubectl.find() else {
-        println!("SKIP: there is no such kubectl on this machine: {kubectl:?}");
-        return;
-    };
+    let Some(program) = kubectl.find() else { return };
     let fixture = Fixture::start(Access::open()).await;
     let arguments = ["port-forward", "--address", "127.0.0.1", "box", ":7", ":8"];
     let mut child = fixture.kubectl(&program, &arguments).spawn().unwrap();

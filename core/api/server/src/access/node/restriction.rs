@@ -2,9 +2,8 @@
 
 use super::{MIRROR, NodeAuthorizer, NodeUser};
 use crate::access::Caller;
-use crate::request::call::Call;
-use crate::request::route::Target;
-use crate::response::failure::Failure;
+use crate::request::{Call, Target};
+use crate::response::Failure;
 use quorate_resources::pod::references;
 use quorate_resources::{Error, Object, ObjectKey, OwnerReference};
 use serde_json::Value;

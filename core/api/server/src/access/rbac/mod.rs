@@ -16,7 +16,7 @@ pub use policy::Policy;
 pub(crate) use escalation::may_write;
 
 use super::{Action, Authorizer, Rule, User, Verdict};
-use crate::storage::range_watcher::RangeWatcher;
+use crate::storage::RangeWatcher;
 use async_trait::async_trait;
 use quorate_resources::{Error, Object, Objects, decode_stored};
 use quorate_seams::sync::RwLock;

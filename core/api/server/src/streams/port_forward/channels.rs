@@ -2,8 +2,8 @@
 //! libraries use this protocol.
 
 use super::{Listener, Ports};
-use crate::request::query::Query;
-use crate::response::failure::Failure;
+use crate::request::Query;
+use crate::response::Failure;
 use crate::streams::upgrade::together;
 use crate::streams::websocket::{Messages, Outbox, PING, Socket, channelled, content, goodbye};
 use bytes::Bytes;

@@ -2,8 +2,8 @@
 
 use super::{Review, invalid, text, texts};
 use crate::access::{Action, ResourceAction, Target, User, Verdict};
-use crate::request::call::Call;
-use crate::response::failure::Failure;
+use crate::request::Call;
+use crate::response::Failure;
 use serde_json::{Value, json};
 
 /// Whether the caller may perform an action.

@@ -2,8 +2,8 @@
 
 use super::{text, texts};
 use crate::access::{AuthenticateError, Credentials, Known};
-use crate::request::call::Call;
-use crate::response::failure::Failure;
+use crate::request::Call;
+use crate::response::Failure;
 use serde_json::{Value, json};
 
 /// The user of a token, and the audiences for which it is valid.

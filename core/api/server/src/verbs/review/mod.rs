@@ -3,10 +3,8 @@
 mod access;
 mod identity;
 
-use crate::request::call::Call;
-use crate::request::route::ReviewTarget;
-use crate::response::failure::Failure;
-use crate::response::reply::{self, Reply};
+use crate::request::{Call, ReviewTarget};
+use crate::response::{Failure, Reply, reply};
 use hyper::Method;
 use quorate_resources::{Error, FieldError, GroupKind, ObjectKey};
 use serde_json::{Value, json};

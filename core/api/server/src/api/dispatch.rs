@@ -1,0 +1,118 @@
+//! Passes a request to the handler of its route.
+
+use super::{Api, Inner};
+use crate::endpoints::health::health;
+use crate::endpoints::{components, discovery, logs, node_proxy, paths, usage};
+use crate::flow_control::offload;
+use crate::request::route::route;
+use crate::request::{Call, Form, Route, media};
+use crate::response::{Failure, Reply, reply};
+use crate::served::Served;
+use crate::{access, metrics, verbs};
+use hyper::Method;
+use serde_json::json;
+use tracing::Instrument;
+
+/// The minor version of Kubernetes whose API this is.
+const MINOR: &str = "32";
+
+impl Api {
+    pub(super) async fn dispatch(
+        &self,
+        served: &Served,
+        call: &Call,
+        route: Route<'_>,
+    ) -> Result<Reply, Failure> {
+        if access::is_signing_request(call) {
+            return access::sign(call).await;
+        }
+        match route {
+            Route::Objects(target) if target.is_pod_log() => {
+                logs::log(self.inner.providers.logs.clone(), served, call, &target).await
+            }
+            Route::Objects(target) => {
+                access::may_request_token(call, &target).await?;
+                verbs::objects(served, call, &target).await
+            }
+            Route::Review(target) => verbs::review(call, &target).await,
+            Route::Usage(target) => usage::usage(served, call, &target).await,
+            Route::Components(name) => components::answer(served, call, name.as_deref()).await,
+            Route::Node(target) => node_proxy::answer(served, call, &target).await,
+            Route::Nothing => paths::answer(&self.inner.providers.paths, call).await,
+            _ if call.method != Method::GET => Err(Failure::NoSuchVerb),
+            Route::Metrics => {
+                let Inner { metrics, providers, flow_control, .. } = &*self.inner;
+                metrics::page(
+                    metrics,
+                    &providers.metrics,
+                    flow_control,
+                    served,
+                    &call.flow.cpu_pool,
+                )
+                .await
+            }
+            Route::Health(path, check) => health(served, call, path, check.as_deref()).await,
+            other => document(served, call, other),
+        }
+    }
+
+    /// Handles a request with a large body on the threads for long work: decoding and validation cost far more time
+    /// than reading.
+    pub(super) async fn dispatch_on_worker(
+        &self,
+        served: &Served,
+        call: &Call,
+    ) -> Result<Reply, Failure> {
+        let (api, served, mut own) = (self.clone(), served.clone(), call.clone());
+        // Every poll already holds a permit; taking another one would deadlock.
+        own.flow.cpu_pool = call.flow.cpu_pool.with_permit();
+        let answer =
+            async move { api.dispatch(&served, &own, route(&own.path, served.registry())).await };
+        let answered = offload(&call.flow.cpu_pool, Box::pin(answer.in_current_span())).await;
+        answered.unwrap_or_else(|| {
+            Err(Failure::Internal("panic while handling the request".to_owned()))
+        })
+    }
+}
+
+/// Responses that are the same for all users.
+fn document(served: &Served, call: &Call, route: Route<'_>) -> Result<Reply, Failure> {
+    let registry = served.registry();
+    let value = |value| Ok(reply::value(200, &value, call.accepted.encoding));
+    match (route, call.accepted.form) {
+        (Route::Version, _) => value(version()),
+        (Route::Core, Form::Groups(version)) => Ok(discovery::aggregated(registry, true, version)),
+        (Route::Groups, Form::Groups(version)) => {
+            Ok(discovery::aggregated(registry, false, version))
+        }
+        (Route::Core, _) => value(discovery::core()),
+        (Route::Groups, _) => value(discovery::groups(registry)),
+        (Route::Group(group), _) => {
+            discovery::group(registry, &group).ok_or(Failure::NoSuchPath).and_then(value)
+        }
+        (Route::GroupVersion(group, version), _) => {
+            let found = discovery::resources(registry, &group, &version);
+            found.ok_or(Failure::NoSuchPath).and_then(value)
+        }
+        (Route::OpenApiV2, Form::Document) => {
+            Ok(reply::bytes(media::DOCUMENT[1], served.documents().v2_protobuf()))
+        }
+        (Route::OpenApiV2, _) => Ok(reply::bytes("application/json", served.documents().v2())),
+        (Route::OpenApiIndex, _) => value(served.documents().index()),
+        (Route::OpenApi(group, version), _) => {
+            let found = served.documents().of(&group, &version).ok_or(Failure::NoSuchPath)?;
+            Ok(reply::bytes("application/json", found))
+        }
+        _ => Err(Failure::NoSuchPath),
+    }
+}
+
+fn version() -> serde_json::Value {
+    json!({
+        "major": "1", "minor": MINOR,
+        "gitVersion": format!("v1.{MINOR}.0+quorate-{}", env!("CARGO_PKG_VERSION")),
+        "gitCommit": "", "gitTreeState": "clean", "buildDate": "2026-01-01T00:00:00Z",
+        "goVersion": "", "compiler": "rustc",
+        "platform": format!("{}/{}", std::env::consts::OS, std::env::consts::ARCH),
+    })
+}

@@ -1,0 +1,289 @@
+//! The stages of a request, in their order. Each can end it with a [`Failure`].
+//!
+//! | function | stages |
+//! |---|---|
+//! | `identify` | check the host, authenticate, impersonate, parse, route, assign a flow |
+//! | `authorize` | authorize; from here on, streams into pods and proxied requests go their own ways |
+//! | `execute` | read the body, wait for a permit, decode a large body, dispatch |
+//! | `handle` | turn a failure into a `Status`, audit, count, compress |
+//!
+//! Invariant: no byte of the body is read before the request is authorized.
+
+use super::Api;
+use crate::access::{self, Action, Caller, Credentials, User};
+use crate::audit::Trail;
+use crate::flow_control::{Client, CpuPool, Flow, LARGE_BYTES, LargeBodyPermit};
+use crate::metrics::{self, InFlight, Labels};
+use crate::outbound::{self, ProxyTarget};
+use crate::request::route::route;
+use crate::request::{Call, DecodedBody, Head, RequestBody, Route, Target, body};
+use crate::response::{Failure, Reply, ResponseBody, gzip, reply};
+use crate::served::Served;
+use bytes::Bytes;
+use hyper::body::Body;
+use hyper::http::request::Parts;
+use hyper::{Method, Request, Response, Version};
+use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+use tracing::field::{Empty, debug};
+use tracing::{Instrument, Span};
+
+/// How long the body of a request may take to arrive.
+const BODY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A request whose user and route are known.
+struct Identified<'a> {
+    head: Head,
+    caller: Caller,
+    served: &'a Served,
+    route: Route<'a>,
+    action: Action,
+    labels: Labels,
+    flow: Flow,
+}
+
+/// What the response needs of an identified request, whether that succeeds or fails.
+#[derive(Default)]
+struct Accounting {
+    labels: Labels,
+    in_flight: Option<InFlight>,
+    client: Option<Client>,
+    cpu_pool: CpuPool,
+}
+
+impl Api {
+    /// Handles a request. The response to a watch ends when the watch does. To send the response over HTTP, pass it
+    /// through [`abort_on_error`](crate::abort_on_error).
+    pub async fn handle<B>(&self, request: Request<B>) -> Response<ResponseBody>
+    where
+        B: Body<Data = Bytes>,
+        B::Error: Into<Box<dyn Error + Send + Sync>>,
+    {
+        let begun = self.clock().now();
+        let accepts_gzip = gzip::wanted(request.method(), request.headers());
+        let (parts, body) = request.into_parts();
+        let span =
+            tracing::debug_span!("request", method = %parts.method, user = Empty, labels = Empty);
+        let audit = self.inner.providers.audit.as_ref();
+        let mut trail = audit.map(|audit| audit.receive(&parts, self.from));
+        let mut accounting = Accounting::default();
+
+        let reply = self
+            .identify(parts, body, &span, &mut accounting, &mut trail)
+            .instrument(span.clone())
+            .await;
+
+        let Accounting { labels, in_flight, client, cpu_pool } = accounting;
+        let mut reply = reply.unwrap_or_else(|failure| {
+            // The client gets the reason. It is not logged, because it can quote the request, which may contain
+            // secrets.
+            let request = in_flight.as_ref().map(|_| &labels);
+            tracing::debug!(parent: &span, code = failure.code(), ?request, "request failed");
+            reply::failure(&failure, self.served().registry())
+        });
+        if let Some(trail) = trail {
+            reply = trail.answered(reply).await;
+        }
+        if let Some(client) = client {
+            reply.extensions_mut().insert(client);
+            reply::fair(&mut reply);
+        }
+        let took = self.clock().now() - begun;
+        let long_running = in_flight.filter(|_| labels.is_long_running());
+        self.inner.metrics.end(labels, reply.status().as_u16(), took);
+        match long_running {
+            Some(in_flight) => metrics::held(reply, in_flight),
+            None if accepts_gzip => gzip::pack(reply, cpu_pool).await,
+            None => reply,
+        }
+    }
+
+    /// Finds out who asks for what. The further stages run within that user's share of the processors.
+    async fn identify(
+        &self,
+        parts: Parts,
+        body: impl RequestBody,
+        span: &Span,
+        accounting: &mut Accounting,
+        trail: &mut Option<Trail>,
+    ) -> Result<Reply, Failure> {
+        self.inner.access.check_host(&parts)?;
+        let caller = self.authenticate(&parts).await?;
+        let head = Head::parse(&parts)?;
+        let served = &self.current().await?;
+        let route = route(&head.path, served.registry());
+        let action = access::action(&head, &route);
+        let labels = metrics::labels(&head, &action, route.is_served());
+        let flow = self.flow_control().flow(parts.extensions.get(), &caller.user.name);
+
+        // Not the path, which may contain secrets if it leads to a pod.
+        span.record("user", caller.user.name.as_str()).record("labels", debug(&labels));
+        *accounting = Accounting {
+            labels: labels.clone(),
+            in_flight: Some(self.inner.metrics.begin(&labels)),
+            client: flow.client.clone(),
+            cpu_pool: flow.cpu_pool.clone(),
+        };
+        if let Some(trail) = trail {
+            trail.known(&caller, &action, labels.is_long_running());
+        }
+
+        let request = Identified { head, caller, served, route, action, labels, flow };
+        let rest = Box::pin(self.authorize(request, parts, body, trail));
+        match &accounting.client {
+            Some(client) => client.share().pace(rest).await,
+            None => rest.await,
+        }
+    }
+
+    async fn authenticate(&self, parts: &Parts) -> Result<Caller, Failure> {
+        let access = Arc::clone(&self.inner.access);
+        let user = match &self.user {
+            Some(user) => User::clone(user),
+            None => access.identify(&Credentials::of(parts)).await?,
+        };
+        let caller = Caller::new(user, access, self.inner.objects.clone());
+        access::impersonated(caller, &parts.headers).await
+    }
+
+    /// Authorizes the request and passes it on. Streams and the proxy are boxed, so that the futures of other requests
+    /// stay small.
+    async fn authorize(
+        &self,
+        request: Identified<'_>,
+        parts: Parts,
+        body: impl RequestBody,
+        trail: &mut Option<Trail>,
+    ) -> Result<Reply, Failure> {
+        request.caller.may_select(&request.action, &request.head.fields()).await?;
+        trail.iter_mut().for_each(Trail::allowed);
+        match &request.route {
+            Route::Objects(target) if target.is_pod_stream() => {
+                Box::pin(self.stream(target.clone(), request, parts)).await
+            }
+            Route::Proxy(target) => {
+                Box::pin(self.proxy(target.clone(), request, parts, body)).await
+            }
+            _ => {
+                let transfer = Transfer::of(&parts);
+                // Headers keep the connection's read buffer alive, up to 128 KiB, and thousands of requests may wait
+                // from here on.
+                drop(parts);
+                self.execute(request, transfer, body, trail).await
+            }
+        }
+    }
+
+    /// Handles an ordinary request.
+    async fn execute(
+        &self,
+        request: Identified<'_>,
+        transfer: Transfer,
+        body: impl RequestBody,
+        trail: &mut Option<Trail>,
+    ) -> Result<Reply, Failure> {
+        let Identified { head, served, route, labels, flow, .. } = &request;
+        let mut large_body = self.flow_control().large_body_permit(flow);
+        let mut body = self.read_body(body, transfer, flow, &mut large_body).await?;
+        trail.iter_mut().for_each(|trail| trail.sent(head, &body));
+
+        large_body.acquire(body.len()).await?;
+        self.flow_control().admit(flow, labels).await?;
+
+        let is_long =
+            body.len() >= LARGE_BYTES && flow.client.is_some() && head.method != Method::GET;
+        // The options of a deletion are read more than once.
+        let is_object = matches!(route, Route::Objects(_)) && head.method != Method::DELETE;
+        let decoded = DecodedBody::of(&mut body, head, &flow.cpu_pool, is_object).await;
+
+        let served = *served;
+        let (call, route) = self.call(request, body, decoded);
+        let reply = match is_long {
+            true => self.dispatch_on_worker(served, &call).await,
+            // Boxed, so that requests waiting for a permit stay small.
+            false => Box::pin(self.dispatch(served, &call, route)).await,
+        };
+        // Released explicitly: a response that is produced while it is sent keeps a clone of this call.
+        call.flow.release();
+        Ok(reply::warn(reply?, &call.warnings()))
+    }
+
+    /// Connects the client with a pod. There is no body to read.
+    async fn stream(
+        &self,
+        target: Target<'_>,
+        request: Identified<'_>,
+        parts: Parts,
+    ) -> Result<Reply, Failure> {
+        let served = request.served;
+        let (call, _) = self.call(request, Bytes::new(), DecodedBody::default());
+        self.inner.providers.streams.answer(served, &call, &target, parts).await
+    }
+
+    /// Forwards a request to a pod or Service. It needs no permits, because it may take any time. Its body is not
+    /// audited: that is for the pod alone, and may contain a password.
+    async fn proxy(
+        &self,
+        target: ProxyTarget,
+        request: Identified<'_>,
+        parts: Parts,
+        body: impl RequestBody,
+    ) -> Result<Reply, Failure> {
+        let (served, mut no_permit) = (request.served, LargeBodyPermit::default());
+        let body =
+            self.read_body(body, Transfer::of(&parts), &request.flow, &mut no_permit).await?;
+        let (call, _) = self.call(request, body, DecodedBody::default());
+        outbound::forward(served, &call, parts.uri.query(), &parts.headers, &target).await
+    }
+
+    async fn read_body(
+        &self,
+        body: impl RequestBody,
+        transfer: Transfer,
+        flow: &Flow,
+        permit: &mut LargeBodyPermit,
+    ) -> Result<Bytes, Failure> {
+        let sender = flow.client.as_ref().filter(|_| !body.is_end_stream());
+        // Bodies on one HTTP/2 connection share its flow-control window: one that waits for a permit would block the
+        // others.
+        let permit = if transfer.is_http2 { &mut LargeBodyPermit::default() } else { permit };
+        let read = body::read(body, transfer.is_held_back, sender, permit);
+        let read = quorate_seams::timeout(&*self.clock(), BODY_TIMEOUT, read).await;
+        read.ok_or_else(|| Failure::bad("timed out while reading the request body"))?
+    }
+
+    /// Puts together what the stages have found, for the handler.
+    fn call<'a>(
+        &self,
+        request: Identified<'a>,
+        body: Bytes,
+        decoded: DecodedBody,
+    ) -> (Call, Route<'a>) {
+        let Identified { head, caller, route, flow, .. } = request;
+        let served_version = match &route {
+            Route::Objects(target) => target.served_version.clone(),
+            _ => None,
+        };
+        let request = quorate_resources::Request::of(caller.user.info());
+        let reach = self.inner.providers.reach.clone();
+        (Call { head, body, decoded, caller, flow, reach, request, served_version }, route)
+    }
+}
+
+/// How a client sends its body.
+#[derive(Clone, Copy)]
+struct Transfer {
+    is_http2: bool,
+    /// Whether it waits for `100 Continue`.
+    is_held_back: bool,
+}
+
+impl Transfer {
+    fn of(parts: &Parts) -> Self {
+        Self {
+            is_http2: parts.version == Version::HTTP_2,
+            is_held_back: body::is_held_back(&parts.headers),
+        }
+    }
+}
