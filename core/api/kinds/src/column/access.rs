@@ -5,13 +5,13 @@ use super::{AGE, NAME};
 use quorate_resources::{Column, Object};
 use serde_json::json;
 
-pub(super) const SERVICE_ACCOUNTS: &[Column] =
+pub(crate) const SERVICE_ACCOUNTS: &[Column] =
     &[NAME, Column::new("Secrets", |account, _| json!(count(account, "/secrets"))).integer(), AGE];
 
-pub(super) const ROLES: &[Column] =
+pub(crate) const ROLES: &[Column] =
     &[NAME, Column::new("Created At", |role, _| json!(role.metadata.creation_timestamp))];
 
-pub(super) const ROLE_BINDINGS: &[Column] = &[
+pub(crate) const ROLE_BINDINGS: &[Column] = &[
     NAME,
     Column::new("Role", |binding, _| {
         json!(format!("{}/{}", at(binding, "/roleRef/kind"), at(binding, "/roleRef/name")))

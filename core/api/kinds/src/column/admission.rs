@@ -7,10 +7,10 @@ use serde_json::json;
 
 const UNSET: &str = "<unset>";
 
-pub(super) const WEBHOOKS: &[Column] =
+pub(crate) const WEBHOOKS: &[Column] =
     &[NAME, Column::new("Webhooks", |hooks, _| json!(count(hooks, "/webhooks"))).integer(), AGE];
 
-pub(super) const POLICIES: &[Column] = &[
+pub(crate) const POLICIES: &[Column] = &[
     NAME,
     Column::new("Validations", |policy, _| json!(count(policy, "/spec/validations"))).integer(),
     Column::new("ParamKind", |policy, _| {
@@ -21,7 +21,7 @@ pub(super) const POLICIES: &[Column] = &[
     AGE,
 ];
 
-pub(super) const BINDINGS: &[Column] = &[
+pub(crate) const BINDINGS: &[Column] = &[
     NAME,
     Column::new("PolicyName", |binding, _| json!(at(binding, "/spec/policyName"))),
     Column::new("ParamRef", |binding, _| {
@@ -36,7 +36,7 @@ pub(super) const BINDINGS: &[Column] = &[
     AGE,
 ];
 
-pub(super) const SIGNING_REQUESTS: &[Column] = &[
+pub(crate) const SIGNING_REQUESTS: &[Column] = &[
     NAME,
     AGE,
     Column::new("SignerName", |request, _| json!(at(request, "/spec/signerName"))),
@@ -50,7 +50,7 @@ pub(super) const SIGNING_REQUESTS: &[Column] = &[
     Column::new("Condition", |request, _| json!(state(request))),
 ];
 
-pub(super) const API_SERVICES: &[Column] = &[
+pub(crate) const API_SERVICES: &[Column] = &[
     NAME,
     Column::new("Service", |api, _| {
         let (space, name) = (at(api, "/spec/service/namespace"), at(api, "/spec/service/name"));

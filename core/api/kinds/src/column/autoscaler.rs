@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 /// How many metrics a row shows.
 const SHOWN: usize = 2;
 
-pub(super) const COLUMNS: &[Column] = &[
+pub(crate) const COLUMNS: &[Column] = &[
     NAME,
     Column::new("Reference", |scaler, _| {
         let target = |field: &str| at(scaler, &format!("/spec/scaleTargetRef/{field}")).to_owned();

@@ -5,7 +5,7 @@ use super::{AGE, NAME, number, text};
 use quorate_resources::{Column, Object, timestamp};
 use serde_json::{Value, json};
 
-pub(super) const JOBS: &[Column] = &[
+pub(crate) const JOBS: &[Column] = &[
     NAME,
     Column::new("Status", |job, _| json!(status(job))),
     Column::new("Completions", |job, _| json!(completions(job))),
@@ -18,7 +18,7 @@ pub(super) const JOBS: &[Column] = &[
 
 const TEMPLATE: &str = "/spec/jobTemplate/spec/template";
 
-pub(super) const CRON_JOBS: &[Column] = &[
+pub(crate) const CRON_JOBS: &[Column] = &[
     NAME,
     Column::new("Schedule", |cron, _| json!(at(cron, "/spec/schedule"))),
     Column::new("Timezone", |cron, _| json!(or_none(at(cron, "/spec/timeZone")))),

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 /// How many hosts a row shows.
 const SHOWN: usize = 3;
 
-pub(super) const INGRESSES: &[Column] = &[
+pub(crate) const INGRESSES: &[Column] = &[
     NAME,
     Column::new("Class", |ingress, _| json!(or_none(at(ingress, "/spec/ingressClassName")))),
     Column::new("Hosts", |ingress, _| json!(hosts(ingress))),
@@ -20,7 +20,7 @@ pub(super) const INGRESSES: &[Column] = &[
     AGE,
 ];
 
-pub(super) const CLASSES: &[Column] = &[
+pub(crate) const CLASSES: &[Column] = &[
     Column {
         format: "name",
         ..Column::new("Name", |class, _| {
@@ -35,7 +35,7 @@ pub(super) const CLASSES: &[Column] = &[
     AGE,
 ];
 
-pub(super) const POLICIES: &[Column] = &[
+pub(crate) const POLICIES: &[Column] = &[
     NAME,
     Column::new("Pod-Selector", |policy, _| json!(selector(policy, "/spec/podSelector"))),
     AGE,

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 const ROLE: &str = "node-role.kubernetes.io/";
 
-pub(super) const COLUMNS: &[Column] = &[
+pub(crate) const COLUMNS: &[Column] = &[
     NAME,
     Column::new("Status", |node, _| json!(status(node))),
     Column::new("Roles", |node, _| json!(roles(node))),

@@ -6,7 +6,7 @@ use super::{AGE, NAME};
 use quorate_resources::{Column, Object, timestamp};
 use serde_json::{Value, json};
 
-pub(super) const COLUMNS: &[Column] = &[
+pub(crate) const COLUMNS: &[Column] = &[
     NAME,
     Column::new("Ready", |pod, _| json!(ready(pod))),
     Column::new("Status", |pod, _| json!(status(pod))),

@@ -5,7 +5,7 @@ use super::{AGE, NAME, number};
 use quorate_resources::{Column, Object};
 use serde_json::{Value, json};
 
-pub(super) const DISRUPTION_BUDGETS: &[Column] = &[
+pub(crate) const DISRUPTION_BUDGETS: &[Column] = &[
     NAME,
     Column::new("Min Available", |budget, _| json!(share(budget, "/spec/minAvailable"))),
     Column::new("Max Unavailable", |budget, _| json!(share(budget, "/spec/maxUnavailable"))),
@@ -16,7 +16,7 @@ pub(super) const DISRUPTION_BUDGETS: &[Column] = &[
     AGE,
 ];
 
-pub(super) const PRIORITY_CLASSES: &[Column] = &[
+pub(crate) const PRIORITY_CLASSES: &[Column] = &[
     NAME,
     Column::new("Value", |class, _| json!(number(class, "/value"))).integer(),
     Column::new("Global-Default", |class, _| {
@@ -26,14 +26,14 @@ pub(super) const PRIORITY_CLASSES: &[Column] = &[
     Column::new("PreemptionPolicy", |class, _| json!(at(class, "/preemptionPolicy"))),
 ];
 
-pub(super) const RESOURCE_QUOTAS: &[Column] = &[
+pub(crate) const RESOURCE_QUOTAS: &[Column] = &[
     NAME,
     Column::new("Request", |quota, _| json!(usage(quota, false))),
     Column::new("Limit", |quota, _| json!(usage(quota, true))),
     AGE,
 ];
 
-pub(super) const LIMIT_RANGES: &[Column] =
+pub(crate) const LIMIT_RANGES: &[Column] =
     &[NAME, Column::new("Created At", |range, _| json!(range.metadata.creation_timestamp))];
 
 fn share(object: &Object, pointer: &str) -> String {

@@ -5,7 +5,7 @@ use super::{AGE, NAME};
 use quorate_resources::{Column, Object};
 use serde_json::{Value, json};
 
-pub(super) const COLUMNS: &[Column] = &[
+pub(crate) const COLUMNS: &[Column] = &[
     NAME,
     Column::new("Type", |service, _| json!(at(service, "/spec/type"))),
     Column::new("Cluster-IP", |service, _| json!(or_none(at(service, "/spec/clusterIP")))),
@@ -15,7 +15,7 @@ pub(super) const COLUMNS: &[Column] = &[
     Column::new("Selector", |service, _| json!(labels(service, "/spec/selector"))).wide(),
 ];
 
-pub(super) const ENDPOINTS: &[Column] =
+pub(crate) const ENDPOINTS: &[Column] =
     &[NAME, Column::new("Endpoints", |object, _| json!(behind(object))), AGE];
 
 /// The ready addresses, combined with each port.
@@ -38,7 +38,7 @@ fn behind(endpoints: &Object) -> String {
     brief(&texts, "<none>")
 }
 
-pub(super) const SLICES: &[Column] = &[
+pub(crate) const SLICES: &[Column] = &[
     NAME,
     Column::new("AddressType", |slice, _| json!(at(slice, "/addressType"))),
     Column::new("Ports", |slice, _| {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 const UNSET: &str = "<unset>";
 
-pub(super) const CLAIMS: &[Column] = &[
+pub(crate) const CLAIMS: &[Column] = &[
     NAME,
     Column::new("Status", |claim, _| json!(phase(claim))),
     Column::new("Volume", |claim, _| json!(at(claim, "/spec/volumeName"))),
@@ -25,7 +25,7 @@ pub(super) const CLAIMS: &[Column] = &[
     Column::new("VolumeMode", |claim, _| json!(at(claim, "/spec/volumeMode"))).wide(),
 ];
 
-pub(super) const VOLUMES: &[Column] = &[
+pub(crate) const VOLUMES: &[Column] = &[
     NAME,
     Column::new("Capacity", |volume, _| json!(at(volume, "/spec/capacity/storage"))),
     Column::new("Access Modes", |volume, _| json!(modes(volume, "/spec/accessModes"))),
@@ -45,7 +45,7 @@ pub(super) const VOLUMES: &[Column] = &[
     Column::new("VolumeMode", |volume, _| json!(at(volume, "/spec/volumeMode"))).wide(),
 ];
 
-pub(super) const CLASSES: &[Column] = &[
+pub(crate) const CLASSES: &[Column] = &[
     Column {
         format: "name",
         ..Column::new("Name", |class, _| {

@@ -11,7 +11,7 @@ fn is_true(object: &Object, pointer: &str) -> bool {
     object.pointer(pointer) == Some(&Value::Bool(true))
 }
 
-pub(super) const DRIVERS: &[Column] = &[
+pub(crate) const DRIVERS: &[Column] = &[
     NAME,
     Column::new("AttachRequired", |driver, _| json!(is_true(driver, "/spec/attachRequired"))),
     Column::new("PodInfoOnMount", |driver, _| json!(is_true(driver, "/spec/podInfoOnMount"))),
@@ -29,10 +29,10 @@ pub(super) const DRIVERS: &[Column] = &[
     AGE,
 ];
 
-pub(super) const NODES: &[Column] =
+pub(crate) const NODES: &[Column] =
     &[NAME, Column::new("Drivers", |node, _| json!(count(node, "/spec/drivers"))).integer(), AGE];
 
-pub(super) const CAPACITIES: &[Column] = &[
+pub(crate) const CAPACITIES: &[Column] = &[
     NAME,
     Column::new("StorageClassName", |capacity, _| json!(at(capacity, "/storageClassName"))),
     Column::new("Capacity", |capacity, _| {
@@ -44,7 +44,7 @@ pub(super) const CAPACITIES: &[Column] = &[
     AGE,
 ];
 
-pub(super) const ATTACHMENTS: &[Column] = &[
+pub(crate) const ATTACHMENTS: &[Column] = &[
     NAME,
     Column::new("Attacher", |one, _| json!(at(one, "/spec/attacher"))),
     Column::new("PV", |one, _| json!(at(one, "/spec/source/persistentVolumeName"))),
@@ -53,7 +53,7 @@ pub(super) const ATTACHMENTS: &[Column] = &[
     AGE,
 ];
 
-pub(super) const FLOW_SCHEMAS: &[Column] = &[
+pub(crate) const FLOW_SCHEMAS: &[Column] = &[
     NAME,
     Column::new("PriorityLevel", |flow, _| {
         json!(at(flow, "/spec/priorityLevelConfiguration/name"))
@@ -71,7 +71,7 @@ pub(super) const FLOW_SCHEMAS: &[Column] = &[
     }),
 ];
 
-pub(super) const PRIORITY_LEVELS: &[Column] = &[
+pub(crate) const PRIORITY_LEVELS: &[Column] = &[
     NAME,
     Column::new("Type", |level, _| json!(at(level, "/spec/type"))),
     Column::new("NominalConcurrencyShares", |level, _| {

@@ -17,7 +17,7 @@ const READY: Column = Column::new("Ready", |object, _| {
     json!(format!("{ready}/{wanted}"))
 });
 
-pub(super) const DEPLOYMENTS: &[Column] = &[
+pub(crate) const DEPLOYMENTS: &[Column] = &[
     NAME,
     READY,
     status("Up-to-date", |object, _| json!(number(object, "/status/updatedReplicas"))),
@@ -28,7 +28,7 @@ pub(super) const DEPLOYMENTS: &[Column] = &[
     SELECTOR,
 ];
 
-pub(super) const REPLICA_SETS: &[Column] = &[
+pub(crate) const REPLICA_SETS: &[Column] = &[
     NAME,
     status("Desired", |object, _| json!(wanted(object))),
     status("Current", |object, _| json!(number(object, "/status/replicas"))),
@@ -39,7 +39,7 @@ pub(super) const REPLICA_SETS: &[Column] = &[
     SELECTOR,
 ];
 
-pub(super) const REPLICATION_CONTROLLERS: &[Column] = &[
+pub(crate) const REPLICATION_CONTROLLERS: &[Column] = &[
     NAME,
     status("Desired", |object, _| json!(wanted(object))),
     status("Current", |object, _| json!(number(object, "/status/replicas"))),
@@ -50,14 +50,14 @@ pub(super) const REPLICATION_CONTROLLERS: &[Column] = &[
     Column::new("Selector", |object, _| json!(labels(object, "/spec/selector"))).wide(),
 ];
 
-pub(super) const TEMPLATES: &[Column] = &[
+pub(crate) const TEMPLATES: &[Column] = &[
     NAME,
     Column::new("Containers", |object, _| json!(template(object, "name"))),
     Column::new("Images", |object, _| json!(template(object, "image"))),
     Column::new("Pod Labels", |object, _| json!(labels(object, "/template/metadata/labels"))),
 ];
 
-pub(super) const DAEMON_SETS: &[Column] = &[
+pub(crate) const DAEMON_SETS: &[Column] = &[
     NAME,
     status("Desired", |object, _| json!(number(object, "/status/desiredNumberScheduled"))),
     status("Current", |object, _| json!(number(object, "/status/currentNumberScheduled"))),
@@ -73,9 +73,9 @@ pub(super) const DAEMON_SETS: &[Column] = &[
     SELECTOR,
 ];
 
-pub(super) const STATEFUL_SETS: &[Column] = &[NAME, READY, AGE, CONTAINERS, IMAGES];
+pub(crate) const STATEFUL_SETS: &[Column] = &[NAME, READY, AGE, CONTAINERS, IMAGES];
 
-pub(super) const REVISIONS: &[Column] = &[
+pub(crate) const REVISIONS: &[Column] = &[
     NAME,
     Column::new("Controller", |object, _| {
         json!(object.metadata.controller().map_or_else(

@@ -1,38 +1,32 @@
 //! Jobs and cron jobs.
 
 use super::short;
-use crate::types::{CronJob, Job};
-use crate::{column, default, merge, validate};
+use crate::{column, default, merge, types, validate};
 use quorate_resources::KindInfo;
 use quorate_types::name::{self, NameError};
 
 pub(super) fn kinds() -> Vec<KindInfo> {
-    vec![job(), cron_job()]
-}
-
-fn job() -> KindInfo {
-    KindInfo {
-        default: default::job,
-        validate: validate::job,
-        merge_keys: merge::KEYS,
-        categories: short(&["all"]),
-        columns: column::JOBS,
-        selectable: &["status.successful"],
-        ..KindInfo::of::<Job>()
-    }
-}
-
-fn cron_job() -> KindInfo {
-    KindInfo {
-        short_names: short(&["cj"]),
-        name_rule: cron_job_name,
-        default: default::cron_job,
-        validate: validate::cron_job,
-        merge_keys: merge::KEYS,
-        categories: short(&["all"]),
-        columns: column::CRON_JOBS,
-        ..KindInfo::of::<CronJob>()
-    }
+    vec![
+        KindInfo {
+            default: default::job,
+            validate: validate::job,
+            merge_keys: merge::KEYS,
+            categories: short(&["all"]),
+            columns: column::batch::JOBS,
+            selectable: &["status.successful"],
+            ..KindInfo::of::<types::Job>()
+        },
+        KindInfo {
+            short_names: short(&["cj"]),
+            name_rule: cron_job_name,
+            default: default::cron_job,
+            validate: validate::cron_job,
+            merge_keys: merge::KEYS,
+            categories: short(&["all"]),
+            columns: column::batch::CRON_JOBS,
+            ..KindInfo::of::<types::CronJob>()
+        },
+    ]
 }
 
 /// The longest name of a cron job. The names of its jobs are eleven characters longer.

@@ -2,11 +2,7 @@
 //! They are stored because schedulers, autoscalers and backup tools list and watch them, and wait
 //! until that works.
 
-use crate::types::{
-    CSIDriver, CSINode, CSIStorageCapacity, FlowSchema, PriorityLevelConfiguration,
-    VolumeAttachment,
-};
-use crate::{column, default};
+use crate::{column, default, types};
 use quorate_resources::KindInfo;
 
 pub(super) fn kinds() -> Vec<KindInfo> {
@@ -14,25 +10,32 @@ pub(super) fn kinds() -> Vec<KindInfo> {
         KindInfo {
             status: false,
             default: default::csi_driver,
-            columns: column::CSI_DRIVERS,
-            ..KindInfo::of::<CSIDriver>()
+            columns: column::stored::DRIVERS,
+            ..KindInfo::of::<types::CSIDriver>()
         },
-        KindInfo { status: false, columns: column::CSI_NODES, ..KindInfo::of::<CSINode>() },
         KindInfo {
             status: false,
-            columns: column::CSI_CAPACITIES,
-            ..KindInfo::of::<CSIStorageCapacity>()
+            columns: column::stored::NODES,
+            ..KindInfo::of::<types::CSINode>()
         },
-        KindInfo { columns: column::ATTACHMENTS, ..KindInfo::of::<VolumeAttachment>() },
+        KindInfo {
+            status: false,
+            columns: column::stored::CAPACITIES,
+            ..KindInfo::of::<types::CSIStorageCapacity>()
+        },
+        KindInfo {
+            columns: column::stored::ATTACHMENTS,
+            ..KindInfo::of::<types::VolumeAttachment>()
+        },
         KindInfo {
             default: default::flow_schema,
-            columns: column::FLOW_SCHEMAS,
-            ..KindInfo::of::<FlowSchema>()
+            columns: column::stored::FLOW_SCHEMAS,
+            ..KindInfo::of::<types::FlowSchema>()
         },
         KindInfo {
             default: default::priority_level,
-            columns: column::PRIORITY_LEVELS,
-            ..KindInfo::of::<PriorityLevelConfiguration>()
+            columns: column::stored::PRIORITY_LEVELS,
+            ..KindInfo::of::<types::PriorityLevelConfiguration>()
         },
     ]
 }

@@ -6,7 +6,7 @@ use quorate_resources::Object;
 use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey};
 use std::collections::BTreeSet;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 /// Puts objects into a [`Cache`](super::Cache) and takes them out.
 ///
@@ -27,13 +27,13 @@ impl Feeder {
     /// The newest snapshot.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
-        self.lock().clone()
+        self.snapshot.lock().clone()
     }
 
     /// Announces an object that gets a watch of its own. [`Snapshot::has_synced`] is false for it until it is
     /// put, removed, or within the scope of [`Feeder::replace`].
     pub fn expect(&self, kind: GroupKind, key: ObjectKey) {
-        let mut snapshot = self.lock();
+        let mut snapshot = self.snapshot.lock();
         snapshot.expect(kind, key);
         self.publish(&mut snapshot, Vec::new());
     }
@@ -45,7 +45,7 @@ impl Feeder {
 
     /// Adds or replaces an object.
     pub fn put(&self, object: Object) {
-        let mut snapshot = self.lock();
+        let mut snapshot = self.snapshot.lock();
         let change = put(&mut snapshot, object);
         snapshot.settle(&change.kind, |key| *key == change.key);
         self.publish(&mut snapshot, vec![change]);
@@ -53,7 +53,7 @@ impl Feeder {
 
     /// Removes an object.
     pub fn remove(&self, kind: &GroupKind, key: ObjectKey) {
-        let mut snapshot = self.lock();
+        let mut snapshot = self.snapshot.lock();
         let revision = snapshot.revision().next();
         snapshot.settle(kind, |other| *other == key);
         let change = snapshot.remove(kind, key, revision);
@@ -67,7 +67,7 @@ impl Feeder {
         within: impl Fn(&ObjectKey) -> bool,
         objects: Vec<Object>,
     ) {
-        let mut snapshot = self.lock();
+        let mut snapshot = self.snapshot.lock();
         let listed: BTreeSet<ObjectKey> = objects.iter().map(Object::key).collect();
         let known: Vec<ObjectKey> = snapshot.objects(kind).map(|object| object.key()).collect();
         let gone = known.into_iter().filter(|key| within(key) && !listed.contains(key));
@@ -94,10 +94,6 @@ impl Feeder {
             snapshot.advance(newest.max(snapshot.revision().next()));
         }
         self.publisher.publish(snapshot, changes);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Snapshot> {
-        self.snapshot.lock()
     }
 }
 

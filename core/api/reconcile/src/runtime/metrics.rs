@@ -6,7 +6,7 @@ use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Upper bounds of the histogram in microseconds, as in controller-runtime.
@@ -105,22 +105,18 @@ type ByName = BTreeMap<&'static str, Arc<Counters>>;
 impl RuntimeMetrics {
     /// The counters of a reconciler.
     pub(super) fn counters(&self, name: &'static str) -> Arc<Counters> {
-        Arc::clone(self.lock().entry(name).or_default())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ByName> {
-        self.0.lock()
+        Arc::clone(self.0.lock().entry(name).or_default())
     }
 
     pub(super) fn depths(&self) -> BTreeMap<&'static str, usize> {
-        let all = self.lock();
+        let all = self.0.lock();
         all.iter().map(|(name, it)| (*name, it.depth.load(Ordering::Relaxed))).collect()
     }
 }
 
 impl fmt::Display for RuntimeMetrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (all, mut page) = (self.lock().clone(), Page::default());
+        let (all, mut page) = (self.0.lock().clone(), Page::default());
         calls(&all, &mut page);
         workers(&all, &mut page);
         queues(&all, &mut page);

@@ -12,7 +12,7 @@ use std::any::{Any, TypeId};
 use std::cmp;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 /// The first type that was requested, and the decoded value if the object fits the type.
 type Decoded = (TypeId, Option<Arc<dyn Any + Send + Sync>>);
@@ -117,7 +117,7 @@ impl CachedObject {
     /// The same for a caller that needs only some fields. If the object is decoded anyway, it has
     /// all of them.
     pub(super) fn excerpt(&self, wanted: Excerpt) -> Arc<Object> {
-        let whole = self.lock().as_ref().map(|whole| Arc::clone(&whole.object));
+        let whole = self.whole.lock().as_ref().map(|whole| Arc::clone(&whole.object));
         whole.unwrap_or_else(|| self.unpacked(wanted))
     }
 
@@ -144,7 +144,7 @@ impl CachedObject {
         if self.used.swap(false, Ordering::Relaxed) {
             return Packing::Used;
         }
-        let mut whole = self.lock();
+        let mut whole = self.whole.lock();
         if whole.as_ref().is_some_and(|whole| Arc::strong_count(&whole.object) > 1) {
             return Packing::Held;
         }
@@ -161,7 +161,7 @@ impl CachedObject {
         if !self.used.load(Ordering::Relaxed) {
             self.used.store(true, Ordering::Relaxed);
         }
-        let mut whole = self.lock();
+        let mut whole = self.whole.lock();
         if whole.is_none()
             && let Some(stored) = &self.stored
         {
@@ -188,10 +188,6 @@ impl CachedObject {
                 None
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Whole>> {
-        self.whole.lock()
     }
 
     fn id(&self) -> (&GroupKind, &ObjectKey) {

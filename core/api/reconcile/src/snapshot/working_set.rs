@@ -11,7 +11,7 @@ use quorate_seams::{Clock, Monotonic};
 use quorate_store::KeyValue;
 use quorate_types::{GroupKind, ObjectKey};
 use std::collections::VecDeque;
-use std::sync::{Arc, MutexGuard, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -35,7 +35,7 @@ pub(super) struct Woken {
 
 impl Woken {
     pub(super) fn add(&self, object: &Arc<CachedObject>, again: bool) {
-        let mut objects = self.lock();
+        let mut objects = self.objects.lock();
         objects.push((Arc::downgrade(object), again));
         if objects.len() == CROWD / 4 {
             self.many.notify_one();
@@ -43,11 +43,7 @@ impl Woken {
     }
 
     fn take(&self) -> Vec<(Weak<CachedObject>, bool)> {
-        std::mem::take(&mut self.lock())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<(Weak<CachedObject>, bool)>> {
-        self.objects.lock()
+        std::mem::take(&mut self.objects.lock())
     }
 }
 

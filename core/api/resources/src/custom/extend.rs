@@ -48,10 +48,14 @@ pub fn served_kind(registry: &Registry, definition: &Object) -> Option<Arc<KindI
     (known.custom.is_some() && known.plural == plural).then_some(known)
 }
 
-fn add(registry: &mut Registry, base: &Registry, definition: &Object) -> Result<(), String> {
-    let info = define(definition).map_err(|fault| fault.to_string())?;
+fn add(
+    registry: &mut Registry,
+    base: &Registry,
+    definition: &Object,
+) -> Result<(), Box<dyn std::error::Error>> {
+    let info = define(definition)?;
     if base.kind(&info.group_kind()).is_some_and(|known| known.plural == info.plural) {
         return Ok(());
     }
-    registry.register(info).map_err(|error| error.to_string())
+    Ok(registry.register(info)?)
 }

@@ -9,7 +9,7 @@ use quorate_seams::sync::Mutex;
 use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use tokio::sync::OnceCell;
 
 type Found = Arc<dyn Any + Send + Sync>;
@@ -22,17 +22,13 @@ pub(super) struct Memo(Mutex<Cells>);
 impl Memo {
     /// Forgets everything, so that the next objects are checked against the present state.
     pub(super) fn clear(&self) {
-        self.lock().clear();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Cells> {
-        self.0.lock()
+        self.0.lock().clear();
     }
 }
 
 impl fmt::Debug for Memo {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.lock().keys().map(|(_, name)| name)).finish()
+        f.debug_list().entries(self.0.lock().keys().map(|(_, name)| name)).finish()
     }
 }
 
@@ -50,7 +46,7 @@ impl Objects {
     ) -> Result<Arc<T>, Error> {
         let Some(memo) = &self.memo else { return read.await.map(Arc::new) };
         let id = (TypeId::of::<T>(), name.to_owned());
-        let cell = Arc::clone(memo.lock().entry(id).or_default());
+        let cell = Arc::clone(memo.0.lock().entry(id).or_default());
         let read = async { read.await.map(|found| -> Found { Arc::new(found) }) };
         let found = Arc::clone(cell.get_or_try_init(|| read).await?);
         Ok(found.downcast().expect("it is kept under its type"))

@@ -16,7 +16,6 @@ use hyper_util::rt::TokioIo;
 use kube::client::Body;
 use quorate_seams::spawn_detached;
 use std::convert::Infallible;
-use std::error::Error;
 use std::task::{Context, Poll};
 use tower_service::Service;
 

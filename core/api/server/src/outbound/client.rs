@@ -1,7 +1,7 @@
 //! Calls a webhook: one request and one response, both JSON over HTTPS.
 
 use super::{PodReach, service, trust};
-use crate::PodConnection;
+use crate::{BoxError, PodConnection};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -94,7 +94,7 @@ impl WebhookClient {
         let url = format!("https://{}:{port}{path}", self.host);
         let answer =
             timeout(&*objects.seams().clock, limit, self.post(objects, reach, &path, question));
-        let answer = answer.await.unwrap_or_else(|| Err("context deadline exceeded".to_owned()));
+        let answer = answer.await.unwrap_or_else(|| Err("context deadline exceeded".into()));
         answer.map_err(|reason| format!("failed to call webhook: Post {url:?}: {reason}"))
     }
 
@@ -104,16 +104,12 @@ impl WebhookClient {
         reach: &PodReach,
         path: &str,
         question: &Value,
-    ) -> Result<Value, String> {
+    ) -> Result<Value, BoxError> {
         let tls = self.tls.clone()?;
         let stream: PodConnection = match &self.target {
-            Target::Host(port) => {
-                let stream = TcpStream::connect((self.host.as_str(), *port)).await;
-                Box::new(stream.map_err(|error| error.to_string())?)
-            }
+            Target::Host(port) => Box::new(TcpStream::connect((self.host.as_str(), *port)).await?),
             Target::Service(key, port) => {
-                let stream = service::connect(objects, reach, key, &port.to_string()).await;
-                stream.map_err(|error| error.to_string())?
+                service::connect(objects, reach, key, &port.to_string()).await?
             }
         };
         let opened = Connection::open(stream, Some((tls, &self.host))).await;
@@ -128,16 +124,15 @@ impl WebhookClient {
             .header(HOST, &self.host)
             .header(ACCEPT, json)
             .header(CONTENT_TYPE, json)
-            .body(Full::new(Bytes::from(question.to_string())))
-            .map_err(|error| error.to_string())?;
-        let response = connection.send(request).await.map_err(|error| error.to_string())?;
+            .body(Full::new(Bytes::from(question.to_string())))?;
+        let response = connection.send(request).await?;
         let status = response.status();
-        let body = Limited::new(response.into_body(), MAX_MANIFEST_BYTES).collect().await;
-        let body = body.map_err(|error| error.to_string())?.to_bytes();
+        let body =
+            Limited::new(response.into_body(), MAX_MANIFEST_BYTES).collect().await?.to_bytes();
         let quote = || String::from_utf8_lossy(&body[..body.len().min(QUOTED)]).into_owned();
         if !status.is_success() {
-            return Err(format!("the server returned {status}: {}", quote()));
+            return Err(format!("the server returned {status}: {}", quote()).into());
         }
-        serde_json::from_slice(&body).map_err(|error| format!("{error} in {:?}", quote()))
+        serde_json::from_slice(&body).map_err(|error| format!("{error} in {:?}", quote()).into())
     }
 }

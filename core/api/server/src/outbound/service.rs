@@ -1,6 +1,7 @@
 //! Connections to the ports of Services.
 
 use super::PodReach;
+use crate::BoxError;
 use crate::PodConnection;
 use quorate_kinds::{EndpointSlice, Service, ServicePort};
 use quorate_resources::{Kind, ObjectKey, Objects, Selector};
@@ -37,12 +38,14 @@ pub(super) async fn connect(
     Ok(Box::new(stream))
 }
 
-async fn endpoint(objects: &Objects, key: &ObjectKey, port: &str) -> Result<Endpoint, String> {
-    let (name, text) = (&key.name, |error: quorate_resources::Error| error.to_string());
+async fn endpoint(objects: &Objects, key: &ObjectKey, port: &str) -> Result<Endpoint, BoxError> {
+    let name = &key.name;
     let found = objects.get(&Service::group_kind(), key).await;
     let service: Service = match found {
-        Err(error) if error.is_not_found() => return Err(format!("service {name:?} not found")),
-        found => found.and_then(|found| found.decode()).map_err(text)?,
+        Err(error) if error.is_not_found() => {
+            return Err(format!("service {name:?} not found").into());
+        }
+        found => found.and_then(|found| found.decode())?,
     };
     let spec = service.spec.unwrap_or_default();
     if let Some(host) = spec.external_name.filter(|_| spec.type_.as_deref() == Some("ExternalName"))
@@ -59,13 +62,13 @@ async fn endpoint(objects: &Objects, key: &ObjectKey, port: &str) -> Result<Endp
         wanted.ok_or_else(|| format!("no service port {port} found for service {name:?}"))?;
     let all = Selector::everything();
     let slices = objects.list(&EndpointSlice::group_kind(), key.namespace.as_deref(), &all).await;
-    let slices = slices.map_err(text)?.items;
+    let slices = slices?.items;
     let own = slices.iter().filter(|slice| slice.metadata.labels.get(OWNER) == Some(name));
     let own: Vec<EndpointSlice> = own.filter_map(|slice| slice.decode().ok()).collect();
     let mut ready: Vec<Endpoint> = own.iter().flat_map(|slice| ready(slice, wanted)).collect();
     let chosen = objects.seams().random.below(ready.len() as u64);
     if ready.is_empty() {
-        return Err(format!("no endpoints available for service {name:?}"));
+        return Err(format!("no endpoints available for service {name:?}").into());
     }
     Ok(ready.swap_remove(usize::try_from(chosen).unwrap_or(0)))
 }

@@ -2,6 +2,7 @@
 
 use super::PkiError;
 use super::authority::{Authority, failed, of_leaf};
+use crate::BoxError;
 use quorate_seams::WallTime;
 use rcgen::{
     CertificateParams, CertificateSigningRequestParams, DnType, DnValue, ExtendedKeyUsagePurpose,
@@ -14,10 +15,8 @@ pub(crate) struct CertificateRequest(CertificateSigningRequestParams);
 
 impl CertificateRequest {
     /// Reads a request in PEM format.
-    pub(crate) fn read(pem: &[u8]) -> Result<Self, String> {
-        let text = std::str::from_utf8(pem).map_err(|error| error.to_string())?;
-        let read = CertificateSigningRequestParams::from_pem(text);
-        read.map(Self).map_err(|error| error.to_string())
+    pub(crate) fn read(pem: &[u8]) -> Result<Self, BoxError> {
+        Ok(Self(CertificateSigningRequestParams::from_pem(std::str::from_utf8(pem)?)?))
     }
 
     /// The user name in the request; empty if there is none.

@@ -12,7 +12,7 @@ use hyper::Response;
 use quorate_seams::sync::Mutex;
 use std::future::ready;
 use std::io;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 /// The body that is sent.
 pub(crate) type SentBody = UnsyncBoxBody<Bytes, io::Error>;
@@ -39,12 +39,8 @@ pub fn abort_on_error(
 pub(crate) struct BodyError(Arc<Mutex<Option<io::Error>>>);
 
 impl BodyError {
-    fn lock(&self) -> MutexGuard<'_, Option<io::Error>> {
-        self.0.lock()
-    }
-
     pub(crate) fn is_recorded(&self) -> bool {
-        self.lock().is_some()
+        self.0.lock().is_some()
     }
 
     /// The stream up to its first error, which is recorded.
@@ -54,14 +50,14 @@ impl BodyError {
         S: Stream<Item = io::Result<T>> + Send,
     {
         parts.scan(self.clone(), |own, part| {
-            ready(part.map_err(|error| *own.lock() = Some(error)).ok())
+            ready(part.map_err(|error| *own.0.lock() = Some(error)).ok())
         })
     }
 
     /// The body, followed by the recorded error, if any.
     fn end(self, body: SentBody) -> SentBody {
         let error = once(async move {
-            let error = self.lock().take()?;
+            let error = self.0.lock().take()?;
             // After an error, the connection drops data that it has not sent yet.
             tokio::task::yield_now().await;
             Some(Err(error))

@@ -13,7 +13,6 @@ use quorate_seams::{Task, spawn};
 use quorate_store::{KeyRange, ProgressBell, SharedStore, WatchRequest, WatchStream};
 use quorate_types::Revision;
 use std::fmt;
-use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A range of keys in a store.
@@ -61,10 +60,6 @@ impl RangeWatcher {
         Self { range, watch: Mutex::new(Watch::None), is_remote: AtomicBool::new(false) }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Watch> {
-        self.watch.lock()
-    }
-
     /// Whether the store is remote, so that its latest changes may be unknown here.
     pub(crate) fn is_remote(&self) -> bool {
         self.is_remote.load(Ordering::Relaxed)
@@ -76,7 +71,7 @@ impl RangeWatcher {
         if read != Revision::NONE && read >= wanted && !self.is_remote() {
             return Some(read);
         }
-        let mut watch = self.lock();
+        let mut watch = self.watch.lock();
         let confirmed = match &mut *watch {
             Watch::Open(open) if read >= open.since => match open.look(wanted) {
                 Ok(is_confirmed) => return is_confirmed.then_some(open.confirmed),
@@ -95,14 +90,14 @@ impl RangeWatcher {
 
     /// Starts a watch for changes since the revision at which the keys were read.
     pub(crate) fn follow(&self, store: &SharedStore, read: Revision) {
-        if !matches!(*self.lock(), Watch::None) {
+        if !matches!(*self.watch.lock(), Watch::None) {
             return;
         }
         let bell = ProgressBell::new();
         let request = WatchRequest::new(self.range.clone()).from(read.next());
         let opened = store.watch(request.clone().with_bell(&bell)).now_or_never();
         self.is_remote.store(opened.is_none(), Ordering::Relaxed);
-        *self.lock() = match opened {
+        *self.watch.lock() = match opened {
             Some(Ok(changes)) => Watch::Open(Open { changes, bell, since: read, confirmed: read }),
             // The next read tries again.
             Some(Err(_)) => Watch::None,

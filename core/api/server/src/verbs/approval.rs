@@ -36,7 +36,7 @@ fn text<'o>(object: &'o Object, pointer: &str) -> &'o str {
 
 fn parsed(object: &Object) -> Result<CertificateRequest, String> {
     let pem = STANDARD.decode(text(object, "/spec/request")).map_err(|error| error.to_string())?;
-    CertificateRequest::read(&pem)
+    CertificateRequest::read(&pem).map_err(|error| error.to_string())
 }
 
 /// Records the user in a new request, and rejects invalid ones.

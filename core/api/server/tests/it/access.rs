@@ -2,7 +2,7 @@
 
 use crate::client::{MAPS, map};
 use crate::heard::Heard;
-use crate::world::create;
+use crate::world::{self, create};
 use bytes::Bytes;
 use futures::FutureExt;
 use http_body_util::{BodyExt, Full, StreamBody};
@@ -26,12 +26,7 @@ struct World {
 
 impl World {
     async fn new() -> Self {
-        let seams = Seams::system();
-        let store = MemoryStore::new(seams.clock.clone());
-        let objects = Objects::new(store, Arc::new(quorate_kinds::registry()), seams);
-        let space =
-            json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "default" } });
-        create(&objects, space).await;
+        let objects = world::objects(Seams::system()).await;
         let robot = json!({ "apiVersion": "v1", "kind": "ServiceAccount",
             "metadata": { "name": "robot", "namespace": "default" } });
         create(&objects, robot).await;

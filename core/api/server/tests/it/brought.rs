@@ -2,6 +2,7 @@
 //! that the server itself has returned.
 
 use crate::client::{Client, MAPS, map, read};
+use crate::corpus::path;
 use crate::world::World;
 use quorate_resources::KindInfo;
 use serde_json::{Value, json};
@@ -89,19 +90,9 @@ fn definition() -> Value {
             ] } })
 }
 
-fn path(info: &KindInfo) -> String {
-    let place = match info.group.as_str() {
-        "" => format!("/api/{}", info.version),
-        group => format!("/apis/{group}/{}", info.version),
-    };
-    let space = if info.namespaced { "/namespaces/default" } else { "" };
-    format!("{place}{space}/{}", info.plural)
-}
-
 #[tokio::test]
 async fn what_the_server_writes_is_good_for_a_new_object_of_every_kind() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     for info in quorate_kinds::registry().kinds() {
         let path = path(info);
         // Some kinds determine the names of their objects.
@@ -136,8 +127,7 @@ async fn warned(client: &mut Client, path: &str, object: &Value) -> (u16, Vec<St
 
 #[tokio::test]
 async fn what_kubernetes_only_warns_of_is_accepted() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let mut pod = body("Pod");
     pod["metadata"] = json!({ "name": "a" });
     assert_eq!(warned(&mut client, PODS, &pod).await, (201, Vec::new()), "nothing to tell");
@@ -154,8 +144,7 @@ async fn what_kubernetes_only_warns_of_is_accepted() {
 
 #[tokio::test]
 async fn causes_begin_with_the_words_that_tools_look_for() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let mut deployment = body("Deployment");
     deployment["metadata"] = json!({ "name": "web" });
     assert_eq!(client.json("POST", DEPLOYMENTS, deployment).await.0, 201);
@@ -198,8 +187,7 @@ async fn causes_begin_with_the_words_that_tools_look_for() {
 
 #[tokio::test]
 async fn a_probe_changes_its_handler_by_server_side_apply() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     for (handler, other) in [("httpGet", "tcpSocket"), ("tcpSocket", "httpGet")] {
         let mut deployment = body("Deployment");
         deployment["apiVersion"] = json!("apps/v1");
@@ -219,8 +207,7 @@ async fn a_probe_changes_its_handler_by_server_side_apply() {
 
 #[tokio::test]
 async fn every_version_that_a_definition_serves_is_served() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     assert_eq!(client.json("POST", DEFINITIONS, definition()).await.0, 201);
     let in_version =
         |version: &str| format!("/apis/example.com/{version}/namespaces/default/tools");
@@ -242,8 +229,7 @@ async fn every_version_that_a_definition_serves_is_served() {
 
 #[tokio::test]
 async fn pages_are_of_the_version_that_was_asked_for() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let (_, first) = client.json("POST", MAPS, map("page-a")).await;
     let version = first["metadata"]["resourceVersion"].as_str().unwrap();
     assert_eq!(client.json("POST", MAPS, map("page-b")).await.0, 201);
@@ -257,8 +243,7 @@ async fn pages_are_of_the_version_that_was_asked_for() {
 
 #[tokio::test]
 async fn containers_are_added_to_a_running_pod_by_a_door_of_their_own() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let with = |container: Value| json!({ "spec": { "ephemeralContainers": [container] } });
     let container = json!({ "name": "look", "image": "a:1", "targetContainerName": "web" });
     let mut pod = body("Pod");
@@ -293,8 +278,7 @@ async fn containers_are_added_to_a_running_pod_by_a_door_of_their_own() {
 
 #[tokio::test]
 async fn yaml_is_read_in_every_form_in_which_people_save_it() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let secret = "---\r\nkind: Pod\r\nmetadata: {name: NAME}\r\nspec:\r\n  containers: [{name: a, image: a}]\r\n  \
                   volumes: [{name: v, secret: {secretName: s, defaultMode: 0400}}]\r\n  \
                   hostNetwork: no\r\n---\r\n";
@@ -314,8 +298,7 @@ async fn yaml_is_read_in_every_form_in_which_people_save_it() {
 
 #[tokio::test]
 async fn an_unchanged_manifest_replaces_a_pod_that_runs() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let mut pod = body("Pod");
     pod["metadata"] = json!({ "name": "a" });
     assert_eq!(client.json("POST", PODS, pod.clone()).await.0, 201);

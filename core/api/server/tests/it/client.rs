@@ -14,6 +14,13 @@ use std::net::SocketAddr;
 pub(crate) struct Client(http1::SendRequest<Full<Bytes>>);
 
 impl Client {
+    /// Starts a world without authentication, and connects to it.
+    pub(crate) async fn with_world() -> (World, Self) {
+        let world = World::start().await;
+        let client = Self::new(&world).await;
+        (world, client)
+    }
+
     pub(crate) async fn new(world: &World) -> Self {
         Self::to(world.server.address()).await
     }
@@ -108,8 +115,7 @@ pub(crate) fn map(name: &str) -> Value {
 
 #[tokio::test]
 async fn failures_are_statuses_with_code_reason_and_details() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let (code, status) = client.get(&format!("{MAPS}/none")).await;
     assert_eq!((code, &status["reason"]), (404, &json!("NotFound")));
     assert_eq!(status["message"], "configmaps \"none\" not found");
@@ -143,8 +149,7 @@ async fn failures_are_statuses_with_code_reason_and_details() {
 
 #[tokio::test]
 async fn writes_respect_versions_names_and_kinds() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let (_, created) = client.json("POST", MAPS, map("a")).await;
     let one = format!("{MAPS}/a");
     let mut next = created.clone();
@@ -173,8 +178,7 @@ async fn writes_respect_versions_names_and_kinds() {
 
 #[tokio::test]
 async fn dry_runs_answer_as_if_and_write_nothing() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let (code, created) = client.json("POST", &format!("{MAPS}?dryRun=All"), map("a")).await;
     assert_eq!((code, &created["data"]["a"]), (201, &json!("1")));
     assert_eq!(client.get(&format!("{MAPS}/a")).await.0, 404);
@@ -190,8 +194,7 @@ async fn dry_runs_answer_as_if_and_write_nothing() {
 
 #[tokio::test]
 async fn unknown_fields_are_ignored_warned_of_or_refused() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let with = |name: &str| {
         let mut map = map(name);
         map["dataa"] = json!({ "a": "1" });
@@ -230,8 +233,7 @@ async fn unknown_fields_are_ignored_warned_of_or_refused() {
 
 #[tokio::test]
 async fn lists_come_in_pages_of_one_revision() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (world, mut client) = Client::with_world().await;
     for name in ["a", "b", "c", "d", "e"] {
         client.json("POST", MAPS, map(name)).await;
     }
@@ -277,8 +279,7 @@ async fn lists_come_in_pages_of_one_revision() {
 
 #[tokio::test]
 async fn watches_miss_nothing_and_follow_selectors() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (world, mut client) = Client::with_world().await;
     let (_, a) = client.json("POST", MAPS, map("a")).await;
     let version = a["metadata"]["resourceVersion"].as_str().unwrap().to_owned();
     let mut all = Events::open(&world, "").await;
@@ -314,8 +315,7 @@ async fn watches_miss_nothing_and_follow_selectors() {
 
 #[tokio::test]
 async fn a_watch_from_a_revision_that_is_gone_says_so_in_an_event() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (world, mut client) = Client::with_world().await;
     client.json("POST", MAPS, map("a")).await;
     client.json("POST", MAPS, map("b")).await;
     let now = world.objects.store().status().revision;
@@ -333,8 +333,7 @@ async fn a_watch_from_a_revision_that_is_gone_says_so_in_an_event() {
 
 #[tokio::test]
 async fn objects_come_as_tables_and_as_metadata() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     client.json("POST", MAPS, map("a")).await;
     let form = |kind: &str| format!("application/json;as={kind};v=v1;g=meta.k8s.io");
     let response = client.send("GET", MAPS, &[("accept", &form("Table"))], "").await;
@@ -355,8 +354,7 @@ async fn objects_come_as_tables_and_as_metadata() {
 
 #[tokio::test]
 async fn finalizers_hold_objects_and_propagation_adds_them() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let mut held = map("a");
     held["metadata"]["finalizers"] = json!(["example.com/hold"]);
     client.json("POST", MAPS, held).await;
@@ -383,8 +381,7 @@ async fn finalizers_hold_objects_and_propagation_adds_them() {
 
 #[tokio::test]
 async fn apply_owns_fields_and_reports_conflicts() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let mut apply = async |manager: &str, force: bool, data: Value| {
         let body = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "a" }, "data": data });
         let path = format!("{MAPS}/a?fieldManager={manager}&force={force}");
@@ -419,8 +416,7 @@ async fn apply_owns_fields_and_reports_conflicts() {
 
 #[tokio::test]
 async fn pods_are_bound_and_evicted_and_workloads_scaled() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (world, mut client) = Client::with_world().await;
     let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "generateName": "p-" }, "spec": { "containers": [{ "name": "c", "image": "i:1" }] } });
     let pods = "/api/v1/namespaces/default/pods";
     let (code, created) = client.json("POST", pods, pod).await;
@@ -452,8 +448,7 @@ async fn pods_are_bound_and_evicted_and_workloads_scaled() {
 
 #[tokio::test]
 async fn health_version_and_documents_are_served() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     for path in ["/healthz", "/livez", "/readyz", "/livez/ping"] {
         assert_eq!(client.get(path).await, (200, json!("ok")), "{path}");
     }

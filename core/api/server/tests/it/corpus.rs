@@ -47,7 +47,7 @@ fn mistyped(schemas: &Schemas, node: &Value, depth: usize) -> Vec<Value> {
     found
 }
 
-fn path(info: &KindInfo) -> String {
+pub(crate) fn path(info: &KindInfo) -> String {
     let group = match info.group.as_str() {
         "" => format!("/api/{}", info.version),
         group => format!("/apis/{group}/{}", info.version),
@@ -58,8 +58,7 @@ fn path(info: &KindInfo) -> String {
 
 #[tokio::test]
 async fn whatever_is_mistyped_is_refused_for_every_kind() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let schemas = quorate_kinds::schemas();
     let (mut count, mut accepted) = (0, Vec::new());
     for info in quorate_kinds::registry().kinds() {
@@ -96,8 +95,7 @@ async fn whatever_is_mistyped_is_refused_for_every_kind() {
 
 #[tokio::test]
 async fn names_labels_and_annotations_are_checked_for_every_kind() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let cases = [
         (json!({ "name": "a/b" }), "metadata.name"),
         (json!({ "name": "" }), "metadata.name"),

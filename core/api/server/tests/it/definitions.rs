@@ -46,8 +46,7 @@ async fn a_definition_outlives_the_finalizers_of_its_objects() {
 
 #[tokio::test]
 async fn a_definition_that_is_not_deleted_keeps_its_objects() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     define(&mut client).await;
     let another = json!({ "preconditions": { "uid": "another" } });
     assert_eq!(client.json("DELETE", DEFINITION, another).await.0, 409);
@@ -60,8 +59,7 @@ async fn a_definition_that_is_not_deleted_keeps_its_objects() {
 
 #[tokio::test]
 async fn a_definition_whose_kind_belongs_to_another_takes_no_objects_with_it() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     define(&mut client).await;
     let (_, mut twin) = client.get(DEFINITION).await;
     twin["metadata"] = json!({ "name": "sitez.example.com" });
@@ -79,8 +77,7 @@ async fn a_definition_whose_kind_belongs_to_another_takes_no_objects_with_it() {
 
 #[tokio::test]
 async fn a_new_default_applies_to_the_objects_that_exist() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     define(&mut client).await;
     let size = json!({ "type": "integer", "default": 3 });
     let schema = json!({ "type": "object", "properties": { "size": size } });
@@ -99,8 +96,7 @@ async fn a_new_default_applies_to_the_objects_that_exist() {
 /// With Flux, a null in the values of a Helm release removes a default of its chart.
 #[tokio::test]
 async fn a_null_stays_whichever_way_it_is_sent() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     define(&mut client).await;
     let site = |limits: Value| {
         json!({ "apiVersion": "example.com/v1", "kind": "Site", "metadata": { "name": "b" },
@@ -121,8 +117,7 @@ async fn a_null_stays_whichever_way_it_is_sent() {
 
 #[tokio::test]
 async fn objects_are_stored_only_if_they_can_be_read_again() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     define(&mut client).await;
     let schema = |schema: Value| {
         let version = json!({ "name": "v1", "served": true, "storage": true,

@@ -1,7 +1,7 @@
 //! A server whose store has no leader.
 
 use crate::client::{Client, MAPS, map, read};
-use crate::world::create;
+use crate::world::{self, create};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream};
@@ -112,8 +112,7 @@ async fn watches_outlast_an_election_and_end_without_a_leader() {
     let cut_off = |is_cut_off| member.is_cut_off.store(is_cut_off, Ordering::Relaxed);
     let seams = Seams { clock: clock.clone(), ..Seams::system() };
     let objects = Objects::new(member.clone(), quorate_kinds::registry().into(), seams);
-    let space =
-        json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "default" } });
+    let space = world::namespace("default");
     create(&objects, space).await;
     let api = Api::new(objects.clone()).with_paths(Arc::new(Changes));
     let server = Server::start(api, "127.0.0.1:0").await.unwrap();

@@ -43,8 +43,7 @@ async fn a_long_list_is_whole_in_pieces_selected_and_packed() {
 
 #[tokio::test]
 async fn who_asks_for_one_name_hears_of_that_object_alone() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (world, mut client) = Client::with_world().await;
     for name in ["a", "ab", "b"] {
         assert_eq!(client.json("POST", MAPS, map(name)).await.0, 201);
     }

@@ -2,7 +2,7 @@
 //! test advances it.
 
 use crate::client::{Client, read};
-use crate::world::create;
+use crate::world::{self, create};
 use http_body_util::BodyExt;
 use quorate_resources::Objects;
 use quorate_seams::{ManualClock, Seams};
@@ -30,12 +30,7 @@ fn config_map(name: &str, kib: usize) -> Value {
 
 /// Serves 1 MiB of objects. The name of the last one begins with `the-last`.
 async fn serve(clock: &Arc<ManualClock>, bytes_per_second: u64) -> Server {
-    let seams = Seams { clock: clock.clone(), ..Seams::system() };
-    let store = MemoryStore::new(seams.clock.clone());
-    let objects = Objects::new(store, quorate_kinds::registry().into(), seams);
-    let namespace =
-        json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "default" } });
-    create(&objects, namespace).await;
+    let objects = world::objects(Seams { clock: clock.clone(), ..Seams::system() }).await;
     for name in ["a", "b", "c", "d", "e", "f", "g", "the-last"] {
         create(&objects, config_map(name, 128)).await;
     }

@@ -1,7 +1,7 @@
 //! Invalid input is rejected with the right status, and nothing is written.
 
 use crate::client::{Client, MAPS, map, read};
-use crate::world::{World, create};
+use crate::world::{self, World, create};
 use quorate_kinds::registry;
 use quorate_resources::{Kind, KindInfo, Objects};
 use quorate_seams::Seams;
@@ -20,8 +20,7 @@ fn bomb() -> String {
 
 #[tokio::test]
 async fn bodies_that_are_no_objects_are_refused() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let deep = "[".repeat(5000);
     let cases: [(&str, &[u8]); 9] = [
         ("application/json", b""),
@@ -50,8 +49,7 @@ async fn bodies_that_are_no_objects_are_refused() {
 
 #[tokio::test]
 async fn invalid_objects_name_every_field_at_fault() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let deployment = json!({
         "apiVersion": "apps/v1", "kind": "Deployment", "metadata": { "name": "Web!", "labels": { "a": "-" } },
         "spec": { "replicas": -1, "selector": { "matchLabels": { "a": "b" } }, "template": {
@@ -79,8 +77,7 @@ async fn invalid_objects_name_every_field_at_fault() {
 /// of the first cause.
 #[tokio::test]
 async fn faults_have_the_place_and_reason_that_kubernetes_gives_them() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let (pods, services) =
         ("/api/v1/namespaces/default/pods", "/api/v1/namespaces/default/services");
     let deployment = |spec: Value| {
@@ -178,8 +175,7 @@ async fn faults_have_the_place_and_reason_that_kubernetes_gives_them() {
 
 #[tokio::test]
 async fn patches_that_make_no_sense_are_refused() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let (_, before) = client.json("POST", MAPS, map("a")).await;
     let apply = "application/apply-patch+yaml";
     let strategic = "application/strategic-merge-patch+json";
@@ -245,11 +241,7 @@ async fn rust_types_are_served_like_any_kind_and_held_to_their_schema() {
     let seams = Seams::system();
     let store = MemoryStore::new(seams.clock.clone());
     let objects = Objects::new(store, registry.into(), seams);
-    create(
-        &objects,
-        json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "default" } }),
-    )
-    .await;
+    create(&objects, world::namespace("default")).await;
     let server = Server::start(Api::new(objects), "127.0.0.1:0").await.unwrap();
     let mut client = Client::to(server.address()).await;
     let sites = "/apis/example.com/v1/namespaces/default/sites";

@@ -10,8 +10,7 @@ const BUDGET: &str = "/apis/policy/v1beta1/namespaces/default/poddisruptionbudge
 
 #[tokio::test]
 async fn requests_objects_and_the_process_are_counted() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (world, mut client) = Client::with_world().await;
     assert_eq!(client.json("POST", MAPS, map("a")).await.0, 201);
     assert_eq!(client.json("POST", MAPS, map("a")).await.0, 409);
     for path in [
@@ -60,8 +59,7 @@ async fn requests_objects_and_the_process_are_counted() {
 
 #[tokio::test]
 async fn older_versions_are_other_views_of_the_same_objects() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let budget = json!({
         "apiVersion": "policy/v1beta1", "kind": "PodDisruptionBudget", "metadata": { "name": "a" },
         "spec": { "minAvailable": 1, "selector": { "matchLabels": { "a": "b" } } },
@@ -101,8 +99,7 @@ async fn older_versions_are_other_views_of_the_same_objects() {
 
 #[tokio::test]
 async fn watches_of_older_versions_tell_them() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (world, mut client) = Client::with_world().await;
     let event = json!({
         "apiVersion": "v1", "kind": "Event", "metadata": { "name": "e", "namespace": "default" },
         "involvedObject": { "kind": "Pod", "name": "p" }, "message": "hello",
@@ -122,8 +119,7 @@ async fn watches_of_older_versions_tell_them() {
 
 #[tokio::test]
 async fn a_node_tells_what_programs_ask_its_kubelet() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let pod = json!({ "metadata": { "name": "a" }, "spec": { "containers": [{ "name": "main", "image": "a:1" }] } });
     assert_eq!(client.json("POST", "/api/v1/namespaces/default/pods", pod).await.0, 201);
     let node = "/api/v1/nodes/node-1/proxy";
@@ -153,8 +149,7 @@ async fn a_node_tells_what_programs_ask_its_kubelet() {
 
 #[tokio::test]
 async fn the_parts_of_the_control_plane_are_well() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let path = "/api/v1/componentstatuses";
     let (code, list) = client.get(path).await;
     assert_eq!((code, list["items"].as_array().unwrap().len()), (200, 3), "{list}");
@@ -168,8 +163,7 @@ async fn the_parts_of_the_control_plane_are_well() {
 
 #[tokio::test]
 async fn the_older_document_has_every_kind_and_leads_nowhere_else() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let (code, document) = client.get("/openapi/v2").await;
     assert_eq!((code, &document["swagger"]), (200, &json!("2.0")));
     let definitions = document["definitions"].as_object().unwrap();
@@ -193,8 +187,7 @@ async fn the_older_document_has_every_kind_and_leads_nowhere_else() {
 
 #[tokio::test]
 async fn large_answers_are_packed_for_those_who_take_it() {
-    let world = World::start().await;
-    let mut client = Client::new(&world).await;
+    let (_world, mut client) = Client::with_world().await;
     let path = "/openapi/v3/api/v1";
     let plain = client.send("GET", path, &[], "").await;
     assert!(!plain.headers().contains_key("content-encoding"));

@@ -3,7 +3,7 @@
 //! everybody else as before.
 
 use crate::client::{Client, map, read};
-use crate::world::create;
+use crate::world::{self, create};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::FutureExt;
@@ -37,7 +37,7 @@ const LONGEST: usize = 3 << 20;
 const TABLE: &str = "application/json;as=Table;v=v1;g=meta.k8s.io";
 
 async fn serve() -> Server {
-    let objects = empty().await;
+    let objects = world::objects(Seams::system()).await;
     for number in 0..OBJECTS {
         let map = json!({
             "apiVersion": "v1", "kind": "ConfigMap",
@@ -59,17 +59,6 @@ async fn start_with(objects: Objects, options: ServerOptions) -> Server {
     let access = Access::new().with_authenticator(Arc::new(Tokens::parse(tokens).unwrap()));
     let (api, options) = (Api::new(objects).with_access(access), options.max_unread_bytes(LIMIT));
     Server::start_with(api, "127.0.0.1:0", options).await.unwrap()
-}
-
-/// Objects with a namespace and nothing else.
-async fn empty() -> Objects {
-    let seams = Seams::system();
-    let store = MemoryStore::new(seams.clock.clone());
-    let objects = Objects::new(store, quorate_kinds::registry().into(), seams);
-    let space =
-        json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "default" } });
-    create(&objects, space).await;
-    objects
 }
 
 /// Requests a large response and never reads it.
@@ -227,7 +216,7 @@ async fn whose_requests_hang_leaves_places_for_others() {
     const MOST: usize = 256;
     const SENT: usize = MOST + 40;
     let gate = Arc::new(Gate { waiting: AtomicUsize::new(0), open: Semaphore::new(0) });
-    let server = start(empty().await.with_admission(gate.clone())).await;
+    let server = start(world::objects(Seams::system()).await.with_admission(gate.clone())).await;
     let address = server.address();
     let slow = (0..SENT).map(|number| {
         spawn(post(address, "Bearer mallory-token", format!("slow-{number}"))).join()
@@ -258,7 +247,7 @@ async fn long_bodies_stay_with_their_clients_until_it_is_their_turn() {
         long
     };
     let gate = Arc::new(Gate { waiting: AtomicUsize::new(0), open: Semaphore::new(0) });
-    let server = start(empty().await.with_admission(gate.clone())).await;
+    let server = start(world::objects(Seams::system()).await.with_admission(gate.clone())).await;
     let address = server.address();
     let slow = (0..SENT).map(|number| {
         spawn(post_map(address, "Bearer mallory-token", long(&format!("slow-{number}")))).join()
@@ -316,7 +305,7 @@ async fn unfinished(address: SocketAddr) {
 
 #[tokio::test]
 async fn bodies_that_do_not_end_take_no_more_than_the_limit() {
-    let server = start(empty().await).await;
+    let server = start(world::objects(Seams::system()).await).await;
     let address = server.address();
     let bodies: Vec<_> = (0..SILENT).map(|_| spawn(unfinished(address))).collect();
     let mut alice = Client::to(address).await;
@@ -336,7 +325,11 @@ async fn bodies_that_do_not_end_take_no_more_than_the_limit() {
 #[tokio::test]
 async fn who_has_very_many_connections_keeps_nobody_out() {
     const MOST: usize = 20;
-    let server = start_with(empty().await, ServerOptions::new().max_connections(MOST)).await;
+    let server = start_with(
+        world::objects(Seams::system()).await,
+        ServerOptions::new().max_connections(MOST),
+    )
+    .await;
     let token = [("authorization", "Bearer mallory-token")];
     let mut watches = Vec::new();
     for _ in 0..MOST {

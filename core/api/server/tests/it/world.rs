@@ -66,9 +66,7 @@ impl World {
         }
         objects = objects.with_admission(Arc::new(Webhooks::default()));
         for name in ["default", "kube-system", "kube-node-lease"] {
-            let space =
-                json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } });
-            create(&objects, space).await;
+            create(&objects, namespace(name)).await;
         }
         node(&objects).await;
         let cache = Cache::start(objects.clone()).await.unwrap();
@@ -217,4 +215,16 @@ fn end(pod: &Object) -> Option<Value> {
             "restartCount": 0, "state": { "terminated": ended },
         }],
     }))
+}
+
+/// Objects of the built-in kinds in memory, with the namespace `default` and nothing else.
+pub(crate) async fn objects(seams: Seams) -> Objects {
+    let store = MemoryStore::new(seams.clock.clone());
+    let objects = Objects::new(store, quorate_kinds::registry().into(), seams);
+    create(&objects, namespace("default")).await;
+    objects
+}
+
+pub(crate) fn namespace(name: &str) -> Value {
+    json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } })
 }

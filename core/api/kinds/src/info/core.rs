@@ -1,0 +1,163 @@
+//! The kinds that every cluster uses: most of the core group, deployments, leases and definitions.
+
+use super::{SCALE, short};
+use crate::{NodeUsage, column, default, merge, types, validate};
+use quorate_resources::{KindInfo, Object};
+use quorate_types::name;
+use serde_json::Value;
+
+const POD_FIELDS: &[&str] = &[
+    "spec.nodeName",
+    "spec.restartPolicy",
+    "spec.schedulerName",
+    "spec.serviceAccountName",
+    "spec.hostNetwork",
+    "status.phase",
+    "status.podIP",
+    "status.nominatedNodeName",
+];
+const EVENT_FIELDS: &[&str] = &[
+    "involvedObject.kind",
+    "involvedObject.namespace",
+    "involvedObject.name",
+    "involvedObject.uid",
+    "involvedObject.apiVersion",
+    "involvedObject.resourceVersion",
+    "involvedObject.fieldPath",
+    "reason",
+    "reportingComponent",
+    "source",
+    "type",
+];
+
+pub(super) fn kinds() -> Vec<KindInfo> {
+    vec![
+        KindInfo {
+            short_names: short(&["ns"]),
+            name_rule: name::check_dns_label,
+            default: default::namespace,
+            held: |object| {
+                let finalizers = object.pointer("/spec/finalizers").and_then(Value::as_array);
+                finalizers.is_some_and(|finalizers| !finalizers.is_empty())
+            },
+            columns: column::NAMESPACES,
+            selectable: &["status.phase"],
+            ..KindInfo::of::<types::Namespace>()
+        },
+        KindInfo {
+            short_names: short(&["no"]),
+            default: default::unreported,
+            validate: validate::node,
+            columns: column::node::COLUMNS,
+            selectable: &["spec.unschedulable"],
+            ..KindInfo::of::<types::Node>()
+        },
+        KindInfo {
+            short_names: short(&["po"]),
+            default: default::pod,
+            validate: validate::pod,
+            graceful_delete: pod_grace,
+            merge_keys: merge::KEYS,
+            categories: short(&["all"]),
+            columns: column::pod::COLUMNS,
+            selectable: POD_FIELDS,
+            ..KindInfo::of::<types::Pod>()
+        },
+        KindInfo {
+            short_names: short(&["svc"]),
+            name_rule: name::check_dns_1035_label,
+            default: default::service,
+            validate: validate::service,
+            merge_keys: merge::KEYS,
+            categories: short(&["all"]),
+            columns: column::service::COLUMNS,
+            selectable: &["spec.clusterIP", "spec.type"],
+            ..KindInfo::of::<types::Service>()
+        },
+        KindInfo {
+            short_names: short(&["ep"]),
+            status: false,
+            default: default::endpoints,
+            validate: validate::endpoints,
+            columns: column::service::ENDPOINTS,
+            ..KindInfo::of::<types::Endpoints>()
+        },
+        KindInfo {
+            short_names: short(&["cm"]),
+            status: false,
+            validate: validate::config_map,
+            columns: column::CONFIG_MAPS,
+            ..KindInfo::of::<types::ConfigMap>()
+        },
+        KindInfo {
+            status: false,
+            default: default::secret,
+            validate: validate::secret,
+            columns: column::SECRETS,
+            selectable: &["type"],
+            ..KindInfo::of::<types::Secret>()
+        },
+        KindInfo {
+            short_names: short(&["ev"]),
+            status: false,
+            columns: column::EVENTS,
+            selectable: EVENT_FIELDS,
+            ..KindInfo::of::<types::Event>()
+        },
+        KindInfo {
+            short_names: short(&["deploy"]),
+            default: default::deployment,
+            validate: validate::deployment,
+            merge_keys: merge::KEYS,
+            categories: short(&["all"]),
+            columns: column::workload::DEPLOYMENTS,
+            scale: Some(SCALE),
+            ..KindInfo::of::<types::Deployment>()
+        },
+        KindInfo {
+            short_names: short(&["rs"]),
+            default: default::replica_set,
+            validate: validate::replica_set,
+            merge_keys: merge::KEYS,
+            categories: short(&["all"]),
+            columns: column::workload::REPLICA_SETS,
+            selectable: &["status.replicas"],
+            scale: Some(SCALE),
+            ..KindInfo::of::<types::ReplicaSet>()
+        },
+        KindInfo {
+            status: false,
+            default: default::endpoint_slice,
+            validate: validate::endpoint_slice,
+            columns: column::service::SLICES,
+            ..KindInfo::of::<types::EndpointSlice>()
+        },
+        KindInfo { status: false, columns: column::LEASES, ..KindInfo::of::<types::Lease>() },
+        KindInfo {
+            status: false,
+            validate: validate::runtime_class,
+            columns: column::RUNTIME_CLASSES,
+            ..KindInfo::of::<types::RuntimeClass>()
+        },
+        KindInfo {
+            short_names: short(&["crd", "crds"]),
+            default: default::definition,
+            validate: validate::definition,
+            categories: short(&["api-extensions"]),
+            columns: column::DEFINITIONS,
+            ..KindInfo::of::<types::CustomResourceDefinition>()
+        },
+        KindInfo { status: false, columns: column::NODE_USAGES, ..KindInfo::of::<NodeUsage>() },
+    ]
+}
+
+/// The grace period of a pod that a node agent has to stop: it has a node and has not ended.
+fn pod_grace(pod: &Object) -> Option<i64> {
+    let text = |pointer| pod.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
+    let ended = matches!(text("/status/phase"), "Succeeded" | "Failed");
+    if text("/spec/nodeName").is_empty() || ended {
+        return None;
+    }
+    let own = pod.pointer("/spec/terminationGracePeriodSeconds").and_then(Value::as_i64);
+    Some(own.unwrap_or(default::GRACE_SECONDS))
+}
