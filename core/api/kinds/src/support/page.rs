@@ -8,8 +8,12 @@ use std::path::Path;
 
 const HEAD: &str = "# Compatibility with Kubernetes
 
-Manifests, `kubectl`, Helm and client libraries work unchanged: the API is that of Kubernetes 1.32. This page lists the
-differences, field by field. A test in `core/api/kinds` generates it; run it with `UPDATE=1` to update the page.
+The API is that of Kubernetes 1.32, so `kubectl`, Helm and client libraries work unchanged. This page lists the differences,
+field by field. A test in `core/api/kinds` generates it; run it with `UPDATE=1` to update the page.
+
+**Manifests for container images need `runtimeClassName: docker`** in every pod template, and a node with the Docker executor.
+Without a runtime class a pod runs as plain processes, even where Docker is configured: `image: nginx` then names the file
+`nginx/latest` in the node's images folder. See [images](../workloads/images.md).
 
 The API server also warns clients that set a field without effect; `kubectl` prints these warnings.
 
@@ -19,7 +23,7 @@ CustomResourceDefinitions add further kinds, with any number of served versions 
 
 Admission webhooks and ValidatingAdmissionPolicies apply to every write of these kinds, including those of controllers, and to
 connections to pods and evictions, but not to status updates. For a change through `scale`, they receive the whole object.
-CEL expressions have no variable `authorizer`, and optional values such as `object.?spec` or `optionalOldSelf` do not work.
+CEL expressions have no variable `authorizer`, and optional values such as `object.?spec` or `oldSelf.hasValue()` do not work.
 
 A Secret of type `kubernetes.io/service-account-token` receives a token that is valid for as long as the Secret exists.
 `nodes/proxy` supports `pods`, `stats/summary` and `healthz`.
@@ -30,7 +34,7 @@ const DIFFERENCES: &str = "
 ## Fields that differ
 
 **ignored**: the object is accepted as if the field were not set. **refused**: the server rejects the object, or its pod
-fails with a message that names the field.
+fails with a message that names the field. **differs**: the field has an effect, within the limit that the table names.
 
 | type | field | effect | reason or alternative |
 |---|---|---|---|
@@ -53,7 +57,7 @@ fn page() -> String {
     page.push_str(DIFFERENCES);
     for (name, fields) in &*TYPES {
         for (field, remark) in &fields.remarks {
-            let effect = if remark.refused { "refused" } else { "ignored" };
+            let effect = format!("{:?}", remark.effect).to_lowercase();
             let _ = writeln!(
                 page,
                 "| {name} | `{field}`{} | {effect} | {} |",
@@ -80,11 +84,16 @@ fn values(remark: &Remark) -> String {
 
 #[test]
 fn the_page_says_what_the_table_says() {
-    let (page, file) =
-        (page(), Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/kubernetes.md"));
+    let (page, file) = (
+        page(),
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/kubernetes.md"),
+    );
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&file, &page).unwrap();
     }
     let written = std::fs::read_to_string(&file).unwrap_or_default();
-    assert!(written == page, "docs/reference/kubernetes.md is out of date: run this test with UPDATE=1");
+    assert!(
+        written == page,
+        "docs/reference/kubernetes.md is out of date: run this test with UPDATE=1"
+    );
 }

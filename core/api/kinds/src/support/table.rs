@@ -17,11 +17,20 @@ pub(super) struct TypeFields {
 /// The status of a field that does not do what its documentation says.
 #[derive(Debug)]
 pub(super) struct Remark {
-    /// Whether the server or the node rejects the object; otherwise the field is ignored.
-    pub(super) refused: bool,
+    pub(super) effect: Effect,
     pub(super) values: Values,
     /// What to use instead, or what happens.
     pub(super) instead: &'static str,
+}
+
+/// What becomes of such a field.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Effect {
+    /// It works within a limit.
+    Differs,
+    Ignored,
+    /// The server or the node rejects the object.
+    Refused,
 }
 
 /// The values that a remark applies to.
@@ -61,9 +70,10 @@ fn parse(text: &'static str) -> BTreeMap<&'static str, TypeFields> {
 
 /// A line such as `! type=NodePort | no port is open`.
 fn remark(line: &'static str) -> Option<(&'static str, Remark)> {
-    let (refused, rest) = match line.split_at_checked(2)? {
-        ("! ", rest) => (false, rest),
-        ("x ", rest) => (true, rest),
+    let (effect, rest) = match line.split_at_checked(2)? {
+        ("~ ", rest) => (Effect::Differs, rest),
+        ("! ", rest) => (Effect::Ignored, rest),
+        ("x ", rest) => (Effect::Refused, rest),
         _ => return None,
     };
     let (field, instead) = rest.split_once(" | ")?;
@@ -73,18 +83,19 @@ fn remark(line: &'static str) -> Option<(&'static str, Remark)> {
         (None, Some((name, values))) => (name, Values::Only(list(values))),
         (None, None) => (field, Values::All),
     };
-    Some((name, Remark { refused, values, instead }))
+    Some((name, Remark { effect, values, instead }))
 }
 
 impl Remark {
-    /// Whether the remark applies to this value.
-    pub(super) fn is_about(&self, value: &Value) -> bool {
+    /// Whether clients that set this value are warned.
+    pub(super) fn warns_of(&self, value: &Value) -> bool {
         let texts: Vec<String> = match value {
             Value::Array(items) => items.iter().map(text).collect(),
             value => vec![text(value)],
         };
         let among = |values: &[&str], wanted: &String| values.contains(&wanted.as_str());
         match &self.values {
+            _ if self.effect == Effect::Differs => false,
             Values::All => !is_empty(value),
             Values::Only(values) => texts.iter().any(|text| among(values, text)),
             Values::Except(values) => {

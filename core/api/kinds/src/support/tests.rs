@@ -91,3 +91,9 @@ fn values_that_change_nothing_are_not_told() {
         "readinessGates": [], "hostUsers": true });
     assert_eq!(told("Pod", "v1", pod), [""; 0]);
 }
+
+#[test]
+fn a_host_port_causes_no_warning() {
+    let ports = json!([{ "containerPort": 80, "hostPort": 8080, "hostIP": "127.0.0.1" }]);
+    assert_eq!(told("Pod", "v1", json!({ "containers": [{ "ports": ports }] })), [""; 0]);
+}

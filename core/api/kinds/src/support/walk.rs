@@ -1,6 +1,6 @@
 //! Finds the fields of an object that do not do what their documentation says.
 
-use super::table::{TYPES, short};
+use super::table::{Effect, TYPES, short};
 use quorate_resources::schema::{REFERENCE, Schemas};
 use quorate_resources::{Object, field};
 use serde_json::{Map, Value};
@@ -27,8 +27,12 @@ impl Walk<'_> {
         for (name, value) in fields {
             let path = field::child(path, name);
             let remark = known.remarks.get(name.as_str());
-            if let Some(remark) = remark.filter(|remark| remark.is_about(value)) {
-                let what = if remark.refused { "not supported" } else { "accepted without effect" };
+            if let Some(remark) = remark.filter(|remark| remark.warns_of(value)) {
+                let what = if remark.effect == Effect::Refused {
+                    "not supported"
+                } else {
+                    "accepted without effect"
+                };
                 self.found.push(format!("{path}: {what}: {}", remark.instead));
             } else if let Some(node) = node["properties"].get(name)
                 && (known.done.contains(name.as_str()) || remark.is_some())
