@@ -25,6 +25,15 @@ const DEFINITION_GONE: Duration = Duration::from_secs(40);
 ///
 /// The methods and their errors are those of [`quorate_resources::Objects`]. A write whose response
 /// was lost fails with an unknown outcome ([`Error::certainty`]) and is not repeated.
+///
+/// ```
+/// # use {quorate_api_client::{Client, Selection}, quorate_resources::{Error, GroupKind}};
+/// # async fn example(client: &Client) -> Result<(), Error> {
+/// let pods = Selection::of(GroupKind::new("", "Pod")).namespace("shop");
+/// let list = client.list(&pods).await?;
+/// let changes = client.watch(&pods, list.revision).await?;
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Client {
     channel: Channel,

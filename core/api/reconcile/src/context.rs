@@ -7,6 +7,15 @@ use serde::Serialize;
 use std::sync::Arc;
 
 /// The snapshot that a reconciler reads, and the objects that it writes to.
+///
+/// ```
+/// # use {quorate_kinds::Deployment, quorate_reconcile::*, quorate_resources::ObjectKey};
+/// # async fn example(cx: &Context, key: &ObjectKey) -> Result<(), Error> {
+/// if let Some(deployment) = cx.snapshot().get::<Deployment>(key) {
+///     cx.update_status(&deployment, serde_json::json!({ "replicas": 3 })).await?;
+/// }
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Context {
     reporter: &'static str,

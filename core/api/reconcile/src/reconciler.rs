@@ -6,6 +6,26 @@ use quorate_types::ObjectKey;
 use std::time::Duration;
 
 /// Brings the objects of one kind from their present state to the desired one, one key at a time.
+///
+/// ```
+/// # use {quorate_kinds::Pod, quorate_reconcile::*, quorate_resources::{Kind, ObjectKey}};
+/// struct Pods;
+///
+/// #[async_trait::async_trait]
+/// impl Reconciler for Pods {
+///     fn name(&self) -> &'static str {
+///         "pods"
+///     }
+///     fn watches(&self) -> Vec<Watch> {
+///         vec![Watch::own(Pod::group_kind())]
+///     }
+///     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
+///         let Some(pod) = cx.snapshot().get::<Pod>(key) else { return Ok(Next::Done) };
+///         cx.event(&pod.object, EventType::Normal, "Seen", "the pod has changed").await;
+///         Ok(Next::Done)
+///     }
+/// }
+/// ```
 #[async_trait]
 pub trait Reconciler: Send + Sync + 'static {
     /// Short name for logs and events, for example `deployment`.

@@ -29,6 +29,14 @@ use std::sync::Arc;
 use tables::Tables;
 
 /// All objects at one revision. Cloning is cheap.
+///
+/// ```
+/// # use {quorate_kinds::Pod, quorate_reconcile::*, quorate_resources::ObjectKey};
+/// # async fn example(snapshot: &Snapshot) -> Result<(), Error> {
+/// let web = snapshot.get::<Pod>(&ObjectKey::namespaced("shop", "web"));
+/// let terminating = snapshot.list_in::<Pod>("shop").filter(|pod| pod.metadata().is_deleting()).count();
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     revision: Revision,

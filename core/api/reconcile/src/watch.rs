@@ -10,6 +10,13 @@ use std::sync::Arc;
 type Mapping = Arc<dyn Fn(&Snapshot, &CacheChange) -> Vec<ObjectKey> + Send + Sync>;
 
 /// A kind that a reconciler watches, and the keys to reconcile when an object of it changes.
+///
+/// ```
+/// # use {quorate_kinds::{Deployment, ReplicaSet}, quorate_reconcile::Watch, quorate_resources::Kind};
+/// // A deployment is reconciled when it changes, and when one of its replica sets does.
+/// let (owner, owned) = (Deployment::group_kind(), ReplicaSet::group_kind());
+/// let watches = vec![Watch::own(owner.clone()), Watch::owned(owned, owner)];
+/// ```
 #[derive(Clone)]
 pub struct Watch {
     /// `None` for every kind.

@@ -9,6 +9,23 @@ use std::fmt::Debug;
 ///
 /// Any serde type can be used. Its fields are the object's top-level fields (`metadata`, `spec` and so on, in
 /// camel case); fields that are not needed can be left out.
+///
+/// ```
+/// # use quorate_resources::{Kind, Metadata};
+/// #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+/// struct Site {
+///     metadata: Metadata,
+/// }
+///
+/// impl Kind for Site {
+///     const GROUP: &'static str = "example.com";
+///     const VERSION: &'static str = "v1";
+///     const KIND: &'static str = "Site";
+///     const PLURAL: &'static str = "sites";
+///     const NAMESPACED: bool = true;
+/// }
+/// assert_eq!(Site::api_version(), "example.com/v1");
+/// ```
 pub trait Kind: Serialize + DeserializeOwned + Clone + Debug + Send + Sync + 'static {
     /// API group; empty for the core group.
     const GROUP: &'static str;

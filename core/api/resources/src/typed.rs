@@ -43,6 +43,15 @@ impl<K> Deref for Typed<K> {
 }
 
 /// The objects of one kind, in one namespace or all.
+///
+/// ```
+/// # use quorate_resources::*;
+/// # async fn example<Site: Kind>(objects: Objects, site: Site) -> Result<(), Error> {
+/// let sites = Api::<Site>::new(objects, Some("shop"));
+/// let created = sites.create(&site).await?;
+/// sites.delete(&created.metadata().name, DeleteOptions::default()).await?;
+/// # Ok(()) }
+/// ```
 #[derive(Debug)]
 pub struct Api<K> {
     objects: Objects,

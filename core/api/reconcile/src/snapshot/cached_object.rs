@@ -11,8 +11,8 @@ use quorate_types::{GroupKind, ObjectKey, Revision};
 use std::any::{Any, TypeId};
 use std::cmp;
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The first type that was requested, and the decoded value if the object fits the type.
 type Decoded = (TypeId, Option<Arc<dyn Any + Send + Sync>>);

@@ -9,6 +9,18 @@ use std::sync::Arc;
 
 /// The objects of all registered kinds in a store, and of those that CustomResourceDefinitions in it define.
 /// Cloning is cheap.
+///
+/// ```
+/// # use quorate_resources::*;
+/// # async fn example(objects: &Objects) -> Result<(), Box<dyn std::error::Error>> {
+/// let map = Object::from_value(serde_json::json!({
+///     "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "web", "namespace": "shop" },
+/// }))?;
+/// let created = objects.create(map).await?;
+/// let read = objects.get(&GroupKind::new("", "ConfigMap"), &created.key()).await?;
+/// assert_eq!(read.metadata.uid, created.metadata.uid);
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Objects {
     pub(super) inner: Arc<Inner>,

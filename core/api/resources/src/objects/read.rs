@@ -30,6 +30,14 @@ impl Objects {
 
     /// Reads all objects of a kind whose labels match, in one namespace or all.
     ///
+    /// ```
+    /// # use quorate_resources::*;
+    /// # async fn example(objects: &Objects) -> Result<(), Error> {
+    /// let web = Selector::from_labels([("app", "web")]);
+    /// let pods = objects.list(&GroupKind::new("", "Pod"), Some("shop"), &web).await?.items;
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// [`Error::UnknownKind`], or the store failed.
     pub async fn list(

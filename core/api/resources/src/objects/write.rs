@@ -21,6 +21,15 @@ impl Objects {
     /// otherwise the last write wins. If nothing differs, nothing is written. An update that removes the last
     /// finalizer of a deleted object removes the object, and returns its last state.
     ///
+    /// ```
+    /// # use quorate_resources::*;
+    /// # async fn example(objects: &Objects) -> Result<(), Error> {
+    /// let mut node = objects.get(&GroupKind::new("", "Node"), &ObjectKey::cluster("a")).await?;
+    /// node.metadata.labels.insert("disk".into(), "ssd".into());
+    /// objects.update(node).await?; // A conflict, if the node has changed since it was read.
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// [`Error::Conflict`], [`Error::NotFound`], [`Error::Invalid`], or as for [`Objects::create`].
     pub async fn update(&self, object: Object) -> Result<Object, Error> {
@@ -37,6 +46,14 @@ impl Objects {
 
     /// Requests the deletion of an object. A CustomResourceDefinition is only marked while there are objects of
     /// its kind: the controllers delete these, and then the definition.
+    ///
+    /// ```
+    /// # use quorate_resources::*;
+    /// # async fn example(objects: &Objects) -> Result<(), Error> {
+    /// let at_once = DeleteOptions { grace_seconds: Some(0), ..DeleteOptions::default() };
+    /// objects.delete(&GroupKind::new("", "Pod"), &ObjectKey::namespaced("shop", "web"), at_once).await?;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     /// [`Error::NotFound`], [`Error::Conflict`] if it is not the object that the options specify, or the
@@ -58,6 +75,13 @@ impl Objects {
     /// Makes all changes in one transaction, or none of them. A change can specify the version that it is
     /// based on, by a resource version or `old`, and is then rejected if the object has changed since.
     /// Without one it is based on the current object.
+    ///
+    /// ```
+    /// # use quorate_resources::*;
+    /// # async fn example(objects: &Objects, claim: Object, pod: Object) -> Result<(), Error> {
+    /// objects.commit(vec![Change::Create(claim), Change::Create(pod)]).await?;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     /// As for the single requests; the error names the object. [`Error::Twice`] if there are two changes of
