@@ -18,11 +18,11 @@ use thiserror::Error;
 use tokio::sync::Mutex;
 
 /// Most requests on one connection, watches included. Servers allow a little more than twice as many.
-const REQUESTS: usize = 100;
+const MAX_STREAMS: usize = 100;
 /// The time limit for a new connection.
-const CONNECT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The time limit for the rest of a response after its head.
-const BODY: Duration = Duration::from_secs(10);
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A request to which no server has responded.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -126,7 +126,7 @@ impl Channel {
     pub async fn ask(&self, call: &Call) -> Result<(StatusCode, Vec<u8>), Unanswered> {
         let Answer { response, guard: _guard } = self.send(call).await?;
         let status = response.status();
-        let body = timeout(&*self.shared.clock, BODY, response.into_body().collect()).await;
+        let body = timeout(&*self.shared.clock, BODY_TIMEOUT, response.into_body().collect()).await;
         let reason = match body {
             Some(Ok(body)) => return Ok((status, body.to_bytes().into())),
             Some(Err(error)) => error.to_string(),
@@ -171,7 +171,7 @@ impl Channel {
                 }
             };
         }
-        let body = timeout(&*self.shared.clock, BODY, response.into_body().collect()).await;
+        let body = timeout(&*self.shared.clock, BODY_TIMEOUT, response.into_body().collect()).await;
         let body = body.and_then(Result::ok).map(Collected::to_bytes).unwrap_or_default();
         Ok(Err((status, String::from_utf8_lossy(&body).into_owned())))
     }
@@ -220,10 +220,10 @@ impl Channel {
         }
         let server = &self.shared.options.servers[state.at];
         let opened = connection::open(server, self.shared.tls.clone());
-        let reason = match timeout(&*self.shared.clock, CONNECT, opened).await {
+        let reason = match timeout(&*self.shared.clock, CONNECT_TIMEOUT, opened).await {
             Some(Ok(connection)) => return Ok(state.insert(connection, identity)),
             Some(Err(error)) => error.to_string(),
-            None => format!("no connection within {CONNECT:?}"),
+            None => format!("no connection within {CONNECT_TIMEOUT:?}"),
         };
         let failed = Unanswered { server: server.to_string(), reason, sent: false };
         tracing::debug!(error = %failed, "trying the next server");
@@ -263,7 +263,7 @@ impl State {
         };
         self.pool.retain(|open| !open.sender.is_closed() && is_usable(open));
         let has_room = |open: &&PooledConnection| {
-            open.identity == identity && Arc::strong_count(&open.load) <= REQUESTS
+            open.identity == identity && Arc::strong_count(&open.load) <= MAX_STREAMS
         };
         let open = self.pool.iter().find(has_room)?;
         Some(Slot {

@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deletion_says_all_its_conditions() {
+    fn a_delete_request_carries_all_options() {
         let options = DeleteOptions {
             grace_seconds: Some(0),
             uid: Some(quorate_types::Uid::from_stored("u")),

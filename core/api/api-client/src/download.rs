@@ -11,7 +11,7 @@ use std::fmt;
 use std::time::Duration;
 
 /// A response that stalls for this long counts as broken.
-const SILENCE: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A response that is read piece by piece.
 pub struct Download {
@@ -52,7 +52,7 @@ impl Download {
     /// The connection was lost, or no data has come for a minute.
     pub async fn next(&mut self) -> std::io::Result<Option<Bytes>> {
         loop {
-            let frame = timeout(&*self.clock, SILENCE, self.body.frame()).await;
+            let frame = timeout(&*self.clock, IDLE_TIMEOUT, self.body.frame()).await;
             let silent = || std::io::Error::other("timed out waiting for data");
             match frame.ok_or_else(silent)? {
                 None => return Ok(None),

@@ -65,7 +65,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn refusals_are_the_errors_that_the_objects_themselves_would_give() {
+    fn statuses_map_to_the_errors_of_objects() {
         let (kind, key) = (GroupKind::new("", "Pod"), ObjectKey::namespaced("shop", "web"));
         let of = |code, status: Value| of_status(code, &status, &kind, &key);
         assert!(of(404, json!({ "details": { "kind": "pods", "name": "web" } })).is_not_found());

@@ -15,7 +15,7 @@ use std::fmt;
 use std::time::Duration;
 
 /// A watch that has been silent for this long is dead: servers send a bookmark every minute.
-const SILENCE: Duration = Duration::from_secs(150);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// An event of a watch.
 #[derive(Clone, Debug, PartialEq)]
@@ -66,7 +66,7 @@ impl Watch {
             let buffer = BytesMut::new();
             return Ok(Self { info, body, buffer, clock, _guard: answer.guard });
         }
-        let body = timeout(&*clock, SILENCE, body.collect()).await;
+        let body = timeout(&*clock, IDLE_TIMEOUT, body.collect()).await;
         let body = body.and_then(Result::ok).map(Collected::to_bytes).unwrap_or_default();
         Err(refusal(status, &body, &info.group_kind(), &ObjectKey::cluster("")))
     }
@@ -84,7 +84,7 @@ impl Watch {
                 let server = "watch connection".to_owned();
                 unanswered(&Unanswered { server, reason, sent: false })
             };
-            match timeout(&*self.clock, SILENCE, self.body.frame()).await {
+            match timeout(&*self.clock, IDLE_TIMEOUT, self.body.frame()).await {
                 Some(Some(Ok(frame))) => {
                     if let Ok(data) = frame.into_data() {
                         self.buffer.extend_from_slice(&data);
@@ -93,7 +93,7 @@ impl Watch {
                 Some(Some(Err(error))) => return Err(lost(error.to_string())),
                 Some(None) if self.buffer.is_empty() => return Ok(None),
                 Some(None) => return Err(lost("ended within an event".to_owned())),
-                None => return Err(lost(format!("no data for {SILENCE:?}"))),
+                None => return Err(lost(format!("no data for {IDLE_TIMEOUT:?}"))),
             }
         }
     }

@@ -91,7 +91,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn what_was_given_once_stays_unless_something_else_is_said() {
+    fn assigned_fields_are_kept_unless_overridden() {
         let present = json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim",
             "spec": { "volumeName": "v1", "storageClassName": "local", "accessModes": ["a"] } });
         let mut next = json!({ "spec": { "storageClassName": "other" } });

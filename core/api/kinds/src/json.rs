@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_empty_is_as_good_as_missing_but_for_keys_of_the_users_own() {
+    fn empty_values_equal_missing_ones_except_in_user_maps() {
         let one = json!({ "a": { "hostNetwork": false, "hostname": "", "volumes": [] }, "b": 1 });
         assert!(same(&one, &json!({ "a": {}, "b": 1 })));
         assert!(same(&one, &json!({ "b": 1, "a": { "tolerations": null } })));

@@ -26,7 +26,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_toleration_covers_what_it_names_and_what_it_leaves_open() {
+    fn tolerations_match_taints_exactly_or_by_wildcard() {
         let taint = json!({ "key": "gpu", "value": "yes", "effect": "NoSchedule" });
         let taint = serde_json::from_value(taint).unwrap();
         for (toleration, covers) in [

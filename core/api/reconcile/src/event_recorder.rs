@@ -18,7 +18,7 @@ const QUEUE: usize = 1024;
 const BATCH: usize = 64;
 /// Wait after a full batch. If thousands of pods are scheduled at once, there is an event for each,
 /// and the store has more urgent writes. Kubernetes' components write 50 events per second.
-const PAUSE: Duration = Duration::from_millis(250);
+const BATCH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// An event that waits to be written.
 #[derive(Clone, Debug)]
@@ -102,7 +102,7 @@ impl Writer {
                 tracing::debug!(%error, "cannot record an event");
             }
             if is_full {
-                self.objects.seams().clock.sleep(PAUSE).await;
+                self.objects.seams().clock.sleep(BATCH_INTERVAL).await;
             }
         }
     }

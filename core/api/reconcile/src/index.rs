@@ -51,7 +51,7 @@ pub(crate) const STANDARD: [Definition; 9] = [
 ];
 
 /// The fields that these indexes read, besides metadata.
-const LOOKED_AT: Excerpt = {
+const INDEXED_FIELDS: Excerpt = {
     const PORTS: Excerpt = Excerpt::Fields(&[("ports", Excerpt::Whole)]);
     const CLAIM: Excerpt = Excerpt::Fields(&[("persistentVolumeClaim", Excerpt::Whole)]);
     const SPEC: Excerpt = Excerpt::Fields(&[
@@ -72,7 +72,7 @@ const LOOKED_AT: Excerpt = {
 /// The fields that a cache with these indexes has to read to index an object.
 pub(crate) fn looked_at(definitions: &[Definition]) -> Excerpt {
     // The index of an application may read any field.
-    if definitions.len() > STANDARD.len() { Excerpt::Whole } else { LOOKED_AT }
+    if definitions.len() > STANDARD.len() { Excerpt::Whole } else { INDEXED_FIELDS }
 }
 
 /// The values under which [`SELECTOR`] has everything that may select an object with these labels.
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_select_a_pod_is_found_by_its_labels() {
+    fn selectors_are_found_by_pod_labels() {
         let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
         let set = |labels: Value| {
             json!({ "apiVersion": "apps/v1", "kind": "ReplicaSet",
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn indexes_need_no_more_of_an_object_than_what_is_read_for_them() {
+    fn indexes_need_only_the_indexed_fields() {
         let pod = json!({ "apiVersion": "v1", "kind": "Pod",
             "metadata": { "name": "a", "finalizers": [TRACKING], "labels": { JOB_NAME: "sum" } },
             "spec": {

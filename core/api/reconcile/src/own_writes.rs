@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_write_that_nobody_waits_for_any_more_counts_too() {
+    async fn a_cancelled_write_raises_the_revision() {
         let memory = MemoryStore::new(ManualClock::new());
         let writes = OwnWrites::new(memory.clone());
         assert!(writes.observe(std::future::pending()).now_or_never().is_none());

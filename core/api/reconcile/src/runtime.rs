@@ -162,7 +162,7 @@ impl Runtime {
         let _session = Session { runtime: self };
         let mut listeners = Vec::with_capacity(self.reconcilers.len());
         let drive = |one| {
-            let (listener, existing) = mpsc::channel(opening::AHEAD);
+            let (listener, existing) = mpsc::channel(opening::QUEUE_CAPACITY);
             listeners.push(listener);
             spawn(self.driver(one, term, alive.clone()).run(self.cache.changes(), existing))
         };

@@ -71,8 +71,8 @@ pub(crate) fn line(text: &str, message: &str) -> Option<usize> {
 /// What probably broke the syntax of a YAML document, with its line. That is at most a few lines
 /// away from the one at which the parser gave up. Both are counted from 0.
 pub(crate) fn culprit(text: &str, gave_up: usize) -> Option<(usize, String)> {
-    const NEAR: usize = 3;
-    let lines = text.lines().enumerate().filter(|(at, _)| at.abs_diff(gave_up) <= NEAR);
+    const MAX_DISTANCE: usize = 3;
+    let lines = text.lines().enumerate().filter(|(at, _)| at.abs_diff(gave_up) <= MAX_DISTANCE);
     let found = lines.filter_map(|(at, line)| Some((at, misplaced(line)?)));
     found.min_by_key(|(at, _)| (at.abs_diff(gave_up), *at))
 }

@@ -68,7 +68,7 @@ impl Expression {
     }
 
     fn value(&self, scope: &Scope) -> Result<Cel, String> {
-        if steps::most(scope.longest, self.loops) > steps::MOST {
+        if steps::most(scope.longest, self.loops) > steps::MAX_STEPS {
             return Err(steps::TOO_MANY.to_owned());
         }
         let value = self.depth.evaluate(|| self.program.execute(&scope.context))?;

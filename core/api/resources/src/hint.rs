@@ -41,7 +41,7 @@ mod tests {
     use super::closest;
 
     #[test]
-    fn typing_errors_find_their_name_and_strangers_do_not() {
+    fn only_similar_names_are_suggested() {
         let known = ["image", "imagePullPolicy", "name", "ports"];
         assert_eq!(closest("imagee", known), Some("image"));
         assert_eq!(closest("iamge", known), Some("image"));

@@ -99,7 +99,7 @@ pub(crate) const FIELDS: &[&str] = &[
     "selfLink",
 ];
 /// Fields that are accepted but not stored.
-pub(crate) const UNKEPT: &[&str] = &["managedFields", "selfLink"];
+pub(crate) const TRANSIENT_FIELDS: &[&str] = &["managedFields", "selfLink"];
 
 impl Metadata {
     /// Namespace and name.

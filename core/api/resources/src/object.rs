@@ -195,7 +195,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_pointer_finds_what_it_finds_in_json() {
+    fn pointers_resolve_as_in_json() {
         let value = json!({
             "apiVersion": "v1",
             "kind": "Pod",

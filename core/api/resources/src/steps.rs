@@ -8,7 +8,7 @@ use kube_cel::cel::common::ast::Expr;
 use serde_json::Value;
 
 /// Most steps for one object; they take a few seconds.
-pub(crate) const MOST: u64 = 2_000_000;
+pub(crate) const MAX_STEPS: u64 = 2_000_000;
 /// Starts like the message of Kubernetes.
 pub(crate) const TOO_MANY: &str =
     "running out of cost budget: a list in this object is too long for its rules";

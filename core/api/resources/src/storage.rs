@@ -91,7 +91,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn what_is_written_as_it_is_stored_is_the_object() {
+    fn stored_bytes_are_written_as_the_object() {
         for metadata in [json!({ "name": "a", "labels": { "\"metadata\":{": "x" } }), json!({})] {
             let kind = "\"metadata\":{";
             let value =

@@ -28,7 +28,7 @@ use std::sync::{Arc, LazyLock};
 const KINDS: [(&str, &str); 4] =
     [("", "Namespace"), ("", "ConfigMap"), ("", "Pod"), ("apps", "Deployment")];
 /// After this many requests, the objects are reset.
-const MOST_REQUESTS: u32 = 500;
+const MAX_REQUESTS: u32 = 500;
 
 static REGISTRY: LazyLock<Arc<Registry>> = LazyLock::new(|| {
     let (all, mut some) = (quorate_kinds::registry(), Registry::new());
@@ -109,7 +109,7 @@ fn answer(data: &[u8]) -> Option<u16> {
     let request = parsed(data)?;
     let (method, path) = (request.method().clone(), request.uri().path().to_owned());
     let mut world = WORLD.take().unwrap_or_else(World::new);
-    if world.requests == MOST_REQUESTS {
+    if world.requests == MAX_REQUESTS {
         world = world.renewed();
     }
     world.requests += 1;
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_and_their_like_break_no_promise() {
+    fn fuzzed_requests_keep_the_invariants() {
         let words = [
             JSON,
             &[
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn selectors_and_their_like_break_no_promise() {
+    fn fuzzed_selectors_keep_the_invariants() {
         let words = [
             " in ",
             " notin ",
@@ -351,12 +351,12 @@ mod tests {
     }
 
     #[test]
-    fn patches_and_their_like_break_no_promise() {
+    fn fuzzed_patches_keep_the_invariants() {
         feed("patch", 20_000, JSON, patches);
     }
 
     #[test]
-    fn schemas_and_their_like_break_no_promise() {
+    fn fuzzed_schemas_keep_the_invariants() {
         let words = [
             JSON,
             &[
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn manifests_and_their_like_break_no_promise() {
+    fn fuzzed_manifests_keep_the_invariants() {
         let words = [
             "---\n",
             "...\n",
@@ -407,12 +407,12 @@ mod tests {
     }
 
     #[test]
-    fn objects_in_protobuf_and_their_like_break_no_promise() {
+    fn fuzzed_protobuf_keeps_the_invariants() {
         feed("protobuf", 20_000, &["k8s\0", "\u{1}", "\n\u{2}v1", "\u{12}\u{3}Pod"], protobuf);
     }
 
     #[test]
-    fn frames_of_streams_and_their_like_break_no_promise() {
+    fn fuzzed_stream_frames_keep_the_invariants() {
         feed("spdy", 20_000, &[], spdy);
         feed("websocket", 20_000, &["0", "4", "{\"Width\":1,\"Height\":1}", "="], websocket);
     }

@@ -48,7 +48,7 @@ async fn a_reflector_misses_nothing_while_each_server_is_lost_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_history_is_made_up_for_by_another_list() {
+async fn a_reflector_relists_after_compaction() {
     let world = World::new().await;
     let server = world.server(any()).await;
     let client = world.client(&[&server]);
@@ -84,7 +84,7 @@ async fn the_objects_of_a_restored_cluster_are_listed_anew() {
 }
 
 #[tokio::test]
-async fn a_call_says_how_long_it_waits() {
+async fn a_call_has_its_own_timeout() {
     let silent = TcpListener::bind(any()).unwrap();
     let url = format!("http://{}", silent.local_addr().unwrap());
     let channel = Channel::new(ClientOptions::new([url]).unwrap(), SystemClock::shared()).unwrap();

@@ -12,7 +12,7 @@ fn maps() -> GroupKind {
 }
 
 #[tokio::test]
-async fn requests_do_and_fail_as_the_objects_themselves_would() {
+async fn the_client_behaves_like_objects() {
     let world = World::new().await;
     let server = world.server(any()).await;
     let client = world.client(&[&server]);
@@ -52,7 +52,7 @@ async fn long_lists_are_whole_and_selections_narrow_them() {
 }
 
 #[tokio::test]
-async fn only_the_right_servers_and_the_right_callers_are_let_in() {
+async fn untrusted_servers_and_unauthenticated_clients_are_rejected() {
     let world = World::new().await;
     let server = world.server(any()).await;
     let url = format!("https://{}", server.address());

@@ -31,7 +31,7 @@ fn row(value: Value) -> Vec<Value> {
 }
 
 #[test]
-fn a_pod_tells_what_its_containers_are_at() {
+fn pod_columns_show_container_states() {
     let pod = |status: Value| {
         row(json!({
             "apiVersion": "v1", "kind": "Pod",
@@ -158,7 +158,7 @@ fn a_sidecar_counts_among_the_containers() {
 }
 
 #[test]
-fn an_ingress_tells_its_hosts() {
+fn ingress_columns_show_hosts() {
     let cells = row(json!({
         "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": { "name": "web" },
         "spec": { "tls": [{}], "rules": [{ "host": "a" }, { "host": "b" }, {}, { "host": "d" },
@@ -169,7 +169,7 @@ fn an_ingress_tells_its_hosts() {
 }
 
 #[test]
-fn a_service_tells_its_ports() {
+fn service_columns_show_ports() {
     let cells = row(json!({
         "apiVersion": "v1", "kind": "Service", "metadata": { "name": "web" },
         "spec": { "type": "NodePort", "clusterIP": "10.0.0.1", "ports": [
@@ -180,7 +180,7 @@ fn a_service_tells_its_ports() {
 }
 
 #[test]
-fn a_binding_tells_its_role() {
+fn binding_columns_show_the_role() {
     let binding = json!({
         "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRoleBinding",
         "metadata": { "name": "b", "creationTimestamp": "2026-01-01T00:00:00Z" },

@@ -13,7 +13,7 @@ fn times(schedule: &str, zone: Option<&str>, from: &str, count: usize) -> Vec<St
 }
 
 #[test]
-fn schedules_come_when_they_say() {
+fn schedules_fire_at_their_times() {
     // 2026-01-01 is a Thursday.
     let table: &[(&str, Option<&str>, &str, &[&str])] = &[
         (
@@ -71,7 +71,7 @@ fn schedules_come_when_they_say() {
 }
 
 #[test]
-fn what_is_no_schedule_is_refused_by_field() {
+fn invalid_schedules_are_rejected_by_field() {
     for (text, word) in [
         ("* * * *", "4 fields"),
         ("60 * * * *", "minute"),
@@ -97,7 +97,7 @@ fn what_is_no_schedule_is_refused_by_field() {
 }
 
 #[test]
-fn a_moment_reads_in_its_zone() {
+fn times_are_interpreted_in_the_time_zone() {
     let local = |zone| Schedule::parse("@daily", zone).unwrap().local(1_767_225_600).unwrap();
     assert_eq!(local(None), "2026-01-01T00:00:00Z");
     assert_eq!(local(Some("America/New_York")), "2025-12-31T19:00:00-05:00");

@@ -22,7 +22,7 @@ fn metadata() -> Value {
 }
 
 #[test]
-fn a_pod_gets_what_kubernetes_fills_in() {
+fn a_pod_gets_the_defaults_of_kubernetes() {
     let pod = defaulted(
         json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata(), "spec": {
         "containers": [{ "name": "a", "image": "web", "ports": [{ "containerPort": 80 }],
@@ -87,7 +87,7 @@ fn a_deployment_and_its_template_are_filled_in() {
 }
 
 #[test]
-fn what_was_written_is_not_overridden() {
+fn defaults_do_not_override_set_fields() {
     let deployment = defaulted(
         json!({ "apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata(),
         "spec": { "replicas": 0, "strategy": { "type": "Recreate" },
@@ -176,7 +176,7 @@ fn limits_of_containers_follow_from_each_other() {
 }
 
 #[test]
-fn a_status_is_there_before_anybody_reports_one() {
+fn new_objects_get_an_initial_status() {
     for (version, kind, status) in [
         ("apps/v1", "Deployment", json!({})),
         ("apps/v1", "ReplicaSet", json!({ "replicas": 0 })),
@@ -325,7 +325,7 @@ fn a_job_made_from_the_output_of_another_selects_its_own_pods() {
 }
 
 #[test]
-fn a_template_has_no_requests_that_nobody_has_written() {
+fn requests_are_not_defaulted_in_templates() {
     let (limits, yes) = (json!({ "memory": "64Mi" }), json!(true));
     let spec = json!({ "containers": [{ "name": "a", "image": "a:1", "resources": { "limits": limits } }] });
     for (version, kind, place) in
@@ -344,14 +344,14 @@ fn a_template_has_no_requests_that_nobody_has_written() {
 }
 
 #[test]
-fn a_service_without_an_address_says_so_in_both_fields() {
+fn a_headless_service_has_none_in_both_fields() {
     let service = defaulted(json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata(),
         "spec": { "clusterIP": "None", "ports": [{ "port": 80 }] } }));
     assert_eq!(get(&service, "/spec/clusterIPs"), &json!(["None"]));
 }
 
 #[test]
-fn a_pod_on_the_network_of_its_node_takes_its_own_ports() {
+fn host_network_defaults_host_ports() {
     let spec = json!({ "hostNetwork": true, "containers": [
         { "name": "a", "image": "a:1", "ports": [{ "containerPort": 80 }] }] });
     let template = json!({ "template": { "spec": spec } });

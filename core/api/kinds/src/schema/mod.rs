@@ -31,11 +31,11 @@ use std::sync::LazyLock;
 /// process.
 #[must_use]
 pub fn schemas() -> Schemas {
-    static SCHEMAS: LazyLock<Schemas> = LazyLock::new(work_out);
+    static SCHEMAS: LazyLock<Schemas> = LazyLock::new(generate);
     SCHEMAS.clone()
 }
 
-fn work_out() -> Schemas {
+fn generate() -> Schemas {
     let settings = SchemaSettings::openapi3().with(|settings| {
         settings.definitions_path = REFERENCE.trim_start_matches('#').into();
     });

@@ -2,7 +2,7 @@ use super::*;
 use quorate_resources::schema::{ListType, fill_texts, prune};
 
 #[test]
-fn every_built_in_kind_has_a_schema_and_no_reference_leads_nowhere() {
+fn every_built_in_kind_has_a_schema_without_dangling_references() {
     let schemas = schemas();
     for info in crate::registry().kinds() {
         assert!(schemas.of(&info.group_kind()).is_some(), "{}", info.kind);
@@ -15,7 +15,7 @@ fn every_built_in_kind_has_a_schema_and_no_reference_leads_nowhere() {
 }
 
 #[test]
-fn lists_say_how_they_merge() {
+fn lists_have_merge_strategies() {
     let schemas = schemas();
     let kind = GroupKind::new("apps", "Deployment");
     let field = |path: &str| {

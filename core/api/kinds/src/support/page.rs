@@ -83,7 +83,7 @@ fn values(remark: &Remark) -> String {
 }
 
 #[test]
-fn the_page_says_what_the_table_says() {
+fn the_generated_page_is_up_to_date() {
     let (page, file) = (
         page(),
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/kubernetes.md"),

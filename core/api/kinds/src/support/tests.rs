@@ -66,7 +66,7 @@ fn told(kind: &str, version: &str, spec: Value) -> Vec<String> {
 }
 
 #[test]
-fn a_field_without_effect_is_told_wherever_it_is() {
+fn unsupported_fields_cause_warnings_at_any_depth() {
     let pod = json!({ "containers": [{ "name": "a", "resizePolicy": [{ "resourceName": "cpu" }] }],
         "volumes": [{ "name": "v", "nfs": { "server": "s" } }] });
     let deployment = json!({ "template": { "spec": pod } });
@@ -81,7 +81,7 @@ fn a_field_without_effect_is_told_wherever_it_is() {
 }
 
 #[test]
-fn values_that_change_nothing_are_not_told() {
+fn supported_values_cause_no_warning() {
     let service = |kind: &str, families: &str| {
         told("Service", "v1", json!({ "type": kind, "ipFamilyPolicy": families })).len()
     };

@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_webhook_can_be_reached_and_says_what_it_wants() {
+    fn webhook_configurations_are_validated() {
         let hooks = |name: &str, value: Value| {
             let rule = json!({ "operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"],
                 "resources": ["pods"] });
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_judges_something() {
+    fn admission_policies_are_validated() {
         let rule = json!({ "operations": ["*"], "apiGroups": ["apps"], "apiVersions": ["v1"],
             "resources": ["deployments"] });
         let good = json!({ "matchConstraints": { "resourceRules": [rule] },

@@ -5,8 +5,8 @@ use crate::json::At;
 use quorate_resources::Object;
 
 /// The longest stabilization window and the longest period of a policy, in seconds.
-const LONGEST_WINDOW: i64 = 3600;
-const LONGEST_PERIOD: i64 = 1800;
+const MAX_WINDOW_SECONDS: i64 = 3600;
+const MAX_PERIOD_SECONDS: i64 = 1800;
 /// The types of metrics, with the field for each.
 const SOURCES: &[(&str, &str)] = &[
     ("Resource", "resource"),
@@ -93,8 +93,8 @@ fn target_type(target: &At<'_>, kind: &str, faults: &mut Faults) {
 fn rules(rules: &At<'_>, faults: &mut Faults) {
     let window = rules.field("stabilizationWindowSeconds");
     not_negative(&window, faults);
-    if window.integer().is_some_and(|seconds| seconds > LONGEST_WINDOW) {
-        faults.push(window.invalid(format!("must not be more than {LONGEST_WINDOW}")));
+    if window.integer().is_some_and(|seconds| seconds > MAX_WINDOW_SECONDS) {
+        faults.push(window.invalid(format!("must not be more than {MAX_WINDOW_SECONDS}")));
     }
     one_of(&rules.field("selectPolicy"), &["Max", "Min", "Disabled"], faults);
     for policy in rules.field("policies").items() {
@@ -102,8 +102,8 @@ fn rules(rules: &At<'_>, faults: &mut Faults) {
         positive(&policy.field("value"), faults);
         let period = policy.field("periodSeconds");
         positive(&period, faults);
-        if period.integer().is_some_and(|seconds| seconds > LONGEST_PERIOD) {
-            faults.push(period.invalid(format!("must not be more than {LONGEST_PERIOD}")));
+        if period.integer().is_some_and(|seconds| seconds > MAX_PERIOD_SECONDS) {
+            faults.push(period.invalid(format!("must not be more than {MAX_PERIOD_SECONDS}")));
         }
     }
 }

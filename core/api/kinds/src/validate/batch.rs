@@ -10,7 +10,7 @@ use quorate_resources::Object;
 use serde_json::Value;
 
 /// The highest parallelism of an indexed job.
-const MOST_INDEXED: i64 = 100_000;
+const MAX_INDEXED_PARALLELISM: i64 = 100_000;
 /// Fields of a job's spec that are immutable.
 const FIXED: &[&str] = &[
     "selector",
@@ -71,8 +71,9 @@ fn indexed(spec: &At<'_>, faults: &mut Faults) {
     if !completions.is_set() {
         faults.push(completions.required("must be set when completionMode is Indexed"));
     }
-    if parallelism.integer().is_some_and(|number| number > MOST_INDEXED) {
-        let message = format!("must not be more than {MOST_INDEXED} when the job is Indexed");
+    if parallelism.integer().is_some_and(|number| number > MAX_INDEXED_PARALLELISM) {
+        let message =
+            format!("must not be more than {MAX_INDEXED_PARALLELISM} when the job is Indexed");
         faults.push(parallelism.invalid(message));
     }
     let most_failed = spec.field("maxFailedIndexes");

@@ -5,7 +5,7 @@ use crate::json::At;
 use quorate_resources::{FieldReason, Object};
 
 /// The shortest validity that can be requested, in seconds.
-const SHORTEST: i64 = 600;
+const MIN_EXPIRATION_SECONDS: i64 = 600;
 const USAGES: &[&str] = &[
     "any",
     "cert sign",
@@ -58,10 +58,10 @@ pub(crate) fn signing_request(object: &Object, old: Option<&Object>) -> Faults {
         ));
     }
     let seconds = spec.field("expirationSeconds");
-    if seconds.integer().is_some_and(|seconds| seconds < SHORTEST) {
-        faults.push(
-            seconds.invalid(format!("may not specify a duration less than {SHORTEST} seconds")),
-        );
+    if seconds.integer().is_some_and(|seconds| seconds < MIN_EXPIRATION_SECONDS) {
+        faults.push(seconds.invalid(format!(
+            "may not specify a duration less than {MIN_EXPIRATION_SECONDS} seconds"
+        )));
     }
     if let Some(old) = old {
         unaltered(&spec, &At::top(old, "spec"), &mut faults);

@@ -262,7 +262,7 @@ fn every_rule_names_its_field() {
 }
 
 #[test]
-fn what_may_not_change_is_refused() {
+fn immutable_fields_cannot_be_updated() {
     let cases: Vec<(&str, &str, Value, &str, FieldReason)> = vec![
         ("Job", "completions", json!(2), "spec.completions", Immutable),
         ("Job", "template/spec/containers/0/image", json!("web:2"), "spec.template", Immutable),
@@ -299,7 +299,7 @@ fn what_may_not_change_is_refused() {
 }
 
 #[test]
-fn an_indexed_job_says_how_many_indexes_it_has() {
+fn an_indexed_job_requires_completions() {
     let mut job = with("Job", "completionMode", json!("Indexed"));
     assert_eq!(faults(job.clone(), None), [], "one, if nothing is said");
     job["spec"]["parallelism"] = json!(2);
@@ -308,7 +308,7 @@ fn an_indexed_job_says_how_many_indexes_it_has() {
 }
 
 #[test]
-fn a_suspended_job_that_has_not_begun_may_be_placed_anew() {
+fn scheduling_fields_of_an_unstarted_suspended_job_are_mutable() {
     let suspended = |label: &str| {
         let mut job = with("Job", "suspend", json!(true));
         job["spec"]["template"]["spec"]["nodeSelector"] = json!({ "zone": label });
@@ -321,7 +321,7 @@ fn a_suspended_job_that_has_not_begun_may_be_placed_anew() {
 }
 
 #[test]
-fn the_systems_priorities_are_its_own() {
+fn system_priorities_are_reserved() {
     let class = |name: &str, value: i64| {
         faults(
             json!({ "apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass",

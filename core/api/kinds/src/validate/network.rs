@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ingress_says_where_it_leads() {
+    fn ingresses_are_validated() {
         let rule = |path: Value| {
             paths(
                 "Ingress",
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_policy_names_peers_that_can_be() {
+    fn network_policy_peers_are_validated() {
         let from = |peer: Value| paths("NetworkPolicy", json!({ "ingress": [{ "from": [peer] }] }));
         assert_eq!(paths("NetworkPolicy", json!({})), [""; 0], "it selects all pods");
         assert_eq!(from(json!({ "podSelector": {} })), [""; 0]);

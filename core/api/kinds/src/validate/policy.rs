@@ -5,7 +5,7 @@ use crate::json::At;
 use quorate_resources::Object;
 
 /// The highest value of a priority class that is not a system class.
-const HIGHEST: i64 = 1_000_000_000;
+const MAX_USER_PRIORITY: i64 = 1_000_000_000;
 /// The prefix of the names of system classes.
 const SYSTEM: &str = "system-";
 /// The system classes and their values.
@@ -40,8 +40,10 @@ pub(crate) fn priority_class(object: &Object, old: Option<&Object>) -> Faults {
         Some((_, wanted)) if number != *wanted => {
             faults.push(value.invalid(format!("must be {wanted} for {name}")));
         }
-        None if number > HIGHEST => {
-            faults.push(value.invalid(format!("must not be more than {HIGHEST}, is {number}")));
+        None if number > MAX_USER_PRIORITY => {
+            faults.push(
+                value.invalid(format!("must not be more than {MAX_USER_PRIORITY}, is {number}")),
+            );
         }
         None if name.starts_with(SYSTEM) => {
             let at = At { value: value.value, path: "metadata.name".to_owned() };

@@ -80,7 +80,7 @@ mod tests {
     use serde_json::{Value, json};
 
     #[test]
-    fn a_typed_secret_has_what_programs_look_for() {
+    fn typed_secrets_require_their_keys() {
         let paths = |kind: &str, plain: Value| -> Vec<String> {
             let secret = json!({ "apiVersion": "v1", "kind": "Secret", "type": kind,
                 "metadata": { "name": "s", "namespace": "shop" }, "stringData": plain });

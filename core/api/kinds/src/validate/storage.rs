@@ -7,7 +7,7 @@ use quorate_types::Quantity;
 
 const MODES: &[&str] = &["ReadWriteOnce", "ReadOnlyMany", "ReadWriteMany", "ReadWriteOncePod"];
 /// Fields of a volume's spec other than its source.
-const ABOUT: &[&str] = &[
+const NON_SOURCE_FIELDS: &[&str] = &[
     "capacity",
     "accessModes",
     "claimRef",
@@ -109,7 +109,7 @@ pub(crate) fn volume(object: &Object, old: Option<&Object>) -> Faults {
         let storage = spec.field("capacity").field("storage");
         faults.push(storage.required("must be the size of the volume, for example 1Gi"));
     }
-    let is_source = |(name, _): &(&str, At<'_>)| !ABOUT.contains(name);
+    let is_source = |(name, _): &(&str, At<'_>)| !NON_SOURCE_FIELDS.contains(name);
     match spec.entries().filter(is_source).count() {
         0 => {
             faults.push(spec.required("must specify a volume type, for example hostPath or local"));

@@ -342,7 +342,7 @@ fn a_process_needs_no_image_but_an_absolute_command() {
 }
 
 #[test]
-fn what_may_not_change_is_refused() {
+fn immutable_fields_cannot_be_updated() {
     use FieldReason::{Forbidden, Immutable};
     let mut bound = good("Pod");
     bound["spec"]["nodeName"] = json!("n1");
@@ -397,7 +397,7 @@ fn what_may_not_change_is_refused() {
 }
 
 #[test]
-fn a_pod_may_be_said_again_in_other_words() {
+fn an_equivalent_pod_spec_is_a_valid_update() {
     let mut bound = good("Pod");
     bound["spec"]["hostNetwork"] = json!(false);
     bound["spec"]["hostname"] = json!("");
@@ -411,7 +411,7 @@ fn a_pod_may_be_said_again_in_other_words() {
 }
 
 #[test]
-fn what_may_be_given_twice_is_accepted() {
+fn permitted_duplicates_are_accepted() {
     let variable = with("Pod", "/spec/containers/0/env/-", json!({ "name": "A", "value": "c" }));
     assert_eq!(faults(variable, None), []);
     let port = with("Pod", "/spec/containers/0/ports/-", json!({ "containerPort": 80 }));
@@ -456,7 +456,7 @@ fn a_rule_is_about_resources_or_about_paths() {
 }
 
 #[test]
-fn a_binding_names_a_role_for_good_and_subjects_that_can_be() {
+fn a_binding_has_an_immutable_role_and_valid_subjects() {
     let binding = |role: Value, subject: Value| {
         json!({ "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding",
             "metadata": { "name": "b", "namespace": "shop" }, "roleRef": role, "subjects": [subject] })
@@ -482,7 +482,7 @@ fn a_binding_names_a_role_for_good_and_subjects_that_can_be() {
 }
 
 #[test]
-fn a_pod_on_the_network_of_its_node_takes_the_ports_that_it_names() {
+fn host_network_requires_matching_host_ports() {
     let with = |port: Value| {
         let mut pod = good("Pod");
         pod["spec"]["hostNetwork"] = json!(true);

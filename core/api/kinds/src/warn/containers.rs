@@ -37,10 +37,10 @@ fn variables(env: &At<'_>, found: &mut Vec<String>) {
 }
 
 /// Address and number of a host port.
-type Place<'v> = (&'v str, i64);
+type HostPort<'v> = (&'v str, i64);
 
 fn ports(containers: &[At<'_>], found: &mut Vec<String>) {
-    let mut seen: BTreeMap<String, Vec<(String, Place<'_>)>> = BTreeMap::new();
+    let mut seen: BTreeMap<String, Vec<(String, HostPort<'_>)>> = BTreeMap::new();
     for port in containers.iter().flat_map(|container| container.field("ports").items()) {
         let number = port.field("containerPort").integer().unwrap_or_default();
         let protocol = match port.field("protocol").text() {
@@ -69,7 +69,7 @@ fn ports(containers: &[At<'_>], found: &mut Vec<String>) {
 }
 
 /// The conflict between two host ports for the same container port, if there is one.
-fn clash(one: Place<'_>, other: Place<'_>) -> Option<&'static str> {
+fn clash(one: HostPort<'_>, other: HostPort<'_>) -> Option<&'static str> {
     if one == other {
         return Some("duplicate");
     }

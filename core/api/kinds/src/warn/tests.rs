@@ -13,7 +13,7 @@ fn container(fields: Value) -> Vec<String> {
 }
 
 #[test]
-fn a_variable_that_hides_another_is_told_and_one_that_extends_it_is_not() {
+fn shadowed_variables_cause_warnings_unless_extended() {
     let env =
         |second: Value| container(json!({ "env": [{ "name": "PATH", "value": "/bin" }, second] }));
     let hides = "spec.containers[0].env[1]: hides previous definition of \"PATH\", which may be \
@@ -25,7 +25,7 @@ fn a_variable_that_hides_another_is_told_and_one_that_extends_it_is_not() {
 }
 
 #[test]
-fn ports_that_are_given_twice_are_told() {
+fn duplicate_ports_cause_warnings() {
     let ports = |second: Value| {
         container(json!({ "ports": [{ "containerPort": 80, "protocol": "TCP" }, second] }))
     };
@@ -42,7 +42,7 @@ fn ports_that_are_given_twice_are_told() {
 }
 
 #[test]
-fn what_is_out_of_date_is_told_in_templates_too() {
+fn deprecated_fields_cause_warnings_in_templates_too() {
     let template = json!({ "metadata": { "annotations": {
             "seccomp.security.alpha.kubernetes.io/pod": "runtime/default" } },
         "spec": { "nodeSelector": { "beta.kubernetes.io/os": "linux" }, "containers": [],
@@ -55,7 +55,7 @@ fn what_is_out_of_date_is_told_in_templates_too() {
 }
 
 #[test]
-fn a_milli_byte_is_told() {
+fn fractional_bytes_cause_a_warning() {
     let told = container(json!({ "resources": { "limits": { "memory": "512m" } } }));
     assert_eq!(told.len(), 1, "{told:?}");
     assert!(told[0].contains("fractional byte value \"512m\""), "{told:?}");
@@ -64,7 +64,7 @@ fn a_milli_byte_is_told() {
 
 /// Objects, each with the warnings that Kubernetes' own tests expect.
 #[test]
-fn everything_that_kubernetes_warns_of_is_told_in_its_words() {
+fn warnings_have_the_texts_of_kubernetes() {
     let term =
         json!({ "matchExpressions": [{ "key": "beta.kubernetes.io/os", "operator": "Exists" }] });
     let os = "beta.kubernetes.io/os is deprecated since v1.14; use \"kubernetes.io/os\" instead";
@@ -182,7 +182,7 @@ fn everything_that_kubernetes_warns_of_is_told_in_its_words() {
 }
 
 #[test]
-fn what_is_in_order_is_not_told() {
+fn ordinary_objects_cause_no_warnings() {
     let key = "-----BEGIN KEY-----";
     for object in [
         json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "a", "annotations": {
@@ -200,7 +200,7 @@ fn what_is_in_order_is_not_told() {
 }
 
 #[test]
-fn finalizers_that_others_may_use_too_are_told_for_kinds_of_ones_own() {
+fn unqualified_finalizers_of_custom_resources_cause_warnings() {
     let told = |name: &str| {
         custom_warnings(
             &Object::from_value(json!({ "apiVersion": "example.com/v1", "kind": "Tool",

@@ -226,7 +226,7 @@ spec: { size: 4 }
 "#;
 
 #[tokio::test]
-async fn kinds_that_are_defined_on_the_way_are_known() {
+async fn a_manifest_can_use_the_kinds_it_defines() {
     let objects = shop().await;
     let applied = manifest::apply_in(&objects, "shop", "sites.yaml", SITES).await.unwrap();
     let [_, home, other] = &applied[..] else { panic!("{applied:?}") };
@@ -265,7 +265,7 @@ async fn a_required_field_with_a_default_may_be_left_out_of_a_manifest() {
 
 /// An object stored by an older version, with a volume without a source, and a secret without keys.
 #[tokio::test]
-async fn what_is_stored_can_be_changed_though_rules_have_become_stricter() {
+async fn validation_ratchets_for_stored_objects() {
     let objects = shop().await;
     let metadata = json!({ "name": "old", "namespace": "shop", "uid": "u", "generation": 1 });
     let spec = json!({ "replicas": 1, "serviceName": "", "selector": { "matchLabels": { "a": "b" } },

@@ -18,9 +18,9 @@ const PREFIX: &str = "/registry/";
 /// Number of keys in one page of a listing.
 const PAGE: usize = 4096;
 /// A listing of at most this many objects is decoded by one task, and its objects stay decoded for a while.
-const FEW: usize = 512;
+const SMALL_LIST_OBJECTS: usize = 512;
 /// Number of objects that one task decodes. A page of large objects has a few hundred, for several tasks.
-const PART: usize = 64;
+const OBJECTS_PER_TASK: usize = 64;
 /// Wait before the next attempt to reach the store.
 const RETRY: Backoff = Backoff { base: Duration::from_millis(10), limit: Duration::from_secs(2) };
 
@@ -161,7 +161,7 @@ impl Feed {
         }
         let (mut parts, wanted) = (Vec::new(), self.snapshot.looked_at());
         while !found.is_empty() {
-            let rest = found.split_off(found.len().min(PART));
+            let rest = found.split_off(found.len().min(OBJECTS_PER_TASK));
             let part = std::mem::replace(&mut found, rest).into_iter();
             let registry = Arc::clone(self.snapshot.registry());
             let read = part.map(move |(id, kv)| {
@@ -212,7 +212,7 @@ impl Feed {
                 listed.insert(id);
             }
             // Meanwhile the store reads the next page.
-            let are_few = !is_long && changed.len() <= FEW;
+            let are_few = !is_long && changed.len() <= SMALL_LIST_OBJECTS;
             let put = self.put_all(changed, are_few);
             let (put, next) = tokio::join!(put, pages.next(&objects));
             put?;

@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_change_is_told_once_whatever_the_order_of_versions() {
+    async fn every_change_is_published_once_in_any_version_order() {
         let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
         let mut changes = cache.changes();
         let kind = GroupKind::new("", "ConfigMap");

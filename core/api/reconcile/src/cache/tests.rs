@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::Notify;
 
 #[tokio::test]
-async fn a_cache_shows_what_was_acknowledged_before_it_started() {
+async fn a_new_cache_contains_all_acknowledged_writes() {
     let world = World::new().await;
     world.create(parent("a", 1)).await;
     let cache = Cache::start(world.objects.clone()).await.unwrap();
@@ -72,7 +72,7 @@ async fn no_snapshot_shows_half_of_a_transaction() {
 }
 
 #[tokio::test]
-async fn a_subscriber_hears_of_every_change_after_its_snapshot_once() {
+async fn a_subscriber_gets_every_change_after_its_snapshot_once() {
     let world = World::new().await;
     world.create(parent("before", 0)).await;
     let (snapshot, mut changes) = world.cache.subscribe();
@@ -158,7 +158,7 @@ async fn an_interrupted_watch_resumes_without_a_gap() {
 }
 
 #[tokio::test]
-async fn lost_history_is_bridged_by_a_listing() {
+async fn a_cache_relists_after_compaction() {
     let cuts = Arc::new(Cuts::default());
     let wrapped = Arc::clone(&cuts);
     let world = World::over(|store| Arc::new(Cut { inner: store, cuts: wrapped })).await;
@@ -202,7 +202,7 @@ async fn lost_history_is_bridged_by_a_listing() {
 }
 
 #[tokio::test]
-async fn objects_that_nobody_looks_at_are_not_kept_whole() {
+async fn unused_objects_are_not_kept_decoded() {
     let world = World::new().await;
     world.create(parent("quiet", 1)).await;
     let key = ObjectKey::cluster("quiet");
@@ -250,7 +250,7 @@ async fn a_listing_reads_every_key_once() {
 }
 
 #[tokio::test]
-async fn of_a_listing_of_several_pages_only_the_text_is_kept() {
+async fn a_paginated_list_is_kept_encoded() {
     let cuts = Arc::new(Cuts::default());
     cuts.page.store(2, Ordering::Relaxed);
     let wrapped = Arc::clone(&cuts);

@@ -52,7 +52,7 @@ fn failures_in_a_row_wait_longer_and_success_forgets_them() {
 }
 
 #[test]
-fn the_earliest_of_several_wishes_counts() {
+fn the_earliest_requeue_time_wins() {
     let mut queue = WorkQueue::default();
     queue.add_at('a', at(30));
     queue.add_at('a', at(10));
@@ -68,7 +68,7 @@ fn the_earliest_of_several_wishes_counts() {
 }
 
 #[test]
-fn a_key_that_rests_waits_however_often_it_is_added() {
+fn a_throttled_key_waits_however_often_it_is_added() {
     let mut queue = WorkQueue::default();
     queue.add('a');
     assert_eq!(queue.pop(at(0)), Some('a'));

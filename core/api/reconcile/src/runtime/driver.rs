@@ -30,7 +30,7 @@ use tokio::sync::{OwnedMutexGuard, mpsc};
 use tracing::Instrument;
 
 /// From this number of failures in a row on, a conflict is logged as a warning.
-const STALE_IS_NORMAL: u32 = 5;
+const CONFLICT_WARNING_THRESHOLD: u32 = 5;
 
 pub(super) struct Driver {
     pub(super) reconciler: Arc<dyn Reconciler>,
@@ -189,7 +189,8 @@ impl Driver {
 
     fn report(&self, key: &ObjectKey, failures: u32, error: &Error) {
         let reconciler = self.reconciler.name();
-        let expected = error.is_unavailable() || (error.is_stale() && failures < STALE_IS_NORMAL);
+        let expected =
+            error.is_unavailable() || (error.is_stale() && failures < CONFLICT_WARNING_THRESHOLD);
         if expected {
             tracing::debug!(reconciler, %key, failures, %error, "reconciling failed, trying again");
         } else {

@@ -5,8 +5,8 @@ use quorate_metrics::{Histogram, Page, Type};
 use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 /// Upper bounds of the histogram in microseconds, as in controller-runtime.

@@ -10,7 +10,7 @@ use tokio::sync::mpsc::Sender;
 use tokio::task::yield_now;
 
 /// How many portions may be queued for a reconciler.
-pub(super) const AHEAD: usize = 2;
+pub(super) const QUEUE_CAPACITY: usize = 2;
 
 /// Sends the objects of one snapshot to all listeners, in portions, once the cache has reached a
 /// revision. Listeners must have subscribed to the changes before.

@@ -11,17 +11,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Calls that compute for less than this need no rest.
-const CHEAP: Duration = Duration::from_millis(2);
+const MIN_THROTTLED: Duration = Duration::from_millis(2);
 /// No key rests for longer.
-const LONGEST: Duration = Duration::from_secs(1);
+const MAX_DELAY: Duration = Duration::from_secs(1);
 /// The time over which calls are counted.
 const WINDOW: Duration = Duration::from_secs(10);
 /// More calls for one key within that time are a loop.
-const MANY: u32 = 2_000;
+const HOT_LOOP_CALLS: u32 = 2_000;
 /// The pause between the calls of a loop.
-const PAUSE: Duration = Duration::from_millis(50);
+const HOT_LOOP_DELAY: Duration = Duration::from_millis(50);
 /// Keys that are remembered at most. Among more, a loop is noticed later.
-const KEYS: usize = 10_000;
+const MAX_KEYS: usize = 10_000;
 
 /// The calls of one reconciler.
 #[derive(Debug, Default)]
@@ -41,14 +41,14 @@ pub(super) struct Rest {
 impl Pace {
     /// The rest after a call that has computed for this long.
     pub(super) fn rest(&mut self, key: &ObjectKey, now: Monotonic, spent: Duration) -> Rest {
-        if now - self.since > WINDOW || self.calls.len() >= KEYS {
+        if now - self.since > WINDOW || self.calls.len() >= MAX_KEYS {
             *self = Self { since: now, calls: BTreeMap::new() };
         }
         let calls = self.calls.entry(key.clone()).or_default();
         *calls = calls.saturating_add(1);
-        let own = if spent < CHEAP { Duration::ZERO } else { spent.min(LONGEST) };
-        let time = if *calls > MANY { own.max(PAUSE) } else { own };
-        Rest { time, loops: *calls == MANY + 1 }
+        let own = if spent < MIN_THROTTLED { Duration::ZERO } else { spent.min(MAX_DELAY) };
+        let time = if *calls > HOT_LOOP_CALLS { own.max(HOT_LOOP_DELAY) } else { own };
+        Rest { time, loops: *calls == HOT_LOOP_CALLS + 1 }
     }
 }
 
@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_rests_for_as_long_as_it_has_computed() {
+    fn a_key_is_delayed_by_its_compute_time() {
         let (mut pace, key) = (Pace::default(), ObjectKey::cluster("a"));
         for (spent, rest) in [(0, 0), (1, 0), (40, 40), (9_000, 1_000)] {
             let spent = Duration::from_millis(spent);
@@ -73,9 +73,9 @@ mod tests {
     fn only_the_key_that_loops_is_slowed_down_until_it_stops() {
         let (mut pace, busy) = (Pace::default(), ObjectKey::cluster("busy"));
         let rests: Vec<Rest> =
-            (0..=MANY + 1).map(|_| pace.rest(&busy, at(5), Duration::ZERO)).collect();
+            (0..=HOT_LOOP_CALLS + 1).map(|_| pace.rest(&busy, at(5), Duration::ZERO)).collect();
         assert_eq!(rests.iter().filter(|rest| rest.loops).count(), 1, "it is told once");
-        assert_eq!(rests.iter().filter(|rest| rest.time == PAUSE).count(), 2);
+        assert_eq!(rests.iter().filter(|rest| rest.time == HOT_LOOP_DELAY).count(), 2);
         let other = pace.rest(&ObjectKey::cluster("other"), at(5), Duration::ZERO);
         assert_eq!(other, Rest { time: Duration::ZERO, loops: false });
         assert_eq!(pace.rest(&busy, at(20_000), Duration::ZERO).time, Duration::ZERO);

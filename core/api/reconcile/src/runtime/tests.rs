@@ -13,12 +13,12 @@ use std::time::Duration;
 
 /// Creates as many children as a parent wants. Their names are random, so a stale snapshot leads to too many.
 #[derive(Debug, Default)]
-struct Breeder {
+struct ChildCreator {
     passes: AtomicUsize,
 }
 
 #[async_trait]
-impl Reconciler for Breeder {
+impl Reconciler for ChildCreator {
     fn name(&self) -> &'static str {
         "breeder"
     }
@@ -50,7 +50,7 @@ fn children(snapshot: &crate::Snapshot) -> usize {
 #[tokio::test]
 async fn a_reconciler_that_counts_its_children_never_makes_one_too_many() {
     let world = World::new().await;
-    let breeder = Arc::new(Breeder::default());
+    let breeder = Arc::new(ChildCreator::default());
     let running = world.runtime().reconciler(breeder.clone()).start();
     for round in 0..5 {
         world.create(parent(&format!("p{round}"), 20)).await;
@@ -69,7 +69,7 @@ async fn a_write_whose_answer_was_lost_is_seen_by_the_next_pass() {
     for _ in 0..4 {
         world.store.fail_next_after_applying(quorate_store::Error::Timeout);
     }
-    let running = world.runtime().reconciler(Arc::new(Breeder::default())).start();
+    let running = world.runtime().reconciler(Arc::new(ChildCreator::default())).start();
     let six = async {
         while children(&world.cache.snapshot()) < 6 {
             // The back-off after each lost response is virtual time.
@@ -84,15 +84,15 @@ async fn a_write_whose_answer_was_lost_is_seen_by_the_next_pass() {
 }
 
 #[tokio::test]
-async fn what_exists_when_leadership_is_gained_is_looked_at() {
+async fn existing_objects_are_reconciled_on_gaining_leadership() {
     let world = World::new().await;
     world.create(parent("p", 2)).await;
-    let _running = world.runtime().reconciler(Arc::new(Breeder::default())).start();
+    let _running = world.runtime().reconciler(Arc::new(ChildCreator::default())).start();
     world.until("two children", |snapshot| (children(snapshot) == 2).then_some(())).await;
 }
 
 #[tokio::test]
-async fn all_reconcilers_see_everything_that_exists_and_what_comes_after_that() {
+async fn all_reconcilers_see_existing_and_new_objects() {
     let world = World::new().await;
     for number in 0..600 {
         world.create(parent(&format!("p{number}"), 0)).await;
@@ -397,7 +397,7 @@ async fn a_panic_ends_one_pass_and_no_more_and_is_counted() {
 }
 
 #[tokio::test]
-async fn a_key_without_end_is_slowed_down_and_counted_while_the_others_go_on() {
+async fn a_hot_loop_is_throttled_and_counted_without_delaying_other_keys() {
     let world = World::new().await;
     let probe = Arc::new(Probe::default());
     probe.say(Answer::After(Duration::ZERO));
@@ -425,10 +425,10 @@ async fn a_key_without_end_is_slowed_down_and_counted_while_the_others_go_on() {
 
 /// Reconciles every parent, but its watch function panics for one of them.
 #[derive(Debug, Default)]
-struct Squeamish(Probe);
+struct PanickingWatch(Probe);
 
 #[async_trait]
-impl Reconciler for Squeamish {
+impl Reconciler for PanickingWatch {
     fn name(&self) -> &'static str {
         "squeamish"
     }
@@ -449,7 +449,7 @@ impl Reconciler for Squeamish {
 async fn a_watch_that_panics_skips_one_change() {
     let world = World::new().await;
     world.create(parent("spider", 0)).await;
-    let squeamish = Arc::new(Squeamish::default());
+    let squeamish = Arc::new(PanickingWatch::default());
     let _running = world.runtime().reconciler(squeamish.clone()).start();
     world.create(parent("cat", 0)).await;
     squeamish.0.reach(&world, 1).await;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::vec::IntoIter;
 
 /// Most objects in a portion.
-const PORTION: usize = 512;
+const BATCH_SIZE: usize = 512;
 
 /// Portions of objects, none of them decoded yet.
 struct Portions(IntoIter<Arc<CachedObject>>);
@@ -18,7 +18,7 @@ impl Iterator for Portions {
     type Item = Vec<Arc<CachedObject>>;
 
     fn next(&mut self) -> Option<Vec<Arc<CachedObject>>> {
-        let portion: Vec<_> = self.0.by_ref().take(PORTION).collect();
+        let portion: Vec<_> = self.0.by_ref().take(BATCH_SIZE).collect();
         (!portion.is_empty()).then_some(portion)
     }
 }

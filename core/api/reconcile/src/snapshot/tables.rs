@@ -206,18 +206,18 @@ impl Tables {
             self.kinds.remove_mut(kind);
         }
         let object = old.once();
-        self.leave(&old, &object, &Places::default());
+        self.leave(&old, &object, &IndexEntries::default());
         self.labels.refile(kind, old.shared_key(), Some(&object.metadata.labels), None);
         Some(object)
     }
 
-    fn places(&self, object: &Object) -> Places {
+    fn places(&self, object: &Object) -> IndexEntries {
         let values = |definition: &Definition| {
             let name = definition.name;
             definition.values.of(object).into_iter().map(move |value| (name, value))
         };
         let owners = object.metadata.owner_references.iter();
-        Places {
+        IndexEntries {
             uid: object.metadata.uid.clone(),
             owners: owners.map(|reference| reference.uid.clone()).collect(),
             values: self.definitions.iter().flat_map(values).collect(),
@@ -225,8 +225,8 @@ impl Tables {
     }
 
     /// Removes an object from all places but these.
-    fn leave(&mut self, old: &Arc<CachedObject>, object: &Object, kept: &Places) {
-        let Places { uid, owners, values } = self.places(object);
+    fn leave(&mut self, old: &Arc<CachedObject>, object: &Object, kept: &IndexEntries) {
+        let IndexEntries { uid, owners, values } = self.places(object);
         if let Some(uid) = uid.filter(|uid| kept.uid.as_ref() != Some(uid)) {
             self.uids.remove_mut(&uid);
         }
@@ -240,7 +240,7 @@ impl Tables {
         }
     }
 
-    fn enter(&mut self, entry: &Arc<CachedObject>, places: Places) {
+    fn enter(&mut self, entry: &Arc<CachedObject>, places: IndexEntries) {
         if let Some(uid) = places.uid {
             let id = (Arc::clone(entry.shared_kind()), Arc::clone(entry.shared_key()));
             self.uids.insert_mut(uid, id);
@@ -262,7 +262,7 @@ impl Tables {
 
 /// The places of an object in the tables, besides its kind and key.
 #[derive(Debug, Default)]
-struct Places {
+struct IndexEntries {
     /// `None` also if the uid is in the table already.
     uid: Option<Uid>,
     owners: BTreeSet<Uid>,

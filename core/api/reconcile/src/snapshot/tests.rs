@@ -88,7 +88,7 @@ fn only_the_controller_counts_as_owner_of_typed_objects() {
 proptest! {
     /// Compares what the index of labels finds with a search through all objects.
     #[test]
-    fn a_selector_finds_what_matches_it(
+    fn a_selector_finds_matching_objects(
         steps in prop::collection::vec((0u8..8, prop::option::of((0u8..3, 0u8..3))), 1..60),
     ) {
         let (mut snapshot, pod) = (empty(), GroupKind::new("", "Pod"));

@@ -16,13 +16,13 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 /// Interval between two checks of an object. It is packed if it was not used in between.
-const REST: Duration = Duration::from_secs(10);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 /// Number of objects that may stay decoded for that long. A pod takes some 15 KB.
-const CROWD: usize = 16_384;
+const MAX_DECODED: usize = 16_384;
 /// The interval if there are more, because somebody reads all objects of a large cluster.
-const BRIEF: Duration = Duration::from_millis(250);
+const FAST_SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 /// Most objects in one call, because the next changes wait for it.
-const PORTION: usize = 2048;
+const BATCH_SIZE: usize = 2048;
 
 /// The objects that were decoded since the last call of `take`, each with whether it had been
 /// decoded again before.
@@ -37,7 +37,7 @@ impl Woken {
     pub(super) fn add(&self, object: &Arc<CachedObject>, again: bool) {
         let mut objects = self.objects.lock();
         objects.push((Arc::downgrade(object), again));
-        if objects.len() == CROWD / 4 {
+        if objects.len() == MAX_DECODED / 4 {
             self.many.notify_one();
         }
     }
@@ -66,7 +66,7 @@ pub(crate) struct WorkingSet {
 impl Default for WorkingSet {
     fn default() -> Self {
         let (known, steady) = (VecDeque::new(), VecDeque::new());
-        Self { most: CROWD, woken: Arc::default(), known, steady }
+        Self { most: MAX_DECODED, woken: Arc::default(), known, steady }
     }
 }
 
@@ -102,7 +102,7 @@ impl WorkingSet {
             seen.push_back((now, object));
         }
         let mut looked_at = 0;
-        while looked_at < PORTION
+        while looked_at < BATCH_SIZE
             && let Some((object, is_steady)) = self.next(now)
         {
             // Most no longer exist, because their objects have changed since.
@@ -115,7 +115,7 @@ impl WorkingSet {
             }
         }
         for seen in [&mut self.known, &mut self.steady] {
-            if seen.capacity() > 4 * seen.len().max(PORTION) {
+            if seen.capacity() > 4 * seen.len().max(BATCH_SIZE) {
                 seen.shrink_to_fit();
             }
         }
@@ -124,16 +124,16 @@ impl WorkingSet {
     /// Waits until too many objects are decoded, and some of them can be packed.
     pub(crate) async fn crowded(&self, clock: &dyn Clock) {
         match self.known.front().filter(|_| self.known.len() > self.most) {
-            Some((looked, _)) => clock.sleep_until(*looked + BRIEF).await,
+            Some((looked, _)) => clock.sleep_until(*looked + FAST_SWEEP_INTERVAL).await,
             None => self.woken.many.notified().await,
         }
     }
 
     /// Takes out an object that is due for a check, and returns whether it is one of the steady ones.
     fn next(&mut self, now: Monotonic) -> Option<(Weak<CachedObject>, bool)> {
-        let rest = if self.known.len() > self.most { BRIEF } else { REST };
+        let rest = if self.known.len() > self.most { FAST_SWEEP_INTERVAL } else { SWEEP_INTERVAL };
         for (seen, rest, is_steady) in
-            [(&mut self.known, rest, false), (&mut self.steady, REST, true)]
+            [(&mut self.known, rest, false), (&mut self.steady, SWEEP_INTERVAL, true)]
         {
             if seen.front().is_some_and(|(looked, _)| now - *looked >= rest) {
                 return seen.pop_front().map(|(_, object)| (object, is_steady));
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_nobody_uses_or_holds_is_packed() {
+    fn only_unused_and_unreferenced_objects_are_packed() {
         let (mut snapshot, mut set) = empty();
         for name in ["used", "held", "unused"] {
             put(&mut snapshot, &set, &parent(name, 1), 2);
@@ -198,13 +198,13 @@ mod tests {
     }
 
     #[test]
-    fn of_too_many_only_those_in_use_stay_whole() {
+    fn above_the_limit_only_used_objects_stay_decoded() {
         let (mut snapshot, set) = empty();
         let mut set = WorkingSet { most: 4, ..set };
         for number in 0..12 {
             put(&mut snapshot, &set, &parent(&format!("p{number:02}"), 1), 2);
         }
-        let now = |looks: u32| Monotonic(BRIEF * looks);
+        let now = |looks: u32| Monotonic(FAST_SWEEP_INTERVAL * looks);
         let mut all: Vec<_> = snapshot.objects(&parent_kind()).collect();
         let whole: Vec<_> = all.iter().map(Arc::downgrade).collect();
         let held = all.remove(0);
@@ -219,13 +219,13 @@ mod tests {
         assert!(set.crowded(&*ManualClock::new()).now_or_never().is_none());
         drop(held);
         for look in 0..3 {
-            set.pack(now(2) + REST * look);
+            set.pack(now(2) + SWEEP_INTERVAL * look);
         }
         assert!(whole.iter().all(|object| object.strong_count() == 0));
     }
 
     #[test]
-    fn what_is_needed_again_and_again_stays_whole_however_many_there_are() {
+    fn hot_objects_stay_decoded_above_the_limit() {
         let (mut snapshot, set) = empty();
         let mut set = WorkingSet { most: 0, ..set };
         put(&mut snapshot, &set, &parent("p", 1), 2);
@@ -234,7 +234,7 @@ mod tests {
             let key = ObjectKey::cluster("p");
             let whole = Arc::downgrade(&snapshot.object(&parent_kind(), &key).unwrap());
             for _ in 0..3 {
-                set.pack(Monotonic(BRIEF * look));
+                set.pack(Monotonic(FAST_SWEEP_INTERVAL * look));
                 look += 1;
             }
             whole.strong_count() > 0
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_looks_at_all_objects_once_leaves_none_of_them_whole() {
+    fn a_scan_leaves_no_object_decoded() {
         let (mut snapshot, set) = empty();
         for number in 0..3 {
             let object = parent(&format!("p{number}"), 1);
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_can_tell_that_an_object_was_packed() {
+    fn packing_is_transparent() {
         let (mut snapshot, mut set) = empty();
         let mut owner = parent("p", 3);
         owner.metadata.uid = Some(Uid::from_stored("u1"));

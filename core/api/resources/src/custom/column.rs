@@ -120,7 +120,7 @@ mod tests {
 
     /// The paths are those of Gateway API, Cluster API and Kubeflow, among others.
     #[test]
-    fn paths_find_what_they_find_in_kubernetes() {
+    fn json_paths_resolve_as_in_kubernetes() {
         let conditions = json!([{ "type": "Created", "status": "True" }, { "type": "Running" }]);
         let addresses = json!([{ "type": "IPAddress" }, { "value": "a" }, { "value": "b" }]);
         let object = json!({ "metadata": { "labels": { "x-k8s.io/cluster": "blue" } },

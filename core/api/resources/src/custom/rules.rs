@@ -53,7 +53,7 @@ impl Rules {
             value
         };
         let new = value(object);
-        if cost(compiled, &new) > steps::MOST {
+        if cost(compiled, &new) > steps::MAX_STEPS {
             return vec![FieldError::invalid("", steps::TOO_MANY)];
         }
         let old = old.map(value);

@@ -91,7 +91,7 @@ fn faults_are_found_by_path() {
 }
 
 #[test]
-fn a_null_is_as_good_as_absent_unless_it_means_something() {
+fn nulls_are_pruned_unless_nullable() {
     let mut definition = definition();
     let path = "/versions/0/schema/openAPIV3Schema/properties/spec/properties";
     let fields = definition.body["spec"].pointer_mut(path).unwrap();
@@ -104,7 +104,7 @@ fn a_null_is_as_good_as_absent_unless_it_means_something() {
 }
 
 #[test]
-fn patterns_that_are_none_are_found_in_the_definition() {
+fn invalid_patterns_are_found_in_the_definition() {
     let mut definition = definition();
     assert_eq!(schema_faults(&definition), []);
     let version = &mut definition.body["spec"]["versions"][0];
@@ -117,7 +117,7 @@ fn patterns_that_are_none_are_found_in_the_definition() {
 
 #[cfg(feature = "rules")]
 #[test]
-fn rules_judge_values_together_and_changes() {
+fn cel_rules_validate_across_fields_and_transitions() {
     let mut definition = definition();
     let version = &mut definition.body["spec"]["versions"][0];
     version["schema"]["openAPIV3Schema"]["properties"]["spec"]["x-kubernetes-validations"] = json!([

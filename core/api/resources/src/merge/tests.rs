@@ -6,7 +6,7 @@ const KEYS: MergeKeys =
     &[("containers", &["name"]), ("env", &["name"]), ("ports", &["containerPort", "port"])];
 
 #[test]
-fn fields_that_the_manifest_dropped_go_and_strangers_stay() {
+fn dropped_fields_are_removed_and_foreign_fields_kept() {
     let last = json!({ "spec": { "a": 1, "b": 2 } });
     let new = json!({ "spec": { "a": 3 } });
     let live = json!({ "spec": { "a": 1, "b": 2, "c": 4 }, "status": {} });

@@ -1,7 +1,7 @@
 //! Writes prepared groups in one transaction, and finds out why it was rejected.
 
 use super::Objects;
-use super::namespace::Gates;
+use super::namespace::NamespaceRevisions;
 use super::plan::PlannedChange;
 use super::prepare::{PreparedChange, PreparedGroup, distinct};
 use super::refusal::{self, Refused};
@@ -35,7 +35,7 @@ pub(super) struct Contention {
 struct Sealed<'i> {
     /// Changes that admission adds to all others.
     added: Vec<PreparedChange<'i>>,
-    gates: Gates,
+    gates: NamespaceRevisions,
 }
 
 impl Objects {

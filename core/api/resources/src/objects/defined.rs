@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn no_object_is_passed_off_as_one_that_a_webhook_has_converted() {
+    async fn unconverted_objects_keep_their_stored_version() {
         let objects = objects();
         let mut definition = definition();
         definition.body["spec"]["conversion"] = json!({ "strategy": "Webhook", "webhook": {} });

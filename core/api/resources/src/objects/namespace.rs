@@ -14,7 +14,7 @@ use quorate_store::{Consistency, RangeRequest};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// Most namespaces in the cache.
-const MOST: usize = 10_000;
+const MAX_CACHED: usize = 10_000;
 
 /// The cached namespaces, by their keys.
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ impl Namespaces {
     fn keep(&self, key: &str, known: Option<Known>) {
         let mut all = self.0.write();
         all.remove(key);
-        if all.len() >= MOST {
+        if all.len() >= MAX_CACHED {
             all.clear();
         }
         all.extend(known.map(|known| (key.to_owned(), known)));
@@ -45,7 +45,7 @@ impl Namespaces {
 }
 
 /// The keys and revisions of the namespaces that a transaction depends on.
-pub(super) type Gates = BTreeMap<String, Revision>;
+pub(super) type NamespaceRevisions = BTreeMap<String, Revision>;
 
 impl Objects {
     /// Finds the namespaces of all new objects, and refuses the groups with objects that their
@@ -55,8 +55,8 @@ impl Objects {
         &self,
         changes: Vec<(usize, &PlannedChange<'_>)>,
         fresh: bool,
-    ) -> Result<(Gates, Refused), Error> {
-        let (mut gates, mut refused) = (Gates::new(), Refused::new());
+    ) -> Result<(NamespaceRevisions, Refused), Error> {
+        let (mut gates, mut refused) = (NamespaceRevisions::new(), Refused::new());
         let Some(info) = self.registry().kind(&GroupKind::new("", "Namespace")) else {
             return Ok((gates, refused));
         };

@@ -44,7 +44,7 @@ pub(super) struct PlannedChange<'i> {
 
 /// The generated values of a new object.
 #[derive(Clone, Debug)]
-pub(super) struct Drawn {
+pub(super) struct Generated {
     pub(super) uid: Uid,
     pub(super) suffix: String,
     pub(super) now: String,
@@ -56,7 +56,7 @@ const MAX_GENERATED_BASE: usize = 58;
 pub(super) fn create(
     info: &KindInfo,
     mut object: Object,
-    drawn: Drawn,
+    drawn: Generated,
 ) -> Result<PlannedChange<'_>, Error> {
     if object.metadata.resource_version.is_some() {
         let message = "must not be set on objects to be created";
@@ -201,7 +201,7 @@ fn complete_head(info: &KindInfo, object: &mut Object) {
     if !info.needs_webhook(object) {
         object.api_version = info.api_version();
     }
-    for name in metadata::UNKEPT {
+    for name in metadata::TRANSIENT_FIELDS {
         object.metadata.other.remove(*name);
     }
 }
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn a_type_may_require_what_its_defaults_set() {
+    fn required_fields_may_come_from_defaults() {
         let daily = json!({ "volume": "a", "hours": 24, "copies": 2 });
         assert_eq!(completed(&json!({ "volume": "a" })), Ok(daily.clone()));
         assert_eq!(completed(&json!({ "volume": "a", "copies": null })), Ok(daily));
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_default_sets_is_still_missed() {
+    fn required_fields_without_defaults_are_reported() {
         for (spec, path, words) in [
             (json!({ "hours": 1 }), "spec", "volume"),
             (json!({ "volume": "a", "hours": "x" }), "spec.hours", "u32"),

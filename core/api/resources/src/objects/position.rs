@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_end_is_a_key_and_what_was_counted_there() {
+    fn a_page_end_has_a_key_and_a_count() {
         let end = after(b"/a/b", Revision(7), 30);
         assert_eq!(read(end.clone(), Revision(7)), (Bytes::from("/a/b\0"), Some(30)));
         assert_eq!(read(end, Revision(8)), (Bytes::from("/a/b\0"), None));

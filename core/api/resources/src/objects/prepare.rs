@@ -1,7 +1,7 @@
 //! Prepares the changes of a group: everything about them that does not depend on other groups, up to the bytes
 //! that are stored.
 
-use super::plan::{self, Drawn, Effect, PlannedChange};
+use super::plan::{self, Effect, Generated, PlannedChange};
 use super::{Change, Objects, remove};
 use crate::custom::definition_kind;
 use crate::{
@@ -128,9 +128,9 @@ impl Objects {
         }
     }
 
-    fn draw(&self) -> Drawn {
+    fn draw(&self) -> Generated {
         let seams = self.seams();
-        Drawn {
+        Generated {
             uid: Uid::from_random(seams.random.next_u128()),
             suffix: seams.random.name_suffix(),
             now: timestamp::format(seams.clock.wall()),

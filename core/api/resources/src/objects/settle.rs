@@ -18,14 +18,14 @@ use std::time::Duration;
 const WINDOW: usize = 64;
 /// How often a write is attempted without a pause when others change what it depends on. Each
 /// failure means that another writer has succeeded.
-const AT_ONCE: u32 = 16;
+const IMMEDIATE_ATTEMPTS: u32 = 16;
 /// How often it is attempted at all.
 const MAX_ATTEMPTS: u32 = 48;
 /// The longest pause between two attempts is two to the power of this, in milliseconds.
 const LONGEST_PAUSE: u32 = 8;
 /// After this many refusals in a row, the groups before a refused one are written before the others
 /// are attempted.
-const FEW: u32 = 8;
+const MAX_CONSECUTIVE_REFUSALS: u32 = 8;
 
 /// What a group has written.
 #[derive(Debug)]
@@ -130,7 +130,7 @@ impl Objects {
         pack.attempts += 1;
         let Contention { kind, key, reason } = contention;
         tracing::debug!(%kind, %key, reason, attempts = pack.attempts, "retrying commit");
-        if pack.groups.len() > 1 && pack.attempts >= AT_ONCE {
+        if pack.groups.len() > 1 && pack.attempts >= IMMEDIATE_ATTEMPTS {
             return Ok(pack.halves());
         }
         if pack.attempts >= MAX_ATTEMPTS {
@@ -146,7 +146,7 @@ impl Objects {
 
     /// Spreads writers that compete for the same objects over a growing time.
     async fn pause(&self, attempts: u32) {
-        let Some(doublings) = attempts.checked_sub(AT_ONCE) else { return };
+        let Some(doublings) = attempts.checked_sub(IMMEDIATE_ATTEMPTS) else { return };
         let seams = self.seams();
         let longest = 1000u64 << doublings.min(LONGEST_PAUSE);
         seams.clock.sleep(Duration::from_micros(1 + seams.random.below(longest))).await;
@@ -172,7 +172,7 @@ impl Request<'_> {
     fn refuse<'i>(&mut self, mut pack: Pack<'i>, mut refused: Refused) -> Vec<Pack<'i>> {
         pack.refusals += 1;
         let first = refused.keys().next().copied().unwrap_or(0);
-        if pack.refusals > FEW && first > 0 {
+        if pack.refusals > MAX_CONSECUTIVE_REFUSALS && first > 0 {
             return pack.split(first);
         }
         let groups = std::mem::take(&mut pack.groups).into_iter().enumerate();

@@ -53,7 +53,7 @@ fn run(steps: &[(&'static str, Value)]) -> State {
 
 proptest! {
     #[test]
-    fn what_was_applied_last_is_there(steps in steps()) {
+    fn the_last_applied_fields_are_present(steps in steps()) {
         let schemas = schemas();
         let (live, _) = run(&steps);
         let (_, last) = steps.last().expect("there is one");
@@ -74,7 +74,7 @@ proptest! {
     }
 
     #[test]
-    fn nobody_owns_what_is_not_there(steps in steps()) {
+    fn absent_fields_have_no_manager(steps in steps()) {
         let schemas = schemas();
         let (live, entries) = run(&steps);
         let there = extract(&live, of(&schemas));
@@ -85,14 +85,14 @@ proptest! {
     }
 
     #[test]
-    fn what_everybody_takes_back_is_gone(mut steps in steps()) {
+    fn fields_that_all_managers_drop_are_removed(mut steps in steps()) {
         let managers: BTreeSet<&str> = steps.iter().map(|(who, _)| *who).collect();
         steps.extend(managers.into_iter().map(|who| (who, json!({}))));
         prop_assert_eq!(run(&steps), (json!({}), Vec::new()));
     }
 
     #[test]
-    fn other_writes_own_all_that_they_bring(old in config(), new in config()) {
+    fn updates_own_the_fields_they_set(old in config(), new in config()) {
         let schemas = schemas();
         let entries = write(Vec::new(), &Value::Null, &old, of(&schemas), &by("one"));
         let entries = write(entries, &old, &new, of(&schemas), &by("two"));

@@ -37,7 +37,7 @@ pub(super) fn of(schemas: &Schemas) -> Option<Schema<'_>> {
 }
 
 #[test]
-fn what_an_applier_no_longer_says_goes_unless_another_owns_it() {
+fn omitted_fields_are_removed_unless_co_owned() {
     let schemas = schemas();
     let first =
         json!({ "spec": { "size": 1, "parts": [{ "name": "a", "image": "x" }, { "name": "b" }] } });
@@ -113,7 +113,7 @@ fn defaults_go_with_the_field_that_they_belong_to() {
 }
 
 #[test]
-fn other_writes_take_what_they_change_and_forget_what_they_remove() {
+fn updates_take_changed_fields_and_release_removed_ones() {
     let schemas = schemas();
     let old = json!({ "spec": { "size": 1, "tags": ["a", "b"] } });
     let entries = write(Vec::new(), &Value::Null, &old, of(&schemas), &by("one"));

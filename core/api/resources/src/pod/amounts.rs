@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn sidecars_count_beside_whatever_starts_after_them() {
+    fn sidecar_requests_add_to_later_containers() {
         for (initial, expected) in [
             (json!([]), 1),
             (json!([sidecar(1)]), 2),
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_pod_says_as_a_whole_counts_before_its_containers_and_overhead_is_added() {
+    fn pod_level_resources_take_precedence_and_overhead_is_added() {
         let of = |whole: Value, containers: &[Value]| {
             let overhead = json!({ "cpu": "1", "memory": "1Mi" });
             let spec =

@@ -92,7 +92,7 @@ impl Admission for Reader {
 }
 
 #[tokio::test]
-async fn what_is_the_same_for_many_objects_is_read_once_and_anew_for_the_next_ones() {
+async fn admission_reads_are_memoized_per_commit() {
     let world = World::new().await;
     let reader = Arc::new(Reader::default());
     let objects = world.objects.clone().with_admission(reader.clone());
@@ -218,7 +218,7 @@ impl Admission for Total {
 }
 
 #[tokio::test]
-async fn what_a_plugin_adds_is_part_of_the_transaction() {
+async fn claims_of_a_plugin_are_part_of_the_transaction() {
     let world = World::new().await;
     world.objects.create(widget("total", json!({ "size": 0 }))).await.unwrap();
     let objects = world.objects.clone().with_admission(Arc::new(Total));

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 /// Refuses objects whose labels say so: each alone, or all changes together.
 #[derive(Debug)]
-struct Picky;
+struct RejectingAdmission;
 
 fn labelled(object: &Object, label: &str) -> Result<(), Error> {
     if !object.metadata.labels.contains_key(label) {
@@ -22,7 +22,7 @@ fn labelled(object: &Object, label: &str) -> Result<(), Error> {
 }
 
 #[async_trait]
-impl Admission for Picky {
+impl Admission for RejectingAdmission {
     fn name(&self) -> &'static str {
         "picky"
     }
@@ -130,7 +130,7 @@ async fn exactly_the_acceptable_groups_are_stored_whatever_their_sizes() {
         let world = World::new().await;
         let stale = world.widget("there").await;
         world.objects.update(with_spec(stale.clone(), json!({ "size": 2 }))).await.unwrap();
-        let objects = world.objects.clone().with_admission(Arc::new(Picky));
+        let objects = world.objects.clone().with_admission(Arc::new(RejectingAdmission));
         let count = usize::try_from(random.below(60)).unwrap();
         let mut wanted = Vec::new();
         let mut groups = Vec::new();
@@ -183,9 +183,9 @@ async fn groups_share_as_few_transactions_as_they_fit_into() {
 }
 
 #[tokio::test]
-async fn what_admission_refuses_of_many_holds_up_none_of_the_others() {
+async fn groups_denied_by_admission_do_not_block_others() {
     let world = World::new().await;
-    let objects = world.objects.clone().with_admission(Arc::new(Picky));
+    let objects = world.objects.clone().with_admission(Arc::new(RejectingAdmission));
     let refused = |at: usize| at >= 20 && at % 10 != 3;
     let create = |at| {
         let fault = refused(at).then_some("together");
@@ -201,7 +201,7 @@ async fn what_admission_refuses_of_many_holds_up_none_of_the_others() {
 }
 
 #[tokio::test]
-async fn what_another_writer_has_changed_concerns_only_its_group() {
+async fn a_conflict_fails_only_its_group() {
     let world = World::new().await;
     let mut groups = Vec::new();
     for name in ["a", "b", "c"] {

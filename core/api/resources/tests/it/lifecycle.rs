@@ -84,7 +84,7 @@ async fn update_keeps_the_status_and_update_status_keeps_the_rest() {
 }
 
 #[tokio::test]
-async fn writing_what_is_there_already_changes_no_revision() {
+async fn a_no_op_update_keeps_the_revision() {
     let world = World::new().await;
     let object = world.widget("a").await;
     let before = world.revision();
@@ -125,7 +125,7 @@ async fn concurrent_creations_with_generate_name_all_get_their_own() {
 }
 
 #[tokio::test]
-async fn a_taken_generated_name_is_drawn_again() {
+async fn a_colliding_generated_name_is_regenerated() {
     let world = World::new().await;
     let mut object = widget("", json!({ "size": 1 }));
     object.metadata.generate_name = Some("job-".into());
@@ -230,7 +230,7 @@ async fn lists_select_by_namespace_and_label() {
 }
 
 #[tokio::test]
-async fn the_typed_door_reads_and_writes_values() {
+async fn the_typed_api_reads_and_writes_values() {
     let world = World::new().await;
     let api: Api<Widget> = Api::new(world.objects.clone(), Some("shop"));
     world.widget("a").await;
@@ -264,7 +264,7 @@ async fn storage_keys_read_back() {
 }
 
 #[tokio::test]
-async fn nulls_and_fields_nobody_keeps_are_not_stored() {
+async fn nulls_and_transient_fields_are_not_stored() {
     let world = World::new().await;
     let part = json!({ "name": "x", "weight": null });
     let mut object = widget("a", json!({ "size": 1, "host": null, "parts": [part] }));

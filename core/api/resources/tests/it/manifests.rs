@@ -37,7 +37,7 @@ async fn a_file_is_created_then_unchanged_then_configured() {
 }
 
 #[tokio::test]
-async fn what_the_manifest_dropped_goes_and_what_others_set_stays() {
+async fn apply_removes_dropped_fields_and_keeps_foreign_ones() {
     let world = World::new().await;
     let rich = GOOD.replace(
         "spec: { size: 1 }",

@@ -46,7 +46,7 @@ async fn a_namespace_labelled_under_a_creation_does_not_matter() {
 }
 
 #[tokio::test]
-async fn an_unversioned_update_builds_on_what_came_between() {
+async fn an_unversioned_update_retries_after_a_concurrent_write() {
     let world = World::new().await;
     let made = world.widget("a").await;
     let mut between = with_spec(made, json!({ "size": 5 }));
@@ -57,7 +57,7 @@ async fn an_unversioned_update_builds_on_what_came_between() {
 }
 
 #[tokio::test]
-async fn a_versioned_update_conflicts_with_what_came_between() {
+async fn a_versioned_update_conflicts_with_a_concurrent_write() {
     let world = World::new().await;
     let made = world.widget("a").await;
     let between = with_spec(made.clone(), json!({ "size": 5 }));
@@ -68,7 +68,7 @@ async fn a_versioned_update_conflicts_with_what_came_between() {
 }
 
 #[tokio::test]
-async fn a_deletion_and_an_apply_meet_what_came_between() {
+async fn delete_and_apply_see_concurrent_writes() {
     let world = World::new().await;
     let made = world.widget("a").await;
     world.store.run_before_next(Txn::delete(A));

@@ -17,12 +17,12 @@ use tokio::task::yield_now;
 #[derive(Debug)]
 pub(crate) struct Yielding {
     store: Arc<MemoryStore>,
-    meddling: Mutex<Meddling>,
+    meddling: Mutex<Interference>,
 }
 
 /// What happens around the next transaction.
 #[derive(Debug, Default)]
-struct Meddling {
+struct Interference {
     first: Option<Txn>,
     lose_answer: bool,
     transactions: usize,

@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_request_wants_is_what_its_route_does() {
+    fn the_action_follows_from_the_route() {
         let core = "in API group \"\"";
         let cases = [
             ("GET", "/api/v1/pods", format!("list resource \"pods\" {core} at the cluster scope")),

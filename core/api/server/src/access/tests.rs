@@ -45,10 +45,10 @@ async fn bad_credentials_never_make_somebody_anonymous() {
 
 /// Always makes the same decision.
 #[derive(Debug)]
-struct Says(Verdict);
+struct FixedVerdict(Verdict);
 
 #[async_trait::async_trait]
-impl Authorizer for Says {
+impl Authorizer for FixedVerdict {
     async fn authorize(&self, _: &User, _: &Action) -> Result<Verdict, Error> {
         Ok(self.0.clone())
     }
@@ -63,7 +63,7 @@ async fn the_first_opinion_decides_and_masters_come_first() {
     let action = Action::resource("get", "", "pods");
     let with = |verdicts: &[Verdict]| {
         let says = |access: Access, verdict: &Verdict| {
-            access.with_authorizer(Arc::new(Says(verdict.clone())))
+            access.with_authorizer(Arc::new(FixedVerdict(verdict.clone())))
         };
         verdicts.iter().fold(Access::new(), says)
     };

@@ -252,7 +252,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_binds_a_pod_changes_nothing_else_of_it_unseen() {
+    fn only_a_pure_binding_skips_admission() {
         let registry = quorate_kinds::registry();
         let info = registry.by_name("pods").unwrap();
         let pod = |spec: serde_json::Value| {

@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_is_read_only_if_it_is_one_to_the_question() {
+    fn a_review_response_must_match_its_request() {
         let answer = |response: Value| {
             let review = json!({ "apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview",
                 "response": response });

@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_means_what_it_names() {
+    fn rules_match_operations_and_resources() {
         let rule = |resources: &[&str], scope: &str| {
             json!({ "operations": ["CREATE", "UPDATE"], "apiGroups": ["", "apps"],
                 "apiVersions": ["v1"], "resources": resources, "scope": scope })

@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn full_files_are_put_aside_and_the_oldest_go() {
+    fn full_files_are_rotated_and_the_oldest_deleted() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("audit.log");
         let log = AuditLog::new(&path).max_bytes(10).max_backups(2);

@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_policy_is_named() {
+    fn invalid_policies_are_reported() {
         for (rules, reason) in [
             (json!([{ "level": "All" }]), "All"),
             (json!([{ "level": "None", "user": ["a"] }]), "user"),

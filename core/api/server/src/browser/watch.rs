@@ -28,7 +28,7 @@ use tokio_tungstenite::tungstenite::{Error, Utf8Bytes};
 /// A client that is silent for this time is pinged. The ping fails if the connection is gone.
 const PING: Duration = Duration::from_secs(20);
 /// How many bytes are sent before the connection is flushed.
-const UNFLUSHED: usize = 64 * 1024;
+const FLUSH_BYTES: usize = 64 * 1024;
 /// Clients do not send anything in a watch.
 const MAX_MESSAGE: usize = 4096;
 
@@ -150,7 +150,7 @@ async fn send_ready(
             socket.feed(Message::Text(Utf8Bytes::try_from(line)?)).await?;
         }
         unflushed.push(data);
-        if unflushed.iter().map(Bytes::len).sum::<usize>() > UNFLUSHED {
+        if unflushed.iter().map(Bytes::len).sum::<usize>() > FLUSH_BYTES {
             socket.flush().await?;
             unflushed.clear();
         }
@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_watch_through_a_socket_is_told_from_other_requests() {
+    fn websocket_watches_are_recognized() {
         let of = |uri: &str, upgrade: &str| {
             is_watch(&Request::get(uri).header(UPGRADE, upgrade).body(()).unwrap())
         };

@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 /// The most bytes of all files together.
-const MOST: usize = 300 * 1024;
+const MAX_BYTES: usize = 300 * 1024;
 
 fn scripts() -> impl Iterator<Item = (&'static str, &'static str)> {
     let scripts = FILES.iter().filter(|file| file.name.ends_with(".js"));
@@ -28,7 +28,7 @@ fn every_file_is_served_and_all_are_small() {
     let page = |name: &str| if name.is_empty() { "index.html" } else { name }.to_owned();
     assert_eq!(FILES.iter().map(|file| page(file.name)).collect::<BTreeSet<_>>(), all);
     let bytes: usize = FILES.iter().map(|file| file.content.len()).sum();
-    assert!(bytes <= MOST, "{bytes} bytes");
+    assert!(bytes <= MAX_BYTES, "{bytes} bytes");
 }
 
 #[test]

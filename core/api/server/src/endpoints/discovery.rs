@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_means_the_kind_of_kubernetes_whatever_applications_define() {
+    fn built_in_names_take_precedence_over_custom_ones() {
         let mut registry = quorate_kinds::registry();
         let mut job = registry.by_name("jobs").unwrap().clone();
         job.group = "acme.example".to_owned();

@@ -7,7 +7,7 @@ use quorate_store::RangeRequest;
 use std::time::Duration;
 
 /// How long the store may take to respond before the server counts as not ready.
-const PATIENCE: Duration = Duration::from_secs(2);
+const STORE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The checks of a path. A server is alive as long as it responds, and ready as long as its store does.
 fn checks(path: &str) -> &'static [&'static str] {
@@ -54,5 +54,5 @@ async fn holds(served: &Served, check: &str) -> bool {
     let objects = served.objects(false);
     let read = objects.store().range(RangeRequest::key("/health").count_only());
     let clock = &objects.seams().clock;
-    matches!(quorate_seams::timeout(&**clock, PATIENCE, read).await, Some(Ok(_)))
+    matches!(quorate_seams::timeout(&**clock, STORE_TIMEOUT, read).await, Some(Ok(_)))
 }

@@ -22,7 +22,7 @@ use std::time::Duration;
 const LOG_BYTES: u64 = 4 << 20;
 
 /// How often a followed log is read again.
-const LOOK_AGAIN: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Which part of the output to read, and how to format it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -259,7 +259,7 @@ impl Follow {
             if over {
                 return Ok(None);
             }
-            self.clock.sleep(LOOK_AGAIN).await;
+            self.clock.sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -283,7 +283,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn nothing_is_told_twice_and_nothing_is_left_out() {
+    fn a_followed_log_has_no_duplicates_or_gaps() {
         let sent = SentOutput::of("one\ntwo\n");
         assert_eq!(sent.new_in("one\ntwo\n"), "");
         assert_eq!(sent.new_in("one\ntwo\nthree\n"), "three\n");

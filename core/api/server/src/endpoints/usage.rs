@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_uses_what_its_containers_use() {
+    fn node_usage_is_the_sum_of_its_containers() {
         let one = |name: &str| ContainerUsage {
             name: name.to_owned(),
             cpu_micros: 1500,

@@ -32,15 +32,15 @@ use tokio::sync::Semaphore;
 /// The default limit for all clients together.
 pub(crate) const LIMIT: usize = 128 << 20;
 /// A client that has made no progress for this time may be disconnected.
-const PATIENCE: Duration = Duration::from_secs(2);
+const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// A client that has made no progress for this time counts as gone, as for sessions with pods in Kubernetes.
-const FORGOTTEN: Duration = Duration::from_secs(4 * 3600);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(4 * 3600);
 /// Time between two searches for such clients.
-const LOOK: Duration = Duration::from_secs(60);
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// How often a request that waits for memory tries again.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Minimum time between two disconnections, in which the memory of the first client becomes free.
-const APART: Duration = Duration::from_millis(10);
+const DISCONNECT_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The memory held for all clients. Clones share it.
 #[derive(Clone, Debug)]
@@ -63,7 +63,7 @@ struct Held {
     users: BTreeMap<Arc<str>, UserBacklog>,
     disconnects: u64,
     last_disconnect: Option<Monotonic>,
-    last_look: Option<Monotonic>,
+    last_idle_check: Option<Monotonic>,
 }
 
 #[derive(Debug, Default)]
@@ -94,7 +94,7 @@ impl Backlog {
             users: BTreeMap::new(),
             disconnects: 0,
             last_disconnect: None,
-            last_look: None,
+            last_idle_check: None,
         };
         let (held, rate_limit) = (Mutex::new(held), Mutex::new(RateLimit::new()));
         Self(Arc::new(Shared { clock, held, shares: CpuShares::new(), rate_limit }))
@@ -177,7 +177,7 @@ impl Held {
 
     /// Disconnects the client that has made no progress for longest, of the user for whom most is held.
     fn disconnect_stalled(&mut self, now: Monotonic) {
-        if self.last_disconnect.is_some_and(|last| now - last < APART) {
+        if self.last_disconnect.is_some_and(|last| now - last < DISCONNECT_INTERVAL) {
             return;
         }
         let stalled = |own: &'_ UserBacklog| {
@@ -186,7 +186,7 @@ impl Held {
                 Some((piece.since, signal.clone()))
             });
             let (since, signal) = waiting.next()?;
-            (now - since >= PATIENCE).then_some((own.bytes, signal))
+            (now - since >= STALL_TIMEOUT).then_some((own.bytes, signal))
         };
         let stalled = self.users.values().filter_map(stalled);
         let Some((_, signal)) = stalled.max_by_key(|(bytes, _)| *bytes) else { return };
@@ -197,12 +197,12 @@ impl Held {
 
     /// Disconnects clients that have made no progress for hours.
     fn disconnect_idle(&mut self, now: Monotonic) {
-        if self.last_look.is_some_and(|last| now - last < LOOK) {
+        if self.last_idle_check.is_some_and(|last| now - last < IDLE_CHECK_INTERVAL) {
             return;
         }
-        self.last_look = Some(now);
+        self.last_idle_check = Some(now);
         for own in self.users.values() {
-            let old = own.pieces.values().take_while(|piece| now - piece.since >= FORGOTTEN);
+            let old = own.pieces.values().take_while(|piece| now - piece.since >= IDLE_TIMEOUT);
             for signal in old.filter_map(|piece| piece.signal.as_ref()) {
                 self.disconnects += u64::from(!signal.0.is_closed());
                 signal.0.close();
@@ -274,7 +274,7 @@ impl Client {
             if let Some(reservation) = self.try_reserve(bytes) {
                 return reservation;
             }
-            self.shared.clock.sleep(LOOK_AGAIN).await;
+            self.shared.clock.sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -320,18 +320,18 @@ impl Client {
     /// needs a permit of the user's share of the processors for each piece, and waits for memory unless its producer
     /// `reserves` that itself.
     pub(crate) fn sent(self, body: ResponseBody, reserves: bool) -> ResponseBody {
-        let is_made = body.size_hint().exact().is_none();
-        self.on_its_way(body, reserves, is_made)
+        let is_streamed = body.size_hint().exact().is_none();
+        self.track(body, reserves, is_streamed)
     }
 
     /// The same for a response that already runs within the user's share of the processors.
     pub(crate) fn counted(self, body: ResponseBody) -> ResponseBody {
-        self.on_its_way(body, false, false)
+        self.track(body, false, false)
     }
 
-    fn on_its_way(self, body: ResponseBody, reserves: bool, is_made: bool) -> ResponseBody {
+    fn track(self, body: ResponseBody, reserves: bool, is_streamed: bool) -> ResponseBody {
         let (waits, permit_wait) = (None, PermitWait::default());
-        let (is_begun, has_told, wakeups) = (false, false, is_made.then(Wakeups::default));
+        let (is_begun, has_yielded, wakeups) = (false, false, is_streamed.then(Wakeups::default));
         TrackedBody {
             body,
             client: self,
@@ -339,7 +339,7 @@ impl Client {
             is_begun,
             reserves,
             wakeups,
-            has_told,
+            has_yielded,
             permit_wait,
         }
         .boxed_unsync()
@@ -408,7 +408,7 @@ struct TrackedBody {
     /// `Some` if it is produced while it is sent, with a permit for each piece.
     wakeups: Option<Wakeups>,
     /// Whether the last poll had a permit and gave a piece.
-    has_told: bool,
+    has_yielded: bool,
     permit_wait: PermitWait,
 }
 
@@ -444,7 +444,7 @@ impl Body for TrackedBody {
         ready!(this.poll_room(context));
         // After an event, a watch only looks for the next one, which takes no time. Thousands may do so at once, and
         // each would have to queue a second time.
-        let is_free = std::mem::take(&mut this.has_told) && !this.reserves;
+        let is_free = std::mem::take(&mut this.has_yielded) && !this.reserves;
         let frame = match &this.wakeups {
             Some(wakeups) => {
                 if !wakeups.is_due(context) {
@@ -459,7 +459,7 @@ impl Body for TrackedBody {
             None => ready!(Pin::new(&mut this.body).poll_frame(context)),
         };
         this.is_begun = true;
-        this.has_told = frame.is_some() && !is_free;
+        this.has_yielded = frame.is_some() && !is_free;
         let client = &this.client;
         let counted = |data: Bytes| match data.len() {
             0 => data,
@@ -495,7 +495,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_does_not_read_leaves_room_and_makes_it_in_the_end() {
+    async fn a_stalled_reader_is_limited_and_then_disconnected() {
         let clock = ManualClock::new();
         let backlog = Backlog::new(clock.clone());
         backlog.limit(1000);
@@ -510,12 +510,12 @@ mod tests {
         assert!((&mut more).now_or_never().is_none());
         assert!(alice.reserve(200).now_or_never().is_some());
 
-        clock.advance(PATIENCE);
+        clock.advance(STALL_TIMEOUT);
         assert!((&mut more).now_or_never().is_none());
         assert!(is_cut(&first) && !is_cut(&second) && !is_cut(&slow), "one at a time");
         let [cut, kept] = pieces;
         drop(cut);
-        clock.advance(LOOK_AGAIN);
+        clock.advance(POLL_INTERVAL);
         assert!((&mut more).now_or_never().is_some());
         assert_eq!(backlog.figures(), (210, 1));
         drop((kept, small));
@@ -523,7 +523,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_announces_a_body_and_does_not_send_it_makes_room_for_the_next() {
+    async fn a_stalled_sender_is_disconnected_for_the_next() {
         let clock = ManualClock::new();
         let backlog = Backlog::new(clock.clone());
         backlog.limit(1000);
@@ -531,16 +531,16 @@ mod tests {
         let mut announced = slow.reserve(400).now_or_never().expect("there is room");
         let mut more = next.reserve(400).boxed();
         assert!((&mut more).now_or_never().is_none());
-        clock.advance(PATIENCE);
+        clock.advance(STALL_TIMEOUT);
         assert!((&mut more).now_or_never().is_none());
         assert!(!is_cut(&slow), "nobody waits for it yet");
         announced.await_sender(&slow);
         assert_eq!(backlog.figures().0, 400);
-        clock.advance(PATIENCE);
+        clock.advance(STALL_TIMEOUT);
         assert!((&mut more).now_or_never().is_none());
         assert!(is_cut(&slow) && !is_cut(&next));
         drop(announced);
-        clock.advance(LOOK_AGAIN);
+        clock.advance(POLL_INTERVAL);
         let body = (&mut more).now_or_never().expect("the first one is gone");
         body.shrink(30);
         assert_eq!(backlog.figures().0, 30, "it was shorter than it might have been");
@@ -557,21 +557,21 @@ mod tests {
         let mut body = first.try_reserve(400).expect("there is room");
         body.await_sender(&first);
         body.received();
-        clock.advance(PATIENCE);
+        clock.advance(STALL_TIMEOUT);
         assert!(next.try_reserve(400).is_none());
         assert_eq!(backlog.figures(), (400, 0));
     }
 
     #[tokio::test]
-    async fn who_takes_nothing_for_hours_is_gone() {
+    async fn an_idle_client_is_disconnected_after_the_idle_timeout() {
         let clock = ManualClock::new();
         let backlog = Backlog::new(clock.clone());
         let [silent, alice] = ["mallory", "alice"].map(|user| backlog.client().named(user));
         let _left = piece(&silent, 10);
-        clock.advance(FORGOTTEN - LOOK);
+        clock.advance(IDLE_TIMEOUT - IDLE_CHECK_INTERVAL);
         let _taken = piece(&alice, 10);
         assert!(!is_cut(&silent), "somebody may have stopped to think");
-        clock.advance(LOOK);
+        clock.advance(IDLE_CHECK_INTERVAL);
         let _taken = piece(&alice, 10);
         assert!(is_cut(&silent) && !is_cut(&alice));
         assert_eq!(backlog.figures(), (30, 1));
@@ -588,7 +588,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watch_that_waits_for_changes_stands_in_no_line() {
+    fn an_idle_watch_does_not_queue_for_a_permit() {
         let client = Backlog::new(ManualClock::new()).client().named("mallory");
         let told = stream::iter([Ok(Frame::data(Bytes::from_static(b"a change")))]);
         let changes = StreamBody::new(told.chain(stream::pending())).boxed_unsync();
@@ -602,7 +602,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_counts_until_the_last_use_of_it() {
+    async fn a_response_is_counted_until_it_is_dropped() {
         let backlog = Backlog::new(ManualClock::new());
         let client = backlog.client();
         let text = http_body_util::Full::new(Bytes::from_static(b"an answer"));

@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_most_connections_loses_the_one_that_is_used_least() {
+    fn the_user_with_most_connections_loses_the_least_recently_used() {
         let table = ConnectionTable::new(5);
         let backlog = Backlog::new(ManualClock::new());
         let connect = |user: &str| {

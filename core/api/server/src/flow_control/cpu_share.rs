@@ -17,7 +17,7 @@ use std::task::{Context, Poll, ready};
 use tokio::sync::{MutexGuard, OwnedSemaphorePermit, Semaphore};
 
 /// When this many users are known, those without requests are forgotten.
-const FEW: usize = 64;
+const MIN_CLEANUP_USERS: usize = 64;
 
 /// The shares of all users.
 #[derive(Debug)]
@@ -63,7 +63,10 @@ impl CpuShares {
     }
 
     fn with_permits(most: usize) -> Self {
-        Self { most, known: Mutex::new(Known { users: BTreeMap::new(), tidy_at: FEW }) }
+        Self {
+            most,
+            known: Mutex::new(Known { users: BTreeMap::new(), tidy_at: MIN_CLEANUP_USERS }),
+        }
     }
 
     /// A user's share.
@@ -74,7 +77,7 @@ impl CpuShares {
         }
         if known.users.len() >= known.tidy_at {
             known.users.retain(|_, permits| permits.strong_count() > 0);
-            known.tidy_at = (2 * known.users.len()).max(FEW);
+            known.tidy_at = (2 * known.users.len()).max(MIN_CLEANUP_USERS);
         }
         let semaphore = Arc::new(Semaphore::new(self.most));
         let permits = Arc::new(UserPermits { semaphore, line: tokio::sync::Mutex::new(()) });
@@ -127,7 +130,7 @@ mod tests {
     use std::task::Waker;
 
     #[test]
-    fn users_have_shares_of_their_own_and_none_is_kept_by_work_that_waits() {
+    fn shares_are_per_user_and_pending_futures_hold_no_permit() {
         let shares = CpuShares::with_permits(1);
         let [mallory, again, alice] =
             ["mallory", "mallory", "alice"].map(|it| shares.of(&it.into()));
@@ -146,7 +149,7 @@ mod tests {
 
     /// As hyper does with a connection.
     #[test]
-    fn who_is_polled_twice_while_it_waits_takes_no_permit_from_others() {
+    fn a_spurious_poll_takes_no_permit() {
         let share = CpuShares::with_permits(1).of(&"mallory".into());
         let mut idle = share.pace(pending::<()>()).boxed();
         assert!((&mut idle).now_or_never().is_none());
@@ -158,13 +161,13 @@ mod tests {
     }
 
     #[test]
-    fn users_who_have_gone_are_forgotten() {
+    fn inactive_users_are_evicted() {
         let shares = CpuShares::with_permits(1);
         let stays = shares.of(&"alice".into());
-        for number in 0..10 * FEW {
+        for number in 0..10 * MIN_CLEANUP_USERS {
             shares.of(&number.to_string().into());
         }
-        assert!(shares.known.lock().users.len() <= FEW);
+        assert!(shares.known.lock().users.len() <= MIN_CLEANUP_USERS);
         assert!(Arc::ptr_eq(&stays.0, &shares.of(&"alice".into()).0));
     }
 }

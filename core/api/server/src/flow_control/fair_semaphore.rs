@@ -15,9 +15,9 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// How many requests of one user may wait. Further ones are refused.
-const MOST_WAITING: usize = 2000;
+const MAX_QUEUE_LENGTH: usize = 2000;
 /// How long a request waits, as in Kubernetes: it is refused with status 429 before the client gives up.
-const LONGEST_WAIT: Duration = Duration::from_secs(15);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A limited number of permits for one class of requests. Clones share them.
 #[derive(Clone, Debug)]
@@ -106,7 +106,7 @@ impl FairSemaphore {
 
     /// Like [`FairSemaphore::acquire`], but gives up before clients do.
     pub(crate) async fn acquire_in_time(&self, clock: &dyn Clock, user: &str) -> Option<Permit> {
-        let next = timeout(clock, LONGEST_WAIT, self.acquire(user)).await;
+        let next = timeout(clock, QUEUE_TIMEOUT, self.acquire(user)).await;
         if next.is_none() {
             self.0.lock().refused[1] += 1;
         }
@@ -115,7 +115,7 @@ impl FairSemaphore {
 
     /// Waits for a permit; `None` if too many requests of the user are already waiting.
     pub(crate) async fn acquire(&self, user: &str) -> Option<Permit> {
-        self.acquire_limited(user, MOST_WAITING).await
+        self.acquire_limited(user, MAX_QUEUE_LENGTH).await
     }
 
     /// The same, with this limit of waiting requests of the user.
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn users_take_turns_and_no_place_is_lost() {
+    fn users_are_served_round_robin_and_no_permit_leaks() {
         let semaphore = FairSemaphore::new(2);
         let first = semaphore.acquire("mallory").now_or_never().flatten().expect("a free place");
         let mut many: Vec<_> = (0..3).map(|_| semaphore.acquire("mallory").boxed()).collect();
@@ -214,11 +214,11 @@ mod tests {
     }
 
     #[test]
-    fn who_sends_too_many_is_told_so() {
+    fn a_full_queue_rejects_requests() {
         let semaphore = FairSemaphore::new(1);
         let held = semaphore.acquire("carol").now_or_never().flatten();
         let mut waiting: Vec<_> =
-            (0..MOST_WAITING).map(|_| semaphore.acquire("mallory").boxed()).collect();
+            (0..MAX_QUEUE_LENGTH).map(|_| semaphore.acquire("mallory").boxed()).collect();
         assert!(waiting.iter_mut().all(|request| request.now_or_never().is_none()));
         assert!(matches!(semaphore.acquire("mallory").now_or_never(), Some(None)));
         drop(waiting.pop());
@@ -230,13 +230,13 @@ mod tests {
     }
 
     #[test]
-    fn nobody_waits_for_longer_than_clients_have_patience() {
+    fn queued_requests_time_out() {
         let (semaphore, clock) = (FairSemaphore::new(1), ManualClock::new());
         let _held = semaphore.acquire("carol").now_or_never().flatten();
         let mut late = semaphore.acquire_in_time(&*clock, "alice").boxed();
         assert!((&mut late).now_or_never().is_none());
         assert_eq!(semaphore.count(), Count { handled: 1, waiting: 1, refused: [0, 0] });
-        clock.advance(LONGEST_WAIT);
+        clock.advance(QUEUE_TIMEOUT);
         assert!(matches!((&mut late).now_or_never(), Some(None)));
         assert_eq!(semaphore.count(), Count { handled: 1, waiting: 0, refused: [0, 1] });
     }

@@ -17,7 +17,7 @@ use std::time::Duration;
 /// saves.
 pub(crate) const LARGE_BYTES: usize = 64 * 1024;
 /// A client that sends nothing for this time loses its permit.
-const PATIENCE: Duration = Duration::from_secs(2);
+const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The permit of a request whose body may be large, released on drop.
 #[derive(Debug, Default)]
@@ -49,7 +49,7 @@ impl LargeBodyPermit {
         if self.permit.is_some()
             && let Some((_, _, clock)) = &self.from
         {
-            if let Some(next) = timeout(&**clock, PATIENCE, next.as_mut()).await {
+            if let Some(next) = timeout(&**clock, STALL_TIMEOUT, next.as_mut()).await {
                 return next;
             }
             self.permit = None;
@@ -66,7 +66,7 @@ mod tests {
     use std::future::pending;
 
     #[test]
-    fn whoever_stops_sending_leaves_the_turn_to_others() {
+    fn a_stalled_sender_loses_its_permit() {
         let (semaphore, clock) = (FairSemaphore::new(1), ManualClock::new());
         let [mut slow, mut next] = ["mallory", "alice"]
             .map(|user| LargeBodyPermit::new(&semaphore, &user.into(), clock.clone()));
@@ -78,7 +78,7 @@ mod tests {
 
         let mut sent = slow.receive(pending::<()>()).boxed();
         assert!((&mut sent).now_or_never().is_none());
-        clock.advance(PATIENCE);
+        clock.advance(STALL_TIMEOUT);
         assert!((&mut sent).now_or_never().is_none(), "it may still come");
         assert!(matches!((&mut waits).now_or_never(), Some(Ok(()))));
     }

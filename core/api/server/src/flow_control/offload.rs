@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_future_goes_on_elsewhere_each_time_that_it_is_woken() {
+    async fn a_future_is_polled_on_a_worker_after_each_wakeup() {
         let workers = Arc::new(Workers::new(1));
         let cpu_pool = CpuPool::new(&FairSemaphore::new(1), &"alice".into(), &workers);
         let here = thread::current().id();

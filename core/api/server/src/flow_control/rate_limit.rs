@@ -19,11 +19,11 @@ const BYTES_PER_PROCESSOR: u64 = 16 << 20;
 /// A full bucket holds the bytes of this much time.
 const BURST: Duration = Duration::from_secs(8);
 /// The longest wait. Requests that are given up stay charged, and must not lock their user out for long.
-const LONGEST_WAIT: Duration = Duration::from_secs(10);
+const MAX_WAIT: Duration = Duration::from_secs(10);
 /// A user counts as active for this time after a request.
-const ACTIVE: Duration = Duration::from_secs(10);
+const ACTIVE_WINDOW: Duration = Duration::from_secs(10);
 /// Time between two searches for full buckets, which need no entry.
-const TIDY: Duration = Duration::from_secs(60);
+const CLEANUP_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The buckets of all users.
 #[derive(Debug)]
@@ -72,17 +72,17 @@ impl RateLimit {
     /// Takes bytes from a user's bucket. Returns how long to wait before they are processed.
     pub(crate) fn take(&mut self, user: &Arc<str>, bytes: usize, now: Monotonic) -> Duration {
         let mut latest = self.latest.iter().flatten();
-        if !latest.any(|(other, at)| other != user && now < *at + ACTIVE) {
+        if !latest.any(|(other, at)| other != user && now < *at + ACTIVE_WINDOW) {
             return Duration::ZERO;
         }
-        if self.tidied.is_none_or(|tidied| now >= tidied + TIDY) {
+        if self.tidied.is_none_or(|tidied| now >= tidied + CLEANUP_INTERVAL) {
             self.full_at.retain(|_, full_at| *full_at > now);
             self.tidied = Some(now);
         }
         let nanoseconds = (bytes as u64).saturating_mul(1_000_000_000) / self.bytes_per_second;
         let full_at = self.full_at.entry(Arc::clone(user)).or_insert(now);
         let owed = (*full_at).max(now) - now;
-        let owed = (owed + Duration::from_nanos(nanoseconds)).min(BURST + LONGEST_WAIT);
+        let owed = (owed + Duration::from_nanos(nanoseconds)).min(BURST + MAX_WAIT);
         *full_at = now + owed;
         let wait = owed.saturating_sub(BURST);
         self.throttled += wait;
@@ -113,7 +113,7 @@ mod tests {
             limit.note_request(user, START);
         }
         assert_eq!(limit.take(&mallory, 9000, START), SECOND, "what came before is not counted");
-        assert_eq!(limit.take(&mallory, 1_000_000, START + ACTIVE), Duration::ZERO);
+        assert_eq!(limit.take(&mallory, 1_000_000, START + ACTIVE_WINDOW), Duration::ZERO);
     }
 
     #[test]
@@ -130,13 +130,13 @@ mod tests {
     }
 
     #[test]
-    fn no_debt_lasts_long() {
+    fn the_wait_is_capped() {
         let (mut limit, mallory, alice) = limit();
         limit.note_request(&alice, START);
         for _ in 0..3 {
-            assert_eq!(limit.take(&mallory, usize::MAX, START), LONGEST_WAIT);
+            assert_eq!(limit.take(&mallory, usize::MAX, START), MAX_WAIT);
         }
-        let later = START + LONGEST_WAIT + BURST;
+        let later = START + MAX_WAIT + BURST;
         limit.note_request(&alice, later);
         assert_eq!(limit.take(&mallory, 8000, later), Duration::ZERO);
     }
@@ -148,8 +148,8 @@ mod tests {
         for number in 0..100 {
             limit.take(&number.to_string().into(), 1000, START);
         }
-        limit.note_request(&alice, START + TIDY);
-        limit.take(&mallory, 1000, START + TIDY);
+        limit.note_request(&alice, START + CLEANUP_INTERVAL);
+        limit.take(&mallory, 1000, START + CLEANUP_INTERVAL);
         assert_eq!(limit.full_at.len(), 1);
     }
 }

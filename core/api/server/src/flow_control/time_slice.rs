@@ -13,7 +13,7 @@ use libc::{SYS_sched_getattr, SYS_sched_setattr, sched_attr, syscall};
 
 /// Nanoseconds: longer than the default slice, which is at most 3 ms. The longer it is, the longer a thread waits for
 /// its first turn on a busy machine.
-const LONG: u64 = 4_000_000;
+const LONG_SLICE_NANOS: u64 = 4_000_000;
 /// The default policy. A thread with another one was given it on purpose and stays as it is.
 const SCHED_OTHER: u32 = 0;
 /// `SCHED_ATTR_SIZE_VER0`: the kernel also accepts longer versions of the structure.
@@ -26,7 +26,7 @@ const RESET_ON_FORK: u64 = 1;
 pub(crate) fn lengthen() {
     if let Some(own) = with_default_policy() {
         let sched_flags = own.sched_flags | RESET_ON_FORK;
-        set(sched_attr { sched_runtime: LONG, sched_flags, ..own });
+        set(sched_attr { sched_runtime: LONG_SLICE_NANOS, sched_flags, ..own });
     }
 }
 
@@ -34,7 +34,7 @@ pub(crate) fn lengthen() {
 pub(crate) fn lengthened<T>(work: impl FnOnce() -> T) -> T {
     let before = with_default_policy();
     if let Some(before) = before {
-        set(sched_attr { sched_runtime: LONG, ..before });
+        set(sched_attr { sched_runtime: LONG_SLICE_NANOS, ..before });
     }
     let _restored = Restored(before);
     work()
@@ -89,7 +89,7 @@ mod tests {
 
     /// Kernels without slices for threads report zero.
     fn longer_than(before: u64) -> u64 {
-        if before == 0 { 0 } else { LONG }
+        if before == 0 { 0 } else { LONG_SLICE_NANOS }
     }
 
     #[test]

@@ -69,7 +69,7 @@ mod tests {
     use futures::stream::StreamExt;
 
     #[test]
-    fn only_what_was_woken_is_due() {
+    fn a_poll_is_due_only_after_a_wakeup() {
         let (send, mut stream) = unbounded();
         let (wakeups, task) = (Wakeups::default(), Context::from_waker(Waker::noop()));
         let mut next = || wakeups.poll(|context| stream.poll_next_unpin(context));

@@ -141,7 +141,7 @@ mod tests {
     use std::thread;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn others_go_on_while_something_takes_long() {
+    async fn long_work_does_not_block_other_tasks() {
         let (tell, heard) = channel();
         let long = spawn(async move {
             let _other = spawn(async move { tell.send(7) });
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn long_work_stays_on_its_few_threads_whatever_becomes_of_it() {
+    async fn long_work_stays_on_the_fixed_worker_threads() {
         let workers = Workers::new(2);
         let panics = (0..4).map(|_| workers.run(|| panic!("as it should")));
         let panicked: Vec<Option<()>> = futures::future::join_all(panics).await;

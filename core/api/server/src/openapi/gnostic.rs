@@ -101,7 +101,7 @@ static QUERY: Message = Message {
 };
 
 /// Like [`QUERY`], but numbers from `type` on are lower by one.
-static PLACE: Message = Message {
+static PATH_PARAMETER: Message = Message {
     fields: &[
         ("required", &[1], FieldType::Bool),
         ("in", &[2], FieldType::Text),
@@ -192,7 +192,7 @@ fn one(out: &mut Vec<u8>, place: &[u32], kind: &FieldType, value: &Value) {
         (FieldType::Parameter, Value::Object(_)) => {
             let (inner, shape): (&[u32], _) = match value["in"].as_str() {
                 Some("body") => (&[1], &BODY),
-                Some("path") => (&[2, 4], &PLACE),
+                Some("path") => (&[2, 4], &PATH_PARAMETER),
                 _ => (&[2, 3], &QUERY),
             };
             within(out, place, &wrapped(inner, message(shape, value)));

@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn schemas_lose_what_the_older_version_cannot_say() {
+    fn keywords_unsupported_by_v2_are_dropped() {
         let cases = [
             (json!({ "$ref": "#/components/schemas/a.B" }), json!({ "$ref": "#/definitions/a.B" })),
             (

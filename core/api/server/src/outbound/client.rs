@@ -21,7 +21,7 @@ use tokio::net::TcpStream;
 /// The port of HTTPS.
 const PORT: u16 = 443;
 /// How much of an invalid response an error message quotes.
-const QUOTED: usize = 200;
+const MAX_QUOTED_BYTES: usize = 200;
 
 /// A configured webhook. Errors in its configuration are reported when it is called.
 #[derive(Clone, Debug)]
@@ -129,7 +129,8 @@ impl WebhookClient {
         let status = response.status();
         let body =
             Limited::new(response.into_body(), MAX_MANIFEST_BYTES).collect().await?.to_bytes();
-        let quote = || String::from_utf8_lossy(&body[..body.len().min(QUOTED)]).into_owned();
+        let quote =
+            || String::from_utf8_lossy(&body[..body.len().min(MAX_QUOTED_BYTES)]).into_owned();
         if !status.is_success() {
             return Err(format!("the server returned {status}: {}", quote()).into());
         }

@@ -16,7 +16,7 @@ use std::time::{Duration, SystemTime};
 
 const DAY: Duration = Duration::from_secs(86_400);
 /// Certificates are valid from one day ago, because clocks differ.
-const SLACK: Duration = DAY;
+const CLOCK_SKEW: Duration = DAY;
 const AUTHORITY_LIFE: Duration = DAY.saturating_mul(3650);
 const LIFE: Duration = DAY.saturating_mul(365);
 /// The start of 2026. A clock that shows an earlier time has not been set.
@@ -256,7 +256,7 @@ fn of_client(user: &User, mut params: CertificateParams) -> Result<CertificatePa
 
 /// Sets the properties of all certificates that sign no others.
 pub(super) fn of_leaf(params: &mut CertificateParams, life: Duration, now: WallTime) {
-    params.not_before = (SystemTime::UNIX_EPOCH + now.0.saturating_sub(SLACK)).into();
+    params.not_before = (SystemTime::UNIX_EPOCH + now.0.saturating_sub(CLOCK_SKEW)).into();
     params.not_after = (SystemTime::UNIX_EPOCH + now.0 + life).into();
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.use_authority_key_identifier_extension = true;

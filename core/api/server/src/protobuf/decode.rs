@@ -16,7 +16,7 @@ use serde_json::{Map, Value, json};
 const MAX_DEPTH: usize = 64;
 
 /// Fields in which zero means that the field is not set.
-const ZERO_IS_NOTHING: &[&str] = &[
+const OMIT_IF_ZERO: &[&str] = &[
     "availableReplicas",
     "count",
     "failureThreshold",
@@ -170,8 +170,8 @@ fn says_nothing(name: &str, value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::String(text) => text.is_empty(),
-        Value::Bool(false) => ZERO_IS_NOTHING.contains(&name),
-        Value::Number(number) => number.as_i64() == Some(0) && ZERO_IS_NOTHING.contains(&name),
+        Value::Bool(false) => OMIT_IF_ZERO.contains(&name),
+        Value::Number(number) => number.as_i64() == Some(0) && OMIT_IF_ZERO.contains(&name),
         _ => false,
     }
 }

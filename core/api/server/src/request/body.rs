@@ -23,9 +23,9 @@ const OBJECT_TYPES: &str =
 const MAX_DISCARDED_BYTES: usize = 16 * MAX_MANIFEST_BYTES;
 /// Short bodies reserve this many times their length until their requests are answered, because decoded objects take
 /// as much. Long bodies reserve only their length, because few of them are handled at once.
-const AS_OBJECT: usize = 8;
+const DECODED_SIZE_FACTOR: usize = 8;
 /// After this many bytes, the task yields to others: a client may send faster than the server copies.
-const AT_ONCE: usize = 256 * 1024;
+const YIELD_BYTES: usize = 256 * 1024;
 
 /// The body of a request, not read yet.
 pub(crate) trait RequestBody: Body<Data = Bytes, Error: Into<BoxError>> {}
@@ -84,7 +84,7 @@ pub(crate) async fn read<B: RequestBody>(
         if length > MAX_DISCARDED_BYTES {
             return Err(too_large());
         }
-        if length / AT_ONCE > before / AT_ONCE {
+        if length / YIELD_BYTES > before / YIELD_BYTES {
             yield_now().await;
         }
         if refused.is_none() {
@@ -137,7 +137,7 @@ fn longest(hint: &SizeHint) -> usize {
 
 /// How much memory to reserve for a body of this length.
 fn memory_for(length: usize) -> usize {
-    if length < LARGE_BYTES { length * AS_OBJECT } else { length }
+    if length < LARGE_BYTES { length * DECODED_SIZE_FACTOR } else { length }
 }
 
 /// The object in a body, in one of the supported formats.
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_sends_too_much_is_heard_out_and_told_so() {
+    async fn an_oversized_body_is_drained_and_rejected() {
         let (whole, _) = taken(1 << 20).await;
         assert_eq!(whole.unwrap().len(), 1 << 20);
         let (refused, bytes) = taken(2 * MAX_MANIFEST_BYTES).await;
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_body_that_is_held_back_is_not_asked_for_if_it_is_too_large() {
+    async fn an_oversized_body_gets_no_100_continue() {
         let body = || Full::new(Bytes::from(vec![b' '; MAX_MANIFEST_BYTES + 1]));
         for is_held_back in [true, false] {
             let refused = read(body(), is_held_back, None, &mut LargeBodyPermit::default()).await;
@@ -230,10 +230,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_body_counts_as_what_it_becomes_until_its_last_use() {
+    async fn a_body_reserves_its_decoded_size_until_it_is_dropped() {
         let backlog = Backlog::new(ManualClock::new());
         let alice = backlog.client().named("alice");
-        for (length, counted) in [(100, 100 * AS_OBJECT), (LARGE_BYTES, LARGE_BYTES)] {
+        for (length, counted) in [(100, 100 * DECODED_SIZE_FACTOR), (LARGE_BYTES, LARGE_BYTES)] {
             let body = Full::new(Bytes::from(vec![b' '; length]));
             let bytes =
                 read(body, false, Some(&alice), &mut LargeBodyPermit::default()).await.unwrap();
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_waits_for_room_has_no_turn() {
+    async fn a_body_that_waits_for_memory_holds_no_permit() {
         let clock = ManualClock::new();
         let (backlog, semaphore) = (Backlog::new(clock.clone()), FairSemaphore::new(1));
         backlog.limit(4 * LARGE_BYTES);

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_form_that_exists_is_taken() {
+    fn the_first_supported_media_type_is_chosen() {
         let table = of("application/json;as=Table;v=v1;g=meta.k8s.io,application/json").unwrap();
         assert_eq!(table.form, Form::Table("v1"));
         let unknown = of("application/json;as=Table;v=v9;g=meta.k8s.io, application/json").unwrap();

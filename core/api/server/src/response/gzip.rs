@@ -13,7 +13,7 @@ use hyper::{HeaderMap, Method, StatusCode};
 use std::io::{self, Write};
 
 /// Smaller responses are not compressed, as in Kubernetes.
-const LEAST: u64 = 128 * 1024;
+const MIN_BYTES: u64 = 128 * 1024;
 /// The compression level of Kubernetes.
 const LEVEL: Compression = Compression::new(4);
 /// The memory of an encoder, according to zlib's documentation.
@@ -52,7 +52,7 @@ pub(crate) async fn pack(reply: Reply, cpu_pool: CpuPool) -> Reply {
     }
     let length = reply.body().size_hint().exact().unwrap_or(0);
     let packed = reply.headers().contains_key(CONTENT_ENCODING);
-    if reply.status() != StatusCode::OK || length < LEAST || packed {
+    if reply.status() != StatusCode::OK || length < MIN_BYTES || packed {
         return reply;
     }
     let (mut head, body) = reply.into_parts();
@@ -76,13 +76,13 @@ fn pack_pieces(reply: Reply, cpu_pool: CpuPool) -> Reply {
     let held = head.extensions.get::<Client>().map(|client| client.reserve_anyway(ENCODER_BYTES));
     let encoder = Some((GzEncoder::new(Vec::new(), LEVEL), held));
     let body_error = head.extensions.get_or_insert_default::<BodyError>().clone();
-    let packing = Packing { body, body_error: body_error.clone(), encoder, cpu_pool };
+    let packing = GzipState { body, body_error: body_error.clone(), encoder, cpu_pool };
     let packed = body_error.record(stream::try_unfold(packing, pack_next));
     Reply::from_parts(head, StreamBody::new(packed.map(Ok)).boxed_unsync())
 }
 
 /// A response that is compressed while it is sent.
-struct Packing {
+struct GzipState {
     body: ResponseBody,
     body_error: BodyError,
     /// `None` after the end.
@@ -90,7 +90,7 @@ struct Packing {
     cpu_pool: CpuPool,
 }
 
-async fn pack_next(mut packing: Packing) -> io::Result<Option<(Frame<Bytes>, Packing)>> {
+async fn pack_next(mut packing: GzipState) -> io::Result<Option<(Frame<Bytes>, GzipState)>> {
     let Some((mut encoder, held)) = packing.encoder.take() else { return Ok(None) };
     let Some(Ok(piece)) = packing.body.frame().await else {
         // The trailer would say that the data is complete.
@@ -126,7 +126,7 @@ mod tests {
     use std::io::Read;
 
     #[tokio::test]
-    async fn what_packing_takes_counts_until_the_end() {
+    async fn compression_memory_is_reserved_until_the_end() {
         let backlog = Backlog::new(ManualClock::new());
         let alice = backlog.client().named("alice");
         let piece = to_pack(b"pods".to_vec(), Some(alice.reserve(1000).await));
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn only_reads_of_clients_that_take_it_are_packed() {
+    fn only_reads_that_accept_gzip_are_compressed() {
         let asks = |method: &Method, text: &str| {
             let headers = HeaderMap::from_iter([(ACCEPT_ENCODING, text.parse().unwrap())]);
             wanted(method, &headers)
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_packed_unpacks() {
+    async fn compressed_responses_round_trip() {
         let text = "pods and more pods, ".repeat(10_000);
         let packed = pack(reply::text(200, text.clone()), CpuPool::default()).await;
         assert_eq!(packed.headers()[CONTENT_ENCODING], "gzip");

@@ -24,12 +24,12 @@ pub(crate) type Reply = Response<ResponseBody>;
 
 /// Headers of servers that share their capacity fairly among users: clients that see them turn off their own rate
 /// limits.
-const FAIR: [HeaderName; 2] = [
+const FLOW_CONTROL_HEADERS: [HeaderName; 2] = [
     HeaderName::from_static("x-kubernetes-pf-flowschema-uid"),
     HeaderName::from_static("x-kubernetes-pf-prioritylevel-uid"),
 ];
 /// Every user is a flow of its own. The UID is zero because no `FlowSchema` object describes it.
-const EVERY_USER: HeaderValue = HeaderValue::from_static("00000000-0000-0000-0000-000000000000");
+const NIL_UID: HeaderValue = HeaderValue::from_static("00000000-0000-0000-0000-000000000000");
 
 fn with(code: u16, media_type: &'static str, body: ResponseBody) -> Reply {
     let mut reply = Response::new(body);
@@ -129,8 +129,8 @@ pub(crate) fn failure(failure: &Failure, registry: &Registry) -> Reply {
 
 /// Marks a response of a server that shares its capacity fairly among users.
 pub(crate) fn fair(reply: &mut Reply) {
-    for name in FAIR {
-        reply.headers_mut().insert(name, EVERY_USER);
+    for name in FLOW_CONTROL_HEADERS {
+        reply.headers_mut().insert(name, NIL_UID);
     }
 }
 

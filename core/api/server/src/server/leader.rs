@@ -13,11 +13,11 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// The pause between two reads.
-const PERIOD: Duration = Duration::from_secs(1);
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long reads may fail before the leader counts as lost. With default timing, an election takes up to two seconds.
-const PATIENCE: Duration = Duration::from_secs(5);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time limit of one read: it may wait for a leader that has been replaced.
-const READ: Duration = Duration::from_secs(3);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Marks a response that is aborted when the leader is lost.
 #[derive(Clone, Copy, Debug)]
@@ -47,16 +47,16 @@ impl LeaderMonitor {
     pub(crate) async fn run(self, objects: Objects) {
         let clock = &*objects.seams().clock;
         loop {
-            clock.sleep(PERIOD).await;
+            clock.sleep(PROBE_INTERVAL).await;
             let was_lost = *self.0.borrow();
             if !was_lost && self.0.is_closed() {
                 continue;
             }
-            let is_lost = timeout(clock, PATIENCE, until_read(&objects)).await.is_none();
+            let is_lost = timeout(clock, LEADER_TIMEOUT, until_read(&objects)).await.is_none();
             match (was_lost, is_lost) {
                 (false, false) => continue,
                 (false, true) => tracing::warn!(
-                    "no leader for {PATIENCE:?}: ending watches, so that clients use another server"
+                    "no leader for {LEADER_TIMEOUT:?}: ending watches, so that clients use another server"
                 ),
                 (true, false) => tracing::info!("there is a leader again: accepting watches"),
                 (true, true) => {}
@@ -71,9 +71,9 @@ async fn until_read(objects: &Objects) {
     let clock = &*objects.seams().clock;
     loop {
         let read = objects.store().range(RangeRequest::key("/").count_only());
-        match timeout(clock, READ, read).await {
+        match timeout(clock, PROBE_TIMEOUT, read).await {
             None => {}
-            Some(Err(error)) if error.is_transient() => clock.sleep(PERIOD / 4).await,
+            Some(Err(error)) if error.is_transient() => clock.sleep(PROBE_INTERVAL / 4).await,
             // Other errors are not about the leader, and watches report them by themselves.
             Some(_) => return,
         }

@@ -40,32 +40,32 @@ use tokio::net::{TcpListener, TcpStream, ToSocketAddrs};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
 /// Time limit of a TLS handshake.
-const HANDSHAKE: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit of request headers, and of idle HTTP/1.1 connections.
-const HEAD: Duration = Duration::from_secs(30);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// An HTTP/2 connection that is idle for this time is pinged.
-const PING: Duration = Duration::from_secs(30);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(30);
 /// How long to wait for the response to a ping.
-const PONG: Duration = Duration::from_secs(15);
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The most concurrent requests on one HTTP/2 connection.
-const STREAMS: u32 = 250;
+const MAX_STREAMS: u32 = 250;
 /// The most streams on one HTTP/2 connection that the client has reset before the server accepted them: four times as
 /// many as may be open at once, as in Kubernetes. Beyond that, the server closes the connection with all of its
 /// watches.
-const MAX_PENDING_RESETS: usize = 4 * STREAMS as usize;
+const MAX_PENDING_RESETS: usize = 4 * MAX_STREAMS as usize;
 /// The flow-control window of HTTP/2: how much a client may send before the server reads it.
 const WINDOW: u32 = 128 * 1024;
 /// The read buffer of HTTP/1.1, which also limits the request line and headers together. The URL alone may have half
 /// of it.
 const READ_BUFFER: usize = 128 * 1024;
 /// The default limit of connections.
-const CONNECTIONS: usize = 10_000;
+const MAX_CONNECTIONS: usize = 10_000;
 /// How long to wait after a failed accept, which is usually caused by a lack of file descriptors.
-const PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The smallest limit of memory held for clients: two pages of the largest size.
 const MIN_UNREAD_BYTES: usize = 8 << 20;
 /// How long requests in progress may take when the server stops.
-const GRACE: Duration = Duration::from_secs(10);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A running server. Dropping it closes all connections.
 #[derive(Debug)]
@@ -91,7 +91,7 @@ pub struct ServerOptions {
 impl Default for ServerOptions {
     /// Default limits, without TLS.
     fn default() -> Self {
-        Self { tls: None, connections: CONNECTIONS, unread: None, rate: None }
+        Self { tls: None, connections: MAX_CONNECTIONS, unread: None, rate: None }
     }
 }
 
@@ -192,9 +192,9 @@ impl Server {
     pub async fn stop(self) {
         self.accepting.stop().await;
         self.stopping.send_replace(true);
-        if timeout(&*self.clock, GRACE, self.stopping.closed()).await.is_none() {
+        if timeout(&*self.clock, SHUTDOWN_TIMEOUT, self.stopping.closed()).await.is_none() {
             tracing::warn!(
-                "aborting requests that did not finish within {GRACE:?} of the shutdown"
+                "aborting requests that did not finish within {SHUTDOWN_TIMEOUT:?} of the shutdown"
             );
         }
         self.connections.stop().await;
@@ -228,7 +228,7 @@ impl Acceptor {
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection");
-                    self.api.clock().sleep(PAUSE).await;
+                    self.api.clock().sleep(ACCEPT_RETRY_DELAY).await;
                 }
             }
         }
@@ -260,7 +260,7 @@ impl Acceptor {
     }
 
     async fn talk_tls(&self, tls: &ServerTls, stream: TcpStream, connection: Connection) {
-        let shaken = timeout(&*self.api.clock(), HANDSHAKE, tls.accept(stream)).await;
+        let shaken = timeout(&*self.api.clock(), HANDSHAKE_TIMEOUT, tls.accept(stream)).await;
         let stream = match shaken {
             Some(Ok(stream)) => stream,
             Some(Err(error)) => return tracing::debug!(%error, "TLS handshake failed"),
@@ -300,7 +300,7 @@ impl Acceptor {
         let mut connection = pin!(
             http1::Builder::new()
                 .timer(TokioTimer::new())
-                .header_read_timeout(HEAD)
+                .header_read_timeout(HEADER_TIMEOUT)
                 .max_buf_size(READ_BUFFER)
                 .serve_connection(TokioIo::new(stream), service)
                 .with_upgrades()
@@ -338,9 +338,9 @@ impl Acceptor {
         });
         let connection = http2::Builder::new(Spawner(Arc::clone(&self.connections)))
             .timer(TokioTimer::new())
-            .keep_alive_interval(PING)
-            .keep_alive_timeout(PONG)
-            .max_concurrent_streams(STREAMS)
+            .keep_alive_interval(KEEP_ALIVE_INTERVAL)
+            .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
+            .max_concurrent_streams(MAX_STREAMS)
             .max_pending_accept_reset_streams(MAX_PENDING_RESETS)
             .initial_stream_window_size(WINDOW)
             .initial_connection_window_size(WINDOW)

@@ -4,7 +4,7 @@ use quorate_seams::Seams;
 use quorate_store::MemoryStore;
 
 #[tokio::test]
-async fn a_connection_takes_little() {
+async fn the_future_of_a_connection_is_small() {
     let seams = Seams::system();
     let store = MemoryStore::new(seams.clock.clone());
     let api = Api::new(Objects::new(store, quorate_kinds::registry().into(), seams));

@@ -24,7 +24,7 @@ const PROTOCOLS: [&[u8]; 2] = [HTTP2, b"http/1.1"];
 const HTTP2: &[u8] = b"h2";
 /// How much encrypted data a connection may buffer before it is sent: one record. It no longer counts as held for the
 /// client.
-const UNSENT: usize = 16 * 1024;
+const MAX_UNSENT_BYTES: usize = 16 * 1024;
 
 /// Why TLS cannot be set up.
 #[derive(Debug, ThisError)]
@@ -103,7 +103,7 @@ impl ServerTls {
 
 /// Limits the buffer: there may be thousands of connections whose clients do not read.
 fn bound(connection: &mut ServerConnection) {
-    connection.set_buffer_limit(Some(UNSENT));
+    connection.set_buffer_limit(Some(MAX_UNSENT_BYTES));
 }
 
 /// The client's certificates.
@@ -150,13 +150,16 @@ mod tests {
     use std::io::Write;
 
     #[test]
-    fn what_is_not_sent_is_not_encrypted_by_the_megabyte() {
+    fn the_tls_send_buffer_is_bounded() {
         let now = ManualClock::new().wall();
         let authority = Authority::create("test", now).unwrap();
         let pair = authority.server(&["localhost".to_owned()], now).unwrap();
         let tls = ServerTls::new(pair.certificate.as_bytes(), pair.key.as_bytes(), None).unwrap();
         let mut connection = ServerConnection::new(tls.config()).unwrap();
         bound(&mut connection);
-        assert_eq!(connection.writer().write(&[0; 4 * UNSENT]).unwrap(), UNSENT);
+        assert_eq!(
+            connection.writer().write(&[0; 4 * MAX_UNSENT_BYTES]).unwrap(),
+            MAX_UNSENT_BYTES
+        );
     }
 }

@@ -182,10 +182,10 @@ mod tests {
 
     /// A remote store: it answers a little later, and its status is never up to date.
     #[derive(Debug)]
-    struct Elsewhere(Arc<MemoryStore>);
+    struct RemoteStore(Arc<MemoryStore>);
 
     #[async_trait]
-    impl Store for Elsewhere {
+    impl Store for RemoteStore {
         async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
             self.0.range(request).await
         }
@@ -233,9 +233,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_store_that_is_elsewhere_is_heard_of_whatever_its_status_says() {
+    async fn changes_of_a_remote_store_are_seen_despite_a_stale_status() {
         let memory = MemoryStore::new(ManualClock::new());
-        let store: SharedStore = Arc::new(Elsewhere(memory.clone()));
+        let store: SharedStore = Arc::new(RemoteStore(memory.clone()));
         let keys = RangeWatcher::new(KeyRange::prefix("roles/"));
         let old = store.status().revision;
         for _ in 0..2 {

@@ -12,9 +12,9 @@ use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 
 /// The most changes that are kept.
-const MOST: usize = 64;
+const MAX_EVENTS: usize = 64;
 /// The most bytes of their objects, unless the latest change alone has more.
-const MOST_BYTES: usize = 256 * 1024;
+const MAX_BYTES: usize = 256 * 1024;
 
 /// The latest changes.
 #[derive(Debug, Default)]
@@ -58,7 +58,7 @@ impl WatchCache {
         recent.push_back(Arc::clone(&change));
         let mut bytes: usize = recent.iter().map(|change| change.event.bytes()).sum();
         let mut gone = Vec::new();
-        while recent.len() > MOST || (bytes > MOST_BYTES && recent.len() > 1) {
+        while recent.len() > MAX_EVENTS || (bytes > MAX_BYTES && recent.len() > 1) {
             let Some(oldest) = recent.pop_front() else { break };
             bytes -= oldest.event.bytes();
             gone.push(oldest);
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn all_who_watch_share_what_a_change_says() {
+    fn watches_share_one_decoded_event() {
         let (changes, registry) = (WatchCache::default(), quorate_kinds::registry());
         let info = registry.by_name("configmaps").unwrap();
         let [first, second] = [(); 2].map(|()| changes.of(&put(2, "x")));
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn they_also_share_the_defaults_that_the_stored_object_lacks() {
+    fn watches_share_the_defaulted_object() {
         let fields = json!({ "size": { "type": "integer", "default": 3 } });
         let schema = json!({ "openAPIV3Schema": { "type": "object", "properties": fields } });
         let version = json!({ "name": "v1", "served": true, "storage": true, "schema": schema });
@@ -216,14 +216,14 @@ mod tests {
     }
 
     #[test]
-    fn no_more_is_kept_than_the_latest_or_a_few_short_ones() {
+    fn the_cache_is_bounded_by_count_and_bytes() {
         let changes = WatchCache::default();
         let kept = |changes: &WatchCache| changes.0.lock().len();
         for revision in 1..=100 {
             changes.of(&put(revision, "short"));
         }
-        assert_eq!(kept(&changes), MOST);
-        changes.of(&put(101, &"long".repeat(MOST_BYTES)));
+        assert_eq!(kept(&changes), MAX_EVENTS);
+        changes.of(&put(101, &"long".repeat(MAX_BYTES)));
         assert_eq!(kept(&changes), 1);
         changes.of(&put(102, "short"));
         assert_eq!(kept(&changes), 1, "nobody needs the long one for ever");

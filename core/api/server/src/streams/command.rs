@@ -21,10 +21,10 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
 /// Size of the buffers in each direction.
-const AHEAD: usize = 8;
+const CHANNEL_CAPACITY: usize = 8;
 
 /// How long to wait for the terminal size of a client before its command starts without one.
-const FIRST_SIZE: Duration = Duration::from_millis(500);
+const TERMINAL_SIZE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The parameters of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,9 +67,9 @@ pub(super) struct CommandChannels {
 
 /// Creates both sides.
 pub(super) fn channels() -> (Client, CommandChannels) {
-    let (input, inputs) = mpsc::channel(AHEAD);
+    let (input, inputs) = mpsc::channel(CHANNEL_CAPACITY);
     let (size, sizes) = watch::channel(TerminalSize::default());
-    let (sender, messages) = mpsc::channel(AHEAD);
+    let (sender, messages) = mpsc::channel(CHANNEL_CAPACITY);
     let client = Client { input: Some(input), size, messages };
     (client, CommandChannels { input: inputs, size: sizes, messages: sender })
 }
@@ -132,7 +132,7 @@ impl Command {
                 // A command may read the terminal size at its start.
                 let first = async { size.changed().await.ok().map(|()| *size.borrow_and_update()) };
                 let size = match tty {
-                    true => timeout(&*self.clock, FIRST_SIZE, first).await.flatten(),
+                    true => timeout(&*self.clock, TERMINAL_SIZE_TIMEOUT, first).await.flatten(),
                     false => None,
                 };
                 let (command, stdin, tty) = (command.clone(), *stdin, *tty);

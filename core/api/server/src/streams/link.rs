@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_tungstenite::tungstenite::Message;
 
 /// The most bytes in one read.
-const PIECE: usize = 16 * 1024;
+const READ_BYTES: usize = 16 * 1024;
 
 /// Both directions of a connection.
 pub(super) struct Link {
@@ -26,7 +26,7 @@ impl Link {
     pub(super) fn plain(io: Io) -> Self {
         let (reader, writer) = tokio::io::split(io);
         let incoming = unfold(reader, |mut reader| async move {
-            let mut buffer = vec![0; PIECE];
+            let mut buffer = vec![0; READ_BYTES];
             // A broken connection counts as closed.
             let length = reader.read(&mut buffer).await.ok().filter(|length| *length > 0)?;
             buffer.truncate(length);

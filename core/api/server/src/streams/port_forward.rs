@@ -26,7 +26,7 @@ pub(super) const TUNNELLED: &str = "SPDY/3.1+portforward.k8s.io";
 pub(super) const CHANNELS: &str = "v4.channel.k8s.io";
 
 /// The most bytes that are read from a pod at once.
-const PIECE: usize = 32 * 1024;
+const READ_BYTES: usize = 32 * 1024;
 /// The most streams that wait for their counterpart.
 const MAX_HALVES: usize = 100;
 
@@ -104,7 +104,7 @@ impl Ports {
 
 async fn forward_output(mut from: ReadHalf<PodConnection>, listener: Listener) {
     loop {
-        let mut buffer = vec![0; PIECE];
+        let mut buffer = vec![0; READ_BYTES];
         match from.read(&mut buffer).await {
             Ok(length @ 1..) => buffer.truncate(length),
             // A broken connection counts as closed.

@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, watch};
 pub(super) const NAME: &str = "v4.channel.k8s.io";
 
 /// How long to wait for the client's streams.
-const PATIENCE: Duration = Duration::from_secs(30);
+const STREAM_CREATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The longest line with a terminal size.
 const MAX_SIZE: usize = 1024;
@@ -24,7 +24,8 @@ const MAX_SIZE: usize = 1024;
 /// Runs a command for a client until it ends.
 pub(super) async fn serve(mut connection: Connection, command: Command, clock: SharedClock) {
     let expected = expected(&command.wanted);
-    let gathered = timeout(&*clock, PATIENCE, gather(&mut connection, &expected)).await;
+    let gathered =
+        timeout(&*clock, STREAM_CREATION_TIMEOUT, gather(&mut connection, &expected)).await;
     let Some(Some(mut streams)) = gathered else {
         tracing::debug!("timed out waiting for the client to open its SPDY streams");
         return connection.close().await;

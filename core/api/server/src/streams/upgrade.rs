@@ -18,7 +18,7 @@ use std::time::Duration;
 pub(super) type Io = TokioIo<Upgraded>;
 
 /// Time limit for the end of a connection: remaining data is sent, and the client closes.
-const GOODBYE: Duration = Duration::from_secs(30);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Where upgraded connections run: among the tasks of their server, with the permit of the connection.
 #[derive(Clone, Debug)]
@@ -149,7 +149,7 @@ pub(super) async fn together(
     }
     // Closing the connection while there is unread data would discard what the client has not read yet.
     let end = async { tokio::join!(receiving, sending) };
-    if timeout(&*clock, GOODBYE, end).await.is_none() {
+    if timeout(&*clock, CLOSE_TIMEOUT, end).await.is_none() {
         tracing::debug!("timed out waiting for the client to close its connection");
     }
 }
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_clients_order_counts_among_what_we_have() {
+    fn the_first_supported_protocol_of_the_client_wins() {
         let mut headers = HeaderMap::new();
         let name = HeaderName::from_static("x-stream-protocol-version");
         headers.append(&name, HeaderValue::from_static("v9, b"));

@@ -24,7 +24,7 @@ const CLIENT: &str = "kubernetes.io/kube-apiserver-client";
 /// The group with all permissions, for which no certificate is issued.
 const MASTERS: &str = "system:masters";
 /// The longest lifetime of a certificate, which is also the default.
-const LIFE: Duration = Duration::from_secs(365 * 86_400);
+const MAX_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 
 pub(super) fn is_request(info: &KindInfo) -> bool {
     info.group == GROUP && info.kind == "CertificateSigningRequest"
@@ -123,7 +123,7 @@ fn issue(call: &Call, object: &mut Object, now: WallTime) {
         return;
     };
     let seconds = object.pointer("/spec/expirationSeconds").and_then(Value::as_u64);
-    let life = seconds.map_or(LIFE, Duration::from_secs).min(LIFE);
+    let life = seconds.map_or(MAX_LIFETIME, Duration::from_secs).min(MAX_LIFETIME);
     let usages = object.pointer("/spec/usages").and_then(Value::as_array).into_iter().flatten();
     let usages: Vec<&str> = usages.filter_map(Value::as_str).collect();
     let known = ["client auth", "digital signature", "key encipherment"];

@@ -12,9 +12,9 @@ use quorate_types::limits::PAGE_BYTES;
 /// The most bytes of a piece, unless it is a single object. The store's pages have the same limit.
 pub(super) const CHUNK_BYTES: usize = PAGE_BYTES;
 /// The most objects in a piece.
-const MOST: usize = 500;
+const MAX_CHUNK_OBJECTS: usize = 500;
 /// The number of objects in the first piece, when their size is not known yet.
-const FIRST: usize = 32;
+const FIRST_CHUNK_OBJECTS: usize = 32;
 /// The expected size of a single object; few are larger.
 pub(super) const OBJECT_BYTES: usize = 16 * 1024;
 
@@ -41,7 +41,7 @@ impl ChunkReader {
         let after = request.after.take();
         let one = one_key(target, selection).filter(|_| after.is_none());
         let is_one = one.is_some();
-        (request.after, request.limit) = (one.or(after), FIRST);
+        (request.after, request.limit) = (one.or(after), FIRST_CHUNK_OBJECTS);
         let objects = api.objects(false).clone();
         let expected = if is_one { OBJECT_BYTES } else { CHUNK_BYTES };
         Self { objects, request, expected, is_one, is_over: false }
@@ -77,7 +77,7 @@ impl ChunkReader {
         }
         if let Some(average) = length(&page.items).checked_div(page.items.len()) {
             // Sizes vary, so aim below the limit.
-            self.request.limit = (CHUNK_BYTES * 3 / 4 / average.max(1)).clamp(1, MOST);
+            self.request.limit = (CHUNK_BYTES * 3 / 4 / average.max(1)).clamp(1, MAX_CHUNK_OBJECTS);
         }
         self.is_over = self.is_one || page.next.is_none();
         self.request.after = page.next;

@@ -16,9 +16,9 @@ use std::time::Duration;
 
 /// How long the deletion of a CustomResourceDefinition waits until controllers have removed the finalizers of its
 /// objects.
-const PATIENCE: Duration = Duration::from_secs(30);
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often it checks whether there are objects left.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) async fn delete(
     api: &Served,
@@ -71,7 +71,7 @@ async fn empty(api: &Served, call: &Call, definition: &ObjectKey) -> Result<(), 
     }
     // Other requests can be handled meanwhile, among them those that remove the finalizers.
     call.flow.release();
-    match timeout(&*objects.seams().clock, PATIENCE, none_left(objects, &info)).await {
+    match timeout(&*objects.seams().clock, CLEANUP_TIMEOUT, none_left(objects, &info)).await {
         Some(ended) => Ok(ended?),
         None => Err(unfinished(&kind, definition)),
     }
@@ -81,7 +81,7 @@ async fn empty(api: &Served, call: &Call, definition: &ObjectKey) -> Result<(), 
 async fn none_left(objects: &Objects, info: &KindInfo) -> Result<(), Error> {
     let all = RangeRequest::prefix(info.storage_prefix()).count_only();
     while objects.store().range(all.clone()).await?.count > 0 {
-        objects.seams().clock.sleep(LOOK_AGAIN).await;
+        objects.seams().clock.sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }

@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_value_takes_is_never_overrated() {
+    fn the_size_estimate_is_a_lower_bound() {
         for value in [
             json!({}),
             json!([]),
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn what_could_not_be_stored_is_refused_for_what_is_wrong_with_it() {
+    fn oversized_objects_are_rejected_with_their_own_error() {
         let registry = quorate_kinds::registry();
         let refused = |kind: &str, fields: Value| {
             let info = registry.kinds().find(|info| info.kind == kind).unwrap();

@@ -12,7 +12,7 @@ pub(super) const PART: &str = "finalize";
 
 const FIELD: &str = "finalizers";
 /// Namespaces that cannot be deleted, because the control plane needs them.
-const KEPT: [&str; 3] = ["default", "kube-public", "kube-system"];
+const IMMORTAL_NAMESPACES: [&str; 3] = ["default", "kube-public", "kube-system"];
 
 pub(super) fn is_one(info: &KindInfo) -> bool {
     info.group.is_empty() && info.kind == "Namespace"
@@ -33,7 +33,7 @@ pub(super) fn confine(info: &KindInfo, part: &str, object: &mut Object, live: &O
 
 /// Refuses to delete the namespaces of the control plane.
 pub(super) fn may_go(info: &KindInfo, key: &ObjectKey) -> Result<(), Failure> {
-    if !is_one(info) || !KEPT.contains(&key.name.as_str()) {
+    if !is_one(info) || !IMMORTAL_NAMESPACES.contains(&key.name.as_str()) {
         return Ok(());
     }
     let reason = "this namespace may not be deleted".to_owned();

@@ -34,7 +34,7 @@ const BOOKMARK_INTERVAL: Duration = Duration::from_secs(60);
 /// The longest duration of a watch: after that, the client has to be authorized again. Without a timeout from the
 /// client, the duration is random and shorter, as in Kubernetes, so that clients which started together do not all
 /// reconnect together.
-const LONGEST: Duration = Duration::from_secs(3600);
+const MAX_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Lines from this length on are shared by all watches instead of copied.
 const LONG_LINE: usize = 8 * 1024;
 const MEDIA_TYPE: &str = "application/json";
@@ -399,11 +399,11 @@ impl Lines {
     ) -> impl futures::Stream<Item = io::Result<Bytes>> + Send + 'static {
         let clock = self.api.objects(false).seams().clock.clone();
         let by_chance = || {
-            let half = LONGEST / 2;
+            let half = MAX_TIMEOUT / 2;
             let seconds = self.api.objects(false).seams().random.below(half.as_secs());
             half + Duration::from_secs(seconds)
         };
-        let end = clock.sleep(options.limit.unwrap_or_else(by_chance).min(LONGEST));
+        let end = clock.sleep(options.limit.unwrap_or_else(by_chance).min(MAX_TIMEOUT));
         let next_bell = self.bookmarks.then(|| clock.sleep(BOOKMARK_INTERVAL));
         let state = Running { lines: self, changes, bell, end, next_bell };
         stream::unfold(state, |mut state| async move {
@@ -472,7 +472,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_watch_that_waits_takes_little() {
+    fn the_state_of_an_idle_watch_is_small() {
         let bytes = size_of::<Running>();
         assert!(bytes <= 1024, "thousands wait, and each takes {bytes} bytes");
     }

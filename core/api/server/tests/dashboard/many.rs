@@ -38,7 +38,7 @@ async fn work(cluster: &Cluster, page: &mut Page) -> Work {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_among_five_thousand_pods_costs_what_it_costs_among_fifty() {
+async fn the_cost_of_a_change_is_independent_of_the_number_of_pods() {
     let cluster = Cluster::start().await;
     cluster.crowd(0..50).await;
     let Some(mut page) = Page::open(&cluster.dashboard("#pods")).await else { return };

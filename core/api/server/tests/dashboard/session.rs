@@ -131,7 +131,7 @@ async fn enter_as_bob(page: &mut Page) {
 }
 
 #[tokio::test]
-async fn who_may_see_one_namespace_sees_that_and_does_no_more() {
+async fn a_namespace_viewer_sees_only_that_namespace_read_only() {
     let cluster = with_bob().await;
     let Some(mut page) = Page::open(&cluster.dashboard("#pods")).await else { return };
     enter_as_bob(&mut page).await;
@@ -145,7 +145,7 @@ async fn who_may_see_one_namespace_sees_that_and_does_no_more() {
 }
 
 /// Records the WebSockets of a page.
-const LISTEN_IN: &str = "
+const RECORD_SOCKETS: &str = "
 window.opened = [];
 window.WebSocket = class extends WebSocket {
   constructor(...all) {
@@ -155,10 +155,10 @@ window.WebSocket = class extends WebSocket {
 };";
 
 #[tokio::test]
-async fn who_loses_a_role_sees_nothing_once_a_watch_is_over() {
+async fn a_revoked_role_takes_effect_when_the_watch_ends() {
     let cluster = with_bob().await;
     let Some(mut page) = Page::open(&cluster.dashboard("#pods")).await else { return };
-    page.call("Page.addScriptToEvaluateOnNewDocument", json!({ "source": LISTEN_IN })).await;
+    page.call("Page.addScriptToEvaluateOnNewDocument", json!({ "source": RECORD_SOCKETS })).await;
     page.visit(&cluster.dashboard("?again#pods")).await;
     enter_as_bob(&mut page).await;
     page.click(".row", "web-").await;

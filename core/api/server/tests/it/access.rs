@@ -1,7 +1,7 @@
 //! Authentication and authorization, on the level of requests and responses, without a socket.
 
+use crate::captured_logs::CapturedLogs;
 use crate::client::{MAPS, map};
-use crate::heard::Heard;
 use crate::world::{self, create};
 use bytes::Bytes;
 use futures::FutureExt;
@@ -118,12 +118,12 @@ async fn refusals_read_as_those_of_kubernetes() {
 }
 
 #[tokio::test]
-async fn no_log_and_no_error_tells_a_secret() {
+async fn logs_and_errors_contain_no_secrets() {
     const SECRETS: &str = "/api/v1/namespaces/default/secrets";
     /// A text, and the form in which it is stored.
     const SECRET: [&str; 2] = ["open-sesame-7421", "b3Blbi1zZXNhbWUtNzQyMQ=="];
     let world = World::new().await;
-    let (heard, _guard) = Heard::begin();
+    let (heard, _guard) = CapturedLogs::begin();
     let [plain, encoded] = SECRET.map(|text| json!(text));
     let door = |fields: Value| {
         let mut secret =
@@ -189,7 +189,7 @@ async fn pods_that_break_an_audited_standard_are_created_and_logged() {
     let metadata = json!({ "name": "shop", "labels": labels });
     let space = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": metadata });
     create(&world.objects, space).await;
-    let (heard, _guard) = Heard::begin();
+    let (heard, _guard) = CapturedLogs::begin();
     let container = json!({ "name": "web", "image": "web" });
     let pod = json!({ "metadata": { "name": "web" }, "spec": { "containers": [container] } });
     let (code, answer) = world.ask("root", "POST", "/api/v1/namespaces/shop/pods", pod).await;
@@ -204,7 +204,7 @@ async fn pods_that_break_an_audited_standard_are_created_and_logged() {
 }
 
 #[tokio::test]
-async fn requests_without_a_user_or_an_answer_are_logged_and_what_a_pod_gets_is_not() {
+async fn unauthenticated_and_cancelled_requests_are_audited_but_proxied_bodies_are_not() {
     let (dir, World { objects, api }) = (tempfile::tempdir().unwrap(), World::new().await);
     let path = dir.path().join("audit.log");
     let rules =
@@ -264,7 +264,7 @@ async fn clients_in_the_process_need_no_credentials_and_are_judged_all_the_same(
 }
 
 #[tokio::test]
-async fn reviews_tell_what_would_be_decided() {
+async fn access_reviews_match_authorization() {
     let world = World::new().await;
     let access = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
     let list = json!({ "resourceAttributes": { "verb": "list", "resource": "configmaps", "namespace": "default" } });
@@ -415,7 +415,7 @@ async fn an_apply_that_creates_needs_the_verb_create() {
 }
 
 #[tokio::test]
-async fn being_somebody_else_must_be_allowed_whole() {
+async fn impersonation_must_be_fully_authorized() {
     let world = World::new().await;
     let who = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
     let headers = [

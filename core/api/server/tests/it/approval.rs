@@ -56,7 +56,7 @@ pub(crate) fn request(name: &str, request: &str) -> Value {
 }
 
 #[tokio::test]
-async fn who_is_approved_gets_a_certificate_that_the_api_knows() {
+async fn an_approved_request_gets_a_certificate_that_authenticates() {
     let seams = Seams::system();
     let (clock, now) = (seams.clock.clone(), seams.clock.wall());
     let store = MemoryStore::new(clock.clone());

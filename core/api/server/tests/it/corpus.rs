@@ -57,7 +57,7 @@ pub(crate) fn path(info: &KindInfo) -> String {
 }
 
 #[tokio::test]
-async fn whatever_is_mistyped_is_refused_for_every_kind() {
+async fn mistyped_fields_are_rejected_for_every_kind() {
     let (_world, mut client) = Client::with_world().await;
     let schemas = quorate_kinds::schemas();
     let (mut count, mut accepted) = (0, Vec::new());

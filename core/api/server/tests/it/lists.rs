@@ -11,7 +11,7 @@ use std::io::Read;
 const MANY: usize = 1201;
 
 #[tokio::test]
-async fn a_long_list_is_whole_in_pieces_selected_and_packed() {
+async fn a_long_list_is_complete_when_paged_selected_or_compressed() {
     let world = World::start().await;
     for number in 0..MANY {
         let mut object = map(&format!("m{number:04}"));
@@ -42,7 +42,7 @@ async fn a_long_list_is_whole_in_pieces_selected_and_packed() {
 }
 
 #[tokio::test]
-async fn who_asks_for_one_name_hears_of_that_object_alone() {
+async fn a_name_selector_returns_only_that_object() {
     let (world, mut client) = Client::with_world().await;
     for name in ["a", "ab", "b"] {
         assert_eq!(client.json("POST", MAPS, map(name)).await.0, 201);

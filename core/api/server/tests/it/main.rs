@@ -2,14 +2,15 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
 
+mod aborted_responses;
 mod access;
 mod approval;
-mod broken;
-mod brought;
+mod captured_logs;
 mod client;
+mod compatibility;
 mod corpus;
 mod definitions;
-mod heard;
+mod flow_control;
 mod kubectl;
 mod leader;
 mod lists;
@@ -22,7 +23,6 @@ mod stop;
 mod streams;
 mod surface;
 mod tls;
-mod unread;
 mod watches;
 mod webhooks;
 mod world;

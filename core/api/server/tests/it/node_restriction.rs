@@ -33,7 +33,7 @@ fn told((code, answer): (u16, Value)) -> (u16, String) {
 }
 
 #[tokio::test]
-async fn a_node_changes_itself_but_not_what_keeps_pods_away() {
+async fn a_node_may_update_itself_but_not_its_taints_or_restricted_labels() {
     const OWN: &str = "/api/v1/nodes/a";
     let api = node().await;
     let change = async |patch: Value| {

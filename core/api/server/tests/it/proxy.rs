@@ -64,7 +64,7 @@ async fn mirror(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Inf
 }
 
 #[tokio::test]
-async fn requests_are_passed_on_without_what_is_the_servers_own() {
+async fn proxied_requests_lose_the_headers_meant_for_the_server() {
     let world = World::start().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let nodes = Nodes(listener.local_addr().unwrap());

@@ -100,7 +100,7 @@ async fn large_requests_wait_while_another_user_is_active_and_no_others_do() {
 }
 
 #[tokio::test]
-async fn a_user_who_has_the_server_to_itself_never_waits() {
+async fn a_sole_user_is_never_throttled() {
     let server = serve(&ManualClock::new(), BYTES_PER_SECOND).await;
     for request in large_requests() {
         complete(&server, request).await;

@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Which kubectl.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -159,7 +159,7 @@ async fn attempt(
     case: &Case,
 ) -> Result<String, String> {
     let clock = world.objects.seams().clock.clone();
-    let end = clock.now() + PATIENCE;
+    let end = clock.now() + TIMEOUT;
     loop {
         let result = once(world, kubectl, home, case).await;
         if result.is_ok() || !case.repeat || clock.now() > end {
@@ -197,7 +197,7 @@ async fn once(world: &World, kubectl: &Path, home: &Path, case: &Case) -> Result
     // A command that does not read its input is not an error.
     let _ = child.stdin.take().expect("piped").write_all(&input).await;
     let clock = &world.objects.seams().clock;
-    let output = quorate_seams::timeout(&**clock, PATIENCE, child.wait_with_output()).await;
+    let output = quorate_seams::timeout(&**clock, TIMEOUT, child.wait_with_output()).await;
     let output = output.ok_or("does not end")?.map_err(|error| error.to_string())?;
     let printed = format!(
         "{}{}",

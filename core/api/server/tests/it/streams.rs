@@ -344,7 +344,7 @@ async fn channels(socket: &mut WebSocketStream<TcpStream>) -> Vec<(u8, Vec<u8>)>
 }
 
 #[tokio::test]
-async fn libraries_speak_in_channels() {
+async fn websocket_channel_protocols_work() {
     let fixture = Fixture::start(Access::open()).await;
     let path = "exec?command=sh&command=-c&command=read+x;+echo+got+$x&stdin=1&stdout=1&stderr=1";
     for (protocol, line) in [
@@ -382,7 +382,7 @@ async fn libraries_speak_in_channels() {
 }
 
 #[tokio::test]
-async fn who_may_not_or_asks_for_nonsense_gets_a_status() {
+async fn forbidden_and_invalid_stream_requests_get_a_status() {
     let code = async |access: Access, path: &str| {
         let fixture = Fixture::start(access).await;
         match fixture.websocket(path, "v4.channel.k8s.io").await {

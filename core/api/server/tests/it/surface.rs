@@ -98,7 +98,7 @@ async fn older_versions_are_other_views_of_the_same_objects() {
 }
 
 #[tokio::test]
-async fn watches_of_older_versions_tell_them() {
+async fn watches_convert_to_older_versions() {
     let (world, mut client) = Client::with_world().await;
     let event = json!({
         "apiVersion": "v1", "kind": "Event", "metadata": { "name": "e", "namespace": "default" },
@@ -118,7 +118,7 @@ async fn watches_of_older_versions_tell_them() {
 }
 
 #[tokio::test]
-async fn a_node_tells_what_programs_ask_its_kubelet() {
+async fn the_node_proxy_serves_kubelet_endpoints() {
     let (_world, mut client) = Client::with_world().await;
     let pod = json!({ "metadata": { "name": "a" }, "spec": { "containers": [{ "name": "main", "image": "a:1" }] } });
     assert_eq!(client.json("POST", "/api/v1/namespaces/default/pods", pod).await.0, 201);
@@ -148,7 +148,7 @@ async fn a_node_tells_what_programs_ask_its_kubelet() {
 }
 
 #[tokio::test]
-async fn the_parts_of_the_control_plane_are_well() {
+async fn component_statuses_are_healthy() {
     let (_world, mut client) = Client::with_world().await;
     let path = "/api/v1/componentstatuses";
     let (code, list) = client.get(path).await;
@@ -162,7 +162,7 @@ async fn the_parts_of_the_control_plane_are_well() {
 }
 
 #[tokio::test]
-async fn the_older_document_has_every_kind_and_leads_nowhere_else() {
+async fn openapi_v2_has_every_kind_and_no_dangling_references() {
     let (_world, mut client) = Client::with_world().await;
     let (code, document) = client.get("/openapi/v2").await;
     assert_eq!((code, &document["swagger"]), (200, &json!("2.0")));
@@ -186,7 +186,7 @@ async fn the_older_document_has_every_kind_and_leads_nowhere_else() {
 }
 
 #[tokio::test]
-async fn large_answers_are_packed_for_those_who_take_it() {
+async fn large_responses_are_compressed_if_accepted() {
     let (_world, mut client) = Client::with_world().await;
     let path = "/openapi/v3/api/v1";
     let plain = client.send("GET", path, &[], "").await;

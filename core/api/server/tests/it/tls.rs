@@ -89,7 +89,7 @@ async fn who(
 }
 
 #[tokio::test]
-async fn certificates_and_tokens_say_who_calls_over_both_versions_of_http() {
+async fn certificates_and_tokens_authenticate_over_http1_and_http2() {
     let home = tempfile::tempdir().unwrap();
     let world = World::secured(home.path()).await;
     for two in [true, false] {
@@ -119,7 +119,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn many_requests_given_up_in_one_moment_do_not_end_the_connection() {
+async fn a_burst_of_stream_resets_keeps_the_connection() {
     const HEADERS: u8 = 1;
     const RESET: u8 = 3;
     const SETTINGS: u8 = 4;

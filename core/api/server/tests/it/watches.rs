@@ -9,7 +9,7 @@ use quorate_server::Api;
 use serde_json::{Value, json};
 
 #[tokio::test]
-async fn a_watch_of_one_object_tells_of_no_other() {
+async fn a_watch_of_one_object_reports_no_other() {
     let (world, mut client) = Client::with_world().await;
     for name in ["a", "c"] {
         assert_eq!(client.json("POST", MAPS, map(name)).await.0, 201);
@@ -20,7 +20,7 @@ async fn a_watch_of_one_object_tells_of_no_other() {
 }
 
 #[tokio::test]
-async fn what_exists_is_told_as_it_was_when_the_watch_began() {
+async fn initial_events_are_from_the_start_revision() {
     let (world, mut client) = Client::with_world().await;
     assert_eq!(client.json("POST", MAPS, map("a")).await.0, 201);
     let request = Request::get(format!("{MAPS}?watch=true&labelSelector=n%3Da"));

@@ -99,7 +99,7 @@ fn patched(path: &str, value: Value) -> Value {
 }
 
 #[tokio::test]
-async fn a_webhook_changes_what_clients_and_controllers_write() {
+async fn a_mutating_webhook_applies_to_clients_and_controllers() {
     let world = World::start().await;
     let hook = Hook::start(|_| patched("/metadata/annotations", json!({ "seen": "yes" }))).await;
     create(&world.objects, configuration("MutatingWebhookConfiguration", &hook.client, &json!({})))
@@ -136,7 +136,7 @@ async fn a_webhook_changes_what_clients_and_controllers_write() {
 }
 
 #[tokio::test]
-async fn a_webhook_refuses_with_words_of_its_own_and_sees_only_what_it_wants() {
+async fn a_validating_webhook_denies_with_its_message_and_gets_only_matching_requests() {
     let world = World::start().await;
     let hook = Hook::start(|request| {
         let object =
@@ -173,7 +173,7 @@ async fn a_webhook_refuses_with_words_of_its_own_and_sees_only_what_it_wants() {
 }
 
 #[tokio::test]
-async fn a_webhook_that_gives_no_answer_holds_up_what_it_must() {
+async fn an_unreachable_webhook_follows_its_failure_policy() {
     let world = World::start().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     // A listener that accepts connections but never responds.
@@ -239,7 +239,7 @@ async fn a_policy_judges_by_its_expressions_and_parameters() {
 }
 
 #[tokio::test]
-async fn a_policy_judges_who_connects_to_a_pod_and_who_evicts_it() {
+async fn a_policy_applies_to_pod_connections_and_evictions() {
     let world = World::start().await;
     let group = "admissionregistration.k8s.io/v1";
     for (name, operation, resource, expression) in [

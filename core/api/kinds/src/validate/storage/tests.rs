@@ -40,7 +40,7 @@ fn a_local_volume_requires_node_affinity() {
 }
 
 #[test]
-fn the_path_of_a_volume_leads_down() {
+fn volume_paths_must_not_have_backsteps() {
     let path = "spec.local.path".to_owned();
     assert_eq!(found(&local("/disks/../etc", &on("n1")), None), [(path.clone(), Invalid)]);
     assert_eq!(found(&local("", &on("n1")), None), [(path, Required)]);

@@ -54,7 +54,7 @@ mod tests {
     use std::sync::Arc;
 
     #[tokio::test]
-    async fn a_namespace_that_says_nothing_enforces_what_the_cluster_does() {
+    async fn an_unlabelled_namespace_enforces_the_cluster_default() {
         let mut registry = Registry::new();
         let [version, kind, plural] = ["v1", "Namespace", "namespaces"].map(str::to_owned);
         registry.register(KindInfo { version, kind, plural, ..KindInfo::plain() }).unwrap();

@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_namespace_says_what_is_refused_noted_and_warned_about() {
+    fn namespace_labels_set_enforce_audit_and_warn() {
         let open = "privileged:latest";
         assert_eq!(read(&[]), [open; 3]);
         let enforced = read(&[("enforce", "baseline"), ("enforce-version", "v1.30")]);
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn labels_that_mean_nothing_are_named() {
+    fn invalid_labels_are_reported() {
         let valid = labels(&[("enforce", "baseline"), ("warn-version", "v1.9")]);
         assert!(invalid_labels(&valid).is_empty());
         let mut invalid = labels(&[("audit", "tight"), ("enforce-version", "1.30")]);

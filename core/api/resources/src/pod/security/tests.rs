@@ -160,7 +160,7 @@ fn every_rule_is_broken_by_one_change_and_says_so_as_kubernetes_does() {
 
 /// If the restricted level has a stricter form of a rule, only that one is reported there.
 #[test]
-fn what_both_levels_forbid_is_said_once() {
+fn violations_of_both_levels_are_reported_once() {
     let cases = [
         (
             "/spec/containers/0/securityContext/capabilities",

@@ -32,14 +32,14 @@ fn read(value: &Value) -> serde_json::Result<Object> {
 }
 
 #[test]
-fn one_pass_reads_what_the_decoder_of_objects_reads() {
+fn the_one_pass_decoder_matches_the_general_one() {
     for value in [pod(), json!({ "apiVersion": "v1", "kind": "Node", "metadata": {} })] {
         assert_eq!(read(&value).unwrap(), Object::from_value(value).unwrap());
     }
 }
 
 #[test]
-fn what_is_odd_is_read_alike_or_left_to_the_decoder_of_objects() {
+fn unusual_input_decodes_alike_or_falls_back() {
     let mut accepted = 0;
     let mut check = |value: Value| {
         if let Ok(object) = read(&value) {
@@ -65,7 +65,7 @@ fn what_is_odd_is_read_alike_or_left_to_the_decoder_of_objects() {
 }
 
 #[test]
-fn an_excerpt_has_what_is_wanted_and_is_no_less_strict() {
+fn an_excerpt_has_the_requested_fields_and_is_as_strict() {
     const WANTED: Excerpt = Excerpt::Fields(&[(
         "spec",
         Excerpt::Fields(&[

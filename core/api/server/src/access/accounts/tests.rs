@@ -60,7 +60,7 @@ fn bound(kind: &str, name: &str) -> BoundObject {
 }
 
 #[tokio::test]
-async fn a_token_is_its_account_until_it_ends_or_the_account_is_another() {
+async fn a_token_is_valid_until_expiry_or_account_recreation() {
     let world = World::new().await;
     let token = world.token(&[], None).await;
     let known = world.known(&token).await.unwrap().unwrap();
@@ -137,7 +137,7 @@ async fn a_token_is_for_its_audiences_and_its_issuer_only() {
 }
 
 #[tokio::test]
-async fn a_bound_token_ends_with_what_it_is_bound_to() {
+async fn a_bound_token_expires_with_its_object() {
     let world = World::new().await;
     for (kind, name) in [("Secret", "s"), ("Pod", "own")] {
         let token = world.token(&[], Some(bound(kind, name))).await;
@@ -150,7 +150,7 @@ async fn a_bound_token_ends_with_what_it_is_bound_to() {
 }
 
 #[tokio::test]
-async fn what_a_token_cannot_be_bound_to_or_live_for_is_refused() {
+async fn invalid_bindings_and_lifetimes_are_rejected() {
     let world = World::new().await;
     let issue = async |seconds: Option<i64>, bound: Option<BoundObject>| {
         world.tokens.issue(&robot(), &[], seconds, bound.as_ref()).await.map(drop).unwrap_err()

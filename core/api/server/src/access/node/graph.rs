@@ -21,9 +21,9 @@ use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 
 /// How long the graph may take to catch up with the store. After that, the known state decides.
-const PATIENCE: Duration = Duration::from_secs(2);
+const SYNC_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait before asking a member of the store that was behind for its progress again.
-const PAUSE: Duration = Duration::from_millis(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The name of an object in the graph. All objects are of the core group.
 pub(super) fn place(kind: &str, namespace: &str, name: &str) -> String {
@@ -214,7 +214,7 @@ impl NodeGraph {
     }
 
     async fn in_time<T>(&self, work: impl Future<Output = T>) -> Option<T> {
-        timeout(&*self.objects.seams().clock, PATIENCE, work).await
+        timeout(&*self.objects.seams().clock, SYNC_TIMEOUT, work).await
     }
 
     /// Processes all received events, unless another request is doing so.
@@ -270,7 +270,7 @@ impl NodeGraph {
                 Ok(true) => {}
                 // The watch may come from another member than the status, and lag behind it.
                 Ok(false) if *self.seen.borrow() < wanted => {
-                    self.objects.seams().clock.sleep(PAUSE).await;
+                    self.objects.seams().clock.sleep(PROGRESS_INTERVAL).await;
                 }
                 Ok(false) => {}
                 Err(error) => {
@@ -335,7 +335,7 @@ mod tests {
     use serde_json::json;
 
     #[tokio::test]
-    async fn a_node_needs_what_its_pods_name_for_as_long_as_they_do() {
+    async fn edges_follow_the_references_of_pods() {
         let (_, objects) = objects();
         let space =
             json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } });
@@ -385,7 +385,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nobody_waits_for_somebody_elses_news() {
+    async fn a_lookup_does_not_wait_for_unrelated_changes() {
         let (_, objects) = objects();
         let space =
             json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } });

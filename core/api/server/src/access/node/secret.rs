@@ -13,7 +13,7 @@ const TYPE: &str = "bootstrap.kubernetes.io/token";
 /// The prefix of the names of their Secrets, before the id.
 const PREFIX: &str = "bootstrap-token-";
 /// The default lifetime of a token.
-const LIFE: Duration = Duration::from_secs(86_400);
+const DEFAULT_TTL: Duration = Duration::from_secs(86_400);
 pub(super) const ID_LENGTH: usize = 6;
 const SECRET_LENGTH: usize = 16;
 /// The field with the name of the node for which a token is valid.
@@ -39,7 +39,7 @@ pub struct NewJoinToken {
 
 impl Default for NewJoinToken {
     fn default() -> Self {
-        Self { life: LIFE, description: String::new(), node: None }
+        Self { life: DEFAULT_TTL, description: String::new(), node: None }
     }
 }
 
@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_for_a_day_and_says_what_it_is_for() {
+    fn a_join_token_has_a_default_ttl_and_usages() {
         let seams = Seams::system();
         let (secret, text) = NewJoinToken::new().description("edge").make(&seams);
         let info = JoinTokenInfo::of(&secret).unwrap();

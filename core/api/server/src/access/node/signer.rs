@@ -23,8 +23,8 @@ use std::time::Duration;
 const PATH: &str = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
 const SIGNER: &str = "kubernetes.io/kube-apiserver-client-kubelet";
 /// The longest lifetime of certificates, which is also the default; below, the shortest.
-const LIFE: Duration = Duration::from_secs(365 * 86_400);
-const MIN_LIFE: Duration = Duration::from_secs(600);
+const MAX_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
+const MIN_LIFETIME: Duration = Duration::from_secs(600);
 
 /// Signs the certificates of nodes.
 #[derive(Debug)]
@@ -130,8 +130,9 @@ pub(crate) async fn sign(call: &Call) -> Result<Reply, Failure> {
         let rule = "must be a certificate signing request in PEM format, signed by its own key on the curve P-256";
         return Err(invalid("spec.request", rule));
     };
-    let life = spec["expirationSeconds"].as_u64().map_or(LIFE, Duration::from_secs);
-    let certificate = signer.sign(&call.caller.user, &request, life.clamp(MIN_LIFE, LIFE)).await?;
+    let life = spec["expirationSeconds"].as_u64().map_or(MAX_LIFETIME, Duration::from_secs);
+    let certificate =
+        signer.sign(&call.caller.user, &request, life.clamp(MIN_LIFETIME, MAX_LIFETIME)).await?;
     let now = timestamp::format(signer.objects.seams().clock.wall());
     object["apiVersion"] = json!("certificates.k8s.io/v1");
     object["kind"] = json!("CertificateSigningRequest");

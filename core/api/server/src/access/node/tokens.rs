@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_token_holds_until_it_ends_and_is_for_the_first_node_that_uses_it() {
+    async fn a_join_token_expires_and_is_bound_to_its_first_node() {
         let (clock, objects) = objects();
         let tokens = JoinTokens::new(objects.clone());
         tokens.ensure_namespace().await.unwrap();

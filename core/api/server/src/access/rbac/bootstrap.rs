@@ -21,7 +21,7 @@ const MANAGE: &[&str] =
     &["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
 
 /// Workloads and related resources, which `edit` may write and `view` may read.
-const WORK: &[(&str, &[&str])] = &[
+const WORKLOADS: &[(&str, &[&str])] = &[
     (
         "",
         &[
@@ -54,7 +54,7 @@ const WORK: &[(&str, &[&str])] = &[
 ];
 
 /// Further resources that `view` may read.
-const SEEN: &[(&str, &[&str])] = &[
+const VIEW_ONLY: &[(&str, &[&str])] = &[
     (
         "",
         &[
@@ -95,7 +95,7 @@ fn rules(verbs: &[&str], table: &[(&str, &[&str])]) -> Vec<Rule> {
 }
 
 fn view() -> Vec<Rule> {
-    [rules(READ, WORK), rules(READ, SEEN)].concat()
+    [rules(READ, WORKLOADS), rules(READ, VIEW_ONLY)].concat()
 }
 
 fn edit() -> Vec<Rule> {
@@ -113,7 +113,7 @@ fn edit() -> Vec<Rule> {
             &["leases"],
         ),
     ];
-    [own, rules(WRITE, WORK)].concat()
+    [own, rules(WRITE, WORKLOADS)].concat()
 }
 
 fn admin() -> Vec<Rule> {
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn all_of_them_are_valid() {
+    fn default_roles_and_bindings_are_valid() {
         let registry = quorate_kinds::registry();
         for value in all() {
             let mut object = Object::from_value(value).unwrap();
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn who_edits_may_what_who_views_may_and_so_on() {
+    fn admin_includes_edit_and_edit_includes_view() {
         let bound = |role: &str| {
             json!({ "apiVersion": format!("{GROUP}/v1"), "kind": "RoleBinding",
                 "metadata": { "name": role, "namespace": "shop" },
@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_taken_away_comes_back_unless_it_is_to_stay_so() {
+    fn default_roles_are_restored_unless_autoupdate_is_off() {
         let wanted = Object::from_value(role("r", &basic_user(), &[])).unwrap();
         assert_eq!(extended(&wanted, &wanted), None);
         let mut less = wanted.clone();

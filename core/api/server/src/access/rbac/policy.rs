@@ -79,20 +79,20 @@ struct Subject {
 
 /// A subject of a binding. A service account is a user with the account's user name.
 #[derive(Debug)]
-enum Who {
+enum SubjectKind {
     User(String),
     Group(String),
 }
 
 impl Subject {
-    fn who(&self, namespace: &str) -> Option<Who> {
+    fn who(&self, namespace: &str) -> Option<SubjectKind> {
         match self.kind.as_str() {
-            "User" => Some(Who::User(self.name.clone())),
-            "Group" => Some(Who::Group(self.name.clone())),
+            "User" => Some(SubjectKind::User(self.name.clone())),
+            "Group" => Some(SubjectKind::Group(self.name.clone())),
             "ServiceAccount" => {
                 let own = if self.namespace.is_empty() { namespace } else { &self.namespace };
                 let user = User::service_account(own, &self.name).name;
-                (!own.is_empty()).then_some(Who::User(user))
+                (!own.is_empty()).then_some(SubjectKind::User(user))
             }
             _ => None,
         }
@@ -134,13 +134,13 @@ impl Policy {
     fn bind(&mut self, object: &Object, namespace: &str, name: &str) {
         let subjects: Vec<Value> = field(object, "subjects");
         let subjects = subjects.into_iter().filter_map(|it| serde_json::from_value(it).ok());
-        let whom: Vec<Who> =
+        let whom: Vec<SubjectKind> =
             subjects.filter_map(|subject: Subject| subject.who(namespace)).collect();
         let bound = self.index.entry(namespace.to_owned()).or_default();
         for who in whom {
             let found = match who {
-                Who::User(name) => bound.users.entry(name).or_default(),
-                Who::Group(name) => bound.groups.entry(name).or_default(),
+                SubjectKind::User(name) => bound.users.entry(name).or_default(),
+                SubjectKind::Group(name) => bound.groups.entry(name).or_default(),
             };
             if found.last() != Some(&self.bindings.len()) {
                 found.push(self.bindings.len());

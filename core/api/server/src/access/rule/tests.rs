@@ -9,7 +9,7 @@ fn action(text: &str) -> Action {
 }
 
 #[test]
-fn a_rule_allows_what_it_names_and_nothing_else() {
+fn a_rule_allows_only_matching_actions() {
     let rule = |verb: &str, group: &str, resource: &str, names: &[&str]| Rule {
         resource_names: names.iter().map(|name| (*name).to_owned()).collect(),
         ..Rule::new(&[verb], group, &[resource])
@@ -47,7 +47,7 @@ fn a_rule_allows_what_it_names_and_nothing_else() {
 }
 
 #[test]
-fn what_is_missing_is_told_as_kubernetes_tells_it() {
+fn missing_permissions_are_formatted_as_in_kubernetes() {
     let own = [Rule::new(&["get", "list"], "", &["pods", "services"])];
     let wanted = [Rule::new(&["get", "create", "delete"], "", &["pods"]), Rule::paths(&["/x"])];
     let listed: Vec<String> = missing(&own, &wanted).iter().map(ToString::to_string).collect();
@@ -111,7 +111,7 @@ proptest! {
 
     /// The basis of escalation prevention: if nothing is missing, the wanted rules allow nothing new.
     #[test]
-    fn who_misses_nothing_of_some_rules_may_all_that_they_allow(
+    fn covering_rules_allow_every_covered_action(
         own in prop::collection::vec(rule(), 0..5), wanted in prop::collection::vec(rule(), 1..3)
     ) {
         let allows = |rules: &[Rule], action: &Action| rules.iter().any(|rule| rule.allows(action));

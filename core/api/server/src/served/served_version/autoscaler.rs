@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_older_version_has_no_place_for_is_not_lost() {
+    fn v2_fields_round_trip_through_v1() {
         let memory = json!({ "type": "Resource", "resource": {
             "name": "memory", "target": { "type": "Utilization", "averageUtilization": 60 } } });
         let cpu = json!({ "type": "Resource", "resource": {

@@ -17,7 +17,7 @@ use tokio_tungstenite::tungstenite::Message;
 /// The most ports in one request: each takes two channels, whose numbers are single bytes.
 const MAX_PORTS: usize = 100;
 /// Size of the buffers in each direction.
-const AHEAD: usize = 8;
+const CHANNEL_CAPACITY: usize = 8;
 
 /// The ports in the parameters of a request.
 pub(in crate::streams) fn named(query: &Query) -> Result<Vec<u16>, Failure> {
@@ -42,9 +42,9 @@ pub(in crate::streams) async fn serve(
     clock: SharedClock,
 ) {
     let (outbox, messages) = socket.split();
-    let (sender, outgoing) = mpsc::channel(AHEAD);
+    let (sender, outgoing) = mpsc::channel(CHANNEL_CAPACITY);
     let (inputs, receivers): (Vec<_>, Vec<_>) =
-        numbers.iter().map(|_| mpsc::channel(AHEAD)).unzip();
+        numbers.iter().map(|_| mpsc::channel(CHANNEL_CAPACITY)).unzip();
     let connections = numbers.into_iter().zip(receivers).enumerate();
     let connections: Vec<_> = connections
         .map(|(at, (port, input))| connection(&ports, at, port, input, sender.clone()))

@@ -26,7 +26,7 @@ use tokio::sync::mpsc;
 const MAX_STREAMS: usize = 1000;
 
 /// Size of the buffers of a stream and of a connection.
-const AHEAD: usize = 16;
+const CHANNEL_CAPACITY: usize = 16;
 
 /// The status code of rejected streams.
 const REFUSED: u32 = 3;
@@ -103,8 +103,8 @@ pub(super) fn connect(
     link: Link,
     clock: SharedClock,
 ) -> (Connection, (impl Future<Output = ()> + Send, impl Future<Output = ()> + Send)) {
-    let (frames, sending) = mpsc::channel(AHEAD);
-    let (opening, opened) = mpsc::channel(AHEAD);
+    let (frames, sending) = mpsc::channel(CHANNEL_CAPACITY);
+    let (opening, opened) = mpsc::channel(CHANNEL_CAPACITY);
     let Link { incoming, outgoing } = link;
     let reader = Reader { frames: frames.clone(), opening, inputs: BTreeMap::new() };
     let reading = async move {
@@ -162,7 +162,7 @@ impl Reader {
         }
         // Clients ignore data before this reply.
         self.answer(Frame::Reply { stream }).await;
-        let (sender, input) = mpsc::channel(AHEAD);
+        let (sender, input) = mpsc::channel(CHANNEL_CAPACITY);
         if !fin {
             self.inputs.insert(stream, sender);
         }

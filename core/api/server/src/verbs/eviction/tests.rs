@@ -53,7 +53,7 @@ fn target(pod: &Object) -> Option<&str> {
 }
 
 #[tokio::test]
-async fn an_evicted_pod_says_why_it_goes() {
+async fn an_evicted_pod_gets_a_disruption_condition() {
     let objects = world().await;
     let api = Some("EvictionByEvictionAPI");
     for (phase, reason) in [("Running", api), ("Pending", api), ("Failed", None)] {
@@ -67,7 +67,7 @@ async fn an_evicted_pod_says_why_it_goes() {
 }
 
 #[tokio::test]
-async fn what_is_refused_is_not_marked() {
+async fn a_refused_eviction_sets_no_condition() {
     let objects = world().await;
     let key = pod(&objects, "web", "Running").await;
     let metadata = json!({ "name": "web", "namespace": "shop" });

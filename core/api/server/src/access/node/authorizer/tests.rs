@@ -74,7 +74,7 @@ async fn may(nodes: &NodeAuthorizer, user: &str, request: &str) -> bool {
 }
 
 #[tokio::test]
-async fn a_node_reaches_its_own_objects_its_pods_and_what_they_name() {
+async fn a_node_may_read_itself_its_pods_and_their_references() {
     let (nodes, _) = cluster().await;
     for request in [
         "get nodes a",
@@ -160,7 +160,7 @@ async fn a_mirror_pod_gives_its_node_nothing() {
 }
 
 #[tokio::test]
-async fn what_pods_name_is_found_without_waiting_once_the_graph_is_there() {
+async fn a_synced_graph_authorizes_without_waiting() {
     let (nodes, _) = cluster().await;
     let node = User::new("system:node:a").with_group("system:nodes");
     let get = Action::resource("get", "", "secrets").in_namespace("shop").on("keys");
@@ -171,7 +171,7 @@ async fn what_pods_name_is_found_without_waiting_once_the_graph_is_there() {
 }
 
 #[tokio::test]
-async fn what_a_pod_no_longer_names_is_out_of_reach() {
+async fn access_ends_with_the_last_reference() {
     let (nodes, objects) = cluster().await;
     assert!(may(&nodes, "system:node:a", "get secrets keys").await);
     let (kind, key) = (GroupKind::new("", "Pod"), ObjectKey::namespaced("shop", "web"));

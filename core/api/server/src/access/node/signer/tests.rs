@@ -12,13 +12,13 @@ fn node_kind() -> GroupKind {
     GroupKind::new("", "Node")
 }
 
-struct Desk {
+struct Fixture {
     clock: Arc<ManualClock>,
     objects: Objects,
     signer: NodeSigner,
 }
 
-impl Desk {
+impl Fixture {
     async fn open() -> Self {
         let (clock, objects) = objects();
         let space = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "kube-system" } });
@@ -44,7 +44,7 @@ impl Desk {
         params.distinguished_name.push(DnType::CommonName, name);
         let request = params.serialize_request(key).unwrap();
         let request = SigningRequest::read(request.der()).unwrap();
-        let signed = self.signer.sign(user, &request, LIFE).await;
+        let signed = self.signer.sign(user, &request, MAX_LIFETIME).await;
         let signed = signed.map_err(|failure| failure.to_string())?;
         let certificate = CertificateDer::from_pem_slice(signed.as_bytes()).unwrap();
         let subject = subject(&certificate).unwrap();
@@ -53,8 +53,8 @@ impl Desk {
 }
 
 #[tokio::test]
-async fn a_join_token_buys_the_certificate_of_one_node() {
-    let desk = Desk::open().await;
+async fn a_join_token_gets_a_certificate_for_one_node() {
+    let desk = Fixture::open().await;
     let (token, key, other) = (
         desk.token(NewJoinToken::new()).await,
         KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
@@ -76,7 +76,7 @@ async fn a_join_token_buys_the_certificate_of_one_node() {
 
 #[tokio::test]
 async fn a_name_that_a_node_has_is_given_to_no_other() {
-    let desk = Desk::open().await;
+    let desk = Fixture::open().await;
     let (key, other) = (
         KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
         KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
@@ -123,7 +123,7 @@ async fn a_name_that_a_node_has_is_given_to_no_other() {
 
 #[tokio::test]
 async fn a_node_that_was_off_for_longer_than_a_year_gets_in_with_a_new_token() {
-    let desk = Desk::open().await;
+    let desk = Fixture::open().await;
     let [key, other] =
         [(); 2].map(|()| KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
     let first = desk.token(NewJoinToken::new()).await;
@@ -133,7 +133,7 @@ async fn a_node_that_was_off_for_longer_than_a_year_gets_in_with_a_new_token() {
         .await;
     let second = desk.token(NewJoinToken::new()).await;
     assert!(desk.ask(&second, "system:node:a", &other).await.is_err(), "the certificate holds");
-    desk.clock.advance(LIFE + Duration::from_secs(1));
+    desk.clock.advance(MAX_LIFETIME + Duration::from_secs(1));
     let late = desk.token(NewJoinToken::new()).await;
     desk.ask(&late, "system:node:a", &other).await.unwrap();
 }

@@ -31,7 +31,7 @@ fn allowed(policy: &Policy, user: &User, action: &Action) -> bool {
 }
 
 #[test]
-fn a_binding_holds_where_it_is() {
+fn a_binding_applies_in_its_scope() {
     let pods = json!([{ "verbs": ["get"], "apiGroups": [""], "resources": ["pods"] }]);
     let alice = json!([{ "kind": "User", "name": "alice" }]);
     let robot = json!([{ "kind": "ServiceAccount", "name": "robot" }]);
@@ -61,7 +61,7 @@ fn a_binding_holds_where_it_is() {
 }
 
 #[test]
-fn roles_gather_through_steps_and_circles() {
+fn aggregation_is_transitive_and_survives_cycles() {
     let gathering = |name: &str, wanted: &str, label: &str| {
         let mut role = role(
             None,
@@ -98,7 +98,7 @@ fn roles_gather_through_steps_and_circles() {
 }
 
 #[test]
-fn what_cannot_be_read_allows_nothing() {
+fn malformed_roles_allow_nothing() {
     let policy = Policy::new(&[
         role(None, "odd", json!([{ "verbs": "get" }, 7])),
         bind(None, "a", ("ClusterRole", "odd"), json!([{ "kind": "User", "name": "alice" }])),

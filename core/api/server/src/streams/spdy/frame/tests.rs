@@ -85,7 +85,7 @@ proptest! {
 }
 
 #[test]
-fn what_is_too_long_or_of_another_version_is_refused() {
+fn oversized_frames_and_other_versions_are_rejected() {
     let version = decode(&[&[0x80, 2, 0, 1, 0, 0, 0, 0]]).unwrap_err();
     assert!(matches!(version, SpdyError::Version(2)), "{version}");
     let long = decode(&[&[0x80, 3, 0, 1, 0, 0xff, 0xff, 0xff]]).unwrap_err();

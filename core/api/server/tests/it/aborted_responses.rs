@@ -23,10 +23,10 @@ use tokio::net::TcpStream;
 
 /// A log whose second line cannot be read.
 #[derive(Debug)]
-struct Torn;
+struct Truncated;
 
 #[async_trait]
-impl PodLogs for Torn {
+impl PodLogs for Truncated {
     async fn read(&self, _: &ObjectKey, _: &str, _: &LogQuery) -> Result<String, String> {
         Err("it cannot be read".to_owned())
     }
@@ -44,7 +44,7 @@ impl PodLogs for Torn {
 }
 
 #[async_trait]
-impl Paths for Torn {
+impl Paths for Truncated {
     fn contains(&self, path: &str) -> bool {
         path == "/torn"
     }
@@ -57,7 +57,7 @@ impl Paths for Torn {
 
 /// A pod that sends less than it announces.
 #[async_trait]
-impl PodStreams for Torn {
+impl PodStreams for Truncated {
     async fn exec(
         &self,
         _: &ObjectKey,
@@ -150,11 +150,11 @@ async fn a_watch_that_cannot_send_an_event_is_aborted() {
 }
 
 #[tokio::test]
-async fn what_is_relayed_and_breaks_off_is_aborted() {
+async fn a_truncated_proxied_response_is_aborted() {
     let world = World::start().await;
     create_pod(&world).await;
     let api = Api::new(world.objects.clone()).with_logs(Arc::new(Once::default()));
-    let api = api.with_streams(Arc::new(Torn)).with_paths(Arc::new(Torn));
+    let api = api.with_streams(Arc::new(Truncated)).with_paths(Arc::new(Truncated));
     let server = Server::start(api, "127.0.0.1:0").await.unwrap();
     let pod = "/api/v1/namespaces/default/pods/web";
     for path in [format!("{pod}/log?follow=true"), format!("{pod}/proxy/"), "/torn".to_owned()] {
@@ -168,7 +168,7 @@ async fn what_is_relayed_and_breaks_off_is_aborted() {
 async fn a_log_that_breaks_off_has_no_end() {
     let world = World::start().await;
     create_pod(&world).await;
-    let api = Api::new(world.objects.clone()).with_logs(Arc::new(Torn));
+    let api = Api::new(world.objects.clone()).with_logs(Arc::new(Truncated));
     let server = Server::start(api, "127.0.0.1:0").await.unwrap();
     for query in ["", "?follow=true"] {
         let mut stream = TcpStream::connect(server.address()).await.unwrap();

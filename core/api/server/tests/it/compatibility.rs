@@ -91,7 +91,7 @@ fn definition() -> Value {
 }
 
 #[tokio::test]
-async fn what_the_server_writes_is_good_for_a_new_object_of_every_kind() {
+async fn server_output_can_be_created_again_for_every_kind() {
     let (_world, mut client) = Client::with_world().await;
     for info in quorate_kinds::registry().kinds() {
         let path = path(info);
@@ -126,7 +126,7 @@ async fn warned(client: &mut Client, path: &str, object: &Value) -> (u16, Vec<St
 }
 
 #[tokio::test]
-async fn what_kubernetes_only_warns_of_is_accepted() {
+async fn objects_with_warnings_are_accepted() {
     let (_world, mut client) = Client::with_world().await;
     let mut pod = body("Pod");
     pod["metadata"] = json!({ "name": "a" });
@@ -242,7 +242,7 @@ async fn pages_are_of_the_version_that_was_asked_for() {
 }
 
 #[tokio::test]
-async fn containers_are_added_to_a_running_pod_by_a_door_of_their_own() {
+async fn ephemeral_containers_are_added_through_their_subresource() {
     let (_world, mut client) = Client::with_world().await;
     let with = |container: Value| json!({ "spec": { "ephemeralContainers": [container] } });
     let container = json!({ "name": "look", "image": "a:1", "targetContainerName": "web" });

@@ -33,7 +33,7 @@ const LIMIT: usize = 8 << 20;
 const MARGIN: usize = 2 << 20;
 const SILENT: usize = 40;
 /// The most bytes of a body.
-const LONGEST: usize = 3 << 20;
+const MAX_BODY_BYTES: usize = 3 << 20;
 const TABLE: &str = "application/json;as=Table;v=v1;g=meta.k8s.io";
 
 async fn serve() -> Server {
@@ -90,7 +90,7 @@ async fn metric(client: &mut Client, name: &str) -> usize {
 }
 
 #[tokio::test]
-async fn who_does_not_read_takes_no_more_than_the_limit_and_delays_nobody() {
+async fn stalled_readers_stay_within_the_memory_limit_and_delay_nobody() {
     let server = serve().await;
     let address = server.address();
     let streams = join_all((0..SILENT).map(|number| silent(address, number))).await;
@@ -143,7 +143,7 @@ async fn pages_end_where_they_become_large() {
 }
 
 #[tokio::test]
-async fn what_exists_comes_to_a_watch_whole_and_before_what_changes() {
+async fn a_watch_sends_all_initial_events_before_changes() {
     let server = serve().await;
     let mut alice = Client::to(server.address()).await;
     let path = format!(
@@ -212,9 +212,9 @@ async fn post_map(address: SocketAddr, token: &'static str, map: Value) -> u16 {
 }
 
 #[tokio::test]
-async fn whose_requests_hang_leaves_places_for_others() {
-    const MOST: usize = 256;
-    const SENT: usize = MOST + 40;
+async fn hanging_requests_of_one_user_leave_permits_for_others() {
+    const MAX_CONCURRENT: usize = 256;
+    const SENT: usize = MAX_CONCURRENT + 40;
     let gate = Arc::new(Gate { waiting: AtomicUsize::new(0), open: Semaphore::new(0) });
     let server = start(world::objects(Seams::system()).await.with_admission(gate.clone())).await;
     let address = server.address();
@@ -222,24 +222,28 @@ async fn whose_requests_hang_leaves_places_for_others() {
         spawn(post(address, "Bearer mallory-token", format!("slow-{number}"))).join()
     });
     let slow = spawn(join_all(slow.collect::<Vec<_>>()));
-    while gate.waiting.load(Ordering::Relaxed) < MOST {
+    while gate.waiting.load(Ordering::Relaxed) < MAX_CONCURRENT {
         tokio::task::yield_now().await;
     }
     for number in 0..20 {
         assert_eq!(post(address, "Bearer alice-token", format!("quick-{number}")).await, 201);
     }
-    assert_eq!(gate.waiting.load(Ordering::Relaxed), MOST, "further ones wait for their turn");
+    assert_eq!(
+        gate.waiting.load(Ordering::Relaxed),
+        MAX_CONCURRENT,
+        "further ones wait for their turn"
+    );
     gate.open.add_permits(SENT);
     let codes = slow.join().await.unwrap();
     assert!(codes.iter().all(|code| *code == Some(201)), "{codes:?}");
 }
 
 #[tokio::test]
-async fn long_bodies_stay_with_their_clients_until_it_is_their_turn() {
+async fn large_bodies_are_not_read_without_a_permit() {
     const LENGTH: usize = 512 * 1024;
     /// The server keeps as many permits free for other users.
-    const MOST: usize = 4;
-    const SENT: usize = 3 * MOST;
+    const MAX_CONCURRENT: usize = 4;
+    const SENT: usize = 3 * MAX_CONCURRENT;
     const WAITING: &str = r#"apiserver_flowcontrol_current_inqueue_requests{flow_schema="users",priority_level="long-writes"}"#;
     let long = |name: &str| {
         let mut long = map(name);
@@ -254,11 +258,11 @@ async fn long_bodies_stay_with_their_clients_until_it_is_their_turn() {
     });
     let slow = spawn(join_all(slow.collect::<Vec<_>>()));
     let mut alice = Client::to(address).await;
-    while metric(&mut alice, WAITING).await < SENT - MOST
-        || gate.waiting.load(Ordering::Relaxed) < MOST
+    while metric(&mut alice, WAITING).await < SENT - MAX_CONCURRENT
+        || gate.waiting.load(Ordering::Relaxed) < MAX_CONCURRENT
     {}
     let held = metric(&mut alice, "apiserver_client_backlog_bytes").await;
-    let room = (SENT - MOST + 1) * LENGTH;
+    let room = (SENT - MAX_CONCURRENT + 1) * LENGTH;
     assert!(
         held < room,
         "{held} bytes: there is room for those that wait, and what was decoded is gone"
@@ -293,13 +297,13 @@ async fn a_watch_ends_within_the_hour_whatever_its_client_wants() {
 /// Announces a body of the maximum size, but never sends its last byte.
 async fn unfinished(address: SocketAddr) {
     let head = format!(
-        "POST /api/v1/namespaces/default/configmaps HTTP/1.1\r\nhost: test\r\ncontent-length: {LONGEST}\r\n\
+        "POST /api/v1/namespaces/default/configmaps HTTP/1.1\r\nhost: test\r\ncontent-length: {MAX_BODY_BYTES}\r\n\
          authorization: Bearer mallory-token\r\ncontent-type: application/json\r\n\r\n"
     );
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(head.as_bytes()).await.unwrap();
     // This fails when the server closes the connection.
-    let _ = stream.write_all(&vec![b' '; LONGEST - 1]).await;
+    let _ = stream.write_all(&vec![b' '; MAX_BODY_BYTES - 1]).await;
     std::future::pending::<()>().await;
 }
 
@@ -309,7 +313,7 @@ async fn bodies_that_do_not_end_take_no_more_than_the_limit() {
     let address = server.address();
     let bodies: Vec<_> = (0..SILENT).map(|_| spawn(unfinished(address))).collect();
     let mut alice = Client::to(address).await;
-    while metric(&mut alice, "apiserver_client_backlog_bytes").await < LONGEST {}
+    while metric(&mut alice, "apiserver_client_backlog_bytes").await < MAX_BODY_BYTES {}
     assert_eq!(post(address, "Bearer alice-token", "quick".to_owned()).await, 201);
     let (mut most, mut cut_off) = (0, 0);
     // Each disconnection makes room for the next client.
@@ -323,16 +327,16 @@ async fn bodies_that_do_not_end_take_no_more_than_the_limit() {
 }
 
 #[tokio::test]
-async fn who_has_very_many_connections_keeps_nobody_out() {
-    const MOST: usize = 20;
+async fn one_user_cannot_exhaust_the_connections() {
+    const MAX_CONCURRENT: usize = 20;
     let server = start_with(
         world::objects(Seams::system()).await,
-        ServerOptions::new().max_connections(MOST),
+        ServerOptions::new().max_connections(MAX_CONCURRENT),
     )
     .await;
     let token = [("authorization", "Bearer mallory-token")];
     let mut watches = Vec::new();
-    for _ in 0..MOST {
+    for _ in 0..MAX_CONCURRENT {
         let mut mallory = Client::to(server.address()).await;
         let watch = mallory.send("GET", &format!("{MAPS}?watch=true"), &token, "").await;
         assert_eq!(watch.status(), 200);

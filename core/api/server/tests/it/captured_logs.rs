@@ -9,9 +9,9 @@ use tracing::{Event, Metadata, Subscriber};
 
 /// The log messages of this thread, until the guard is dropped.
 #[derive(Clone, Default)]
-pub(crate) struct Heard(Arc<Mutex<String>>);
+pub(crate) struct CapturedLogs(Arc<Mutex<String>>);
 
-impl Heard {
+impl CapturedLogs {
     pub(crate) fn begin() -> (Self, DefaultGuard) {
         let heard = Self::default();
         let guard = tracing::subscriber::set_default(heard.clone());
@@ -23,13 +23,13 @@ impl Heard {
     }
 }
 
-impl Visit for Heard {
+impl Visit for CapturedLogs {
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
         write!(self.0.lock().unwrap(), "{field}={value:?} ").unwrap();
     }
 }
 
-impl Subscriber for Heard {
+impl Subscriber for CapturedLogs {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         metadata.target().starts_with("quorate")
     }
