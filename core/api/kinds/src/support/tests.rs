@@ -66,7 +66,7 @@ fn told(kind: &str, version: &str, spec: Value) -> Vec<String> {
 }
 
 #[test]
-fn a_field_without_effect_is_told_wherever_it_is() {
+fn unsupported_fields_cause_warnings_at_any_depth() {
     let pod = json!({ "containers": [{ "name": "a", "resizePolicy": [{ "resourceName": "cpu" }] }],
         "volumes": [{ "name": "v", "nfs": { "server": "s" } }] });
     let deployment = json!({ "template": { "spec": pod } });
@@ -81,7 +81,7 @@ fn a_field_without_effect_is_told_wherever_it_is() {
 }
 
 #[test]
-fn values_that_change_nothing_are_not_told() {
+fn supported_values_cause_no_warning() {
     let service = |kind: &str, families: &str| {
         told("Service", "v1", json!({ "type": kind, "ipFamilyPolicy": families })).len()
     };
@@ -90,4 +90,10 @@ fn values_that_change_nothing_are_not_told() {
     let pod = json!({ "containers": [{ "name": "a", "image": "a:1" }], "dnsPolicy": "ClusterFirst",
         "readinessGates": [], "hostUsers": true });
     assert_eq!(told("Pod", "v1", pod), [""; 0]);
+}
+
+#[test]
+fn a_host_port_causes_no_warning() {
+    let ports = json!([{ "containerPort": 80, "hostPort": 8080, "hostIP": "127.0.0.1" }]);
+    assert_eq!(told("Pod", "v1", json!({ "containers": [{ "ports": ports }] })), [""; 0]);
 }

@@ -27,9 +27,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::{OwnedMutexGuard, mpsc};
+use tracing::Instrument;
 
 /// From this number of failures in a row on, a conflict is logged as a warning.
-const STALE_IS_NORMAL: u32 = 5;
+const CONFLICT_WARNING_THRESHOLD: u32 = 5;
 
 pub(super) struct Driver {
     pub(super) reconciler: Arc<dyn Reconciler>,
@@ -117,6 +118,7 @@ impl Driver {
         let (reconciler, cache) = (Arc::clone(&self.reconciler), Arc::clone(&self.cache));
         let (objects, writes) = (self.objects.clone(), Arc::clone(&self.writes));
         let (counters, clock) = (Arc::clone(&self.counters), self.objects.seams().clock.clone());
+        let span = tracing::debug_span!("reconcile", reconciler = reconciler.name(), %key);
         async move {
             let _working = counters.begin();
             let begun = clock.now();
@@ -147,6 +149,7 @@ impl Driver {
             counters.end(&result, clock.now() - begun);
             Finished { key, result, spent }
         }
+        .instrument(span)
         .boxed()
     }
 
@@ -186,7 +189,8 @@ impl Driver {
 
     fn report(&self, key: &ObjectKey, failures: u32, error: &Error) {
         let reconciler = self.reconciler.name();
-        let expected = error.is_unavailable() || (error.is_stale() && failures < STALE_IS_NORMAL);
+        let expected =
+            error.is_unavailable() || (error.is_stale() && failures < CONFLICT_WARNING_THRESHOLD);
         if expected {
             tracing::debug!(reconciler, %key, failures, %error, "reconciling failed, trying again");
         } else {

@@ -5,10 +5,8 @@
 
 use super::service;
 use crate::PodConnection;
-use crate::body_error::BodyError;
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::reply::Reply;
+use crate::request::Call;
+use crate::response::{BodyError, Failure, Reply};
 use crate::served::Served;
 use bytes::Bytes;
 use futures::stream::{StreamExt, unfold};

@@ -30,11 +30,9 @@ pub use source::{
     PodStreams, TerminalSize,
 };
 
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::logs::container;
-use crate::reply::Reply;
-use crate::route::Target;
+use crate::endpoints::logs::container;
+use crate::request::{Call, Target};
+use crate::response::{Failure, Reply};
 use crate::served::Served;
 use command::{Command, CommandOptions};
 use futures::FutureExt;

@@ -4,10 +4,9 @@
 //! approves the request. All other signers run elsewhere, and write the certificate into the status.
 
 use crate::access::{Action, User};
-use crate::call::Call;
-use crate::failure::Failure;
 use crate::pki::CertificateRequest;
-use crate::route::Target;
+use crate::request::{Call, Target};
+use crate::response::Failure;
 use crate::served::Served;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -25,7 +24,7 @@ const CLIENT: &str = "kubernetes.io/kube-apiserver-client";
 /// The group with all permissions, for which no certificate is issued.
 const MASTERS: &str = "system:masters";
 /// The longest lifetime of a certificate, which is also the default.
-const LIFE: Duration = Duration::from_secs(365 * 86_400);
+const MAX_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 
 pub(super) fn is_request(info: &KindInfo) -> bool {
     info.group == GROUP && info.kind == "CertificateSigningRequest"
@@ -37,7 +36,7 @@ fn text<'o>(object: &'o Object, pointer: &str) -> &'o str {
 
 fn parsed(object: &Object) -> Result<CertificateRequest, String> {
     let pem = STANDARD.decode(text(object, "/spec/request")).map_err(|error| error.to_string())?;
-    CertificateRequest::read(&pem)
+    CertificateRequest::read(&pem).map_err(|error| error.to_string())
 }
 
 /// Records the user in a new request, and rejects invalid ones.
@@ -124,7 +123,7 @@ fn issue(call: &Call, object: &mut Object, now: WallTime) {
         return;
     };
     let seconds = object.pointer("/spec/expirationSeconds").and_then(Value::as_u64);
-    let life = seconds.map_or(LIFE, Duration::from_secs).min(LIFE);
+    let life = seconds.map_or(MAX_LIFETIME, Duration::from_secs).min(MAX_LIFETIME);
     let usages = object.pointer("/spec/usages").and_then(Value::as_array).into_iter().flatten();
     let usages: Vec<&str> = usages.filter_map(Value::as_str).collect();
     let known = ["client auth", "digital signature", "key encipherment"];

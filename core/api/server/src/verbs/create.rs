@@ -3,12 +3,9 @@
 use super::change::{manager, owned, told};
 use super::{approval, incoming, render};
 use crate::access::may_write;
-use crate::call::Call;
-use crate::conversion;
-use crate::failure::Failure;
-use crate::reply::{self, Reply};
-use crate::route::Target;
-use crate::served::Served;
+use crate::request::{Call, Target};
+use crate::response::{Failure, Reply, reply};
+use crate::served::{Served, conversion};
 use serde_json::Value;
 
 pub(super) async fn create(

@@ -6,10 +6,8 @@
 //! controllers remove the condition.
 
 use super::delete;
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::reply::{self, Reply};
-use crate::route::Target;
+use crate::request::{Call, Target};
+use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use quorate_kinds::{LabelSelector, PodDisruptionBudget, label_selector};
 use quorate_resources::{

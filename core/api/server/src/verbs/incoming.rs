@@ -1,8 +1,7 @@
 //! Reads objects from clients.
 
-use crate::call::{Call, Validation};
-use crate::failure::Failure;
-use crate::route::Target;
+use crate::request::{Call, Target, Validation};
+use crate::response::Failure;
 use crate::served::Served;
 use quorate_resources::schema::{fill_texts, prune};
 use quorate_resources::{Error, KindInfo, Object, confusable};
@@ -138,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_value_takes_is_never_overrated() {
+    fn the_size_estimate_is_a_lower_bound() {
         for value in [
             json!({}),
             json!([]),
@@ -150,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn what_could_not_be_stored_is_refused_for_what_is_wrong_with_it() {
+    fn oversized_objects_are_rejected_with_their_own_error() {
         let registry = quorate_kinds::registry();
         let refused = |kind: &str, fields: Value| {
             let info = registry.kinds().find(|info| info.kind == kind).unwrap();

@@ -23,10 +23,8 @@ mod watch;
 
 pub(crate) use review::{REVIEWS, Review, review};
 
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::reply::{self, Reply};
-use crate::route::Target;
+use crate::request::{Call, Target};
+use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use hyper::Method;
 use quorate_resources::ObjectKey;

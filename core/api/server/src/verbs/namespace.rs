@@ -3,7 +3,7 @@
 //! Invariant: `spec.finalizers` changes only through the subresource. If a replaced manifest could remove them, a
 //! deleted namespace would disappear at once and leave its objects behind.
 
-use crate::failure::Failure;
+use crate::response::Failure;
 use quorate_resources::{Error, KindInfo, Object, ObjectKey};
 use serde_json::{Value, json};
 
@@ -12,7 +12,7 @@ pub(super) const PART: &str = "finalize";
 
 const FIELD: &str = "finalizers";
 /// Namespaces that cannot be deleted, because the control plane needs them.
-const KEPT: [&str; 3] = ["default", "kube-public", "kube-system"];
+const IMMORTAL_NAMESPACES: [&str; 3] = ["default", "kube-public", "kube-system"];
 
 pub(super) fn is_one(info: &KindInfo) -> bool {
     info.group.is_empty() && info.kind == "Namespace"
@@ -33,7 +33,7 @@ pub(super) fn confine(info: &KindInfo, part: &str, object: &mut Object, live: &O
 
 /// Refuses to delete the namespaces of the control plane.
 pub(super) fn may_go(info: &KindInfo, key: &ObjectKey) -> Result<(), Failure> {
-    if !is_one(info) || !KEPT.contains(&key.name.as_str()) {
+    if !is_one(info) || !IMMORTAL_NAMESPACES.contains(&key.name.as_str()) {
         return Ok(());
     }
     let reason = "this namespace may not be deleted".to_owned();

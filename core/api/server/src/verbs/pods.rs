@@ -1,10 +1,8 @@
 //! Binds pods to nodes.
 
 use super::change;
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::reply::{self, Reply};
-use crate::route::Target;
+use crate::request::{Call, Target};
+use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use quorate_resources::ObjectKey;
 use serde_json::{Value, json};

@@ -1,13 +1,9 @@
 //! Presents objects as the client has requested.
 
 use super::list::position;
-use crate::call::Call;
-use crate::conversion;
-use crate::failure::Failure;
-use crate::media::Form;
-use crate::reply::{self, Reply};
-use crate::served::Served;
-use crate::table::{self, Include, Style};
+use crate::request::{Call, Form};
+use crate::response::{Failure, Include, Reply, Style, reply, table};
+use crate::served::{Served, conversion};
 use quorate_resources::{KindInfo, Object, Revision};
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -2,10 +2,8 @@
 
 use super::change;
 use super::patch::Patch;
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::reply::{self, Reply};
-use crate::route::Target;
+use crate::request::{Call, Target};
+use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use hyper::Method;
 use quorate_resources::{Object, ObjectKey, ScalePaths};

@@ -8,16 +8,12 @@
 
 use super::chunks::{CHUNK_BYTES, ChunkReader, length, selected};
 use super::{list, render};
-use crate::call::Call;
-use crate::conversion;
-use crate::failure::Failure;
-use crate::leader::RequiresLeader;
-use crate::media::Form;
-use crate::reply::{self, Reply};
-use crate::route::Target;
-use crate::select::Selection;
-use crate::served::Served;
-use crate::watch_cache::{EventType, write_line};
+use crate::request::{Call, Form, Selection, Target};
+use crate::response::{Failure, Reply, reply};
+use crate::served::{Served, conversion};
+use crate::server::leader::RequiresLeader;
+use crate::storage::EventType;
+use crate::storage::watch_cache::write_line;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
@@ -38,7 +34,7 @@ const BOOKMARK_INTERVAL: Duration = Duration::from_secs(60);
 /// The longest duration of a watch: after that, the client has to be authorized again. Without a timeout from the
 /// client, the duration is random and shorter, as in Kubernetes, so that clients which started together do not all
 /// reconnect together.
-const LONGEST: Duration = Duration::from_secs(3600);
+const MAX_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Lines from this length on are shared by all watches instead of copied.
 const LONG_LINE: usize = 8 * 1024;
 const MEDIA_TYPE: &str = "application/json";
@@ -167,9 +163,9 @@ impl Lines {
             render::style(api, call, version)?;
         }
         // Thousands of watches may last for hours, so they drop data that only writes need.
-        let (path, request) = (String::new(), Request::default());
+        let head = call.head.without_path();
         let as_stored = call.wants_renewed(info);
-        let call = Call { body: Bytes::new(), path, request, ..call.clone() };
+        let call = Call { body: Bytes::new(), head, request: Request::default(), ..call.clone() };
         Ok(Self {
             api: Served::clone(api),
             call,
@@ -205,8 +201,8 @@ impl Lines {
 
     /// Adds the next piece of the existing objects.
     async fn tell_existing(&mut self, mut existing: ChunkReader) -> Result<(), Failure> {
-        let (permit, _room) = self.call.reserve_with_permit(existing.expected()).await;
-        let cpu_pool = self.call.cpu_pool.with_permit();
+        let (permit, _room) = self.call.flow.reserve_with_permit(existing.expected()).await;
+        let cpu_pool = self.call.flow.cpu_pool.with_permit();
         let stored = existing.next(usize::MAX, &cpu_pool).await?;
         if self.copies() {
             let (added, info, pending) = (EventType::Added.text(), &self.info, &mut self.pending);
@@ -227,7 +223,7 @@ impl Lines {
         }
         let bytes = length(&stored);
         drop(stored);
-        self.call.throttle(bytes).await;
+        self.call.flow.throttle(bytes).await;
         if !existing.is_over() {
             self.existing = Some(Box::new(existing));
         } else if self.marked {
@@ -403,11 +399,11 @@ impl Lines {
     ) -> impl futures::Stream<Item = io::Result<Bytes>> + Send + 'static {
         let clock = self.api.objects(false).seams().clock.clone();
         let by_chance = || {
-            let half = LONGEST / 2;
+            let half = MAX_TIMEOUT / 2;
             let seconds = self.api.objects(false).seams().random.below(half.as_secs());
             half + Duration::from_secs(seconds)
         };
-        let end = clock.sleep(options.limit.unwrap_or_else(by_chance).min(LONGEST));
+        let end = clock.sleep(options.limit.unwrap_or_else(by_chance).min(MAX_TIMEOUT));
         let next_bell = self.bookmarks.then(|| clock.sleep(BOOKMARK_INTERVAL));
         let state = Running { lines: self, changes, bell, end, next_bell };
         stream::unfold(state, |mut state| async move {
@@ -476,7 +472,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_watch_that_waits_takes_little() {
+    fn the_state_of_an_idle_watch_is_small() {
         let bytes = size_of::<Running>();
         assert!(bytes <= 1024, "thousands wait, and each takes {bytes} bytes");
     }

@@ -2,7 +2,7 @@
 //! test advances it.
 
 use crate::client::{Client, read};
-use crate::world::create;
+use crate::world::{self, create};
 use http_body_util::BodyExt;
 use quorate_resources::Objects;
 use quorate_seams::{ManualClock, Seams};
@@ -30,12 +30,7 @@ fn config_map(name: &str, kib: usize) -> Value {
 
 /// Serves 1 MiB of objects. The name of the last one begins with `the-last`.
 async fn serve(clock: &Arc<ManualClock>, bytes_per_second: u64) -> Server {
-    let seams = Seams { clock: clock.clone(), ..Seams::system() };
-    let store = MemoryStore::new(seams.clock.clone());
-    let objects = Objects::new(store, quorate_kinds::registry().into(), seams);
-    let namespace =
-        json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "default" } });
-    create(&objects, namespace).await;
+    let objects = world::objects(Seams { clock: clock.clone(), ..Seams::system() }).await;
     for name in ["a", "b", "c", "d", "e", "f", "g", "the-last"] {
         create(&objects, config_map(name, 128)).await;
     }
@@ -105,7 +100,7 @@ async fn large_requests_wait_while_another_user_is_active_and_no_others_do() {
 }
 
 #[tokio::test]
-async fn a_user_who_has_the_server_to_itself_never_waits() {
+async fn a_sole_user_is_never_throttled() {
     let server = serve(&ManualClock::new(), BYTES_PER_SECOND).await;
     for request in large_requests() {
         complete(&server, request).await;

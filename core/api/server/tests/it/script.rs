@@ -10,6 +10,7 @@
 //! old` mark cases that only one of them supports, or handles differently.
 
 use crate::world::World;
+use quorate_test_support::installed;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -17,7 +18,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Which kubectl.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,9 +34,7 @@ impl Kubectl {
 
     /// The program: `.ci/peers` fetches the old one.
     pub(crate) fn find(self) -> Option<PathBuf> {
-        let name = if self == Self::New { "kubectl" } else { "kubectl-1.20" };
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        std::env::split_paths(&path).map(|folder| folder.join(name)).find(|file| file.is_file())
+        installed(if self == Self::New { "kubectl" } else { "kubectl-1.20" })
     }
 }
 
@@ -116,10 +115,7 @@ pub(crate) fn counts() -> BTreeMap<String, usize> {
 
 /// Runs a script with a control plane of its own, with TLS and users or without authentication.
 pub(crate) async fn run(name: &str, secured: bool, kubectl: Kubectl) {
-    let Some(program) = kubectl.find() else {
-        println!("SKIP {name}: there is no {} kubectl on this machine", kubectl.name());
-        return;
-    };
+    let Some(program) = kubectl.find() else { return };
     let text = std::fs::read_to_string(folder().join(format!("scripts/{name}.txt"))).unwrap();
     let home = tempfile::tempdir().unwrap();
     let world = match secured {
@@ -163,7 +159,7 @@ async fn attempt(
     case: &Case,
 ) -> Result<String, String> {
     let clock = world.objects.seams().clock.clone();
-    let end = clock.now() + PATIENCE;
+    let end = clock.now() + TIMEOUT;
     loop {
         let result = once(world, kubectl, home, case).await;
         if result.is_ok() || !case.repeat || clock.now() > end {
@@ -201,7 +197,7 @@ async fn once(world: &World, kubectl: &Path, home: &Path, case: &Case) -> Result
     // A command that does not read its input is not an error.
     let _ = child.stdin.take().expect("piped").write_all(&input).await;
     let clock = &world.objects.seams().clock;
-    let output = quorate_seams::timeout(&**clock, PATIENCE, child.wait_with_output()).await;
+    let output = quorate_seams::timeout(&**clock, TIMEOUT, child.wait_with_output()).await;
     let output = output.ok_or("does not end")?.map_err(|error| error.to_string())?;
     let printed = format!(
         "{}{}",

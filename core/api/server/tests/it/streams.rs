@@ -210,10 +210,7 @@ fn noise(length: usize) -> Vec<u8> {
 }
 
 async fn commands(kubectl: Kubectl) {
-    let Some(program) = kubectl.find() else {
-        println!("SKIP: there is no such kubectl on this machine: {kubectl:?}");
-        return;
-    };
+    let Some(program) = kubectl.find() else { return };
     let fixture = Fixture::start(Access::open()).await;
     let script = "echo to be heard; echo a complaint >&2; exit 7";
     let output = fixture.run(&program, &["exec", "box", "--", "sh", "-c", script], b"").await;
@@ -245,10 +242,7 @@ async fn commands(kubectl: Kubectl) {
 }
 
 async fn files(kubectl: Kubectl) {
-    let Some(program) = kubectl.find() else {
-        println!("SKIP: there is no such kubectl on this machine: {kubectl:?}");
-        return;
-    };
+    let Some(program) = kubectl.find() else { return };
     let fixture = Fixture::start(Access::open()).await;
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();
@@ -281,10 +275,7 @@ async fn exchange(address: &str, data: &[u8]) -> Vec<u8> {
 }
 
 async fn ports(kubectl: Kubectl) {
-    let Some(program) = kubectl.find() else {
-        println!("SKIP: there is no such kubectl on this machine: {kubectl:?}");
-        return;
-    };
+    let Some(program) = kubectl.find() else { return };
     let fixture = Fixture::start(Access::open()).await;
     let arguments = ["port-forward", "--address", "127.0.0.1", "box", ":7", ":8"];
     let mut child = fixture.kubectl(&program, &arguments).spawn().unwrap();
@@ -353,7 +344,7 @@ async fn channels(socket: &mut WebSocketStream<TcpStream>) -> Vec<(u8, Vec<u8>)>
 }
 
 #[tokio::test]
-async fn libraries_speak_in_channels() {
+async fn websocket_channel_protocols_work() {
     let fixture = Fixture::start(Access::open()).await;
     let path = "exec?command=sh&command=-c&command=read+x;+echo+got+$x&stdin=1&stdout=1&stderr=1";
     for (protocol, line) in [
@@ -391,7 +382,7 @@ async fn libraries_speak_in_channels() {
 }
 
 #[tokio::test]
-async fn who_may_not_or_asks_for_nonsense_gets_a_status() {
+async fn forbidden_and_invalid_stream_requests_get_a_status() {
     let code = async |access: Access, path: &str| {
         let fixture = Fixture::start(access).await;
         match fixture.websocket(path, "v4.channel.k8s.io").await {

@@ -3,10 +3,8 @@
 mod access;
 mod identity;
 
-use crate::call::Call;
-use crate::failure::Failure;
-use crate::reply::{self, Reply};
-use crate::route::ReviewTarget;
+use crate::request::{Call, ReviewTarget};
+use crate::response::{Failure, Reply, reply};
 use hyper::Method;
 use quorate_resources::{Error, FieldError, GroupKind, ObjectKey};
 use serde_json::{Value, json};
