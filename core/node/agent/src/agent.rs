@@ -1,20 +1,29 @@
 //! The agent's handle: starts and stops an agent, and gives access to its pods.
 
 use crate::backend::NetworkBackend;
+use crate::context::NodeContext;
 use crate::csi::VolumeDriver;
+use crate::events::EventQueue;
+use crate::eviction::{EvictionManager, LocalStorageLimits, shutdown};
+use crate::images::ImageManager;
 use crate::journal::Journal;
-use crate::node::{EventRecorder, Heartbeat, Networks, Node, UsageReporter};
+use crate::network::{NetworkConfig, NetworkManager, NetworkMode, dns, dns_checkpoint};
+use crate::node_status::{Heartbeat, NodeStatusManager, Readiness};
+use crate::pod::Managers;
+use crate::pod_manager::PodManager;
 use crate::status::ContainerEvent;
 use crate::supervise::{Message, Supervisor};
+use crate::usage::UsageReporter;
+use crate::volumes::{Drivers, VolumeManager, renew_tokens};
 use crate::workloads::{self, StopTasks};
 use crate::{
     AgentOptions, AgentStatus, ControlPlane, Error, LogOptions, NodeResources, PodAddresses, logs,
-    streams, volumes,
+    streams,
 };
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use quorate_executor::{ExecSession, ExecSpec};
-use quorate_reconcile::{Cache, EventType, SyncingCache};
+use quorate_reconcile::{Cache, SyncingCache};
 use quorate_resources::Object;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Task, spawn, spawn_blocking, timeout};
@@ -150,63 +159,109 @@ impl AgentBuilder {
     /// # Errors
     /// [`Error::Option`] or [`Error::Io`]. Later failures are reported in the status of the pods concerned.
     pub async fn start(self) -> Result<Agent, Error> {
+        self.check()?;
+        let disk = self.objects.seams().disk.clone();
+        let journal = Journal::open(disk, self.options.dir.join("journal"))?;
+        let records = journal.load()?;
+        let (pod_addresses, mode) = self.open_network().await;
+        let options = AgentOptions { pod_addresses, ..self.options };
+        let (events, broadcaster) = EventQueue::new();
+        let node = NodeContext::new(options, &self.resources, self.objects, self.cache, events);
+
+        let pods = Arc::new(PodManager::new(node.clone()));
+        let policies = self.policies.or_else(|| self.nodes.is_none().then(|| node.cache.clone()));
+        let (own_networks, enforces) = (self.own_networks, self.own_networks && policies.is_some());
+        let connected = records.iter().map(|entry| entry.record.uid.clone()).collect();
+        let config =
+            NetworkConfig { mode, own_networks, backends: self.backends, policies, connected };
+        let network = Arc::new(NetworkManager::new(node.clone(), pods.clone(), config));
+        let drivers = Arc::new(Drivers::new(node.clone(), self.drivers));
+        drivers.await_node_info().await;
+        if let Err(reason) = network.open_backends().await {
+            if records.is_empty() {
+                network.close().await;
+            }
+            return Err(Error::Option { option: "network_backend", reason });
+        }
+        let images = Arc::new(ImageManager::new(node.clone()));
+        let status = Arc::new(NodeStatusManager::new(
+            node.clone(),
+            network.clone(),
+            drivers.clone(),
+            images.clone(),
+            self.assigned_addresses,
+        ));
+        let managers = Arc::new(Managers {
+            pods: pods.clone(),
+            network: network.clone(),
+            volumes: VolumeManager::new(node.clone(), drivers.clone()),
+            statuses: Arc::default(),
+            lease: Arc::default(),
+            journal,
+        });
+
+        let (supervisor, sender) = Supervisor::new(node.clone(), managers.clone(), records);
+        let supervisor = spawn(supervisor.run());
+        let (statuses, lease) = (managers.statuses.clone(), managers.lease.clone());
+        let status_manager = spawn(statuses.run(node.objects.clone(), node.cache.clone()));
+        let heartbeat =
+            spawn(Heartbeat::new(node.clone(), pods.clone(), status.clone(), lease).run());
+        let eviction =
+            EvictionManager { node: node.clone(), pods: pods.clone(), status: status.clone() };
+        let mut upkeep = vec![
+            spawn(UsageReporter::new(node.clone(), pods.clone()).run()),
+            spawn(eviction.run()),
+            spawn(LocalStorageLimits { node: node.clone(), pods: pods.clone() }.run()),
+            spawn(serve_pods(node.clone(), managers.clone(), self.starts_unsynced)),
+            spawn(drivers.clone().fetch_node_info()),
+            spawn(drivers.sync_csi_node()),
+            spawn(images.run()),
+        ];
+        let nodes = self.nodes.unwrap_or_else(|| node.cache.clone());
+        upkeep.extend(own_networks.then(|| spawn(network.clone().run(nodes))));
+        upkeep.extend(enforces.then(|| spawn(network.policies.clone().run(pods))));
+        upkeep.push(spawn(broadcaster.run(node.objects.clone(), node.options.node_name.clone())));
+        let running = Running { supervisor, status_manager, heartbeat, upkeep, sender };
+        Ok(Agent { node, managers, node_status: status, running: Mutex::new(Some(running)) })
+    }
+
+    fn check(&self) -> Result<(), Error> {
         self.options.check()?;
         let mut drivers = BTreeSet::new();
         if let Some(twice) = self.drivers.iter().find(|driver| !drivers.insert(driver.name())) {
             let reason = format!("{} is given twice, remove one", twice.name());
             return Err(Error::Option { option: "volume_driver", reason });
         }
-        let disk = self.objects.seams().disk.clone();
-        let journal = Journal::open(disk, self.options.dir.join("journal"))?;
-        let records = journal.load()?;
-        let (events, broadcaster) = EventRecorder::new();
-        let (own, range) = (self.own_networks, self.options.pod_addresses);
-        let (pod_addresses, networks) = match self.refused {
-            Some(reason) => (range, Networks::Refused(reason.into())),
-            None if own => spawn_blocking(move || Networks::open(range))
-                .await
-                .unwrap_or((range, Networks::Shared)),
-            None => (range, Networks::Shared),
-        };
-        let options = AgentOptions { pod_addresses, ..self.options };
-        let all = self.nodes.is_none().then(|| self.cache.clone());
-        let policies = self.policies.or(all);
-        let enforces = own && policies.is_some();
-        let nodes = self.nodes.unwrap_or_else(|| self.cache.clone());
-        let node = Node::new(options, self.objects, self.cache, journal, events);
-        let node = node.with_resources(&self.resources).with_networks(own, networks);
-        let former = records.iter().map(|entry| entry.record.uid.clone());
-        let node = node.with_policies(policies, former).with_backends(self.backends);
-        let node = node.with_assigned_addresses(self.assigned_addresses);
-        let node = node.with_drivers(self.drivers).await;
-        if let Err(reason) = node.open_backends().await {
-            if records.is_empty() {
-                node.close_networks().await;
-            }
-            return Err(Error::Option { option: "network_backend", reason });
-        }
-        let node = Arc::new(node);
-        let (supervisor, sender) = Supervisor::new(node.clone(), records);
-        let status_manager = node.status_manager.clone();
-        let supervisor = spawn(supervisor.run());
-        let status_manager = spawn(status_manager.run(node.objects.clone(), node.cache.clone()));
-        let heartbeat = spawn(Heartbeat::new(node.clone()).run());
-        let mut upkeep = vec![
-            spawn(UsageReporter::new(node.clone()).run()),
-            spawn(node.clone().watch_pressure()),
-            spawn(node.clone().watch_volumes()),
-            spawn(volumes::upkeep(node.clone(), self.starts_unsynced)),
-            spawn(node.clone().ask_drivers()),
-            spawn(node.clone().list_drivers()),
-            spawn(node.clone().watch_images()),
-        ];
-        upkeep.extend(own.then(|| spawn(node.clone().watch_networks(nodes))));
-        upkeep.extend(enforces.then(|| spawn(node.clone().watch_policies())));
-        let (objects, name) = (node.objects.clone(), node.options.node_name.clone());
-        upkeep.push(spawn(broadcaster.run(objects, name)));
-        let running = Running { supervisor, status_manager, heartbeat, upkeep, sender };
-        Ok(Agent { node, running: Mutex::new(Some(running)) })
+        Ok(())
     }
+
+    /// The addresses that pods get on this machine, and how they are connected.
+    async fn open_network(&self) -> (PodAddresses, NetworkMode) {
+        let range = self.options.pod_addresses;
+        let opened = match &self.refused {
+            Some(reason) => Some((range, NetworkMode::Refused(reason.as_str().into()))),
+            None if self.own_networks => spawn_blocking(move || NetworkMode::open(range)).await,
+            None => None,
+        };
+        opened.unwrap_or((range, NetworkMode::Shared))
+    }
+}
+
+/// Reclaims local volumes, renews tokens and serves DNS until the future is dropped. An agent that
+/// `starts_unsynced` keeps the DNS names on disk.
+async fn serve_pods(node: Arc<NodeContext>, managers: Arc<Managers>, starts_unsynced: bool) {
+    let checkpoint = async {
+        if starts_unsynced {
+            dns_checkpoint::keep(&node).await;
+        }
+    };
+    let Managers { pods, network, volumes, .. } = &*managers;
+    tokio::join!(
+        volumes.reclaim(),
+        renew_tokens(&node, pods),
+        dns::serve(&node, network),
+        checkpoint
+    );
 }
 
 #[derive(Debug)]
@@ -222,7 +277,9 @@ struct Running {
 /// A running node agent. Dropping it has the same effect as [`Agent::kill`].
 #[derive(Debug)]
 pub struct Agent {
-    node: Arc<Node>,
+    node: Arc<NodeContext>,
+    managers: Arc<Managers>,
+    node_status: Arc<NodeStatusManager>,
     running: Mutex<Option<Running>>,
 }
 
@@ -293,7 +350,7 @@ impl Agent {
     /// Changes the range of pod addresses. Pods with an address of the old range are restarted with
     /// a new one.
     pub fn set_pod_addresses(&self, range: PodAddresses) {
-        self.node.set_pod_addresses(range);
+        self.managers.network.set_pod_addresses(range);
     }
 
     /// Sets a condition of this type on the Node object, for a task of the node that the
@@ -305,8 +362,7 @@ impl Agent {
     /// Records a warning about an object as an event with this node as its source. The event is
     /// written in the background.
     pub fn warn(&self, regarding: &Object, reason: &'static str, message: String) {
-        let (container, kind) = (String::new(), EventType::Warning);
-        let event = ContainerEvent { container, kind, reason, message };
+        let event = ContainerEvent::warning("", reason, message);
         self.node.events.record_about(regarding.clone(), event);
     }
 
@@ -335,7 +391,7 @@ impl Agent {
         container: Option<&str>,
         options: LogOptions,
     ) -> Result<Bytes, Error> {
-        logs::read(&self.node, pod, container, options).await.map(Bytes::from)
+        logs::read(&self.node, &self.managers.pods, pod, container, options).await.map(Bytes::from)
     }
 
     /// Like [`Agent::log_bytes`], but in chunks, so that memory use does not depend on the length
@@ -349,7 +405,7 @@ impl Agent {
         container: &str,
         options: LogOptions,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, Error> {
-        logs::stream(&self.node, pod, container, options).await
+        logs::stream(&self.node, &self.managers.pods, pod, container, options).await
     }
 
     /// Streams the output of a container of a pod on this node, including new output until the pod
@@ -363,13 +419,13 @@ impl Agent {
         container: &str,
         options: LogOptions,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, Error> {
-        logs::follow(self.node.clone(), pod, container, options)
+        logs::follow(self.node.clone(), self.managers.pods.clone(), pod, container, options)
     }
 
     /// Whether the pod runs on this node.
     #[must_use]
     pub fn has_pod(&self, pod: &ObjectKey) -> bool {
-        self.node.runs(pod).is_some()
+        self.managers.pods.runs(pod).is_some()
     }
 
     /// Runs a command in a container of a pod on this node, as `kubectl exec` does.
@@ -383,7 +439,8 @@ impl Agent {
         container: &str,
         exec: &ExecSpec,
     ) -> Result<ExecSession, Error> {
-        streams::exec(&self.node, pod, container, exec).await
+        let (executor, task) = streams::find_task(&self.node, &self.managers.pods, pod, container)?;
+        Ok(executor.exec(&task, exec).await?)
     }
 
     /// Attaches to the main process of a container of a pod on this node: to its output and, with
@@ -397,7 +454,8 @@ impl Agent {
         container: &str,
         stdin: bool,
     ) -> Result<ExecSession, Error> {
-        streams::attach(&self.node, pod, container, stdin).await
+        let (executor, task) = streams::find_task(&self.node, &self.managers.pods, pod, container)?;
+        Ok(executor.attach(&task, stdin).await?)
     }
 
     /// Connects to a port of a pod on this node.
@@ -405,7 +463,7 @@ impl Agent {
     /// # Errors
     /// [`Error::NoPod`], or [`Error::Port`] if the port does not accept connections.
     pub async fn connect(&self, pod: &ObjectKey, port: u16) -> Result<TcpStream, Error> {
-        streams::connect(&self.node, pod, port).await
+        streams::connect(&self.node, &self.managers.pods, &self.managers.network, pod, port).await
     }
 
     /// Stops in order: waits for containers that are being created, then for the last statuses to
@@ -420,25 +478,28 @@ impl Agent {
         running.heartbeat.stop().await;
         let clock = self.node.seams.clock.clone();
         if mode != StopMode::LeaveTasks
-            && let Some(Err(error)) = timeout(&*clock, FLUSH, self.node.announce_stop()).await
+            && let Some(Err(error)) =
+                timeout(&*clock, FLUSH, self.node_status.register(Readiness::Stopping)).await
         {
             tracing::warn!(%error, "cannot mark the node as not ready");
         }
         if let StopMode::ShutDown { grace, critical_grace } = mode {
-            self.node.end_pods(grace, critical_grace).await;
+            shutdown::end_pods(&self.node, &self.managers.pods, grace, critical_grace).await;
         }
         // An error means that the supervisor has ended already.
         let _ = running.sender.send(Message::Detach).await;
         // The supervisor ends by itself after this message, or has ended because it panicked.
         let _ = running.supervisor.join().await;
-        if timeout(&*clock, FLUSH, self.node.status_manager.flushed()).await.is_none() {
+        if timeout(&*clock, FLUSH, self.managers.statuses.flushed()).await.is_none() {
             tracing::warn!("cannot write the last pod statuses");
         }
         running.status_manager.stop().await;
         let stopped = match mode {
             StopMode::LeaveTasks => Ok(()),
             StopMode::StopTasks { grace } | StopMode::ShutDown { critical_grace: grace, .. } => {
-                workloads::stop(&self.node, StopTasks::Within(grace)).await.map(drop)
+                workloads::stop(&self.node, &self.managers.journal, StopTasks::Within(grace))
+                    .await
+                    .map(drop)
             }
         };
         for task in running.upkeep {
@@ -447,14 +508,14 @@ impl Agent {
         for executor in &self.node.options.executors {
             executor.close().await;
         }
-        self.node.close_networks().await;
+        self.managers.network.close().await;
         stopped
     }
 
     /// Stops immediately and without notice, like a crash of the agent. Tasks keep running.
     pub fn kill(&self) {
         self.running.lock().take();
-        self.node.close_backends();
+        self.managers.network.backends.close();
     }
 
     /// Kills all tasks that the executors hold on this node and frees their resources. Returns the
@@ -470,6 +531,6 @@ impl Agent {
                 "the agent is running and would restart the pods, stop it first".to_owned();
             return Err(Error::Option { option: "kill_workloads", reason });
         }
-        workloads::stop(&self.node, StopTasks::Kill).await
+        workloads::stop(&self.node, &self.managers.journal, StopTasks::Kill).await
     }
 }

@@ -1,6 +1,7 @@
 //! The capacity of a node, and how much of it pods may request.
 
 use quorate_types::Quantity;
+use rustix::fs::statvfs;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -122,6 +123,19 @@ fn limit(root: &Path, groups: &str) -> Option<i64> {
         read.filter_map(|text| text.trim().parse::<i64>().ok()).collect::<Vec<_>>()
     });
     limits.min()
+}
+
+/// The size of a directory's disk, and how much of it can be used without causing pressure.
+pub(crate) fn disk_bytes(directory: &Path) -> (u64, u64) {
+    let Ok(disk) = statvfs(directory) else { return (0, 0) };
+    let all = disk.f_blocks.saturating_mul(disk.f_frsize);
+    (all, all - least_free(all))
+}
+
+/// The number of bytes that have to be free on a disk of this size: a tenth, as with a kubelet,
+/// but on a large disk 1 GiB is enough.
+pub(crate) fn least_free(all: u64) -> u64 {
+    (all / 100 * 10).min(1 << 30)
 }
 
 #[cfg(test)]

@@ -56,3 +56,18 @@ pub enum Error {
     #[error(transparent)]
     Objects(#[from] quorate_resources::Error),
 }
+
+/// A failure inside the agent. It ends as a message in a status, an event or the log.
+pub(crate) type BoxError = Box<dyn std::error::Error + Send + Sync>;
+
+#[derive(Debug, thiserror::Error)]
+#[error("{subject}: {source}")]
+struct WithSubject {
+    subject: String,
+    source: BoxError,
+}
+
+/// Prefixes an error with what it is about.
+pub(crate) fn about(subject: impl Into<String>, source: impl Into<BoxError>) -> BoxError {
+    Box::new(WithSubject { subject: subject.into(), source: source.into() })
+}

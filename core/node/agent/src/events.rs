@@ -1,7 +1,8 @@
 //! Records events about the pods of this node and other objects.
 //!
 //! Recording never blocks: events are written in the background. They are dropped if the queue is
-//! full or writing fails.
+//! full or writing fails. They are built and counted like those of controllers, but written through
+//! the [`ControlPlane`], because an agent may have no direct access to the store.
 
 use crate::ControlPlane;
 use crate::machine::PodRecord;
@@ -14,21 +15,21 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 /// Number of events that can wait to be written.
-const QUEUE: usize = 256;
+const CAPACITY: usize = 256;
 /// The source component of the events, the same as in Kubernetes.
 const COMPONENT: &str = "kubelet";
 
 /// Queues events for the [`EventBroadcaster`].
 #[derive(Clone, Debug)]
-pub(crate) struct EventRecorder(mpsc::Sender<(Object, ContainerEvent)>);
+pub(crate) struct EventQueue(mpsc::Sender<(Object, ContainerEvent)>);
 
 /// Writes queued events to the API.
 #[derive(Debug)]
 pub(crate) struct EventBroadcaster(mpsc::Receiver<(Object, ContainerEvent)>);
 
-impl EventRecorder {
+impl EventQueue {
     pub(crate) fn new() -> (Self, EventBroadcaster) {
-        let (sender, receiver) = mpsc::channel(QUEUE);
+        let (sender, receiver) = mpsc::channel(CAPACITY);
         (Self(sender), EventBroadcaster(receiver))
     }
 
@@ -38,12 +39,12 @@ impl EventRecorder {
         self.record_of(&key, &pod.uid, event);
     }
 
-    /// Like [`EventRecorder::record`], for a pod that may have no record.
+    /// Like [`EventQueue::record`], for a pod that may have no record.
     pub(crate) fn record_of(&self, pod: &ObjectKey, uid: &Uid, event: ContainerEvent) {
         self.record_about(reference(pod, uid), event);
     }
 
-    /// Like [`EventRecorder::record`], for any object.
+    /// Like [`EventQueue::record`], for any object.
     pub(crate) fn record_about(&self, regarding: Object, event: ContainerEvent) {
         if self.0.try_send((regarding, event)).is_err() {
             tracing::debug!("the event queue is full, dropping an event");

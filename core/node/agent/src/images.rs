@@ -1,9 +1,10 @@
 //! Lists the node's images in its Node object, so that the scheduler prefers the node for pods that
 //! need them.
 
-use super::Node;
+use crate::context::NodeContext;
 use quorate_kinds::k8s_openapi::api::core::v1::ContainerImage;
 use quorate_resources::Object;
+use quorate_seams::sync::Mutex;
 use serde_json::Value;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -15,14 +16,26 @@ const PERIOD: Duration = Duration::from_secs(60);
 /// Maximum number of listed images. The largest are listed, as by a kubelet.
 const MOST: usize = 50;
 
-impl Node {
+/// The images that the executors have.
+#[derive(Debug)]
+pub(crate) struct ImageManager {
+    node: Arc<NodeContext>,
+    /// `None` until they are known.
+    images: Mutex<Option<Vec<ContainerImage>>>,
+}
+
+impl ImageManager {
+    pub(crate) fn new(node: Arc<NodeContext>) -> Self {
+        Self { node, images: Mutex::default() }
+    }
+
     /// Asks the executors for their images until the future is dropped. The next heartbeat
     /// publishes changes.
-    pub(crate) async fn watch_images(self: Arc<Self>) {
+    pub(crate) async fn run(self: Arc<Self>) {
         let mut known = BTreeMap::new();
         let mut is_first = true;
         loop {
-            for executor in &self.options.executors {
+            for executor in &self.node.options.executors {
                 // An executor that does not respond keeps its last list.
                 if let Ok(images) = executor.images().await {
                     known.insert(executor.kind(), images);
@@ -30,17 +43,17 @@ impl Node {
             }
             // In the first round, an executor may not be ready yet. Until the next round, the
             // images in the Node object stay.
-            if !is_first || known.len() == self.options.executors.len() {
+            if !is_first || known.len() == self.node.options.executors.len() {
                 let all = known.values().flatten().map(|(name, bytes)| (name.clone(), *bytes));
                 *self.images.lock() = Some(largest(all.collect()));
             }
             is_first = false;
-            self.seams.clock.sleep(PERIOD).await;
+            self.node.seams.clock.sleep(PERIOD).await;
         }
     }
 
     /// The images for the Node object. As long as none are known, the previous ones stay.
-    pub(super) fn told_images(
+    pub(crate) fn for_status(
         &self,
         before: Option<&Vec<ContainerImage>>,
     ) -> Option<Vec<ContainerImage>> {
@@ -49,10 +62,10 @@ impl Node {
     }
 
     /// Whether the Node object lists the current images.
-    pub(super) fn shows_images(&self, object: &Object) -> bool {
+    pub(crate) fn are_shown(&self, object: &Object) -> bool {
         let shown = object.pointer("/status/images").cloned();
         let shown = shown.and_then(|shown: Value| serde_json::from_value(shown).ok());
-        self.told_images(shown.as_ref()) == shown
+        self.for_status(shown.as_ref()) == shown
     }
 }
 

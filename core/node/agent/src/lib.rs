@@ -12,6 +12,17 @@
 //! heartbeat ── Node object and lease
 //! ```
 //!
+//! Each part owns its state. A module uses only those that stand before it in this order:
+//!
+//! | layer | modules |
+//! |---|---|
+//! | values and traits | `error`, `time`, `state`, `address`, `capacity`, `pod_spec`, `control_plane`, `csi`, `backend`, `guard` |
+//! | one pod | `env`, `probe`, `hooks`, `machine`, `journal`, `status`, `status_manager` |
+//! | shared by all parts | `options`, `events`, `context`, `pod_manager` |
+//! | parts of the node | `logs`, `usage`, `images`, `volumes`, `network`, `node_status`, `eviction` |
+//! | running pods | `pod`, `supervise`, `streams`, `workloads` |
+//! | entry points | `stop_pods`, `agent` |
+//!
 //! Invariants:
 //! - The journal records a decision before its first action. After a crash, an action has either
 //!   not been done, or its result can be found by the task's identity.
@@ -35,20 +46,27 @@ mod address;
 mod agent;
 pub mod backend;
 mod capacity;
+mod context;
 mod control_plane;
 pub mod csi;
 pub mod env;
 mod error;
+mod events;
+mod eviction;
 #[cfg(test)]
 mod fuzz;
 mod guard;
 pub mod hooks;
+mod images;
 mod journal;
 mod logs;
 pub mod machine;
-mod node;
+mod network;
+mod node_status;
 mod options;
 mod pod;
+mod pod_manager;
+mod pod_spec;
 pub mod probe;
 mod state;
 pub mod status;
@@ -57,6 +75,7 @@ mod stop_pods;
 mod streams;
 mod supervise;
 mod time;
+mod usage;
 mod volumes;
 mod workloads;
 

@@ -1,6 +1,5 @@
 //! Settings of an agent.
 
-use crate::env::Facts;
 use crate::{Capacity, Error, PodAddresses, RestartBackOff};
 use quorate_executor::SharedExecutor;
 use quorate_types::name;
@@ -110,17 +109,6 @@ impl AgentOptions {
 
     pub(crate) fn host_ip(&self) -> IpAddr {
         self.host_ip.unwrap_or(IpAddr::V4(self.pod_addresses.host()))
-    }
-
-    /// The node's values for the downward API.
-    pub(crate) fn facts(&self, pod_ip: IpAddr) -> Facts {
-        Facts {
-            node: self.node_name.clone(),
-            host_ip: self.host_ip(),
-            pod_ip,
-            cpu: self.capacity.cpu,
-            memory: self.capacity.memory,
-        }
     }
 
     /// Rejects settings that cannot work.

@@ -2,7 +2,7 @@
 
 use crate::journal::{Entry, Journal};
 use crate::machine::ContainerRecord;
-use crate::supervise::adopt::raise_attempts;
+use crate::pod_spec::DEFAULT_GRACE_SECONDS;
 use crate::workloads::{StopTasks, stop_found};
 use crate::{AgentOptions, Error};
 use futures::future::join_all;
@@ -11,9 +11,6 @@ use quorate_seams::{Clock, Seams};
 use quorate_types::Uid;
 use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// The grace period of a pod without a record: the default of Kubernetes.
-const DEFAULT_GRACE_SECONDS: u64 = 30;
 
 /// Stops all pods in the directory of a node, and frees what their executors hold for them. Returns
 /// the number of pods that were running. No agent may be using the directory; no control plane is
@@ -89,7 +86,7 @@ impl Stopping<'_> {
         tasks: &[TaskId],
     ) -> std::io::Result<()> {
         let Some(mut entry) = self.journal.read(pod).await? else { return Ok(()) };
-        raise_attempts(&mut entry.record, tasks);
+        entry.record.raise_attempts(tasks);
         for task in tasks {
             if let Observed::Exited(exit) = executor.observe(task).await
                 && let Some(container) = entry.record.containers.get_mut(&task.name)

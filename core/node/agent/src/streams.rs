@@ -1,11 +1,10 @@
 //! `exec`, `attach` and `port-forward` for the pods of this node.
-//!
-//! Finds the task for the latest run of a container, and forwards the call to its executor, which
-//! fails if the task is not running.
 
 use crate::Error;
-use crate::node::Node;
-use quorate_executor::{ExecSession, ExecSpec, SharedExecutor, TaskId};
+use crate::context::NodeContext;
+use crate::network::NetworkManager;
+use crate::pod_manager::PodManager;
+use quorate_executor::{SharedExecutor, TaskId};
 use quorate_seams::timeout;
 use quorate_types::ObjectKey;
 use std::io;
@@ -16,40 +15,24 @@ use tokio::net::TcpStream;
 /// How long to wait for a port to accept a connection.
 const ACCEPT: Duration = Duration::from_secs(10);
 
-/// Runs a command in a container.
-pub(crate) async fn exec(
-    node: &Node,
-    pod: &ObjectKey,
-    container: &str,
-    exec: &ExecSpec,
-) -> Result<ExecSession, Error> {
-    let (executor, task) = find(node, pod, container)?;
-    Ok(executor.exec(&task, exec).await?)
-}
-
-/// Attaches to the main process of a container.
-pub(crate) async fn attach(
-    node: &Node,
-    pod: &ObjectKey,
-    container: &str,
-    stdin: bool,
-) -> Result<ExecSession, Error> {
-    let (executor, task) = find(node, pod, container)?;
-    Ok(executor.attach(&task, stdin).await?)
-}
-
 /// Connects to a port at the pod's address, which its probes use as well. As in Kubernetes, this
 /// also reaches a program that only listens at `127.0.0.1`, provided that the pod has its own
 /// network.
-pub(crate) async fn connect(node: &Node, pod: &ObjectKey, port: u16) -> Result<TcpStream, Error> {
-    let (uid, runs) = node.runs(pod).ok_or_else(|| Error::NoPod(pod.clone()))?;
+pub(crate) async fn connect(
+    node: &NodeContext,
+    pods: &PodManager,
+    network: &NetworkManager,
+    pod: &ObjectKey,
+    port: u16,
+) -> Result<TcpStream, Error> {
+    let (uid, runs) = pods.runs(pod).ok_or_else(|| Error::NoPod(pod.clone()))?;
     let address = runs.address.unwrap_or_else(|| node.options.host_ip());
     let connecting = async {
         let refused = match TcpStream::connect((address, port)).await {
             Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => error,
             connected => return connected,
         };
-        match node.socket_in(&uid, &runs).await {
+        match network.socket_in(&uid, &runs).await {
             Some(socket) => socket.connect((Ipv4Addr::LOCALHOST, port).into()).await,
             None => Err(refused),
         }
@@ -59,10 +42,16 @@ pub(crate) async fn connect(node: &Node, pod: &ObjectKey, port: u16) -> Result<T
     connected.map_err(|source| Error::Port { pod: pod.clone(), port, source })
 }
 
-fn find(node: &Node, pod: &ObjectKey, container: &str) -> Result<(SharedExecutor, TaskId), Error> {
+/// The task for the latest run of a container, and its executor.
+pub(crate) fn find_task(
+    node: &NodeContext,
+    pods: &PodManager,
+    pod: &ObjectKey,
+    container: &str,
+) -> Result<(SharedExecutor, TaskId), Error> {
     let no_run =
         |reason: String| Error::NoRun { pod: pod.clone(), container: container.to_owned(), reason };
-    let (uid, runs) = node.runs(pod).ok_or_else(|| Error::NoPod(pod.clone()))?;
+    let (uid, runs) = pods.runs(pod).ok_or_else(|| Error::NoPod(pod.clone()))?;
     let attempt = runs.attempts.get(container).copied();
     let attempt = attempt.ok_or_else(|| no_run("has not run".to_owned()))?;
     let executor = node.executor(&runs.executor);

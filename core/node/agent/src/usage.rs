@@ -4,13 +4,14 @@
 //! counts from zero; one that cannot be measured is left out. If an executor does not respond, an
 //! event on the pod says so, and the executor is asked less and less often.
 
-use super::Node;
+use crate::context::NodeContext;
+use crate::pod_manager::PodManager;
 use crate::status::ContainerEvent;
 use futures::StreamExt;
 use futures::stream::iter;
 use quorate_executor::{Error as ExecutorError, TaskId, Usage};
 use quorate_kinds::{ContainerUsage, NodeUsage, PodUsage};
-use quorate_reconcile::{Backoff, EventType};
+use quorate_reconcile::Backoff;
 use quorate_resources::{Error, Object};
 use quorate_seams::Monotonic;
 use quorate_types::ObjectKey;
@@ -30,7 +31,8 @@ const SILENCE: (u32, u32) = (2, 40);
 /// Measures the tasks of the node periodically.
 #[derive(Debug)]
 pub(crate) struct UsageReporter {
-    node: Arc<Node>,
+    node: Arc<NodeContext>,
+    pods: Arc<PodManager>,
     /// The time of the last measurement, and the CPU time of each task at that time.
     last: Option<(Monotonic, BTreeMap<TaskId, u64>)>,
     /// Tasks whose executor does not respond: the number of consecutive failures, and the time of
@@ -40,8 +42,8 @@ pub(crate) struct UsageReporter {
 }
 
 impl UsageReporter {
-    pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node, last: None, silent: BTreeMap::new(), reported: None }
+    pub(crate) fn new(node: Arc<NodeContext>, pods: Arc<PodManager>) -> Self {
+        Self { node, pods, last: None, silent: BTreeMap::new(), reported: None }
     }
 
     /// Measures until the future is dropped.
@@ -60,7 +62,7 @@ impl UsageReporter {
     /// The usage of pods since the last measurement; `None` for the first one.
     async fn measure(&mut self) -> Option<(Duration, Vec<PodUsage>)> {
         let now = self.node.seams.clock.now();
-        let mut tasks = self.node.tasks();
+        let mut tasks = self.pods.tasks();
         if !self.silent.is_empty() {
             let known: BTreeSet<&TaskId> = tasks.iter().map(|(_, _, task)| task).collect();
             self.silent.retain(|task, _| known.contains(task));
@@ -68,8 +70,11 @@ impl UsageReporter {
                 self.silent.get(task).is_none_or(|(_, until)| *until <= now)
             });
         }
-        let reads: Vec<_> =
-            tasks.into_iter().map(|(key, kind, task)| self.node.ask(key, kind, task)).collect();
+        let node = &*self.node;
+        let read = |(pod, kind, task): (ObjectKey, String, TaskId)| async move {
+            task_usage(node, &kind, &task).await.map(|usage| (pod, task, usage))
+        };
+        let reads: Vec<_> = tasks.into_iter().map(read).collect();
         let read: Vec<_> = iter(reads).buffered(AT_ONCE).collect().await;
         let (mut used, mut spent) = (Vec::new(), BTreeMap::new());
         for (pod, task, usage) in read.into_iter().flatten() {
@@ -100,12 +105,8 @@ impl UsageReporter {
         error: &ExecutorError,
         now: Monotonic,
     ) {
-        let event = ContainerEvent {
-            container: task.name.clone(),
-            kind: EventType::Warning,
-            reason: "FailedMeasurement",
-            message: format!("cannot measure container {}: {error}", task.name),
-        };
+        let message = format!("cannot measure container {}: {error}", task.name);
+        let event = ContainerEvent::warning(&task.name, "FailedMeasurement", message);
         self.node.events.record_of(pod, &task.pod, event);
         let failures = self.silent.get(&task).map_or(0, |(failures, _)| *failures) + 1;
         let pause = self.node.options.measure_every;
@@ -146,41 +147,13 @@ impl UsageReporter {
     }
 }
 
-impl Node {
-    /// The latest run of each container, with the name of its pod and the kind of its executor.
-    pub(super) fn tasks(&self) -> Vec<(ObjectKey, String, TaskId)> {
-        let runs = self.pods.runs.lock();
-        let tasks = runs.iter().flat_map(|(pod, runs)| {
-            runs.attempts.iter().map(|(name, attempt)| {
-                let task = TaskId { pod: pod.clone(), name: name.clone(), attempt: *attempt };
-                (runs.key.clone(), runs.executor.clone(), task)
-            })
-        });
-        tasks.collect()
-    }
-
-    /// The usage of a task, if known.
-    pub(super) async fn usage(
-        &self,
-        pod: ObjectKey,
-        executor: String,
-        task: TaskId,
-    ) -> Option<(ObjectKey, TaskId, Usage)> {
-        let (pod, task, usage) = self.ask(pod, executor, task).await?;
-        Some((pod, task, usage.ok()?))
-    }
-
-    /// The executor's response about a task's usage; `None` if it does not measure any.
-    async fn ask(
-        &self,
-        pod: ObjectKey,
-        executor: String,
-        task: TaskId,
-    ) -> Option<(ObjectKey, TaskId, Result<Usage, ExecutorError>)> {
-        let executor = self.executor(&executor).filter(|it| it.capabilities().usage)?;
-        let usage = executor.usage(&task).await;
-        Some((pod, task, usage))
-    }
+/// The executor's response about a task's usage; `None` if it does not measure any.
+pub(crate) async fn task_usage(
+    node: &NodeContext,
+    executor: &str,
+    task: &TaskId,
+) -> Option<Result<Usage, ExecutorError>> {
+    Some(node.executor(executor).filter(|it| it.capabilities().usage)?.usage(task).await)
 }
 
 /// The usage by pod, from the CPU time of each task now and at the last measurement.

@@ -1,8 +1,8 @@
 //! Stops all tasks on a node, including those of earlier agents.
 
 use crate::Error;
+use crate::context::NodeContext;
 use crate::journal::Journal;
-use crate::node::Node;
 use quorate_executor::{Found, Observed, SharedExecutor, Stop, TaskId};
 use quorate_seams::Clock;
 use quorate_types::Uid;
@@ -25,23 +25,28 @@ pub(crate) enum StopTasks {
 }
 
 /// Stops all tasks of all executors. Returns their number.
-pub(crate) async fn stop(node: &Node, how: StopTasks) -> Result<usize, Error> {
+pub(crate) async fn stop(
+    node: &NodeContext,
+    journal: &Journal,
+    how: StopTasks,
+) -> Result<usize, Error> {
     let mut stopped = 0;
     for executor in &node.options.executors {
-        stopped += stop_executor(node, executor, how).await?;
+        stopped += stop_executor(node, journal, executor, how).await?;
     }
     Ok(stopped)
 }
 
 async fn stop_executor(
-    node: &Node,
+    node: &NodeContext,
+    journal: &Journal,
     executor: &SharedExecutor,
     how: StopTasks,
 ) -> Result<usize, Error> {
     let mut stopped = 0;
     loop {
         let found = executor.adopt().await?;
-        stopped += stop_found(&node.journal, &*node.seams.clock, executor, how, &found).await?;
+        stopped += stop_found(journal, &*node.seams.clock, executor, how, &found).await?;
         // An aborted start may have created another task meanwhile. The next round finds it.
         if found.is_empty() || how != StopTasks::Kill {
             return Ok(stopped);

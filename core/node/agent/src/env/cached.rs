@@ -1,6 +1,6 @@
 //! ConfigMaps and Secrets from the cache.
 
-use crate::env::{Sources, service_variables};
+use super::{Sources, service_variables};
 use quorate_kinds::k8s_openapi::ByteString;
 use quorate_reconcile::Snapshot;
 use quorate_types::{GroupKind, ObjectKey, Quantity};

@@ -7,6 +7,7 @@
 //! refer to earlier ones by `$(NAME)`. A later entry with the same name replaces the earlier one at
 //! its position.
 
+mod cached;
 mod expand;
 mod field;
 mod services;
@@ -15,6 +16,7 @@ mod source;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use cached::CachedSources;
 pub use expand::expand;
 pub use field::Facts;
 pub(crate) use field::{field as field_value, resource as resource_value};

@@ -2,10 +2,10 @@
 //! container, for its log and its own file system, or of the pod as a whole
 //! (`limits.ephemeral-storage`). As with a kubelet, static pods and critical pods are exempt.
 
-use super::Node;
-use super::eviction::CRITICAL;
-use super::pods::Runs;
+use super::CRITICAL;
+use crate::context::NodeContext;
 use crate::machine::Eviction;
+use crate::pod_manager::{PodManager, Runs};
 use crate::status::{LOG_TOO_LARGE, POD_TOO_LARGE, VOLUME_TOO_LARGE};
 use crate::status_manager::MIRROR;
 use quorate_executor::{LogFile, TaskId, disk_usage};
@@ -58,10 +58,17 @@ impl Place {
     }
 }
 
-impl Node {
+/// Enforces the limits of pods for disk space.
+pub(crate) struct LocalStorageLimits {
+    pub(crate) node: Arc<NodeContext>,
+    pub(crate) pods: Arc<PodManager>,
+}
+
+impl LocalStorageLimits {
     /// Measures everything that has a limit until the future is dropped.
-    pub(crate) async fn watch_volumes(self: Arc<Self>) {
-        let (clock, pause) = (self.seams.clock.clone(), self.options.measure_every * SELDOM);
+    pub(crate) async fn run(self) {
+        let (clock, pause) =
+            (self.node.seams.clock.clone(), self.node.options.measure_every * SELDOM);
         let mut took = Duration::ZERO;
         loop {
             clock.sleep(pause.max(took * REST)).await;
@@ -88,14 +95,14 @@ impl Node {
             if i128::from(written) > limit.units() {
                 tracing::warn!(%pod, message, "evicting pod");
                 let reason = "Evicted".to_owned();
-                self.evict(&pod, Eviction { reason, message, grace_seconds: 0 });
+                self.pods.evict(&pod, Eviction { reason, message, grace_seconds: 0 });
             }
         }
     }
 
     /// The bytes that a task has written to its own file system; zero if unknown.
     async fn written(&self, executor: &str, task: &TaskId) -> u64 {
-        match self.executor(executor) {
+        match self.node.executor(executor) {
             Some(executor) => executor.written(task).await.unwrap_or_default(),
             None => 0,
         }
@@ -103,11 +110,11 @@ impl Node {
 
     /// All limits of the pods that may still be running.
     fn limited(&self) -> Vec<Limited> {
-        let Some(snapshot) = self.cache.snapshot() else { return Vec::new() };
-        let runs = self.pods.runs.lock();
-        let pods = runs.iter().filter(|(_, runs)| !runs.over);
-        let pods =
-            pods.filter_map(|(uid, runs)| Some((uid, runs, snapshot.get::<Pod>(&runs.key)?)));
+        let Some(snapshot) = self.node.cache.snapshot() else { return Vec::new() };
+        let pods = self.pods.active();
+        let pods = pods
+            .iter()
+            .filter_map(|(uid, runs)| Some((uid, runs, snapshot.get::<Pod>(&runs.key)?)));
         let pods = pods.filter(|(_, _, pod)| !is_critical(pod));
         let limited = pods.filter_map(|(uid, runs, pod)| {
             let spec = pod.value.spec.as_ref()?;
@@ -125,7 +132,7 @@ impl Node {
         spec: &PodSpec,
         whole: Option<Quantity>,
     ) -> Vec<Limited> {
-        let dir = self.pod_dir(pod);
+        let dir = self.node.pod_dir(pod);
         let limited = |place, tasks, limit, message| {
             let (pod, executor) = (pod.clone(), runs.executor.clone());
             Limited { pod, place, tasks, executor, limit, message }
@@ -148,7 +155,7 @@ impl Node {
                 "{LOG_TOO_LARGE} {name} exceeded its local ephemeral storage limit \"{limit}\"."
             );
             let task = task(runs.attempts.get_key_value(name)?);
-            Some(limited(Place::Log(self.log_path(&task)), vec![task], limit, message))
+            Some(limited(Place::Log(self.node.log_path(&task)), vec![task], limit, message))
         });
         let whole = whole.map(|limit| {
             let message = format!("{POD_TOO_LARGE} exceeds the total limit of containers {limit}.");

@@ -3,23 +3,32 @@
 //! Memory pressure exists if too little is available, or if tasks are stalled on memory for too
 //! long. As in Kubernetes, pods that use more than they request are evicted first; among them those
 //! with the lowest priority, then those that exceed their request the most.
+//!
+//! A condition of the node stays for a while after the last sign of a shortage, so that the node is
+//! not filled up again immediately.
 
-use super::Node;
-use super::pressure::FullDisk;
+use super::CRITICAL;
+use super::signals::{FullDisk, full_disk, lacks_pids};
+use crate::context::NodeContext;
 use crate::machine::Eviction;
+use crate::node_status::{NodeStatusManager, Pressure};
 use crate::options::MemoryPressure;
+use crate::pod_manager::PodManager;
 use crate::status_manager::MIRROR;
+use crate::usage::task_usage;
 use quorate_executor::disk_usage;
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Object, pod};
-use quorate_seams::spawn_blocking;
+use quorate_seams::{Monotonic, spawn_blocking};
 use quorate_types::{ObjectKey, Uid};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
-/// Pods of this priority and above are never evicted, because the cluster depends on them.
-pub(super) const CRITICAL: i32 = 2_000_000_000;
+/// How long a node remains under pressure after the last sign of it, as with a kubelet.
+const PRESSURE_TRANSITION_PERIOD: Duration = Duration::from_secs(300);
 
 /// The kernel's memory statistics.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -38,9 +47,45 @@ struct Candidate {
     requested: u64,
 }
 
-impl Node {
+/// Relieves the node under pressure, and reports the pressure in its conditions.
+pub(crate) struct EvictionManager {
+    pub(crate) node: Arc<NodeContext>,
+    pub(crate) pods: Arc<PodManager>,
+    pub(crate) status: Arc<NodeStatusManager>,
+}
+
+impl EvictionManager {
+    /// Monitors the node's resources until the future is dropped.
+    pub(crate) async fn run(self) {
+        let memory = self.node.options.memory_pressure.clone();
+        let MemoryPressure { every, kernel, .. } = memory.clone().unwrap_or_default();
+        let clock = self.node.seams.clock.clone();
+        // Until when each shortage counts: memory, disk, process IDs.
+        let mut until: [Option<Monotonic>; 3] = [None; 3];
+        loop {
+            let short_of_memory = match &memory {
+                Some(limits) => self.relieve_memory(limits).await,
+                None => false,
+            };
+            let (disk, kernel) = (self.node.options.dir.clone(), kernel.clone());
+            let looked = spawn_blocking(move || (full_disk(&disk), lacks_pids(&kernel))).await;
+            let (full, crowded) = looked.unwrap_or_default();
+            if let Some(full) = &full {
+                self.relieve_disk(full).await;
+            }
+            for (until, short) in until.iter_mut().zip([short_of_memory, full.is_some(), crowded]) {
+                *until =
+                    if short { Some(clock.now() + PRESSURE_TRANSITION_PERIOD) } else { *until };
+            }
+            let [memory, disk, pids] =
+                until.map(|until| until.is_some_and(|until| clock.now() < until));
+            self.status.set_pressure(Pressure { memory, disk, pids }).await;
+            clock.sleep(every).await;
+        }
+    }
+
     /// Evicts a pod if memory is short. Returns whether it is.
-    pub(super) async fn relieve_memory(&self, limits: &MemoryPressure) -> bool {
+    async fn relieve_memory(&self, limits: &MemoryPressure) -> bool {
         let directory = limits.kernel.clone();
         let memory = spawn_blocking(move || read(&directory)).await.flatten();
         let Some(lack) = memory.and_then(|memory| lack(memory, limits)) else { return false };
@@ -50,7 +95,7 @@ impl Node {
 
     /// Evicts a pod, unless another eviction is in progress.
     async fn evict_one(&self, lack: &str) {
-        if self.is_evicting() {
+        if self.pods.is_evicting() {
             return;
         }
         match victim(self.candidates().await) {
@@ -61,9 +106,9 @@ impl Node {
 
     /// Evicts a pod that has written a lot, because the disk of the node's directory is nearly
     /// full. Does nothing while another eviction is in progress. The pod's data is deleted with it.
-    pub(super) async fn relieve_disk(&self, full: &FullDisk) {
+    async fn relieve_disk(&self, full: &FullDisk) {
         // If only inodes are short, it is unknown which pod uses them.
-        if full.free >= full.least_free || self.is_evicting() {
+        if full.free >= full.least_free || self.pods.is_evicting() {
             return;
         }
         let mut writers = self.writers().await;
@@ -87,30 +132,30 @@ impl Node {
             requested / 1024
         );
         tracing::warn!(pod = %uid, message, "evicting pod");
-        self.evict(&uid, Eviction { reason: "Evicted".to_owned(), message, grace_seconds: 0 });
+        self.pods.evict(&uid, Eviction { reason: "Evicted".to_owned(), message, grace_seconds: 0 });
     }
 
     /// The memory usage of pods.
     async fn candidates(&self) -> Vec<Candidate> {
         let mut used: BTreeMap<ObjectKey, u64> = BTreeMap::new();
-        for (key, kind, task) in self.tasks() {
-            if let Some((key, _, usage)) = self.usage(key, kind, task).await {
+        for (key, kind, task) in self.pods.tasks() {
+            if let Some(Ok(usage)) = task_usage(&self.node, &kind, &task).await {
                 *used.entry(key).or_default() += usage.memory_bytes;
             }
         }
-        let Some(snapshot) = self.cache.snapshot() else { return Vec::new() };
+        let Some(snapshot) = self.node.cache.snapshot() else { return Vec::new() };
         let candidates = used.into_iter();
         candidates.filter_map(|(key, used)| candidate(&snapshot, &key, used, "memory")).collect()
     }
 
     /// The disk usage of pods: their output, and the volumes that are deleted with them.
     async fn writers(&self) -> Vec<Candidate> {
-        let runs = self.pods.runs.lock().clone();
-        let Some(snapshot) = self.cache.snapshot() else { return Vec::new() };
-        let pods = runs.values().filter(|runs| !runs.over);
-        let pods = pods.filter_map(|runs| candidate(&snapshot, &runs.key, 0, "ephemeral-storage"));
+        let Some(snapshot) = self.node.cache.snapshot() else { return Vec::new() };
+        let pods = self.pods.active().into_iter();
+        let pods =
+            pods.filter_map(|(_, runs)| candidate(&snapshot, &runs.key, 0, "ephemeral-storage"));
         let pods: Vec<(PathBuf, Candidate)> =
-            pods.map(|pod| (self.pod_dir(&pod.uid), pod)).collect();
+            pods.map(|pod| (self.node.pod_dir(&pod.uid), pod)).collect();
         let measure = move || {
             let used = |(dir, pod): (PathBuf, Candidate)| Candidate {
                 used: disk_usage(&dir).unwrap_or_default(),
@@ -119,12 +164,6 @@ impl Node {
             pods.into_iter().map(used).collect()
         };
         spawn_blocking(measure).await.unwrap_or_default()
-    }
-
-    fn is_evicting(&self) -> bool {
-        let ending = self.pods.evictions.lock();
-        let runs = self.pods.runs.lock();
-        ending.keys().any(|pod| runs.get(pod).is_some_and(|runs| !runs.over))
     }
 }
 

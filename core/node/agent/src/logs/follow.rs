@@ -7,7 +7,8 @@ use super::lines::Unframer;
 use super::reader::Reader;
 use super::{LogOptions, on_disk, run};
 use crate::Error;
-use crate::node::Node;
+use crate::context::NodeContext;
+use crate::pod_manager::PodManager;
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, try_unfold};
 use quorate_executor::TaskId;
@@ -23,22 +24,24 @@ const LOOK: Duration = Duration::from_millis(250);
 /// the pod, and continues across restarts of the container. If reading fails, the last item is the
 /// error.
 pub(crate) fn follow(
-    node: Arc<Node>,
+    node: Arc<NodeContext>,
+    pods: Arc<PodManager>,
     pod: &ObjectKey,
     container: &str,
     options: LogOptions,
 ) -> Result<BoxStream<'static, io::Result<Bytes>>, Error> {
-    let task = run(&node, pod, Some(container), options.previous)?;
+    let task = run(&node, &pods, pod, Some(container), options.previous)?;
     let unframer = Unframer::new(options.timestamps, options.since_ms);
     let reader = Reader::new(node.log_path(&task), unframer);
     let left = options.limit_bytes;
     let follower =
-        Follower { node, pod: pod.clone(), task, reader, tail: options.tail_lines, left };
+        Follower { node, pods, pod: pod.clone(), task, reader, tail: options.tail_lines, left };
     Ok(try_unfold(follower, Follower::next).boxed())
 }
 
 struct Follower {
-    node: Arc<Node>,
+    node: Arc<NodeContext>,
+    pods: Arc<PodManager>,
     pod: ObjectKey,
     task: TaskId,
     reader: Reader,
@@ -73,7 +76,7 @@ impl Follower {
     /// The number of the container's latest run; `None` if the container is gone or will not run
     /// again.
     fn latest(&self) -> Option<u32> {
-        let (_, runs) = self.node.runs(&self.pod).filter(|(uid, _)| *uid == self.task.pod)?;
+        let (_, runs) = self.pods.runs(&self.pod).filter(|(uid, _)| *uid == self.task.pod)?;
         let latest = *runs.attempts.get(&self.task.name)?;
         (!runs.over || latest > self.task.attempt).then_some(latest)
     }

@@ -11,7 +11,8 @@ mod reader;
 pub(crate) use follow::follow;
 
 use crate::Error;
-use crate::node::Node;
+use crate::context::NodeContext;
+use crate::pod_manager::PodManager;
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, empty, iter, try_unfold};
 use lines::Unframer;
@@ -55,12 +56,13 @@ impl Default for LogOptions {
 /// Reads the output of a container of a pod on this node. The name may be omitted if the pod has
 /// only one container.
 pub(crate) async fn read(
-    node: &Node,
+    node: &NodeContext,
+    pods: &PodManager,
     pod: &ObjectKey,
     container: Option<&str>,
     options: LogOptions,
 ) -> Result<Vec<u8>, Error> {
-    let path = node.log_path(&run(node, pod, container, options.previous)?);
+    let path = node.log_path(&run(node, pods, pod, container, options.previous)?);
     let shown = path.clone();
     let read = on_disk(move || select(&path, &options)).await;
     read.map_err(|source| Error::Io { what: "cannot read", path: shown, source })
@@ -69,12 +71,13 @@ pub(crate) async fn read(
 /// Like [`read`], but in chunks, so that memory use does not depend on the length of the output. If
 /// reading fails later, the last item is the error.
 pub(crate) async fn stream(
-    node: &Node,
+    node: &NodeContext,
+    pods: &PodManager,
     pod: &ObjectKey,
     container: &str,
     options: LogOptions,
 ) -> Result<BoxStream<'static, io::Result<Bytes>>, Error> {
-    let path = node.log_path(&run(node, pod, Some(container), options.previous)?);
+    let path = node.log_path(&run(node, pods, pod, Some(container), options.previous)?);
     let shown = path.clone();
     // Reading the first chunk shows whether the log can be read at all.
     let first = next_of(move || Part::open(path, &options)).await;
@@ -105,12 +108,13 @@ async fn on_disk<T: Send + 'static>(
 
 /// Finds the run whose output is requested.
 fn run(
-    node: &Node,
+    node: &NodeContext,
+    pods: &PodManager,
     pod: &ObjectKey,
     container: Option<&str>,
     previous: bool,
 ) -> Result<TaskId, Error> {
-    let (uid, runs) = node.runs(pod).ok_or_else(|| Error::NoPod(pod.clone()))?;
+    let (uid, runs) = pods.runs(pod).ok_or_else(|| Error::NoPod(pod.clone()))?;
     let no_run = |container: &str, reason: String| Error::NoRun {
         pod: pod.clone(),
         container: container.to_owned(),
@@ -142,7 +146,7 @@ fn run(
 
 /// Whether the pod's status shows the latest run of a container as its last state, because the
 /// container waits to run again.
-fn is_last_state(node: &Node, pod: &ObjectKey, container: &str, latest: u32) -> bool {
+fn is_last_state(node: &NodeContext, pod: &ObjectKey, container: &str, latest: u32) -> bool {
     let Some(pod) = node.cache.snapshot().and_then(|all| all.get::<Pod>(pod)) else { return false };
     let lists = pod.status.iter();
     let lists = lists.flat_map(|it| [&it.init_container_statuses, &it.container_statuses]);

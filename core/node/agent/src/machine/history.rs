@@ -69,6 +69,16 @@ pub struct Eviction {
 }
 
 impl PodRecord {
+    /// Raises the attempt numbers to those of the tasks that the executor holds.
+    pub(crate) fn raise_attempts(&mut self, found: &[TaskId]) {
+        for TaskId { name, attempt, .. } in found {
+            if self.containers.get(name).is_none_or(|known| known.attempt < *attempt) {
+                let container = ContainerRecord { attempt: *attempt, ..ContainerRecord::default() };
+                self.containers.insert(name.clone(), container);
+            }
+        }
+    }
+
     /// The task of a container's latest run.
     #[must_use]
     pub fn task(&self, container: &str) -> Option<TaskId> {

@@ -4,7 +4,6 @@ use super::{
     Action, ContainerPlan, Decision, History, Notes, Observation, PodPlan, PodRecord,
     RestartBackOff, RestartPolicy, StopRequest, decide_with,
 };
-use crate::supervise::adopt::raise_attempts;
 use quorate_executor::{ExitCause, ExitRecord, Observed, Started, TaskId};
 use quorate_seams::Monotonic;
 use quorate_types::Uid;
@@ -244,7 +243,7 @@ impl World {
     fn die(&mut self) {
         let mut record = self.journal.clone();
         let found: Vec<TaskId> = self.tasks.keys().cloned().collect();
-        raise_attempts(&mut record, &found);
+        record.raise_attempts(&found);
         let back_off = RestartBackOff::default();
         let history = History::from_record(record, &back_off, self.now, WALL_MS);
         let restarts = mem::take(&mut self.history.restarts);

@@ -4,8 +4,7 @@
 //! Invariants: two nodes choose the same backend for each other. If a node only has encrypted
 //! backends, no packet for a pod leaves it unencrypted, even while the pod's node is still unknown.
 
-use super::network::is_here;
-use super::{Networks, Node};
+use super::mode::is_here;
 use crate::PodAddresses;
 use crate::backend::{HostGateway, NetworkBackend, PeerNode};
 use crate::guard::Panics;
@@ -16,7 +15,7 @@ use quorate_seams::spawn_blocking;
 use quorate_seams::sync::Mutex;
 use quorate_types::GroupKind;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 /// Prefix of the Node annotations that publish a node's backends. A node without such annotations
@@ -40,19 +39,13 @@ struct Open {
     backend_data: BTreeMap<&'static str, String>,
 }
 
-impl Default for Backends {
-    fn default() -> Self {
-        Self::new(Vec::new())
-    }
-}
-
 impl Backends {
     /// Uses plain routes if there are no backends.
-    pub(crate) fn new(mut all: Vec<Arc<dyn NetworkBackend>>) -> Self {
+    pub(super) fn new(mut all: Vec<Arc<dyn NetworkBackend>>, panics: Panics) -> Self {
         if all.is_empty() {
             all.push(Arc::new(HostGateway));
         }
-        Self { all, open: Mutex::default(), panics: Panics::default() }
+        Self { all, open: Mutex::default(), panics }
     }
 
     fn data(&self) -> BTreeMap<&'static str, String> {
@@ -60,7 +53,7 @@ impl Backends {
     }
 
     /// Opens the backends for a node, unless they are open already.
-    async fn open(&self, own: &PeerNode) -> Result<(), String> {
+    pub(super) async fn open(&self, own: &PeerNode) -> Result<(), String> {
         if self.open.lock().as_ref().is_some_and(|open| open.pods == own.pods) {
             return Ok(());
         }
@@ -85,7 +78,7 @@ impl Backends {
 
     /// The routes that do not depend on other nodes. Without plain routes, packets for pods of
     /// unknown nodes must not follow the machine's default route.
-    fn default_ways(&self, pods: PodAddresses) -> BTreeMap<Subnet, Way> {
+    pub(super) fn default_routes(&self, pods: PodAddresses) -> BTreeMap<Subnet, Way> {
         let plain = self.data().contains_key(HostGateway::NAME);
         let every = Subnet::new(pods.subnet().first(), 17);
         (!plain).then_some((every, Way::Nowhere)).into_iter().collect()
@@ -100,7 +93,7 @@ impl Backends {
         let (backend_data, mut outcome) = (self.data(), Ok(()));
         let usable = self.all.iter().filter(|backend| backend_data.contains_key(backend.name()));
         let mut usable: Vec<_> = usable.map(|backend| (backend, Vec::new())).collect();
-        let mut ways = self.default_ways(pods);
+        let mut ways = self.default_routes(pods);
         for Other { node, mut backend_data } in others {
             let common = usable.iter_mut().find(|(it, _)| backend_data.contains_key(it.name()));
             if let Some((backend, nodes)) = common {
@@ -134,66 +127,33 @@ impl Backends {
         }
         (ways, outcome)
     }
-}
-
-impl Node {
-    /// Sets the network backends, in order of preference.
-    pub(crate) fn with_backends(mut self, all: Vec<Arc<dyn NetworkBackend>>) -> Self {
-        self.connections.backends = Backends { panics: self.panics.clone(), ..Backends::new(all) };
-        self
-    }
-
-    /// Opens the backends if pods have networks of their own.
-    ///
-    /// # Errors
-    /// None of them works on this machine; the text says why.
-    pub(crate) async fn open_backends(&self) -> Result<(), String> {
-        if !matches!(self.networks(), Networks::Own(_)) {
-            return Ok(());
-        }
-        let pods = self.pod_addresses();
-        let address = match self.options.host_ip() {
-            IpAddr::V4(address) => address,
-            IpAddr::V6(_) => pods.host(),
-        };
-        let name = self.options.node_name.clone();
-        self.connections
-            .backends
-            .open(&PeerNode { name, address, pods, backend_data: String::new() })
-            .await
-    }
 
     /// Closes the backends of this process.
-    pub(crate) fn close_backends(&self) {
-        self.connections.backends.all.iter().for_each(|backend| backend.close());
+    pub(crate) fn close(&self) {
+        self.all.iter().for_each(|backend| backend.close());
     }
 
     /// The routes to the pods of these nodes, and the first problem.
-    pub(super) async fn ways(
+    pub(super) async fn routes(
         &self,
+        range: PodAddresses,
         nodes: &Snapshot,
     ) -> (BTreeMap<Subnet, Way>, Result<(), String>) {
         let nodes: Vec<Arc<Object>> = nodes.objects(&GroupKind::new("", "Node")).collect();
-        let range = self.pod_addresses();
         let others = spawn_blocking(move || others(&nodes, range, is_here)).await;
-        self.connections.backends.reach(range, others.unwrap_or_default()).await
-    }
-
-    /// The routes that do not depend on other nodes.
-    pub(super) fn default_ways(&self) -> BTreeMap<Subnet, Way> {
-        self.connections.backends.default_ways(self.pod_addresses())
+        self.reach(range, others.unwrap_or_default()).await
     }
 
     /// The annotations that tell other nodes how to reach this one.
-    pub(super) fn backend_data(&self) -> BTreeMap<String, String> {
-        let all = self.connections.backends.data().into_iter();
+    pub(crate) fn annotations(&self) -> BTreeMap<String, String> {
+        let all = self.data().into_iter();
         let published = all.filter(|(name, _)| *name != HostGateway::NAME);
         published.map(|(name, text)| (format!("{BACKEND_DATA}{name}"), text)).collect()
     }
 }
 
 /// The annotations of a Node object that publish its backends.
-pub(super) fn backend_data_of(node: &Object) -> BTreeMap<String, String> {
+pub(crate) fn backend_data_of(node: &Object) -> BTreeMap<String, String> {
     let all = node.metadata.annotations.iter().filter(|(key, _)| key.starts_with(BACKEND_DATA));
     all.map(|(key, text)| (key.clone(), text.clone())).collect()
 }
@@ -311,7 +271,7 @@ mod tests {
     /// The routes from a node with these backends to the others, by the third byte of their ranges.
     async fn ways(all: &[&'static str], nodes: &[Arc<Object>]) -> (Vec<(u8, Way)>, String) {
         let all = all.iter().map(|&name| Arc::new(Fake(name)) as Arc<dyn NetworkBackend>);
-        let backends = Backends::new(all.collect());
+        let backends = Backends::new(all.collect(), Panics::default());
         let (name, address) = ("this".to_owned(), [192, 168, 7, 1].into());
         let this = PeerNode { name, address, pods: own(), backend_data: String::new() };
         if let Err(reason) = backends.open(&this).await {

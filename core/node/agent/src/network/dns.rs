@@ -5,8 +5,8 @@
 //! settings. If the node may not use the port, there is no server, and pods use the DNS settings of
 //! the machine.
 
-use super::dns_checkpoint;
-use crate::node::Node;
+use super::{NetworkManager, dns_checkpoint};
+use crate::context::NodeContext;
 use quorate_dns::{DnsOptions, DnsServer, LiveZone};
 use std::fs;
 use std::io;
@@ -21,24 +21,24 @@ const RETRY: Duration = Duration::from_secs(10);
 const FILE: &str = "has-dns";
 
 /// The DNS server for the node's pods, if there is one. Blocks.
-pub(crate) fn nameserver(node: &Node) -> Option<IpAddr> {
-    node.options.dir.join(FILE).exists().then(|| host(node))
+pub(crate) fn nameserver(node: &NodeContext, network: &NetworkManager) -> Option<IpAddr> {
+    node.options.dir.join(FILE).exists().then(|| host(network))
 }
 
-fn host(node: &Node) -> IpAddr {
-    node.pod_addresses().host().into()
+fn host(network: &NetworkManager) -> IpAddr {
+    network.pod_addresses().host().into()
 }
 
 /// Serves until the future is dropped.
-pub(super) async fn serve(node: &Node) {
+pub(crate) async fn serve(node: &NodeContext, network: &NetworkManager) {
     let last_known = match node.cache.get() {
         Some(_) => None,
         None => dns_checkpoint::load(node).await,
     };
     let zone = LiveZone::follow_syncing(node.cache.clone(), last_known);
-    let mut range = node.range_changes();
+    let mut range = network.range_changes();
     loop {
-        let address = SocketAddr::new(host(node), PORT);
+        let address = SocketAddr::new(host(network), PORT);
         let options = DnsOptions::default();
         let bound = DnsServer::bind(address, zone.clone(), options, node.seams.clone()).await;
         if let Err(error) = &bound {
@@ -49,8 +49,8 @@ pub(super) async fn serve(node: &Node) {
             return;
         }
         let moved = async {
-            // The node holds the sender, so this never fails.
-            while host(node) == address.ip() && range.changed().await.is_ok() {}
+            // The network manager holds the sender, so this never fails.
+            while host(network) == address.ip() && range.changed().await.is_ok() {}
         };
         match bound {
             Ok(_server) => moved.await,
@@ -59,7 +59,7 @@ pub(super) async fn serve(node: &Node) {
     }
 }
 
-fn note(node: &Node, has_dns: bool) {
+fn note(node: &NodeContext, has_dns: bool) {
     let file = node.options.dir.join(FILE);
     let noted = match has_dns {
         true => fs::write(&file, ""),

@@ -1,7 +1,7 @@
 //! The Services and EndpointSlices behind the DNS names, kept in a file. An agent that starts while
 //! no server answers serves the names from it, so that its pods keep finding their Services.
 
-use crate::node::Node;
+use crate::context::NodeContext;
 use quorate_dns::Zone;
 use quorate_executor::record;
 use quorate_reconcile::{Cache, Snapshot};
@@ -18,7 +18,7 @@ const FILE: &str = "dns-names.json";
 const PAUSE: Duration = Duration::from_secs(10);
 
 /// The names that an earlier agent knew last, if they can be read.
-pub(super) async fn load(node: &Node) -> Option<Zone> {
+pub(super) async fn load(node: &NodeContext) -> Option<Zone> {
     let (disk, path) = (Arc::clone(&node.seams.disk), node.options.dir.join(FILE));
     let load = move || match read(&*disk, &path) {
         Ok(zone) => Some(zone),
@@ -32,7 +32,7 @@ pub(super) async fn load(node: &Node) -> Option<Zone> {
 }
 
 /// Keeps the file up to date until the future is dropped.
-pub(super) async fn keep(node: &Node) {
+pub(crate) async fn keep(node: &NodeContext) {
     let (cache, mut has_failed) = (node.cache.wait_for_sync().await, false);
     loop {
         let (snapshot, mut changes) = cache.subscribe();

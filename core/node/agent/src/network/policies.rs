@@ -5,8 +5,11 @@
 //! start. If pods share the node's network, policies are not enforced, and a condition of the
 //! node says so.
 
-use super::{Networks, Node};
-use crate::pod::host_name;
+use super::NetworkMode;
+use crate::context::NodeContext;
+use crate::error::BoxError;
+use crate::pod_manager::PodManager;
+use crate::pod_spec::host_name;
 use quorate_kinds::NetworkPolicy;
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_network::policy::{Allowed, Direction, PolicyTable, PolicyWatch, Ranges, is_told};
@@ -19,6 +22,7 @@ use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// Wait before a failed update of rules is repeated.
 const RETRY: Duration = Duration::from_secs(1);
@@ -27,62 +31,44 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// Timeout of one wait for the first policies, which is then repeated.
 const LOOK: Duration = Duration::from_secs(3600);
 
-/// The rules of connected pods; `None` for pods that an earlier agent has connected.
-#[derive(Debug, Default)]
-pub(super) struct PodRules(Mutex<BTreeMap<Uid, Option<Restrictions>>>);
+/// Keeps the rules in the networks of pods in line with the policies.
+#[derive(Debug)]
+pub(crate) struct PolicyEnforcer {
+    node: Arc<NodeContext>,
+    mode: watch::Receiver<NetworkMode>,
+    policies: Option<SyncingCache>,
+    /// The rules of connected pods; `None` while they are unknown.
+    rules: Mutex<BTreeMap<Uid, Option<Restrictions>>>,
+}
 
-impl PodRules {
-    fn of_former(pods: impl IntoIterator<Item = Uid>) -> Self {
-        Self(Mutex::new(pods.into_iter().map(|pod| (pod, None)).collect()))
-    }
-
-    pub(super) fn forget(&self, pod: &Uid) {
-        self.0.lock().remove(pod);
-    }
-
-    fn has(&self, pod: &Uid) -> bool {
-        self.0.lock().contains_key(pod)
+impl PolicyEnforcer {
+    pub(super) fn new(
+        node: Arc<NodeContext>,
+        mode: watch::Receiver<NetworkMode>,
+        policies: Option<SyncingCache>,
+        connected: Vec<Uid>,
+    ) -> Self {
+        let rules = Mutex::new(connected.into_iter().map(|pod| (pod, None)).collect());
+        Self { node, mode, policies, rules }
     }
 
     /// Whether a pod is connected and has rules other than these.
-    fn differ(&self, pod: &Uid, wanted: &Restrictions) -> bool {
-        self.0.lock().get(pod).is_some_and(|known| known.as_ref() != Some(wanted))
-    }
-
-    fn note(&self, pod: &Uid, rules: Restrictions) {
-        self.0.lock().insert(pod.clone(), Some(rules));
-    }
-
-    /// Records that a pod is connected and that its rules are still unknown.
-    fn note_unknown(&self, pod: &Uid) {
-        self.0.lock().entry(pod.clone()).or_default();
-    }
-}
-
-impl Node {
-    /// Sets the cache with all policies and the objects that they select. `pods` were connected by
-    /// an earlier agent.
-    pub(crate) fn with_policies(
-        mut self,
-        policies: Option<SyncingCache>,
-        pods: impl IntoIterator<Item = Uid>,
-    ) -> Self {
-        self.connections.policies = policies;
-        self.connections.rules = PodRules::of_former(pods);
-        self
+    fn differs(&self, pod: &Uid, wanted: &Restrictions) -> bool {
+        self.rules.lock().get(pod).is_some_and(|known| known.as_ref() != Some(wanted))
     }
 
     /// Status, reason and message of the condition that says whether policies are enforced for pods
     /// of this node; `None` as long as that is unknown.
-    pub(super) fn policy_condition(&self) -> Option<(&'static str, &'static str, &'static str)> {
-        Some(match (self.networks(), &self.connections.policies) {
-            (Networks::Own(_), Some(policies))
+    pub(crate) fn condition(&self) -> Option<(&'static str, &'static str, &'static str)> {
+        let mode = self.mode.borrow().clone();
+        Some(match (mode, &self.policies) {
+            (NetworkMode::Own(_), Some(policies))
                 if policies.snapshot().is_some_and(|it| is_told(&it)) =>
             {
                 ("True", "PodsHaveNetworks", "network policies are enforced")
             }
-            (Networks::Own(_), Some(_)) => return None,
-            (Networks::Own(_), None) => {
+            (NetworkMode::Own(_), Some(_)) => return None,
+            (NetworkMode::Own(_), None) => {
                 ("False", "PoliciesNotSeen", "the agent does not receive network policies")
             }
             _ => ("False", "SharedNetwork", "pods share the network of their node"),
@@ -91,64 +77,64 @@ impl Node {
 
     /// Stops updating the rules of a pod that has terminated, because its network is about to be
     /// removed.
-    pub(crate) fn forget_rules(&self, pod: &Uid) {
-        self.connections.rules.forget(pod);
+    pub(crate) fn forget(&self, pod: &Uid) {
+        self.rules.lock().remove(pod);
     }
 
     /// Sets the rules of a pod that has just been connected.
-    pub(super) async fn restrict_new(&self, pod: &Uid, namespace: OwnedFd) -> Result<(), String> {
-        let key = self.cache.snapshot().and_then(|all| all.by_uid(pod)).map(|pod| pod.key());
+    pub(super) async fn restrict_new(&self, pod: &Uid, namespace: OwnedFd) -> Result<(), BoxError> {
+        let key = self.node.cache.snapshot().and_then(|all| all.by_uid(pod)).map(|pod| pod.key());
         let Some(policies) = self.policies_for(key.as_ref()).await? else {
-            self.connections.rules.note_unknown(pod);
+            self.rules.lock().entry(pod.clone()).or_default();
             return Ok(());
         };
         let table = PolicyTable::read(&policies);
         let wanted = key.map(|key| restrictions(&key, &table)).unwrap_or_default();
         // A new network has no rules, so there is nothing to do unless the pod needs some or had
         // others before.
-        if wanted != Restrictions::default() || self.connections.rules.differ(pod, &wanted) {
+        if wanted != Restrictions::default() || self.differs(pod, &wanted) {
             self.restrict(namespace, wanted.clone()).await?;
         }
-        self.connections.rules.note(pod, wanted);
+        self.rules.lock().insert(pod.clone(), Some(wanted));
         Ok(())
     }
 
     /// The policies, once they are known to cover this pod; `None` if the servers do not send any.
     /// A static pod has no key, and does not wait for them.
     async fn policies_for(&self, pod: Option<&ObjectKey>) -> Result<Option<Snapshot>, String> {
-        let Some(policies) = &self.connections.policies else { return Ok(None) };
+        let Some(policies) = &self.policies else { return Ok(None) };
         let Some(pod) = pod else { return Ok(policies.snapshot().filter(is_told)) };
         let unknown = || "the network policies for the pod are not known yet".to_owned();
-        let synced = timeout(&*self.seams.clock, PATIENCE, policies.wait_for_sync()).await;
+        let synced = timeout(&*self.node.seams.clock, PATIENCE, policies.wait_for_sync()).await;
         let policies = synced.ok_or_else(unknown)?;
         if !is_told(&policies.snapshot()) {
             return Ok(None);
         }
         // The pod arrives through another cache, which may be ahead of this one.
-        let found = policies.until(&self.seams.clock, PATIENCE, |snapshot| {
+        let found = policies.until(&self.node.seams.clock, PATIENCE, |snapshot| {
             let none = snapshot.list::<NetworkPolicy>().next().is_none();
             (none || snapshot.get::<Pod>(pod).is_some()).then(|| snapshot.clone())
         });
         found.await.map(Some).ok_or_else(unknown)
     }
 
-    async fn restrict(&self, namespace: OwnedFd, rules: Restrictions) -> Result<(), String> {
-        let Networks::Own(network) = self.networks() else { return Ok(()) };
+    async fn restrict(&self, namespace: OwnedFd, rules: Restrictions) -> Result<(), BoxError> {
+        let NetworkMode::Own(network) = self.mode.borrow().clone() else { return Ok(()) };
         let set = spawn_blocking(move || network.restrict(namespace, &rules)).await;
-        set.ok_or("setting the pod's network policies failed, see the agent's log")?
-            .map_err(|it| it.to_string())
+        Ok(set.ok_or("setting the pod's network policies failed, see the agent's log")??)
     }
 
     /// Follows the policies and the objects that they select until the future is dropped.
-    pub(crate) async fn watch_policies(self: Arc<Self>) {
-        let clock = Arc::clone(&self.seams.clock);
-        let Some(cache) = &self.connections.policies else { return };
+    pub(crate) async fn run(self: Arc<Self>, pods: Arc<PodManager>) {
+        let clock = Arc::clone(&self.node.seams.clock);
+        let Some(cache) = &self.policies else { return };
         let cache = cache.wait_for_sync().await;
         while cache.until(&clock, LOOK, |known| is_told(known).then_some(())).await.is_none() {}
         let mut policies = PolicyWatch::new(cache, Arc::clone(&clock));
         loop {
-            let settled = self.update_rules(policies.table()).await;
+            let settled = self.update_rules(&pods, policies.table()).await;
             tokio::select! {
+                biased;
                 () = policies.changed() => {}
                 () = clock.sleep(RETRY), if !settled => {}
             }
@@ -156,14 +142,13 @@ impl Node {
     }
 
     /// Updates the rules of all connected pods. Returns whether all are up to date.
-    async fn update_rules(&self, table: &PolicyTable) -> bool {
-        let runs = self.pods.runs.lock().clone();
+    async fn update_rules(&self, pods: &PodManager, table: &PolicyTable) -> bool {
         let mut settled = true;
-        for (pod, runs) in runs.into_iter().filter(|(_, runs)| !runs.over) {
+        for (pod, runs) in pods.active() {
             let wanted = restrictions(&runs.key, table);
-            let executor = self.executor(&runs.executor).filter(|it| it.capabilities().sandboxes);
-            let Some(executor) = executor.filter(|_| self.connections.rules.differ(&pod, &wanted))
-            else {
+            let executor =
+                self.node.executor(&runs.executor).filter(|it| it.capabilities().sandboxes);
+            let Some(executor) = executor.filter(|_| self.differs(&pod, &wanted)) else {
                 continue;
             };
             // The first call creates the sandbox, so it needs the host name. This may be a pod of
@@ -174,9 +159,9 @@ impl Node {
             };
             let updated = match executor.open_sandbox(&pod, name.as_deref()).await {
                 Ok(namespace) => self.restrict(namespace, wanted.clone()).await,
-                Err(error) => Err(error.to_string()),
+                Err(error) => Err(error.into()),
             };
-            if !self.connections.rules.has(&pod) {
+            if !self.rules.lock().contains_key(&pod) {
                 // The pod has terminated meanwhile. If that was before the call above, the call has
                 // created a new sandbox.
                 if let Err(error) = executor.remove_pod(&pod).await {
@@ -185,9 +170,9 @@ impl Node {
                 continue;
             }
             match updated {
-                Ok(()) => self.connections.rules.note(&pod, wanted),
+                Ok(()) => drop(self.rules.lock().insert(pod, Some(wanted))),
                 Err(error) => {
-                    tracing::warn!(pod = %runs.key, error, "cannot enforce network policies, trying again");
+                    tracing::warn!(pod = %runs.key, %error, "cannot enforce network policies, trying again");
                     settled = false;
                 }
             }
@@ -198,7 +183,7 @@ impl Node {
     /// The pod's host name, if it has one. The outer option is `None` while the cache does not
     /// contain the pod.
     fn host_name(&self, pod: &ObjectKey) -> Option<Option<String>> {
-        let pod = self.cache.snapshot()?.get::<Pod>(pod)?;
+        let pod = self.node.cache.snapshot()?.get::<Pod>(pod)?;
         Some(host_name(&pod).unwrap_or_default())
     }
 }

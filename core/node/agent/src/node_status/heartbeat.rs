@@ -5,10 +5,11 @@
 //! that were evicted as soon as it learns of that. [`AgentStatus`](crate::AgentStatus) shows that the
 //! lease is lost.
 
-use super::Node;
-use super::lease::Renewal;
-use super::object::{Readiness, json};
+use super::lease::{NodeLease, Renewal};
+use super::object::{NodeStatusManager, Readiness, json};
 use super::throttle::LogThrottle;
+use crate::context::NodeContext;
+use crate::pod_manager::PodManager;
 use crate::time::micro_time;
 use quorate_kinds::failover;
 use quorate_kinds::k8s_openapi::api::coordination::v1::LeaseSpec;
@@ -24,7 +25,10 @@ const NAMESPACE: &str = "kube-node-lease";
 /// Keeps the Node object and the lease up to date.
 #[derive(Debug)]
 pub(crate) struct Heartbeat {
-    node: Arc<Node>,
+    node: Arc<NodeContext>,
+    pods: Arc<PodManager>,
+    status: Arc<NodeStatusManager>,
+    renewals: Arc<NodeLease>,
     lease: Option<Object>,
     warning: LogThrottle,
     /// Whether the last log message was about a failure.
@@ -32,14 +36,20 @@ pub(crate) struct Heartbeat {
 }
 
 impl Heartbeat {
-    pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node, lease: None, warning: LogThrottle::default(), has_warned: false }
+    pub(crate) fn new(
+        node: Arc<NodeContext>,
+        pods: Arc<PodManager>,
+        status: Arc<NodeStatusManager>,
+        renewals: Arc<NodeLease>,
+    ) -> Self {
+        let warning = LogThrottle::default();
+        Self { node, pods, status, renewals, lease: None, warning, has_warned: false }
     }
 
     /// Sends heartbeats until the future is dropped.
     pub(crate) async fn run(mut self) {
         let clock = self.node.seams.clock.clone();
-        let mut intervals = self.node.lease.intervals();
+        let mut intervals = self.renewals.intervals();
         loop {
             let usual = self.node.options.heartbeat;
             let beat = intervals.borrow_and_update().values().copied().fold(usual, Ord::min);
@@ -50,7 +60,7 @@ impl Heartbeat {
             self.log(outcome);
             self.publish_status();
             if bug("agent-stops-pods-without-servers") {
-                self.node.notify_all();
+                self.pods.notify_all();
             }
             timeout(&*clock, wait, intervals.changed()).await;
         }
@@ -74,8 +84,8 @@ impl Heartbeat {
 
     fn publish_status(&self) {
         let now = self.node.seams.clock.boot_time();
-        let lease = self.node.lease.state(self.node.options.lease_duration, now);
-        let pods = self.node.pods.runs.lock().len();
+        let lease = self.renewals.state(self.node.options.lease_duration, now);
+        let pods = self.pods.count();
         self.node.status.send_if_modified(|status| {
             let changed = status.lease != lease || status.pods != pods;
             status.lease = lease;
@@ -89,22 +99,22 @@ impl Heartbeat {
     async fn beat(&mut self) -> Result<(), Error> {
         let sent = self.node.seams.clock.boot_time();
         if self.lease.is_none() {
-            let registered = self.node.register(Readiness::Ready).await;
+            let registered = self.status.register(Readiness::Ready).await;
             self.lease = Some(self.first_lease().await?);
             self.renewed(sent);
             return registered;
         }
         self.renew().await?;
         self.renewed(sent);
-        if self.node.needs_registration() {
-            self.node.register(Readiness::Ready).await?;
+        if self.status.needs_registration() {
+            self.status.register(Readiness::Ready).await?;
         }
         Ok(())
     }
 
     fn renewed(&self, sent: Monotonic) {
         let confirmed = self.node.seams.clock.boot_time();
-        self.node.lease.renewed(Renewal { sent, confirmed });
+        self.renewals.renewed(Renewal { sent, confirmed });
     }
 
     async fn renew(&mut self) -> Result<(), Error> {
@@ -192,12 +202,5 @@ impl Heartbeat {
             renew_time: Some(now),
             ..before
         })
-    }
-}
-
-impl Node {
-    /// Marks the node as not ready, because the agent stops together with its tasks.
-    pub(crate) async fn announce_stop(&self) -> Result<(), Error> {
-        self.register(Readiness::Stopping).await
     }
 }

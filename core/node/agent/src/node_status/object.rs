@@ -1,23 +1,24 @@
 //! The Node object. It is written only when it changes.
 
-use super::Node;
-use super::backends::backend_data_of;
 use super::throttle::LogThrottle;
 use crate::capacity::Amounts;
+use crate::context::NodeContext;
+use crate::images::ImageManager;
+use crate::network::{NetworkManager, backend_data_of};
 use crate::status::ContainerEvent;
 use crate::time::time;
+use crate::volumes::Drivers;
 use quorate_kinds::k8s_openapi::api::core::v1::{
     DaemonEndpoint, NodeAddress, NodeCondition, NodeDaemonEndpoints, NodeSpec, NodeStatus,
     NodeSystemInfo,
 };
 use quorate_kinds::k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use quorate_network::policy;
-use quorate_reconcile::EventType;
 use quorate_resources::{Error, Metadata, Object};
 use quorate_seams::sync::Mutex;
-use quorate_types::{GroupKind, ObjectKey};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The value of the `Ready` condition.
@@ -29,21 +30,58 @@ pub(crate) enum Readiness {
     Stopping,
 }
 
-/// What the agent knows about its registration.
-#[derive(Debug, Default)]
-pub(super) struct Registration {
+/// The resources that are short.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Pressure {
+    pub(crate) memory: bool,
+    pub(crate) disk: bool,
+    pub(crate) pids: bool,
+}
+
+/// Collects the state of the other parts, and writes it to the Node object.
+#[derive(Debug)]
+pub(crate) struct NodeStatusManager {
+    node: Arc<NodeContext>,
+    network: Arc<NetworkManager>,
+    drivers: Arc<Drivers>,
+    images: Arc<ImageManager>,
     /// Whether the control plane assigns the range of pod addresses.
     assigned_addresses: bool,
+    pressure: Mutex<Pressure>,
     /// Whether the Node object has shown this agent's address before.
-    is_done: AtomicBool,
+    is_registered: AtomicBool,
     duplicate_warning: Mutex<LogThrottle>,
 }
 
-impl Node {
-    /// Sets whether the control plane assigns the range of pod addresses.
-    pub(crate) fn with_assigned_addresses(mut self, assigned: bool) -> Self {
-        self.registration.assigned_addresses = assigned;
-        self
+impl NodeStatusManager {
+    pub(crate) fn new(
+        node: Arc<NodeContext>,
+        network: Arc<NetworkManager>,
+        drivers: Arc<Drivers>,
+        images: Arc<ImageManager>,
+        assigned_addresses: bool,
+    ) -> Self {
+        let (pressure, is_registered, duplicate_warning) = Default::default();
+        Self {
+            node,
+            network,
+            drivers,
+            images,
+            assigned_addresses,
+            pressure,
+            is_registered,
+            duplicate_warning,
+        }
+    }
+
+    /// Sets the conditions about pressure, and writes them at once if they have changed.
+    pub(crate) async fn set_pressure(&self, now: Pressure) {
+        let before = std::mem::replace(&mut *self.pressure.lock(), now);
+        if before != now
+            && let Err(error) = self.register(Readiness::Ready).await
+        {
+            tracing::info!(%error, "cannot update the node's conditions");
+        }
     }
 
     /// Creates or updates the Node object. After a conflict with another writer, it reads the
@@ -56,11 +94,13 @@ impl Node {
     }
 
     async fn write_object(&self, readiness: Readiness) -> Result<(), Error> {
-        let (kind, key) = self.identity();
-        let current = match self.objects.get(&kind, &key).await {
-            Ok(current) => self.with_notes(current).await?,
+        let (kind, key) = self.node.identity();
+        let current = match self.node.objects.get(&kind, &key).await {
+            Ok(current) => self.with_own_metadata(current).await?,
             Err(error) if error.is_not_found() => match self.create_object().await {
-                Err(error) if error.is_already_exists() => self.objects.get(&kind, &key).await?,
+                Err(error) if error.is_already_exists() => {
+                    self.node.objects.get(&kind, &key).await?
+                }
                 created => created?,
             },
             Err(error) => return Err(error),
@@ -77,18 +117,19 @@ impl Node {
         if status != before {
             let mut object = current;
             object.body.insert("status".to_owned(), json(&status));
-            self.objects.update_status(object).await?;
+            self.node.objects.update_status(object).await?;
         }
-        self.registration.is_done.store(true, Ordering::Relaxed);
+        self.is_registered.store(true, Ordering::Relaxed);
         Ok(())
     }
 
     /// Creates the Node object with the present range, so that pods keep their addresses. If that
     /// is rejected because it has gone to another node, the control plane assigns a new one.
     async fn create_object(&self) -> Result<Object, Error> {
-        match self.objects.create(self.object()).await {
-            Err(error @ Error::Invalid { .. }) if self.registration.assigned_addresses => {
-                let created = self.objects.create(Object { body: Map::new(), ..self.object() });
+        match self.node.objects.create(self.object()).await {
+            Err(error @ Error::Invalid { .. }) if self.assigned_addresses => {
+                let created =
+                    self.node.objects.create(Object { body: Map::new(), ..self.object() });
                 let created = created.await?;
                 tracing::warn!(%error, "the node was deleted and has registered again without its former pod addresses");
                 Ok(created)
@@ -102,32 +143,32 @@ impl Node {
         let Some(other) = endpoint_of(object).filter(|shown| *shown != self.endpoint()) else {
             return;
         };
-        if !self.registration.is_done.load(Ordering::Relaxed)
-            || !self.registration.duplicate_warning.lock().allows(self.seams.clock.now())
+        if !self.is_registered.load(Ordering::Relaxed)
+            || !self.duplicate_warning.lock().allows(self.node.seams.clock.now())
         {
             return;
         }
-        let (name, here, there) = (&self.options.node_name, self.options.host_ip(), other.0);
+        let (name, here, there) =
+            (&self.node.options.node_name, self.node.options.host_ip(), other.0);
         let message = format!(
             "Two agents use the name {name}, at {here} and at {there}, so its pods may run twice: \
              stop one of them, and start it again with another name and an empty data directory"
         );
         tracing::warn!("{message}");
-        let (container, kind) = (String::new(), EventType::Warning);
-        let event = ContainerEvent { container, kind, reason: "DuplicateNodeName", message };
-        self.events.record_about(object.clone(), event);
+        let event = ContainerEvent::warning("", "DuplicateNodeName", message);
+        self.node.events.record_about(object.clone(), event);
     }
 
     /// The address and the port of this agent.
     fn endpoint(&self) -> (String, Option<u64>) {
-        (self.options.host_ip().to_string(), self.options.port.map(u64::from))
+        (self.node.options.host_ip().to_string(), self.node.options.port.map(u64::from))
     }
 
-    /// Whether the Node object in the cache is out of date, so that [`Node::register`] has to write
+    /// Whether the Node object in the cache is out of date, so that [`Self::register`] has to write
     /// it.
-    pub(crate) fn needs_registration(&self) -> bool {
-        let (kind, key) = self.identity();
-        let object = self.cache.snapshot().and_then(|snapshot| snapshot.object(&kind, &key));
+    pub(super) fn needs_registration(&self) -> bool {
+        let (kind, key) = self.node.identity();
+        let object = self.node.cache.snapshot().and_then(|snapshot| snapshot.object(&kind, &key));
         let Some(object) = object else { return true };
         let is_annotated =
             |(key, text): (&String, &String)| object.metadata.annotations.get(key) == Some(text);
@@ -136,23 +177,14 @@ impl Node {
             |own: &AgentCondition| shown.into_iter().flatten().any(|shown| own.is(shown));
         !self.agent_conditions(Readiness::Ready).iter().all(is_shown)
             || endpoint_of(&object) != Some(self.endpoint())
-            || !self.options.annotations.iter().all(is_annotated)
-            || backend_data_of(&object) != self.backend_data()
+            || !self.node.options.annotations.iter().all(is_annotated)
+            || backend_data_of(&object) != self.network.backends.annotations()
             || !self.drivers.are_shown(&object.metadata)
-            || !self.shows_images(&object)
-    }
-
-    /// Sets the condition for a task that the node performs. `fault` says why it fails.
-    pub(crate) fn set_condition(&self, type_: &'static str, fault: Option<String>) {
-        self.extra_conditions.lock().insert(type_, fault);
-    }
-
-    pub(crate) fn identity(&self) -> (GroupKind, ObjectKey) {
-        (GroupKind::new("", "Node"), ObjectKey::cluster(&self.options.node_name))
+            || !self.images.are_shown(&object)
     }
 
     /// Updates the agent's labels and annotations. Those of others and the spec stay unchanged.
-    async fn with_notes(&self, current: Object) -> Result<Object, Error> {
+    async fn with_own_metadata(&self, current: Object) -> Result<Object, Error> {
         let mut object = current.clone();
         object.metadata.labels.extend(self.labels());
         // Backends that no longer lead to this node must not stay published.
@@ -160,30 +192,30 @@ impl Node {
             .keys()
             .for_each(|key| drop(object.metadata.annotations.remove(key)));
         object.metadata.annotations.extend(self.annotations());
-        if object == current { Ok(current) } else { self.objects.update(object).await }
+        if object == current { Ok(current) } else { self.node.objects.update(object).await }
     }
 
     fn annotations(&self) -> BTreeMap<String, String> {
         let of_drivers = self.drivers.annotations();
-        let all = self.options.annotations.clone().into_iter().chain(of_drivers);
-        all.chain(self.backend_data()).collect()
+        let all = self.node.options.annotations.clone().into_iter().chain(of_drivers);
+        all.chain(self.network.backends.annotations()).collect()
     }
 
     fn labels(&self) -> BTreeMap<String, String> {
-        let mut labels = self.options.labels.clone();
+        let mut labels = self.node.options.labels.clone();
         labels.extend(self.drivers.labels());
         let mut add = |key: String, value: &str| labels.insert(key, value.to_owned());
-        add("kubernetes.io/hostname".to_owned(), &self.options.node_name);
+        add("kubernetes.io/hostname".to_owned(), &self.node.options.node_name);
         add("kubernetes.io/os".to_owned(), std::env::consts::OS);
         add("kubernetes.io/arch".to_owned(), architecture());
-        for executor in &self.options.executors {
+        for executor in &self.node.options.executors {
             add(format!("quorate.dev/runtime-{}", executor.kind()), "true");
         }
         labels
     }
 
     fn object(&self) -> Object {
-        let range = self.pod_addresses().to_string();
+        let range = self.network.pod_addresses().to_string();
         let spec = NodeSpec {
             pod_cidr: Some(range.clone()),
             pod_cidrs: Some(vec![range]),
@@ -193,7 +225,7 @@ impl Node {
             api_version: "v1".to_owned(),
             kind: "Node".to_owned(),
             metadata: Metadata {
-                name: self.options.node_name.clone(),
+                name: self.node.options.node_name.clone(),
                 labels: self.labels(),
                 annotations: self.annotations(),
                 ..Metadata::default()
@@ -211,25 +243,25 @@ impl Node {
         let address =
             |type_: &str, address: String| NodeAddress { type_: type_.to_owned(), address };
         NodeStatus {
-            capacity: quantities(&self.amounts.0),
-            allocatable: quantities(&self.amounts.1),
+            capacity: quantities(&self.node.capacity),
+            allocatable: quantities(&self.node.allocatable),
             addresses: Some(vec![
-                address("InternalIP", self.options.host_ip().to_string()),
-                address("Hostname", self.options.node_name.clone()),
+                address("InternalIP", self.node.options.host_ip().to_string()),
+                address("Hostname", self.node.options.node_name.clone()),
             ]),
             conditions: Some(self.conditions(readiness, before)),
-            daemon_endpoints: self.options.port.map(|port| NodeDaemonEndpoints {
+            daemon_endpoints: self.node.options.port.map(|port| NodeDaemonEndpoints {
                 kubelet_endpoint: Some(DaemonEndpoint { port: port.into() }),
             }),
             node_info: Some(self.info()),
-            images: self.told_images(before.images.as_ref()),
+            images: self.images.for_status(before.images.as_ref()),
             ..before.clone()
         }
     }
 
     /// Updates the agent's own conditions. Those of others stay unchanged.
     fn conditions(&self, readiness: Readiness, before: &NodeStatus) -> Vec<NodeCondition> {
-        let now = time(self.seams.clock.wall().as_millis());
+        let now = time(self.node.seams.clock.wall().as_millis());
         let mut conditions = before.conditions.clone().unwrap_or_default();
         for own in self.agent_conditions(readiness) {
             let at = conditions.iter().position(|known| known.type_ == own.type_);
@@ -262,7 +294,7 @@ impl Node {
                 ("False", "AgentStopping", "agent is stopping together with its pods")
             }
         };
-        let pressure = *self.under_pressure.borrow();
+        let pressure = *self.pressure.lock();
         let memory = match pressure.memory {
             true => ("True", "NodeHasInsufficientMemory", "node has insufficient memory available"),
             false => ("False", "NodeHasSufficientMemory", "node has sufficient memory available"),
@@ -284,8 +316,10 @@ impl Node {
             new("DiskPressure", disk),
             new("PIDPressure", pids),
         ];
-        all.extend(self.policy_condition().map(|condition| new(policy::CONDITION, condition)));
-        all.extend(self.extra_conditions.lock().iter().map(|(type_, fault)| {
+        all.extend(
+            self.network.policies.condition().map(|condition| new(policy::CONDITION, condition)),
+        );
+        all.extend(self.node.conditions.lock().iter().map(|(type_, fault)| {
             let (status, reason) = done(fault);
             new(*type_, (status, reason, fault.as_deref().unwrap_or("no problem found")))
         }));
@@ -294,17 +328,17 @@ impl Node {
 
     fn info(&self) -> NodeSystemInfo {
         let kinds: Vec<&str> =
-            self.options.executors.iter().map(|executor| executor.kind()).collect();
+            self.node.options.executors.iter().map(|executor| executor.kind()).collect();
         let version = env!("CARGO_PKG_VERSION");
-        let told = |file: &str| {
+        let read = |file: &str| {
             std::fs::read_to_string(file).map(|text| text.trim().to_owned()).unwrap_or_default()
         };
-        let system = told("/etc/os-release");
+        let system = read("/etc/os-release");
         let system = system.lines().find_map(|line| line.strip_prefix("PRETTY_NAME="));
         NodeSystemInfo {
-            kernel_version: told("/proc/sys/kernel/osrelease"),
-            boot_id: told("/proc/sys/kernel/random/boot_id"),
-            machine_id: told("/etc/machine-id"),
+            kernel_version: read("/proc/sys/kernel/osrelease"),
+            boot_id: read("/proc/sys/kernel/random/boot_id"),
+            machine_id: read("/etc/machine-id"),
             os_image: system.unwrap_or_default().trim_matches('"').to_owned(),
             architecture: architecture().to_owned(),
             operating_system: std::env::consts::OS.to_owned(),

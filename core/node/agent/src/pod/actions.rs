@@ -6,6 +6,7 @@ use super::resources::unenforced;
 use super::start::ContainerStart;
 use super::unsupported_fields::unsupported_fields;
 use super::{PodUpdate, PodWorker};
+use crate::error::BoxError;
 use crate::hooks::{GracefulStop, StopOutcome};
 use crate::machine::{Action, StopRequest};
 use crate::probe::{ProbeReport, Subject};
@@ -55,7 +56,7 @@ impl PodWorker {
         progress
     }
 
-    fn start(&mut self, task: TaskId) -> Result<(), String> {
+    fn start(&mut self, task: TaskId) -> Result<(), BoxError> {
         let pod = self.desired.pod.clone().ok_or("the pod has been deleted")?;
         let executor = self.executor.clone().ok_or("there is no executor")?;
         self.tell_unenforced(&task, &pod, executor.capabilities());
@@ -65,6 +66,7 @@ impl PodWorker {
         let target = target.and_then(|name| self.history.record.task(name));
         self.operations.start(ContainerStart {
             node: self.node.clone(),
+            managers: self.managers.clone(),
             volumes: self.volumes.clone(),
             pod_ip: self.pod_ip(),
             cancel: self.operations.cancellation(),
@@ -102,12 +104,12 @@ impl PodWorker {
         self.warn(&report.task.name, "Unhealthy", message);
     }
 
-    async fn stop(&mut self, task: TaskId, how: Stop) -> Result<(), String> {
+    async fn stop(&mut self, task: TaskId, how: Stop) -> Result<(), BoxError> {
         let how = self.within_its_grace(&task.name, how);
         if let Some(stop) = self.graceful_stop(&task, how) {
             self.operations.stop(stop);
         } else if let Some(executor) = &self.executor {
-            executor.stop(&task, how).await.map_err(|error| error.to_string())?;
+            executor.stop(&task, how).await?;
         }
         if matches!(how, Stop::Graceful { .. }) {
             self.record_stop(&task.name);
@@ -150,8 +152,7 @@ impl PodWorker {
 
     /// Records a warning about a container.
     pub(super) fn warn(&self, container: &str, reason: &'static str, message: String) {
-        let (container, kind) = (container.to_owned(), EventType::Warning);
-        let event = ContainerEvent { container, kind, reason, message };
+        let event = ContainerEvent::warning(container, reason, message);
         self.node.events.record(&self.history.record, event);
     }
 
@@ -174,9 +175,9 @@ impl PodWorker {
         self.node.events.record(&self.history.record, event);
     }
 
-    async fn remove(&mut self, task: TaskId) -> Result<(), String> {
+    async fn remove(&mut self, task: TaskId) -> Result<(), BoxError> {
         if let Some(executor) = &self.executor {
-            executor.remove(&task).await.map_err(|error| error.to_string())?;
+            executor.remove(&task).await?;
         }
         self.statuses.removed(task, &self.history.record);
         Ok(())
@@ -184,26 +185,25 @@ impl PodWorker {
 
     /// Frees the resources of a pod that will not run again. Its output stays until its object is
     /// deleted.
-    async fn free(&mut self) -> Result<(), String> {
+    async fn free(&mut self) -> Result<(), BoxError> {
         self.disconnect().await?;
-        let removed = self.node.remove_volumes(&self.history.record.uid).await;
-        removed.map_err(|error| error.to_string())?;
-        self.node.addresses.lock().note_end(&self.history.record.uid);
+        self.managers.volumes.remove_volumes(&self.history.record.uid).await?;
+        self.managers.network.addresses.lock().note_end(&self.history.record.uid);
         self.history.note_freed();
         Ok(())
     }
 
     /// Frees what the executor and the network hold for a pod without running containers.
-    async fn disconnect(&mut self) -> Result<(), String> {
+    async fn disconnect(&mut self) -> Result<(), BoxError> {
         let record = &self.history.record;
-        self.node.forget_rules(&record.uid);
+        self.managers.network.policies.forget(&record.uid);
         if let Some(executor) = &self.executor {
-            let freed = executor.remove_pod(&record.uid).await;
-            freed.map_err(|error| error.to_string())?;
+            executor.remove_pod(&record.uid).await?;
         }
-        let is_own = |ip: &Ipv4Addr| !self.node.addresses.lock().is_of_another(*ip, &record.uid);
+        let is_own =
+            |ip: &Ipv4Addr| !self.managers.network.addresses.lock().is_of_another(*ip, &record.uid);
         let address = record.pod_ip.filter(is_own);
-        self.node.disconnect(address).await;
+        self.managers.network.disconnect(address).await;
         // A volume update must not write to directories that are about to be removed.
         self.volume_updates.end().await;
         Ok(())
@@ -211,20 +211,20 @@ impl PodWorker {
 
     /// Frees everything that the node holds for the pod, and then confirms the deletion of its
     /// object. When the object disappears, nothing is left on the node.
-    async fn release(&mut self) -> Result<(), String> {
+    async fn release(&mut self) -> Result<(), BoxError> {
         self.disconnect().await?;
         self.report_end().await;
         let uid = self.history.record.uid.clone();
-        self.node.remove_pod_dir(&uid).await.map_err(|error| error.to_string())?;
-        self.node.journal.remove(&uid).await.map_err(|error| error.to_string())?;
+        self.managers.volumes.remove_pod_dir(&uid).await?;
+        self.managers.journal.remove(&uid).await?;
         if !matches!(*self.updates.borrow(), PodUpdate::Removed) {
             self.confirm_deletion().await?;
         }
-        self.node.forget(&uid);
+        self.managers.forget(&uid);
         Ok(())
     }
 
-    async fn confirm_deletion(&mut self) -> Result<(), String> {
+    async fn confirm_deletion(&mut self) -> Result<(), BoxError> {
         let record = &self.history.record;
         let key = ObjectKey::namespaced(&record.namespace, &record.name);
         let options = DeleteOptions {
@@ -240,9 +240,9 @@ impl PodWorker {
                 // Another pod of the same name has replaced this one, and must not be deleted.
                 Ok(other) if other.metadata.uid.as_ref() != Some(&record.uid) => Ok(()),
                 Err(error) if error.is_not_found() => Ok(()),
-                _ => Err(error.to_string()),
+                _ => Err(error.into()),
             },
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(error.into()),
         }
     }
 }

@@ -1,7 +1,8 @@
 //! The pod's address, and its replacement when the node gets a new range.
 
-use super::worker::{PodWorker, on_host_network};
-use crate::node::Networks;
+use super::PodWorker;
+use crate::network::NetworkMode;
+use crate::pod_spec::on_host_network;
 use std::net::IpAddr;
 
 impl PodWorker {
@@ -12,7 +13,7 @@ impl PodWorker {
 
     /// The address for the pod's status. It never shows an address of a former range.
     pub(super) fn published_ip(&self) -> IpAddr {
-        let renewed = || self.node.addresses.lock().allocate(&self.history.record.uid);
+        let renewed = || self.managers.network.addresses.lock().allocate(&self.history.record.uid);
         let renewed = self.has_former_address().then(renewed).flatten();
         renewed.map_or_else(|| self.pod_ip(), IpAddr::V4)
     }
@@ -20,14 +21,14 @@ impl PodWorker {
     /// Whether the pod's address belongs to a former range of the node.
     pub(super) fn has_former_address(&self) -> bool {
         let address = self.history.record.pod_ip;
-        address.is_some_and(|address| !self.node.pod_addresses().contains(address))
+        address.is_some_and(|address| !self.managers.network.pod_addresses().contains(address))
     }
 
     pub(super) fn allocate_address(&mut self) {
         // The lock on the pool must be released before its range is read below.
-        let address = self.node.addresses.lock().allocate(&self.history.record.uid);
+        let address = self.managers.network.addresses.lock().allocate(&self.history.record.uid);
         if address.is_none() {
-            let range = self.node.pod_addresses();
+            let range = self.managers.network.pod_addresses();
             self.desired.plan.refused =
                 Some(format!("every address of {range} is in use, delete pods on this node"));
         }
@@ -43,7 +44,7 @@ impl PodWorker {
 
     /// Records the reason why a pod that should have its own network does not have one.
     fn tell_shared_network(&self) {
-        if let Networks::Refused(reason) = self.node.networks() {
+        if let NetworkMode::Refused(reason) = self.managers.network.mode() {
             let message = format!("The pod shares the network and the ports of its node: {reason}");
             self.warn("", "SharedNetwork", message);
         }

@@ -1,8 +1,9 @@
 //! The desired state of a pod.
 
-use super::plan::{grace_seconds, read_ephemeral, read_plan};
+use super::plan::{read_ephemeral, read_plan};
 use crate::hooks::Hooks;
 use crate::machine::{ContainerPlan, PodPlan};
+use crate::pod_spec::grace_seconds;
 use quorate_executor::Capabilities;
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_resources::Object;

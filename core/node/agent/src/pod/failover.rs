@@ -8,15 +8,15 @@
 //! than the pod's time. So a renewal counts if it was confirmed before the previous deadline, or if
 //! the pod, read after it, is not marked.
 
+use super::Managers;
 use super::start::cancelled;
+use crate::context::NodeContext;
 use crate::machine::PodRecord;
-use crate::node::Node;
 use crate::status::ContainerEvent;
 use crate::time::time;
 use quorate_executor::{Error, SharedExecutor, Started, TaskId};
 use quorate_kinds::failover::CONDITION;
 use quorate_kinds::k8s_openapi::api::core::v1::{Pod, PodCondition, PodStatus};
-use quorate_reconcile::EventType;
 use quorate_seams::{Clock, Monotonic, Task, bug, spawn, timeout};
 use quorate_types::{GroupKind, ObjectKey, Uid};
 use std::sync::Arc;
@@ -40,7 +40,8 @@ enum State {
 /// Extends the deadline of a pod until it is dropped.
 #[derive(Debug)]
 pub(super) struct Failover {
-    node: Arc<Node>,
+    node: Arc<NodeContext>,
+    managers: Arc<Managers>,
     pod: Uid,
     after: Duration,
     state: watch::Sender<State>,
@@ -51,7 +52,8 @@ pub(super) struct Failover {
 
 impl Failover {
     pub(super) fn new(
-        node: Arc<Node>,
+        node: Arc<NodeContext>,
+        managers: Arc<Managers>,
         executor: SharedExecutor,
         record: &PodRecord,
         after: Duration,
@@ -59,15 +61,16 @@ impl Failover {
         let state = watch::Sender::new(State::Pending);
         let extender = if executor.capabilities().deadlines {
             let (node, record, state) = (node.clone(), record.clone(), state.clone());
-            node.lease.request_interval(record.uid.clone(), after / RENEWALS);
-            Some(spawn(Extender { node, executor, record, after, state }.run()))
+            let managers = managers.clone();
+            managers.lease.request_interval(record.uid.clone(), after / RENEWALS);
+            Some(spawn(Extender { node, managers, executor, record, after, state }.run()))
         } else {
             let why = format!("executor {} does not support deadlines", executor.kind());
             state.send_replace(State::Unsupported { why, published: false });
             None
         };
         let (pod, assumed) = (record.uid.clone(), record.containers.is_empty());
-        Self { node, pod, after, state, assumed, _extender: extender }
+        Self { node, managers, pod, after, state, assumed, _extender: extender }
     }
 
     /// Takes note of the condition that the API shows.
@@ -116,7 +119,7 @@ impl Failover {
 
 impl Drop for Failover {
     fn drop(&mut self) {
-        self.node.lease.release_interval(&self.pod);
+        self.managers.lease.release_interval(&self.pod);
     }
 }
 
@@ -164,7 +167,8 @@ impl StartGate {
 
 /// Turns renewals of the lease into deadlines.
 struct Extender {
-    node: Arc<Node>,
+    node: Arc<NodeContext>,
+    managers: Arc<Managers>,
     executor: SharedExecutor,
     record: PodRecord,
     after: Duration,
@@ -173,7 +177,7 @@ struct Extender {
 
 impl Extender {
     async fn run(self) {
-        let mut renewals = self.node.lease.renewals();
+        let mut renewals = self.managers.lease.renewals();
         renewals.mark_changed();
         let mut previous: Option<Monotonic> = None;
         while renewals.changed().await.is_ok() {
@@ -208,7 +212,7 @@ impl Extender {
             };
             let is_final = matches!(state, State::Unsupported { .. });
             if self.state.send_replace(state) == State::Pending || is_final {
-                self.node.notify(&self.record.uid);
+                self.managers.pods.notify(&self.record.uid);
             }
             if is_final {
                 return;
@@ -232,8 +236,7 @@ impl Extender {
         let message = format!(
             "The node did not renew its lease for {seconds} s, so the pod's containers were killed"
         );
-        let (container, kind, reason) =
-            (String::new(), EventType::Warning, "FailoverDeadlineExceeded");
-        self.node.events.record(&self.record, ContainerEvent { container, kind, reason, message });
+        let event = ContainerEvent::warning("", "FailoverDeadlineExceeded", message);
+        self.node.events.record(&self.record, event);
     }
 }

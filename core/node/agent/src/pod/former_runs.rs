@@ -2,7 +2,7 @@
 //! Only the output of the latest two runs is available through the API.
 
 use super::managed_files::termination_log;
-use crate::node::Node;
+use crate::context::NodeContext;
 use quorate_executor::{LogFile, TaskId};
 use quorate_seams::spawn_blocking;
 use std::fs;
@@ -10,7 +10,7 @@ use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 
 /// Removes the files of the run before the previous one, when a new run begins.
-pub(super) async fn remove_former_run(node: &Node, task: &TaskId) {
+pub(super) async fn remove_former_run(node: &NodeContext, task: &TaskId) {
     let Some(attempt) = task.attempt.checked_sub(2) else { return };
     let former = TaskId { attempt, ..task.clone() };
     let message = termination_log(&node.pod_dir(&former.pod), &former);

@@ -8,7 +8,7 @@ use super::{PodUpdate, PodWorker, WorkerConfig};
 use crate::status::ContainerEvent;
 use futures::FutureExt;
 use quorate_executor::TaskId;
-use quorate_reconcile::{Backoff, EventType};
+use quorate_reconcile::Backoff;
 use quorate_seams::timeout;
 use std::io;
 use std::panic::AssertUnwindSafe;
@@ -42,13 +42,8 @@ pub(crate) async fn keep(mut config: WorkerConfig) {
 impl WorkerConfig {
     fn tell_panic(&self) {
         tracing::error!(pod = %self.record.name, "the pod's worker has panicked, starting another one");
-        let event = ContainerEvent {
-            container: String::new(),
-            kind: EventType::Warning,
-            reason: "FailedSync",
-            message: "error syncing pod: a call has panicked, see the node's log".to_owned(),
-        };
-        self.node.events.record(&self.record, event);
+        let message = "error syncing pod: a call has panicked, see the node's log".to_owned();
+        self.node.events.record(&self.record, ContainerEvent::warning("", "FailedSync", message));
     }
 
     /// Waits. Returns whether the agent has stopped meanwhile.
@@ -62,7 +57,7 @@ impl WorkerConfig {
 
     /// Restores the state of the former worker from the journal.
     async fn resume(&mut self) -> io::Result<()> {
-        let entry = self.node.journal.read(&self.record.uid).await?;
+        let entry = self.managers.journal.read(&self.record.uid).await?;
         // The journal has no entry before the first run, and none after the pod is released.
         self.journalled = entry.is_some();
         if let Some(entry) = entry {

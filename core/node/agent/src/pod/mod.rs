@@ -12,7 +12,7 @@
 //! | `Operations` | starts and stops in progress |
 //! | `Failover` | the deadline of a pod that asks for failover |
 //! | `ProbeManager` | probes of running containers |
-//! | `VolumeManager` | volumes and mounts |
+//! | `PodVolumes` | volumes and mounts |
 //! | `VolumeUpdater` | updates of volumes whose sources have changed |
 //! | `TerminationMessages` | termination messages of containers |
 //! | `StatusReporter` | whether the pod's status has to be written, and the events that follow from it |
@@ -33,30 +33,26 @@ mod failover;
 mod former_runs;
 mod keeper;
 mod managed_files;
+mod managers;
 mod operations;
 mod plan;
+mod pod_volumes;
 mod ports;
 mod probe_grace;
 mod probe_manager;
 mod pull;
 mod resources;
 mod security;
-mod signal;
-mod sources;
 mod start;
 mod status_reporter;
 mod termination;
 mod unsupported_fields;
-mod volume_manager;
 mod volume_updater;
 mod withdraw;
 mod worker;
 
 pub(crate) use keeper::keep;
-pub(crate) use plan::grace_seconds;
-pub(crate) use signal::PodSignal;
-pub(crate) use sources::CachedSources;
-pub(crate) use start::host_name;
+pub(crate) use managers::Managers;
 pub(crate) use worker::{PodUpdate, WorkerConfig};
 
 use worker::PodWorker;

@@ -7,15 +7,13 @@ use crate::machine::{
     ContainerPlan, ContainerRestartPolicies, ContainerRestartPolicy, ExitCodes, PodPlan,
     RestartPolicy,
 };
+use crate::pod_spec::grace_seconds;
 use crate::probe::read_probes;
 use crate::volumes;
 use quorate_executor::{Capabilities, Security};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use std::path::Path;
 use std::time::Duration;
-
-/// Kubernetes' default of `terminationGracePeriodSeconds`.
-const DEFAULT_GRACE: u64 = 30;
 
 /// Converts a pod. `executor` holds the capabilities of the pod's executor, or the reason why there
 /// is none.
@@ -97,12 +95,6 @@ fn read_policy(name: &str) -> Option<RestartPolicy> {
         "Never" => Some(RestartPolicy::Never),
         _ => None,
     }
-}
-
-/// The pod's grace period.
-pub(crate) fn grace_seconds(pod: &Pod) -> u64 {
-    let given = pod.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds);
-    given.map_or(DEFAULT_GRACE, |seconds| u64::try_from(seconds).unwrap_or(0))
 }
 
 fn acceptable(spec: &PodSpec, capabilities: Capabilities) -> Result<(), String> {

@@ -3,9 +3,12 @@
 //! Invariant: the volumes of a pod are written by one caller at a time, who reads the sources only
 //! when it is its turn. Outdated contents therefore never replace newer ones.
 
+use super::Managers;
 use super::managed_files::{ManagedFiles, Run};
 use super::start::cancelled;
-use crate::node::{Networks, Node};
+use crate::context::NodeContext;
+use crate::error::{BoxError, about};
+use crate::network::{NetworkMode, dns};
 use crate::volumes;
 use quorate_executor::{Mount, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod};
@@ -17,15 +20,16 @@ use tokio::sync::{Mutex, watch};
 
 /// Writes the volumes of one pod below the pod's directory. Clones share a lock.
 #[derive(Clone, Debug)]
-pub(super) struct VolumeManager {
-    node: Arc<Node>,
+pub(super) struct PodVolumes {
+    node: Arc<NodeContext>,
+    managers: Arc<Managers>,
     uid: Uid,
     turn: Arc<Mutex<()>>,
 }
 
-impl VolumeManager {
-    pub(super) fn new(node: Arc<Node>, uid: Uid) -> Self {
-        Self { node, uid, turn: Arc::default() }
+impl PodVolumes {
+    pub(super) fn new(node: Arc<NodeContext>, managers: Arc<Managers>, uid: Uid) -> Self {
+        Self { node, managers, uid, turn: Arc::default() }
     }
 
     pub(super) fn pod(&self) -> &Uid {
@@ -47,17 +51,17 @@ impl VolumeManager {
         pod: &Pod,
         pod_ip: IpAddr,
         mut cancel: watch::Receiver<bool>,
-    ) -> Result<(), String> {
+    ) -> Result<(), BoxError> {
         let resolved = async {
             let turn = self.turn.lock().await;
-            (turn, volumes::resolve(&self.node, &self.uid, pod, pod_ip).await)
+            (turn, self.managers.volumes.resolve(&self.uid, pod, pod_ip).await)
         };
         let (_turn, contents) = tokio::select! {
             biased;
-            () = cancelled(&mut cancel) => return Err("cancelled".to_owned()),
+            () = cancelled(&mut cancel) => return Err("cancelled".into()),
             resolved = resolved => resolved,
         };
-        volumes::sync(&self.node, &self.uid, pod, contents?).await
+        self.managers.volumes.sync(&self.uid, pod, contents?).await
     }
 
     /// Creates the agent's own files for a run; `host` is the pod's address and host name. If the
@@ -73,10 +77,11 @@ impl VolumeManager {
         container: &Container,
         host: Option<(IpAddr, String)>,
         mounted: bool,
-    ) -> Result<ManagedFiles, String> {
+    ) -> Result<ManagedFiles, BoxError> {
         let (node, uid, task) = (Arc::clone(&self.node), self.uid.clone(), task.clone());
         let (pod, container, name) = (Arc::clone(pod), container.clone(), &container.name);
-        let apart = matches!(node.networks(), Networks::Own(_));
+        let network = self.managers.network.clone();
+        let apart = matches!(network.mode(), NetworkMode::Own(_));
         let made = spawn_blocking(move || {
             let run = Run {
                 pod_dir: &node.pod_dir(&uid),
@@ -84,7 +89,7 @@ impl VolumeManager {
                 pod: &pod,
                 container: &container,
                 host: host.as_ref().map(|(ip, name)| (*ip, name.as_str())),
-                nameserver: volumes::nameserver(&node),
+                nameserver: dns::nameserver(&node, &network),
                 apart,
             };
             match mounted {
@@ -92,10 +97,12 @@ impl VolumeManager {
                 false => run.name_files().map(|()| ManagedFiles::default()),
             }
         });
-        let made = made.await;
-        let made =
-            made.ok_or("creating /etc/hosts and similar files failed, see the agent's log")?;
-        made.map_err(|error| format!("container {name:?}: /etc/hosts and similar files: {error}"))
+        let made = made
+            .await
+            .ok_or("creating /etc/hosts and similar files failed, see the agent's log")?;
+        made.map_err(|error| {
+            about(format!("container {name:?}: /etc/hosts and similar files"), error)
+        })
     }
 
     /// The mounts of a container. `env` is used to expand `subPathExpr`.

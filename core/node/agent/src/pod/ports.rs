@@ -4,10 +4,9 @@
 //! `0.0.0.0` occupies its port at all of them. Programs of other pods then cannot use that port, or
 //! this one answers their probes.
 
-use crate::node::Node;
+use crate::context::NodeContext;
 use crate::status::ContainerEvent;
 use quorate_executor::TaskSpec;
-use quorate_reconcile::EventType;
 use quorate_types::ObjectKey;
 use std::io;
 use std::net::SocketAddr;
@@ -15,17 +14,13 @@ use tokio::net::TcpSocket;
 
 /// Records an event if another program listens at an address where this container is going to
 /// listen. `task` runs in the node's network.
-pub(super) fn tell_taken(node: &Node, task: &TaskSpec) {
+pub(super) fn tell_taken(node: &NodeContext, task: &TaskSpec) {
     let Some(address) = task.serves.iter().find(|address| is_taken(**address)) else { return };
-    let event = ContainerEvent {
-        container: task.id.name.clone(),
-        kind: EventType::Warning,
-        reason: "PortInUse",
-        message: format!(
-            "Another program listens at {address}, probably at 0.0.0.0. Pods that share the network of their node \
-             have to listen at their own addresses (status.podIP), or at different ports"
-        ),
-    };
+    let message = format!(
+        "Another program listens at {address}, probably at 0.0.0.0. Pods that share the network of their node \
+         have to listen at their own addresses (status.podIP), or at different ports"
+    );
+    let event = ContainerEvent::warning(&task.id.name, "PortInUse", message);
     let pod = ObjectKey::namespaced(&task.namespace, &task.pod_name);
     node.events.record_of(&pod, &task.id.pod, event);
 }

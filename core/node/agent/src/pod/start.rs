@@ -6,21 +6,23 @@
 //! image can be cancelled. A create or start in progress always runs to its end, because its outcome
 //! must be known.
 
-use super::CachedSources;
+use super::Managers;
 use super::containers::find;
 use super::failover::StartGate;
 use super::former_runs::remove_former_run;
 use super::plan::enforceable;
+use super::pod_volumes::PodVolumes;
 use super::ports::tell_taken;
 use super::pull::pull;
 use super::resources::{cpu_request, limits_in, oom_score};
 use super::security::security;
-use super::volume_manager::VolumeManager;
-use super::worker::on_host_network;
+use crate::context::NodeContext;
+use crate::env::CachedSources;
 use crate::env::resolve;
+use crate::error::BoxError;
 use crate::hooks::Hook;
 use crate::machine::{PULL_FAILED, Trouble};
-use crate::node::Node;
+use crate::pod_spec::{host_name, on_host_network};
 use crate::probe::Subject;
 use quorate_executor::{
     Console, Error, Pull, SharedExecutor, Started, Stop, TaskExtras, TaskId, TaskSpec,
@@ -45,12 +47,19 @@ pub(super) enum StartOutcome {
     Cancelled,
 }
 
+impl StartOutcome {
+    fn failed(reason: &'static str, error: impl ToString) -> Self {
+        Self::Failed(Trouble { reason, message: error.to_string() })
+    }
+}
+
 /// A run of a container that is to be started.
 #[derive(Clone, Debug)]
 pub(super) struct ContainerStart {
-    pub(super) node: Arc<Node>,
+    pub(super) node: Arc<NodeContext>,
+    pub(super) managers: Arc<Managers>,
     pub(super) executor: SharedExecutor,
-    pub(super) volumes: VolumeManager,
+    pub(super) volumes: PodVolumes,
     pub(super) pod: Arc<Pod>,
     pub(super) task: TaskId,
     pub(super) pod_ip: IpAddr,
@@ -71,11 +80,9 @@ impl ContainerStart {
 
     async fn steps(&mut self) -> Result<StartOutcome, StartOutcome> {
         let Order { spec, mut extras, pull } =
-            self.resolve().await.map_err(|message| match *self.cancel.borrow() {
+            self.resolve().await.map_err(|error| match *self.cancel.borrow() {
                 true => StartOutcome::Cancelled,
-                false => {
-                    StartOutcome::Failed(Trouble { reason: "CreateContainerConfigError", message })
-                }
+                false => StartOutcome::failed("CreateContainerConfigError", error),
             })?;
         tokio::select! {
             biased;
@@ -104,10 +111,8 @@ impl ContainerStart {
             return Ok(false);
         }
         let (pod, executor) = (&self.task.pod, &self.executor);
-        let connected = self.node.connect(pod, executor, self.pod_ip, host_name).await;
-        connected.map_err(|message| {
-            StartOutcome::Failed(Trouble { reason: "CreatePodSandboxError", message })
-        })
+        let connected = self.managers.network.connect(pod, executor, self.pod_ip, host_name).await;
+        connected.map_err(|error| StartOutcome::failed("CreatePodSandboxError", error))
     }
 
     /// Runs the `postStart` hook. If it fails, the container is killed.
@@ -123,23 +128,22 @@ impl ContainerStart {
         };
         let Err(message) = done else { return Ok(()) };
         self.executor.stop(&self.task, Stop::Kill).await.map_err(failed)?;
-        Err(StartOutcome::Failed(Trouble { reason: POST_START_FAILED, message }))
+        Err(StartOutcome::failed(POST_START_FAILED, message))
     }
 
     /// Resolves the specification for the executor, and creates the directories and volumes that it
     /// needs.
-    async fn resolve(&self) -> Result<Order, String> {
+    async fn resolve(&self) -> Result<Order, BoxError> {
         let (snapshot, options) = (self.node.cache.snapshot(), &self.node.options);
         let namespace = self.pod.metadata.namespace.as_deref().unwrap_or_default();
-        let storage = self.node.storage();
+        let storage = self.node.allocatable("ephemeral-storage");
         let sources = CachedSources { snapshot: &snapshot, namespace, storage };
         let spec = self.pod.spec.as_ref().ok_or("pod has no spec")?;
         let found = find(spec, &self.task.name).ok_or("no such container")?;
         let container = &*found;
         enforceable(spec, container, self.executor.capabilities())?;
         let facts = self.node.facts(self.pod_ip);
-        let resolved =
-            resolve(&self.pod, container, &facts, &sources).map_err(|error| error.to_string())?;
+        let resolved = resolve(&self.pod, container, &facts, &sources)?;
         let mut task = TaskSpec {
             id: self.task.clone(),
             namespace: namespace.to_owned(),
@@ -187,31 +191,6 @@ struct Order {
     pull: Pull,
 }
 
-/// The host name of a pod, truncated to the length that the kernel accepts; `None` for pods on the
-/// node's network, which use the node's.
-pub(crate) fn host_name(pod: &Pod) -> Result<Option<String>, String> {
-    const LONGEST: usize = 63;
-    let Some(spec) = pod.spec.as_ref().filter(|_| !on_host_network(pod)) else { return Ok(None) };
-    let given =
-        spec.hostname.as_ref().filter(|name| !name.is_empty()).or(pod.metadata.name.as_ref());
-    let Some(given) = given else { return Ok(None) };
-    let name: String = given.chars().take(LONGEST).collect();
-    let name = name.trim_end_matches(['-', '.']).to_owned();
-    let domain = spec.subdomain.as_deref().filter(|domain| !domain.is_empty());
-    let Some(domain) = domain.filter(|_| spec.set_hostname_as_fqdn == Some(true)) else {
-        return Ok(Some(name));
-    };
-    let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
-    let full = format!("{name}.{domain}.{namespace}.svc.cluster.local");
-    if full.len() > LONGEST + 1 {
-        return Err(format!(
-            "setHostnameAsFQDN: {full} is longer than the {} characters of a host name",
-            LONGEST + 1
-        ));
-    }
-    Ok(Some(full))
-}
-
 /// Waits for the cancellation of a start or of an update of volumes.
 pub(super) async fn cancelled(cancel: &mut watch::Receiver<bool>) {
     // The sender lives as long as the worker, which also owns this future.
@@ -244,10 +223,7 @@ fn serves(container: &Container, ip: IpAddr) -> Vec<SocketAddr> {
 fn not_pulled(error: Error) -> StartOutcome {
     match error {
         Error::Unreachable { .. } => failed(error),
-        other => {
-            let message = other.to_string();
-            StartOutcome::Failed(Trouble { reason: PULL_FAILED, message })
-        }
+        other => StartOutcome::failed(PULL_FAILED, other),
     }
 }
 
@@ -258,29 +234,5 @@ fn failed(error: Error) -> StartOutcome {
         Error::Start { .. } => "RunContainerError",
         _ => "CreateContainerError",
     };
-    StartOutcome::Failed(Trouble { reason, message: error.to_string() })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::{Value, json};
-
-    fn named(spec: Value) -> Result<Option<String>, String> {
-        let mut spec = spec;
-        spec["containers"] = json!([]);
-        let metadata = json!({ "name": "web-0", "namespace": "shop" });
-        host_name(&serde_json::from_value(json!({ "metadata": metadata, "spec": spec })).unwrap())
-    }
-
-    #[test]
-    fn a_pod_is_called_as_it_asks_for_and_otherwise_by_its_name() {
-        let name = |text: &str| Ok(Some(text.to_owned()));
-        assert_eq!(named(json!({})), name("web-0"));
-        assert_eq!(named(json!({ "hostname": "db", "subdomain": "pair" })), name("db"));
-        assert_eq!(named(json!({ "hostNetwork": true })), Ok(None));
-        let full = |domain: &str| json!({ "subdomain": domain, "setHostnameAsFQDN": true });
-        assert_eq!(named(full("pair")), name("web-0.pair.shop.svc.cluster.local"));
-        assert!(named(full(&"x".repeat(40))).unwrap_err().contains("longer than the 64"));
-    }
+    StartOutcome::failed(reason, error)
 }

@@ -2,8 +2,8 @@
 
 use super::failover::Failover;
 use super::termination::TerminationMessages;
+use crate::context::NodeContext;
 use crate::machine::ContainerPlan;
-use crate::node::Node;
 use crate::status::{
     View, apply_readiness_gates, container_events, ephemeral_statuses, merge_conditions, pod_status,
 };
@@ -15,7 +15,7 @@ use std::time::Duration;
 /// then, the pod is reported only once, as running.
 const FIRST_REPORT: Duration = Duration::from_millis(100);
 
-/// Passes new statuses of a pod to the node's status manager, and records the events that follow
+/// Finds the statuses of a pod that the node's status manager has to write, and records the events that follow
 /// from them.
 #[derive(Debug)]
 pub(super) struct StatusReporter {
@@ -41,16 +41,16 @@ impl StatusReporter {
         (self.reported.is_none() && now < self.hold_until).then_some(self.hold_until)
     }
 
-    /// Reports the pod's status if it differs from the last report or from what the API shows.
-    pub(super) fn report(
+    /// The pod's status if it differs from the last report or from what the API shows.
+    pub(super) fn next(
         &mut self,
-        node: &Node,
+        node: &NodeContext,
         view: View<'_>,
         ephemeral: &[ContainerPlan],
         pod: &Pod,
         messages: &TerminationMessages,
         failover: Option<&Failover>,
-    ) {
+    ) -> Option<PodStatus> {
         let (shown, empty) = (pod.status.as_ref(), PodStatus::default());
         let before = self.reported.as_ref().or(shown).unwrap_or(&empty);
         let record = &view.history.record;
@@ -68,10 +68,9 @@ impl StatusReporter {
                 node.events.record(record, event);
             }
         }
-        if differs || (object_changed && shown.is_none_or(|shown| !shows(shown, &status))) {
-            node.status_manager.set_pod_status(record, status.clone());
-            self.reported = Some(status);
-        }
+        let is_due =
+            differs || (object_changed && shown.is_none_or(|shown| !shows(shown, &status)));
+        is_due.then(|| self.reported.insert(status).clone())
     }
 }
 

@@ -4,9 +4,9 @@
 
 use super::containers::find;
 use super::managed_files::termination_log;
+use crate::context::NodeContext;
 use crate::logs::{LogOptions, select};
 use crate::machine::PodRecord;
-use crate::node::Node;
 use quorate_executor::TaskId;
 use quorate_kinds::k8s_openapi::api::core::v1::{ContainerState, Pod, PodStatus};
 use quorate_seams::spawn_blocking;
@@ -27,7 +27,7 @@ pub(super) struct TerminationMessages(BTreeMap<TaskId, String>);
 
 impl TerminationMessages {
     /// Reads the messages of runs that have ended since the last call.
-    pub(super) async fn update(&mut self, node: &Node, pod: &Pod, record: &PodRecord) {
+    pub(super) async fn update(&mut self, node: &NodeContext, pod: &Pod, record: &PodRecord) {
         let ended = ended(record);
         self.0.retain(|task, _| ended.contains_key(task));
         for (task, failed) in ended {

@@ -3,7 +3,8 @@
 //! An update may wait for the API and for volume drivers. The pod does not wait for it: meanwhile,
 //! its containers can be stopped and restarted.
 
-use super::volume_manager::VolumeManager;
+use super::pod_volumes::PodVolumes;
+use crate::error::BoxError;
 use futures::future::{BoxFuture, pending};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_reconcile::Backoff;
@@ -19,8 +20,8 @@ const RETRY: Backoff = Backoff { base: Duration::from_secs(10), limit: Duration:
 
 /// The update in progress, and the next one.
 pub(super) struct VolumeUpdater {
-    volumes: VolumeManager,
-    under_way: Option<BoxFuture<'static, Result<(), String>>>,
+    volumes: PodVolumes,
+    under_way: Option<BoxFuture<'static, Result<(), BoxError>>>,
     /// The pod and its address, if sources have changed since the current update began.
     next: Option<(Arc<Pod>, IpAddr)>,
     /// Number of consecutive failures, and when to retry.
@@ -37,7 +38,7 @@ impl fmt::Debug for VolumeUpdater {
 }
 
 impl VolumeUpdater {
-    pub(super) fn new(volumes: VolumeManager) -> Self {
+    pub(super) fn new(volumes: PodVolumes) -> Self {
         let ended = watch::Sender::new(false);
         Self { volumes, under_way: None, next: None, failures: 0, retry: None, ended }
     }

@@ -1,7 +1,7 @@
 //! Removes a terminating pod from Services before its containers are asked to stop.
 
 use super::PodWorker;
-use crate::node::Networks;
+use crate::network::NetworkMode;
 use quorate_kinds::EndpointSlice;
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ impl PodWorker {
     /// try another pod when one refuses a connection.
     pub(super) fn withdrawal(&self) -> Option<Duration> {
         let record = &self.history.record;
-        if !self.ends() || !matches!(self.node.networks(), Networks::Own(_)) {
+        if !self.ends() || !matches!(self.managers.network.mode(), NetworkMode::Own(_)) {
             return None;
         }
         let address = record.pod_ip?.to_string();

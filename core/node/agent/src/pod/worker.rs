@@ -1,5 +1,6 @@
 //! The pod worker's loop.
 
+use super::Managers;
 use super::actions::Progress;
 use super::backoff::RetryBackoff;
 use super::container_statuses::ContainerStatuses;
@@ -7,18 +8,19 @@ use super::desired::DesiredPod;
 use super::failover::Failover;
 use super::operations::{Finished, Operations};
 use super::plan::read_restarts;
+use super::pod_volumes::PodVolumes;
 use super::probe_manager::ProbeManager;
-use super::signal::{Changed, PodSignal};
 use super::start::{POST_START_FAILED, StartOutcome};
 use super::status_reporter::StatusReporter;
 use super::termination::TerminationMessages;
-use super::volume_manager::VolumeManager;
 use super::volume_updater::VolumeUpdater;
+use crate::context::NodeContext;
 use crate::journal::Entry;
 use crate::machine::{
     Action, Decision, History, Notes, Observation, PodRecord, Trouble, decide_with, is_over,
 };
-use crate::node::Node;
+use crate::pod_manager::{Changed, PodSignal};
+use crate::pod_spec::on_host_network;
 use crate::status::View;
 use quorate_executor::{SharedExecutor, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
@@ -45,7 +47,8 @@ pub(crate) enum PodUpdate {
 /// The initial state of a pod worker.
 #[derive(Clone, Debug)]
 pub(crate) struct WorkerConfig {
-    pub(crate) node: Arc<Node>,
+    pub(crate) node: Arc<NodeContext>,
+    pub(crate) managers: Arc<Managers>,
     pub(crate) executor: Option<SharedExecutor>,
     pub(crate) record: PodRecord,
     pub(crate) notes: Notes,
@@ -60,7 +63,8 @@ pub(crate) struct WorkerConfig {
 /// Runs one pod according to its object.
 #[derive(Debug)]
 pub(crate) struct PodWorker {
-    pub(super) node: Arc<Node>,
+    pub(super) node: Arc<NodeContext>,
+    pub(super) managers: Arc<Managers>,
     pub(super) executor: Option<SharedExecutor>,
     pub(super) updates: watch::Receiver<PodUpdate>,
     signal: Arc<PodSignal>,
@@ -70,7 +74,7 @@ pub(crate) struct PodWorker {
     journalled: Option<Entry>,
     pub(super) statuses: ContainerStatuses,
     pub(super) operations: Operations,
-    pub(super) volumes: VolumeManager,
+    pub(super) volumes: PodVolumes,
     pub(super) volume_updates: VolumeUpdater,
     pub(super) probes: ProbeManager,
     pub(super) failover: Option<Failover>,
@@ -81,11 +85,20 @@ pub(crate) struct PodWorker {
 
 impl PodWorker {
     pub(crate) fn new(config: WorkerConfig) -> Self {
-        let WorkerConfig { node, executor, record, notes, journalled, found, updates, signal } =
-            config;
+        let WorkerConfig {
+            node,
+            managers,
+            executor,
+            record,
+            notes,
+            journalled,
+            found,
+            updates,
+            signal,
+        } = config;
         let (clock, now) = (node.seams.clock.clone(), node.seams.clock.now());
         let (wall, back_off) = (clock.wall().as_millis(), &node.options.restart_back_off);
-        let volumes = VolumeManager::new(node.clone(), record.uid.clone());
+        let volumes = PodVolumes::new(node.clone(), managers.clone(), record.uid.clone());
         let entry = Entry { record, notes };
         let mut history = History::from_record(entry.record.clone(), back_off, now, wall);
         history.notes.clone_from(&entry.notes);
@@ -103,6 +116,7 @@ impl PodWorker {
             operations: Operations::default(),
             retry: RetryBackoff::default(),
             node,
+            managers,
             executor,
             updates,
             signal,
@@ -188,7 +202,7 @@ impl PodWorker {
         }
         // A pod that has terminated by itself is not marked as evicted afterwards.
         if self.history.record.eviction.is_none() && !is_over(&self.desired.plan, &self.history) {
-            self.history.record.eviction = self.node.eviction(&self.history.record.uid);
+            self.history.record.eviction = self.managers.pods.eviction(&self.history.record.uid);
         }
         if changed.sources {
             let now = self.now();
@@ -221,8 +235,9 @@ impl PodWorker {
             && let Some(after) = quorate_kinds::failover::after(&object.metadata)
             && let Some(executor) = self.executor.clone()
         {
-            let (node, record) = (self.node.clone(), &self.history.record);
-            self.failover = Some(Failover::new(node, executor, record, after));
+            let (node, managers) = (self.node.clone(), self.managers.clone());
+            let record = &self.history.record;
+            self.failover = Some(Failover::new(node, managers, executor, record, after));
         }
         match former {
             None => {
@@ -299,7 +314,7 @@ impl PodWorker {
             return Some(decision);
         }
         let entry = Entry { record: record.clone(), notes: notes.clone() };
-        if let Err(error) = self.node.journal.write(&entry).await {
+        if let Err(error) = self.managers.journal.write(&entry).await {
             tracing::warn!(pod = %record.name, %error, "cannot write the journal, so no container is started");
             // A terminating pod starts no more containers, and may be the reason why the disk is
             // full.
@@ -335,7 +350,10 @@ impl PodWorker {
             host_ip: self.node.options.host_ip(),
         };
         let (ephemeral, failover) = (&self.desired.ephemeral, self.failover.as_ref());
-        self.reporter.report(&self.node, view, ephemeral, pod, &self.messages, failover);
+        let status = self.reporter.next(&self.node, view, ephemeral, pod, &self.messages, failover);
+        if let Some(status) = status {
+            self.managers.statuses.set_pod_status(&self.history.record, status);
+        }
         None
     }
 
@@ -349,7 +367,7 @@ impl PodWorker {
         self.messages.update(&self.node, &pod, &self.history.record).await;
         self.report();
         let clock = self.node.seams.clock.clone();
-        let written = self.node.status_manager.written(&self.history.record.uid);
+        let written = self.managers.statuses.written(&self.history.record.uid);
         if timeout(&*clock, LAST_STATUS, written).await.is_none() {
             tracing::info!(pod = %self.history.record.name, "cannot write the last status of a pod");
         }
@@ -359,7 +377,7 @@ impl PodWorker {
     fn list_runs(&self) {
         let evicted = self.history.record.eviction.is_some() && self.statuses.none_alive();
         let over = evicted || is_over(&self.desired.plan, &self.history);
-        self.node.list_runs(&self.history.record, over);
+        self.managers.pods.list_runs(&self.history.record, over);
     }
 
     /// Waits for anything that may lead to another decision.
@@ -428,8 +446,4 @@ impl PodWorker {
 fn is_renamed(former: &Pod, pod: &Pod) -> bool {
     let (former, now) = (&former.metadata, &pod.metadata);
     (&former.labels, &former.annotations) != (&now.labels, &now.annotations)
-}
-
-pub(super) fn on_host_network(pod: &Pod) -> bool {
-    pod.spec.as_ref().is_some_and(|spec| spec.host_network == Some(true))
 }

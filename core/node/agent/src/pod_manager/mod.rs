@@ -1,9 +1,13 @@
-//! The shared view of this node's pods: how to wake their workers, their latest runs, and
-//! evictions.
+//! The pods that have a worker, as the rest of the agent sees them: how to wake their workers,
+//! their latest runs, and evictions.
 
-use super::Node;
+mod signal;
+
+pub(crate) use signal::{Changed, PodSignal};
+
+use crate::context::NodeContext;
 use crate::machine::{Eviction, PodRecord};
-use crate::pod::PodSignal;
+use quorate_executor::TaskId;
 use quorate_resources::Object;
 use quorate_resources::pod::references;
 use quorate_seams::sync::Mutex;
@@ -27,55 +31,89 @@ pub(crate) struct Runs {
 }
 
 /// All pods that have a worker.
-#[derive(Debug, Default)]
-pub(super) struct Pods {
+#[derive(Debug)]
+pub(crate) struct PodManager {
+    node: Arc<NodeContext>,
     /// The signal of each pod's worker, together with the pod's namespace.
     signals: Mutex<BTreeMap<Uid, (String, Arc<PodSignal>)>>,
-    pub(super) runs: Mutex<BTreeMap<Uid, Runs>>,
+    runs: Mutex<BTreeMap<Uid, Runs>>,
     /// Pods that are being evicted.
-    pub(super) evictions: Mutex<BTreeMap<Uid, Eviction>>,
+    evictions: Mutex<BTreeMap<Uid, Eviction>>,
 }
 
-impl Pods {
-    pub(super) fn forget(&self, pod: &Uid) {
+impl PodManager {
+    pub(crate) fn new(node: Arc<NodeContext>) -> Self {
+        let (signals, runs, evictions) = Default::default();
+        Self { node, signals, runs, evictions }
+    }
+
+    pub(crate) fn forget(&self, pod: &Uid) {
         self.signals.lock().remove(pod);
         self.runs.lock().remove(pod);
         self.evictions.lock().remove(pod);
     }
-}
 
-impl Node {
+    pub(crate) fn count(&self) -> usize {
+        self.runs.lock().len()
+    }
+
+    /// The pods that may still be running.
+    pub(crate) fn active(&self) -> Vec<(Uid, Runs)> {
+        let runs = self.runs.lock();
+        let active = runs.iter().filter(|(_, runs)| !runs.over);
+        active.map(|(pod, runs)| (pod.clone(), runs.clone())).collect()
+    }
+
+    /// The latest run of each container, with the name of its pod and the kind of its executor.
+    pub(crate) fn tasks(&self) -> Vec<(ObjectKey, String, TaskId)> {
+        let runs = self.runs.lock();
+        let tasks = runs.iter().flat_map(|(pod, runs)| {
+            runs.attempts.iter().map(|(name, attempt)| {
+                let task = TaskId { pod: pod.clone(), name: name.clone(), attempt: *attempt };
+                (runs.key.clone(), runs.executor.clone(), task)
+            })
+        });
+        tasks.collect()
+    }
+
+    /// Whether an evicted pod is still running.
+    pub(crate) fn is_evicting(&self) -> bool {
+        let ending = self.evictions.lock();
+        let runs = self.runs.lock();
+        ending.keys().any(|pod| runs.get(pod).is_some_and(|runs| !runs.over))
+    }
+
     /// Registers the signal of a pod's worker.
     pub(crate) fn register_worker(&self, pod: &Uid, namespace: &str, signal: Arc<PodSignal>) {
-        self.pods.signals.lock().insert(pod.clone(), (namespace.to_owned(), signal));
+        self.signals.lock().insert(pod.clone(), (namespace.to_owned(), signal));
     }
 
     /// Notifies a pod's worker that a task may have changed.
     pub(crate) fn notify(&self, pod: &Uid) {
-        if let Some((_, signal)) = self.pods.signals.lock().get(pod) {
+        if let Some((_, signal)) = self.signals.lock().get(pod) {
             signal.tasks_changed();
         }
     }
 
     /// Notifies every pod worker that something may have changed.
     pub(crate) fn notify_all(&self) {
-        self.pods.signals.lock().values().for_each(|(_, signal)| signal.tasks_changed());
+        self.signals.lock().values().for_each(|(_, signal)| signal.tasks_changed());
     }
 
     /// Evicts a pod: its containers are stopped and never restarted.
-    pub(super) fn evict(&self, pod: &Uid, eviction: Eviction) {
-        self.pods.evictions.lock().insert(pod.clone(), eviction);
+    pub(crate) fn evict(&self, pod: &Uid, eviction: Eviction) {
+        self.evictions.lock().insert(pod.clone(), eviction);
         self.notify(pod);
     }
 
     /// The reason and the grace period of a pod's eviction, if it is being evicted.
     pub(crate) fn eviction(&self, pod: &Uid) -> Option<Eviction> {
-        self.pods.evictions.lock().get(pod).cloned()
+        self.evictions.lock().get(pod).cloned()
     }
 
     /// Notifies a pod's worker that sources of its volumes may have changed.
     pub(crate) fn notify_of_sources(&self, pod: &Uid) {
-        if let Some((_, signal)) = self.pods.signals.lock().get(pod) {
+        if let Some((_, signal)) = self.signals.lock().get(pod) {
             signal.sources_changed();
         }
     }
@@ -83,14 +121,14 @@ impl Node {
     /// Notifies the workers of all pods that refer to a changed ConfigMap, Secret or
     /// PersistentVolumeClaim.
     pub(crate) fn notify_users(&self, kind: &GroupKind, key: &ObjectKey) {
-        let (snapshot, source) = (self.cache.snapshot(), (kind.clone(), key.clone()));
+        let (snapshot, source) = (self.node.cache.snapshot(), (kind.clone(), key.clone()));
         let is_claim = |(kind, _): &(GroupKind, ObjectKey)| kind.kind == "PersistentVolumeClaim";
         let uses = |pod: Arc<Object>| {
             let named = references(&pod);
             // Volumes behind a claim may refer to Secrets, too.
             named.contains(&source) || (kind.kind == "Secret" && named.iter().any(is_claim))
         };
-        for (pod, (namespace, signal)) in &*self.pods.signals.lock() {
+        for (pod, (namespace, signal)) in &*self.signals.lock() {
             // Static pods have a mirror pod with another uid in the API, so it is unknown what they
             // refer to.
             let object = || snapshot.as_ref()?.by_uid(pod);
@@ -107,16 +145,16 @@ impl Node {
         let executor = record.executor.clone();
         let address = record.pod_ip.map(IpAddr::V4);
         let runs = Runs { key, executor, attempts: attempts.collect(), address, over };
-        self.pods.runs.lock().insert(record.uid.clone(), runs);
+        self.runs.lock().insert(record.uid.clone(), runs);
     }
 
     /// The uid and the runs of the pod with this name. If an earlier pod of the same name has not
     /// terminated yet, this is the current one.
     pub(crate) fn runs(&self, key: &ObjectKey) -> Option<(Uid, Runs)> {
         let object =
-            self.cache.snapshot().and_then(|all| all.object(&GroupKind::new("", "Pod"), key));
+            self.node.cache.snapshot().and_then(|all| all.object(&GroupKind::new("", "Pod"), key));
         let present = object.and_then(|object| object.metadata.uid.clone());
-        let runs = self.pods.runs.lock();
+        let runs = self.runs.lock();
         let named = || runs.iter().filter(|(_, runs)| runs.key == *key);
         let found = named().find(|(uid, _)| Some(*uid) == present.as_ref());
         found.or_else(|| named().next()).map(|(uid, runs)| (uid.clone(), runs.clone()))

@@ -13,11 +13,11 @@ pub(crate) struct PodSignal {
 
 /// What may have changed since the worker last checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Changed {
+pub(crate) struct Changed {
     /// A task of the pod.
-    pub(super) tasks: bool,
+    pub(crate) tasks: bool,
     /// A ConfigMap, Secret or PersistentVolumeClaim of the pod's namespace.
-    pub(super) sources: bool,
+    pub(crate) sources: bool,
 }
 
 impl PodSignal {
@@ -35,12 +35,12 @@ impl PodSignal {
     }
 
     /// Waits for a signal.
-    pub(super) async fn received(&self) {
+    pub(crate) async fn received(&self) {
         self.notify.notified().await;
     }
 
     /// What has changed since the last call.
-    pub(super) fn take(&self) -> Changed {
+    pub(crate) fn take(&self) -> Changed {
         let take = |flag: &AtomicBool| flag.swap(false, Ordering::AcqRel);
         Changed { tasks: take(&self.tasks), sources: take(&self.sources) }
     }

@@ -12,6 +12,12 @@ pub(crate) struct ContainerEvent {
     pub(crate) message: String,
 }
 
+impl ContainerEvent {
+    pub(crate) fn warning(container: &str, reason: &'static str, message: String) -> Self {
+        Self { container: container.to_owned(), kind: EventType::Warning, reason, message }
+    }
+}
+
 /// The events for the changes between two statuses of a pod.
 pub(crate) fn container_events(before: &PodStatus, after: &PodStatus) -> Vec<ContainerEvent> {
     let all = |status: &'_ PodStatus| -> Vec<ContainerStatus> {

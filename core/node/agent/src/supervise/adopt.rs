@@ -1,9 +1,9 @@
 //! Adopts what the previous agent has left: the executors' tasks, and the records of their pods.
 
 use super::Message;
+use crate::context::NodeContext;
 use crate::machine::{ContainerRecord, Eviction, PastRun, PodRecord};
-use crate::node::Node;
-use quorate_executor::{ExitCause, ExitRecord, Found, SharedExecutor, Started, TaskId};
+use quorate_executor::{ExitCause, ExitRecord, Found, SharedExecutor, Started};
 use quorate_kinds::k8s_openapi::api::core::v1::{
     ContainerState, ContainerStateTerminated, ContainerStatus, Pod, PodStatus,
 };
@@ -28,7 +28,7 @@ const LASTING: Duration = Duration::from_secs(1);
 
 /// Lists an executor's tasks, and retries until that succeeds.
 pub(crate) async fn find_tasks(
-    node: Arc<Node>,
+    node: Arc<NodeContext>,
     executor: SharedExecutor,
     to: mpsc::Sender<Message>,
 ) {
@@ -64,7 +64,11 @@ pub(crate) async fn find_tasks(
 }
 
 /// Lists the pods of this node in the store, and retries until that succeeds.
-pub(crate) async fn find_pods(node: Arc<Node>, kind: &'static str, to: mpsc::Sender<Message>) {
+pub(crate) async fn find_pods(
+    node: Arc<NodeContext>,
+    kind: &'static str,
+    to: mpsc::Sender<Message>,
+) {
     if bug("agent-keeps-orphans") {
         return;
     }
@@ -79,17 +83,6 @@ pub(crate) async fn find_pods(node: Arc<Node>, kind: &'static str, to: mpsc::Sen
     };
     // An error means that the agent has stopped.
     let _ = to.send(Message::Existing { kind, existing }).await;
-}
-
-/// Raises the attempt numbers in a record to those of the tasks that the executor holds.
-pub(crate) fn raise_attempts(record: &mut PodRecord, found: &[TaskId]) {
-    for task in found {
-        let known = record.containers.get(&task.name).map(|container| container.attempt);
-        if known.is_none_or(|attempt| attempt < task.attempt) {
-            let container = ContainerRecord { attempt: task.attempt, ..ContainerRecord::default() };
-            record.containers.insert(task.name.clone(), container);
-        }
-    }
 }
 
 /// Adds the starts and ends that a pod's status reports and its record lacks. The journal is not

@@ -7,7 +7,7 @@
 //! task counts as an orphan only after a linearizable read has shown that its pod is gone, so a
 //! stale cache never ends a running pod.
 
-pub(crate) mod adopt;
+mod adopt;
 mod static_pods;
 mod supervisor;
 

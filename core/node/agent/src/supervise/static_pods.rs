@@ -9,7 +9,7 @@
 //! nothing.
 
 use super::Message;
-use crate::node::Node;
+use crate::context::NodeContext;
 use crate::status_manager::MIRROR;
 use quorate_reconcile::{Snapshot, index};
 use quorate_resources::{DeleteOptions, Error, Object, manifest};
@@ -39,7 +39,7 @@ pub(super) struct Manifests(BTreeMap<PathBuf, Vec<(Uid, Arc<Object>)>>);
 impl Manifests {
     /// The pods that the directory currently defines. A missing directory defines none. `None` if
     /// the directory cannot be read.
-    pub(super) async fn read(&mut self, node: &Node) -> Option<StaticPods> {
+    pub(super) async fn read(&mut self, node: &NodeContext) -> Option<StaticPods> {
         let Some(dir) = node.options.manifests.clone() else { return Some(StaticPods::new()) };
         let (before, name) = (self.clone(), node.options.node_name.clone());
         let found = spawn_blocking(move || match std::fs::read_dir(&dir) {
@@ -54,7 +54,7 @@ impl Manifests {
     }
 
     /// Follows the directory and keeps the mirror pods up to date.
-    pub(super) async fn follow(mut self, node: Arc<Node>, to: mpsc::Sender<Message>) {
+    pub(super) async fn follow(mut self, node: Arc<NodeContext>, to: mpsc::Sender<Message>) {
         if node.options.manifests.is_none() {
             return;
         }
@@ -149,7 +149,7 @@ fn identity(text: &str) -> Uid {
 }
 
 /// Creates missing mirror pods and deletes those without a static pod.
-async fn sync_mirrors(node: &Node, pods: &StaticPods) -> Result<(), Error> {
+async fn sync_mirrors(node: &NodeContext, pods: &StaticPods) -> Result<(), Error> {
     let kind = GroupKind::new("", "Pod");
     let mirrors = node.cache.snapshot().map(|all| mirrors(&all, &node.options.node_name));
     let Some(mirrors) = mirrors else { return Ok(()) };

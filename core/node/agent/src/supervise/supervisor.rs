@@ -1,28 +1,31 @@
 //! The supervisor's loop.
 
-use super::adopt::{
-    catch_up, eviction_of, find_pods, find_tasks, raise_attempts, record_from_status,
-};
+use super::adopt::{catch_up, eviction_of, find_pods, find_tasks, record_from_status};
 use super::static_pods::{Manifests, StaticPods, mirrored};
+use crate::AgentOptions;
+use crate::context::NodeContext;
 use crate::journal::Entry;
 use crate::machine::{Notes, PodRecord};
-use crate::node::Node;
-use crate::pod::{PodSignal, PodUpdate, WorkerConfig, grace_seconds, keep};
+use crate::pod::{Managers, PodUpdate, WorkerConfig, keep};
+use crate::pod_manager::{PodManager, PodSignal};
+use crate::pod_spec::grace_seconds;
 use crate::status::ContainerEvent;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use quorate_executor::{Event, SharedExecutor, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
-use quorate_reconcile::{Backoff, CacheChange, Changes, EventType, SyncingCache, Update, index};
+use quorate_reconcile::{Backoff, CacheChange, Changes, SyncingCache, Update, index};
 use quorate_resources::Object;
 use quorate_seams::{Task, TaskSet, spawn};
 use quorate_types::{GroupKind, ObjectKey, Uid};
 use serde_json::Value;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
+use tracing::Instrument;
 
 /// Number of messages that can wait. Each executor sends at most three.
 const MESSAGES: usize = 16;
@@ -63,7 +66,8 @@ impl WorkerHandle {
 /// Starts pod workers and forwards the updates of their pods.
 #[derive(Debug)]
 pub(crate) struct Supervisor {
-    node: Arc<Node>,
+    node: Arc<NodeContext>,
+    managers: Arc<Managers>,
     /// `None` until the cache has synced.
     changes: Option<Changes>,
     inbox: mpsc::Receiver<Message>,
@@ -81,17 +85,22 @@ pub(crate) struct Supervisor {
     /// Executors that have not responded for a while, and why.
     silent: BTreeMap<&'static str, String>,
     static_pods: StaticPods,
+    boot: String,
 }
 
 impl Supervisor {
     /// Creates a supervisor that starts from the journal of the previous agent.
-    pub(crate) fn new(node: Arc<Node>, mut records: Vec<Entry>) -> (Self, mpsc::Sender<Message>) {
+    pub(crate) fn new(
+        node: Arc<NodeContext>,
+        managers: Arc<Managers>,
+        mut records: Vec<Entry>,
+    ) -> (Self, mpsc::Sender<Message>) {
         let (sender, inbox) = mpsc::channel(MESSAGES);
         // If a later pod has taken over an address of a terminated one, the later pod keeps it.
         records.sort_by_key(|entry| Reverse(entry.record.accepted_ms));
         for Entry { record, .. } in &records {
             if let Some(address) = record.pod_ip {
-                node.addresses.lock().keep(address, &record.uid);
+                managers.network.addresses.lock().keep(address, &record.uid);
             }
         }
         let records = records.into_iter().map(|entry| (entry.record.uid.clone(), entry)).collect();
@@ -107,7 +116,9 @@ impl Supervisor {
             sender: sender.clone(),
             records,
             inbox,
+            boot: boot_id(&node.options),
             node,
+            managers,
         };
         (supervisor, sender)
     }
@@ -117,14 +128,15 @@ impl Supervisor {
         for executor in &self.node.options.executors {
             // Subscribe before the tasks are listed, so that exits in between are not missed.
             let (node, events) = (self.node.clone(), executor.events());
-            self.helpers.spawn(forward_events(node, executor.clone(), events));
+            let pods = self.managers.pods.clone();
+            self.helpers.spawn(forward_events(node, pods, executor.clone(), events));
             self.helpers.spawn(find_tasks(
                 self.node.clone(),
                 executor.clone(),
                 self.sender.clone(),
             ));
         }
-        self.left = self.node.pods_on_disk().await;
+        self.left = self.managers.volumes.pods_on_disk().await;
         // Read the manifests before any executor lists its tasks, so that tasks of static pods do
         // not count as orphans.
         let mut manifests = Manifests::default();
@@ -165,7 +177,7 @@ impl Supervisor {
     /// Starts the pods in the cache, which has just synced. Static pods may have waited for it.
     fn synced(&mut self) {
         self.update_all();
-        self.static_pods.keys().for_each(|pod| self.node.notify_of_sources(pod));
+        self.static_pods.keys().for_each(|pod| self.managers.pods.notify_of_sources(pod));
     }
 
     fn update_all(&mut self) {
@@ -207,13 +219,13 @@ impl Supervisor {
         match change.kind.kind.as_str() {
             "Pod" => self.apply_pod(change),
             "ConfigMap" | "Secret" | "PersistentVolumeClaim" => {
-                self.node.notify_users(&change.kind, &change.key);
+                self.managers.pods.notify_users(&change.kind, &change.key);
             }
             // On a node in a process of its own, it may arrive later than the change of its claim.
             "PersistentVolume" => {
                 if let Some(claim) = change.new.as_deref().and_then(claim_of) {
                     let kind = GroupKind::new("", "PersistentVolumeClaim");
-                    self.node.notify_users(&kind, &claim);
+                    self.managers.pods.notify_users(&kind, &claim);
                 }
             }
             _ => {}
@@ -269,12 +281,8 @@ impl Supervisor {
         {
             // The worker starts once the executor has listed its tasks.
             if let Some(reason) = self.silent.get(executor.kind()) {
-                let event = ContainerEvent {
-                    container: String::new(),
-                    kind: EventType::Warning,
-                    reason: "FailedSync",
-                    message: format!("error syncing pod, trying again: {reason}"),
-                };
+                let message = format!("error syncing pod, trying again: {reason}");
+                let event = ContainerEvent::warning("", "FailedSync", message);
                 self.node.events.record_of(&object.key(), &uid, event);
             }
             return;
@@ -289,8 +297,8 @@ impl Supervisor {
         if journalled {
             catch_up(record, object);
         }
-        raise_attempts(record, &found);
-        notes.note_boot(&self.node.boot, record);
+        record.raise_attempts(&found);
+        notes.note_boot(&self.boot, record);
         record.eviction = record.eviction.take().or_else(|| eviction_of(object));
         let journalled = journalled && before == entry;
         self.start(entry, journalled, found, update);
@@ -323,7 +331,7 @@ impl Supervisor {
         if let Some(pod) = &pod {
             record_from_status(&mut record, pod);
         }
-        let mine = |ip: &std::net::Ipv4Addr| self.node.addresses.lock().claim(*ip, uid);
+        let mine = |ip: &std::net::Ipv4Addr| self.managers.network.addresses.lock().claim(*ip, uid);
         record.pod_ip = record.pod_ip.filter(mine);
         record
     }
@@ -339,11 +347,12 @@ impl Supervisor {
         self.left.remove(&uid);
         let key = ObjectKey::namespaced(&record.namespace, &record.name);
         let signal = Arc::new(PodSignal::default());
-        self.node.register_worker(&uid, &record.namespace, signal.clone());
-        self.node.list_runs(&record, false);
+        self.managers.pods.register_worker(&uid, &record.namespace, signal.clone());
+        self.managers.pods.list_runs(&record, false);
         let (updates, receiver) = watch::channel(update);
         let config = WorkerConfig {
             node: self.node.clone(),
+            managers: self.managers.clone(),
             executor: self.node.executor(&record.executor).cloned(),
             updates: receiver,
             record,
@@ -352,7 +361,9 @@ impl Supervisor {
             found,
             signal,
         };
-        self.workers.insert(uid, WorkerHandle { updates, task: spawn(keep(config)), key });
+        let span = tracing::debug_span!(parent: None, "pod_worker", pod = %key, %uid);
+        let task = spawn(keep(config).instrument(span));
+        self.workers.insert(uid, WorkerHandle { updates, task, key });
     }
 
     /// Starts the workers for an executor's pods, now that it has listed its tasks.
@@ -401,10 +412,17 @@ impl Supervisor {
             let mut entry = entry.unwrap_or_else(|| new_entry(unknown(&uid, kind)));
             let name = &entry.record.name;
             tracing::info!(pod = %uid, name, "the pod was deleted, stopping its containers");
-            raise_attempts(&mut entry.record, &found);
+            entry.record.raise_attempts(&found);
             self.start(entry, false, found, PodUpdate::Removed);
         }
     }
+}
+
+/// The kernel's boot ID; empty if unknown.
+fn boot_id(options: &AgentOptions) -> String {
+    let kernel = options.memory_pressure.as_ref().map(|limits| limits.kernel.as_path());
+    let file = kernel.unwrap_or(Path::new("/proc")).join("sys/kernel/random/boot_id");
+    std::fs::read_to_string(file).unwrap_or_default().trim().to_owned()
 }
 
 /// Waits for the next update of the cache; `None` when it has just synced instead. Cancel safe.
@@ -448,7 +466,8 @@ fn new_entry(record: PodRecord) -> Entry {
 
 /// Notifies the pod workers of an executor's events.
 async fn forward_events(
-    node: Arc<Node>,
+    node: Arc<NodeContext>,
+    pods: Arc<PodManager>,
     executor: SharedExecutor,
     mut events: BoxStream<'static, Event>,
 ) {
@@ -456,13 +475,13 @@ async fn forward_events(
     loop {
         while let Some(event) = events.next().await {
             ends = 0;
-            node.notify(&event.task.pod);
+            pods.notify(&event.task.pod);
         }
         // The stream should only end with the executor: it has failed, or the executor has no
         // events.
         ends += 1;
         node.seams.clock.sleep(LISTEN_AGAIN.ceiling(ends)).await;
         events = executor.events();
-        node.notify_all();
+        pods.notify_all();
     }
 }

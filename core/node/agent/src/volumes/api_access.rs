@@ -6,7 +6,8 @@
 use super::claim::has_started;
 use super::token::{self, TokenRequest};
 use super::{Content, File, path_of};
-use crate::node::Node;
+use crate::context::NodeContext;
+use crate::error::{BoxError, about};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_kinds::{ConfigMap, ServiceAccount};
 use quorate_reconcile::Snapshot;
@@ -47,10 +48,10 @@ pub(super) fn token_request() -> TokenRequest {
 /// # Errors
 /// The pod should have access to the API, but the token or the certificate is not available yet.
 pub(super) async fn read(
-    node: &Node,
+    node: &NodeContext,
     pod_dir: &Path,
     pod: &Pod,
-) -> Result<Option<(String, Content)>, String> {
+) -> Result<Option<(String, Content)>, BoxError> {
     let source = pod.metadata.annotations.as_ref().and_then(|annotations| annotations.get(SOURCE));
     let Some(spec) = pod.spec.as_ref().filter(|spec| {
         let own = spec.volumes.iter().flatten().any(|volume| volume.name == VOLUME);
@@ -72,7 +73,7 @@ pub(super) async fn read(
                 tracing::info!(%error, "restarting a pod without a service account token");
                 None
             }
-            found => found.map_err(|error| format!("access to the API: {error}"))?,
+            found => found.map_err(|error| about("access to the API", error))?,
         },
     };
     let Some(certificate) = certificate else { return Ok(None) };
@@ -94,7 +95,7 @@ async fn former_certificate(pod_dir: &Path) -> Option<Vec<u8>> {
 
 /// The API's CA certificate; `None` if pods cannot access the API, or if this one should not.
 async fn certificate(
-    node: &Node,
+    node: &NodeContext,
     pod: &Pod,
     wanted: Option<bool>,
 ) -> Result<Option<Vec<u8>>, Error> {
@@ -112,7 +113,7 @@ async fn certificate(
 }
 
 /// Reads a service account. In a new namespace, it may be created shortly after the first pods.
-async fn account(node: &Node, key: &ObjectKey) -> Result<ServiceAccount, Error> {
+async fn account(node: &NodeContext, key: &ObjectKey) -> Result<ServiceAccount, Error> {
     let kind = ServiceAccount::group_kind();
     let mut found = node.objects.get(&kind, key).await;
     if found.as_ref().is_err_and(Error::is_not_found) {

@@ -16,13 +16,14 @@ mod node_info;
 
 use super::claim::{ClaimedVolume, Place};
 use super::{Content, Volumes};
+use crate::context::NodeContext;
 use crate::csi::{
     NodeExpandVolumeRequest, NodeGetInfoResponse, NodePublishVolumeRequest, NodeStageVolumeRequest,
     NodeUnpublishVolumeRequest, NodeUnstageVolumeRequest, Result as Answer, VolumeCapability,
     VolumeDriver,
 };
+use crate::error::{BoxError, about};
 use crate::guard::Panics;
-use crate::node::Node;
 use quorate_executor::record;
 use quorate_kinds::Secret;
 use quorate_kinds::k8s_openapi::api::core::v1::{CSIPersistentVolumeSource, Pod, SecretReference};
@@ -44,8 +45,9 @@ const PATIENCE: Duration = Duration::from_secs(120);
 const DATA: &str = "vol_data.json";
 
 /// The drivers of a node by name.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Drivers {
+    node: Arc<NodeContext>,
     all: BTreeMap<String, Driver>,
     /// The volumes that this agent has staged and published: by directory, with the capacity at
     /// that time.
@@ -147,23 +149,26 @@ impl Driver {
         clock: &SharedClock,
         call: &'static str,
         answer: impl Future<Output = Answer<T>> + Send,
-    ) -> Result<T, String> {
+    ) -> Result<T, BoxError> {
         let name = self.driver.name();
         match timeout(&**clock, PATIENCE, self.panics.during(name, call, answer)).await {
-            Some(Ok(answer)) => answer.map_err(|error| format!("driver {name}: {call}: {error}")),
-            Some(Err(panicked)) => Err(format!("driver {name}: {panicked}")),
-            None => Err(format!("driver {name}: {call}: no answer within {PATIENCE:?}")),
+            Some(Ok(answer)) => {
+                answer.map_err(|error| about(format!("driver {name}: {call}"), error))
+            }
+            Some(Err(panicked)) => Err(about(format!("driver {name}"), panicked)),
+            None => Err(format!("driver {name}: {call}: no answer within {PATIENCE:?}").into()),
         }
     }
 }
 
 impl Drivers {
-    fn new(all: Vec<Arc<dyn VolumeDriver>>, panics: &Panics) -> Self {
+    pub(crate) fn new(node: Arc<NodeContext>, all: Vec<Arc<dyn VolumeDriver>>) -> Self {
         let entry = |driver: Arc<dyn VolumeDriver>| {
-            let (name, panics) = (driver.name().to_owned(), panics.clone());
+            let (name, panics) = (driver.name().to_owned(), node.panics.clone());
             (name, Driver { driver, panics, turn: Mutex::default(), info: OnceLock::new() })
         };
-        Self { all: all.into_iter().map(entry).collect(), ..Self::default() }
+        let all = all.into_iter().map(entry).collect();
+        Self { node, all, published: Default::default() }
     }
 
     fn get(&self, name: &str) -> Result<&Driver, String> {
@@ -175,9 +180,7 @@ impl Drivers {
             )
         })
     }
-}
 
-impl Node {
     /// Publishes those of a pod's volumes that belong to drivers.
     pub(super) async fn publish(
         &self,
@@ -185,30 +188,35 @@ impl Node {
         pod: &Pod,
         volumes: &Volumes,
         group: Option<u32>,
-    ) -> Result<(), String> {
+    ) -> Result<(), BoxError> {
         for (name, claimed, volume) in of_drivers(pod, volumes, group) {
-            let pods = self.options.dir.join("pods");
+            let pods = self.node.options.dir.join("pods");
             let mut published = blocking(move || claimed.check_free(&pods)).await;
             if published.is_ok() {
                 published = self.publish_one(uid, &name, volume).await;
             }
-            published.map_err(|reason| format!("volume {name:?}: {reason}"))?;
+            published.map_err(|reason| about(format!("volume {name:?}"), reason))?;
         }
         Ok(())
     }
 
-    async fn publish_one(&self, uid: &Uid, name: &str, volume: DriverVolume) -> Result<(), String> {
-        let driver = self.drivers.get(&volume.data.driver_name)?;
-        let (clock, dir, data) = (&self.seams.clock, &self.options.dir, &volume.data);
+    async fn publish_one(
+        &self,
+        uid: &Uid,
+        name: &str,
+        volume: DriverVolume,
+    ) -> Result<(), BoxError> {
+        let driver = self.get(&volume.data.driver_name)?;
+        let (clock, dir, data) = (&self.node.seams.clock, &self.node.options.dir, &volume.data);
         let paths = Paths::new(of_volume(dir, &data.volume), of_pod(dir, uid.as_str()).join(name));
         let _turn = driver.turn.lock().await;
-        let before = self.drivers.published.lock().get(&paths.pod).copied();
+        let before = self.published.lock().get(&paths.pod).copied();
         if before == Some(data.capacity) {
             return Ok(());
         }
         let (noting, noted) = (paths.clone(), data.clone());
         let known = blocking(move || noting.note(&noted)).await?;
-        if !self.drivers.published.lock().contains_key(&paths.volume) {
+        if !self.published.lock().contains_key(&paths.volume) {
             let request = NodeStageVolumeRequest {
                 volume_id: data.volume_handle.clone(),
                 staging_target_path: paths.staging(),
@@ -218,7 +226,7 @@ impl Node {
             };
             let staged = driver.driver.node_stage_volume(request);
             driver.answer(clock, "NodeStageVolume", staged).await?;
-            self.drivers.published.lock().insert(paths.volume.clone(), data.capacity);
+            self.published.lock().insert(paths.volume.clone(), data.capacity);
         }
         if before.is_none() {
             let request = NodePublishVolumeRequest {
@@ -247,22 +255,22 @@ impl Node {
             let (common, grown) = (paths.volume.clone(), data.clone());
             blocking(move || write(&common, &grown)).await?;
         }
-        self.drivers.published.lock().insert(paths.pod, data.capacity);
+        self.published.lock().insert(paths.pod, data.capacity);
         Ok(())
     }
 
-    async fn secrets(&self, key: Option<&ObjectKey>) -> Result<BTreeMap<String, String>, String> {
+    async fn secrets(&self, key: Option<&ObjectKey>) -> Result<BTreeMap<String, String>, BoxError> {
         let Some(key) = key else { return Ok(BTreeMap::new()) };
-        let secret = self.objects.get(&GroupKind::new("", "Secret"), key).await;
+        let secret = self.node.objects.get(&GroupKind::new("", "Secret"), key).await;
         let secret = secret.and_then(|secret| secret.decode::<Secret>());
-        let secret = secret.map_err(|error| format!("Secret {key}: {error}"))?;
+        let secret = secret.map_err(|error| about(format!("Secret {key}"), error))?;
         let data = secret.data.unwrap_or_default().into_iter();
         Ok(data.map(|(name, text)| (name, String::from_utf8_lossy(&text.0).into_owned())).collect())
     }
 
     /// Unpublishes all volumes of a pod that belong to drivers.
-    pub(crate) async fn unpublish(&self, pod: &Uid) -> Result<(), String> {
-        let dir = of_pod(&self.options.dir, pod.as_str());
+    pub(super) async fn unpublish(&self, pod: &Uid) -> Result<(), BoxError> {
+        let dir = of_pod(&self.node.options.dir, pod.as_str());
         let listed = dir.clone();
         let all = blocking(move || match entries(&listed)? {
             none if none.is_empty() => gone(fs::remove_dir(listed)).map(|()| none),
@@ -274,7 +282,7 @@ impl Node {
         }
         let mut outcome = Ok(());
         for held in all {
-            self.drivers.published.lock().remove(&held);
+            self.published.lock().remove(&held);
             // A volume that cannot be unpublished now does not prevent the others from being
             // unpublished.
             outcome = outcome.and(self.unpublish_one(held).await);
@@ -283,28 +291,28 @@ impl Node {
         blocking(move || gone(fs::remove_dir(dir))).await
     }
 
-    async fn unpublish_one(&self, held: PathBuf) -> Result<(), String> {
+    async fn unpublish_one(&self, held: PathBuf) -> Result<(), BoxError> {
         let noted = held.clone();
         let Some(data) = blocking(move || read(&noted)).await? else {
             // The driver was never called for this volume.
             return blocking(move || forget(&held)).await;
         };
-        let driver = self.drivers.get(&data.driver_name)?;
-        let paths = Paths::new(of_volume(&self.options.dir, &data.volume), held);
-        let (clock, _turn) = (&self.seams.clock, driver.turn.lock().await);
+        let driver = self.get(&data.driver_name)?;
+        let paths = Paths::new(of_volume(&self.node.options.dir, &data.volume), held);
+        let (clock, _turn) = (&self.node.seams.clock, driver.turn.lock().await);
         let request = NodeUnpublishVolumeRequest {
             volume_id: data.volume_handle.clone(),
             target_path: paths.target(),
         };
         let unpublished = driver.driver.node_unpublish_volume(request);
         driver.answer(clock, "NodeUnpublishVolume", unpublished).await?;
-        let (dir, volume, own) = (self.options.dir.clone(), data.volume, paths.clone());
+        let (dir, volume, own) = (self.node.options.dir.clone(), data.volume, paths.clone());
         let is_used = blocking(move || {
             clear(&own.target())?;
             is_used(&dir, &volume, &own.pod)
         });
         if !is_used.await? {
-            self.drivers.published.lock().remove(&paths.volume);
+            self.published.lock().remove(&paths.volume);
             let request = NodeUnstageVolumeRequest {
                 volume_id: data.volume_handle,
                 staging_target_path: paths.staging(),
@@ -378,9 +386,8 @@ impl Paths {
 /// Runs file operations on a blocking thread.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> Result<T, String> {
-    let done = spawn_blocking(work).await.ok_or("a file operation failed, see the agent's log")?;
-    done.map_err(|error| error.to_string())
+) -> Result<T, BoxError> {
+    Ok(spawn_blocking(work).await.ok_or("a file operation failed, see the agent's log")??)
 }
 
 fn write(dir: &Path, data: &Data) -> io::Result<()> {

@@ -1,74 +1,144 @@
-//! Updates the volumes of a pod from their sources.
+//! Updates the volumes of pods from their sources, and removes them again.
 
-use super::fill::{filled, open_paths};
-use super::{VolumeContext, Volumes, api_access, fill, read, token};
-use crate::node::Node;
-use crate::pod::CachedSources;
+use super::fill::{filled, open_paths, remove};
+use super::memory::unmount_all;
+use super::reclaim::reclaim;
+use super::{Drivers, VolumeContext, Volumes, api_access, fill, read, token};
+use crate::context::NodeContext;
+use crate::env::CachedSources;
+use crate::error::{BoxError, about};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_seams::spawn_blocking;
+use quorate_seams::sync::Mutex;
 use quorate_types::Uid;
+use std::collections::BTreeSet;
+use std::io;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Reads the sources of all volumes, and opens the node's paths that belong to them. This may take
-/// as long as the API or a file system does not respond. It writes nothing to the pod's directory,
-/// so the caller may give up.
-///
-/// # Errors
-/// A source does not exist.
-pub(crate) async fn resolve(
-    node: &Node,
-    uid: &Uid,
-    pod: &Pod,
-    pod_ip: IpAddr,
-) -> Result<Volumes, String> {
-    let pod_dir = node.pod_dir(uid);
-    let tokens = token::renew(node, &pod_dir, pod, token::requests(pod)).await?;
-    let access = api_access::read(node, &pod_dir, pod).await?;
-    let filled = spawn_blocking(move || filled(&pod_dir)).await.unwrap_or_default();
-    let mut contents = {
-        let snapshot = node.cache.snapshot();
-        let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
-        let sources = CachedSources { snapshot: &snapshot, namespace, storage: node.storage() };
-        read(&VolumeContext {
-            pod,
-            facts: &node.facts(pod_ip),
-            sources: &sources,
-            claims: &sources,
-            host_paths: &node.options.host_paths,
-            tokens: &tokens,
-            filled: &filled,
-        })?
-    };
-    contents.extend(access);
-    let opened = spawn_blocking(move || open_paths(&mut contents).map(|()| contents)).await;
-    let opened = opened.ok_or("opening the volumes failed, see the agent's log")?;
-    opened.map_err(|error| error.to_string())
+/// Provides the volumes of the node's pods.
+#[derive(Debug)]
+pub(crate) struct VolumeManager {
+    node: Arc<NodeContext>,
+    drivers: Arc<Drivers>,
+    /// Held while volumes are written.
+    filling: Arc<Mutex<()>>,
 }
 
-/// Writes the volumes that have changed.
-///
-/// # Errors
-/// A driver cannot provide a volume, or the disk cannot be written.
-pub(crate) async fn sync(
-    node: &Node,
-    uid: &Uid,
-    pod: &Pod,
-    contents: Volumes,
-) -> Result<(), String> {
-    let context = pod.spec.as_ref().and_then(|spec| spec.security_context.as_ref());
-    let group = context.and_then(|context| u32::try_from(context.fs_group?).ok());
-    node.publish(uid, pod, &contents, group).await?;
-    let pod_dir = node.pod_dir(uid);
-    let (directory, filling) = (pod_dir.clone(), Arc::clone(&node.filling));
-    let filled = spawn_blocking(move || {
-        std::fs::create_dir_all(pod_dir.join("logs"))?;
-        // Containers of the same pod start concurrently and share its volumes.
-        let _one = filling.lock();
-        fill(&pod_dir, &contents, group)
-    });
-    let filled = filled.await.ok_or("writing the volumes failed, see the agent's log")?;
-    filled.map_err(|error| format!("pod directory {}: {error}", directory.display()))
+impl VolumeManager {
+    pub(crate) fn new(node: Arc<NodeContext>, drivers: Arc<Drivers>) -> Self {
+        Self { node, drivers, filling: Arc::default() }
+    }
+
+    /// Removes the data of deleted local volumes until the future is dropped.
+    pub(crate) async fn reclaim(&self) {
+        reclaim(&self.node, &self.filling).await;
+    }
+
+    /// Reads the sources of all volumes, and opens the node's paths that belong to them. This may take
+    /// as long as the API or a file system does not respond. It writes nothing to the pod's directory,
+    /// so the caller may give up.
+    ///
+    /// # Errors
+    /// A source does not exist.
+    pub(crate) async fn resolve(
+        &self,
+        uid: &Uid,
+        pod: &Pod,
+        pod_ip: IpAddr,
+    ) -> Result<Volumes, BoxError> {
+        let (node, pod_dir) = (&*self.node, self.node.pod_dir(uid));
+        let tokens = token::renew(node, &pod_dir, pod, token::requests(pod)).await?;
+        let access = api_access::read(node, &pod_dir, pod).await?;
+        let filled = spawn_blocking(move || filled(&pod_dir)).await.unwrap_or_default();
+        let mut contents = {
+            let snapshot = node.cache.snapshot();
+            let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
+            let storage = node.allocatable("ephemeral-storage");
+            let sources = CachedSources { snapshot: &snapshot, namespace, storage };
+            read(&VolumeContext {
+                pod,
+                facts: &node.facts(pod_ip),
+                sources: &sources,
+                claims: &sources,
+                host_paths: &node.options.host_paths,
+                tokens: &tokens,
+                filled: &filled,
+            })?
+        };
+        contents.extend(access);
+        let opened = spawn_blocking(move || open_paths(&mut contents).map(|()| contents)).await;
+        Ok(opened.ok_or("opening the volumes failed, see the agent's log")??)
+    }
+
+    /// Writes the volumes that have changed.
+    ///
+    /// # Errors
+    /// A driver cannot provide a volume, or the disk cannot be written.
+    pub(crate) async fn sync(
+        &self,
+        uid: &Uid,
+        pod: &Pod,
+        contents: Volumes,
+    ) -> Result<(), BoxError> {
+        let context = pod.spec.as_ref().and_then(|spec| spec.security_context.as_ref());
+        let group = context.and_then(|context| u32::try_from(context.fs_group?).ok());
+        self.drivers.publish(uid, pod, &contents, group).await?;
+        let pod_dir = self.node.pod_dir(uid);
+        let (directory, filling) = (pod_dir.clone(), Arc::clone(&self.filling));
+        let filled = spawn_blocking(move || {
+            std::fs::create_dir_all(pod_dir.join("logs"))?;
+            // Containers of the same pod start concurrently and share its volumes.
+            let _one = filling.lock();
+            fill(&pod_dir, &contents, group)
+        });
+        let filled = filled.await.ok_or("writing the volumes failed, see the agent's log")?;
+        filled.map_err(|error| about(format!("pod directory {}", directory.display()), error))
+    }
+
+    /// The pods that have directories on the disk.
+    pub(crate) async fn pods_on_disk(&self) -> BTreeSet<Uid> {
+        let places = ["pods", "csi/pods"].map(|place| self.node.options.dir.join(place));
+        let list = move || {
+            let entries = places.iter().filter_map(|place| std::fs::read_dir(place).ok());
+            let names = entries.flatten().flatten().map(|entry| entry.file_name());
+            names.filter_map(|name| pod_of(name.to_str()?)).collect()
+        };
+        spawn_blocking(list).await.unwrap_or_default()
+    }
+
+    /// Removes the directory of a pod, if there is one.
+    pub(crate) async fn remove_pod_dir(&self, pod: &Uid) -> io::Result<()> {
+        self.remove_with_volumes(pod, self.node.pod_dir(pod)).await
+    }
+
+    /// Removes the volumes of a pod that has terminated, which may occupy memory and a lot of disk
+    /// space. Its output stays.
+    pub(crate) async fn remove_volumes(&self, pod: &Uid) -> io::Result<()> {
+        self.remove_with_volumes(pod, self.node.pod_dir(pod).join("volumes")).await
+    }
+
+    /// Removes a directory that contains volumes, after drivers have unpublished theirs.
+    async fn remove_with_volumes(&self, pod: &Uid, directory: PathBuf) -> io::Result<()> {
+        self.drivers.unpublish(pod).await.map_err(io::Error::other)?;
+        let pod_dir = self.node.pod_dir(pod);
+        let removed = move || {
+            unmount_all(&pod_dir)?;
+            remove(&directory)
+        };
+        let panicked = || Err(io::Error::other("the thread that removed it panicked"));
+        match spawn_blocking(removed).await.unwrap_or_else(panicked) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The pod whose directory has this name; `None` if the agent did not create the directory.
+fn pod_of(name: &str) -> Option<Uid> {
+    let bits = u128::from_str_radix(&name.replace('-', ""), 16).ok()?;
+    Some(Uid::from_random(bits)).filter(|uid| uid.as_str() == name)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! This module translates the pod's specification into the [`Mount`](quorate_executor::Mount)s of a
 //! task. Every volume lies at `<pod directory>/volumes/<volume name>`, where tasks can find it even
 //! if their executor cannot mount anything. Persistent volumes and host paths are links there.
-//! `read` and `claim` are pure; `sync` combines everything. Besides the volumes in its
+//! `read` and `claim` are pure; [`VolumeManager`] combines everything. Besides the volumes in its
 //! specification, a pod has one with which it accesses the API.
 //!
 //! Invariants: the files of a volume change all at once, and only when their source changes. File
@@ -12,29 +12,24 @@
 
 mod api_access;
 mod claim;
-mod dns;
-mod dns_checkpoint;
 mod drivers;
 mod fill;
 mod host;
 mod local;
+mod manager;
 mod memory;
 mod mount;
 mod read;
 mod reclaim;
-mod sync;
 mod token;
-mod upkeep;
+mod token_renewal;
 
 pub(crate) use api_access::api_access;
-pub(crate) use dns::nameserver;
 pub(crate) use drivers::Drivers;
-pub(crate) use fill::remove;
-pub(crate) use memory::unmount_all;
+pub(crate) use manager::VolumeManager;
 pub(crate) use mount::mounts;
 pub(crate) use read::unsupported;
-pub(crate) use sync::{resolve, sync};
-pub(crate) use upkeep::upkeep;
+pub(crate) use token_renewal::renew_tokens;
 
 use claim::ClaimedVolume;
 use fill::fill;

@@ -5,10 +5,12 @@
 //! finalizer that only this module removes.
 
 use super::local::LocalPath;
-use crate::node::Node;
+use crate::context::NodeContext;
+use crate::error::BoxError;
 use quorate_kinds::{NodeSelector, selects_node};
 use quorate_resources::Object;
 use quorate_seams::spawn_blocking;
+use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +29,7 @@ fn kind() -> GroupKind {
 }
 
 /// Runs until the future is dropped.
-pub(crate) async fn reclaim(node: Arc<Node>) {
+pub(super) async fn reclaim(node: &NodeContext, filling: &Arc<Mutex<()>>) {
     let (clock, name) = (node.seams.clock.clone(), node.options.node_name.clone());
     let (snapshot, mut changes) = node.cache.wait_for_sync().await.subscribe();
     let volumes = snapshot.objects(&kind()).filter(|volume| is_due(volume, &name));
@@ -35,8 +37,8 @@ pub(crate) async fn reclaim(node: Arc<Node>) {
     drop(snapshot);
     loop {
         for key in std::mem::take(&mut due) {
-            if let Err(reason) = remove(&node, &key).await {
-                tracing::info!(volume = %key, reason, "cannot remove a local volume, trying again");
+            if let Err(reason) = remove(node, filling, &key).await {
+                tracing::info!(volume = %key, %reason, "cannot remove a local volume, trying again");
                 due.insert(key);
             }
         }
@@ -69,11 +71,15 @@ fn is_due(volume: &Object, node: &str) -> bool {
 }
 
 /// Removes the directory, then the finalizer.
-async fn remove(node: &Node, key: &ObjectKey) -> Result<(), String> {
+async fn remove(
+    node: &NodeContext,
+    filling: &Arc<Mutex<()>>,
+    key: &ObjectKey,
+) -> Result<(), BoxError> {
     // The cache may be stale: the reclaim policy may have changed.
     let mut volume = match node.objects.get(&kind(), key).await {
         Err(error) if error.is_not_found() => return Ok(()),
-        found => found.map_err(|error| error.to_string())?,
+        found => found?,
     };
     if !is_due(&volume, &node.options.node_name) {
         return Ok(());
@@ -81,19 +87,18 @@ async fn remove(node: &Node, key: &ObjectKey) -> Result<(), String> {
     let text = |pointer: &str| volume.pointer(pointer).and_then(Value::as_str);
     if text("/spec/persistentVolumeReclaimPolicy") == Some("Delete") {
         let path = LocalPath::of(&volume)?;
-        let (dir, filling) = (node.options.dir.clone(), Arc::clone(&node.filling));
+        let (dir, filling) = (node.options.dir.clone(), Arc::clone(filling));
         let removed = spawn_blocking(move || {
             let one = filling.lock();
             path.retire(&dir)?;
             drop(one);
             path.clear(&dir)
         });
-        let removed = removed.await.ok_or("removing its directory failed, see the agent's log")?;
-        removed.map_err(|error| error.to_string())?;
+        removed.await.ok_or("removing its directory failed, see the agent's log")??;
     }
     volume.metadata.finalizers.retain(|name| name != ON_NODE);
     match node.objects.update(volume).await {
-        Err(error) if !error.is_not_found() => Err(error.to_string()),
+        Err(error) if !error.is_not_found() => Err(error.into()),
         _ => Ok(()),
     }
 }

@@ -6,7 +6,8 @@
 
 use super::path_of;
 use super::read::relative;
-use crate::node::Node;
+use crate::context::NodeContext;
+use crate::error::{BoxError, about};
 use quorate_kinds::k8s_openapi::ByteString;
 use quorate_kinds::k8s_openapi::api::authentication::v1::{BoundObjectReference, TokenRequestSpec};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
@@ -62,11 +63,11 @@ pub(super) fn requests(pod: &Pod) -> Vec<TokenRequest> {
 /// # Errors
 /// A token that the pod does not have yet cannot be issued.
 pub(super) async fn renew(
-    node: &Node,
+    node: &NodeContext,
     pod_dir: &Path,
     pod: &Pod,
     wanted: Vec<TokenRequest>,
-) -> Result<Tokens, String> {
+) -> Result<Tokens, BoxError> {
     if wanted.is_empty() {
         return Ok(Tokens::new());
     }
@@ -84,7 +85,9 @@ pub(super) async fn renew(
                     tracing::warn!(volume = wanted.place.0, %error, "cannot renew a service account token, trying again");
                     token
                 }
-                (Err(error), None) => return Err(format!("volume {:?}: {error}", wanted.place.0)),
+                (Err(error), None) => {
+                    return Err(about(format!("volume {:?}", wanted.place.0), error));
+                }
             },
         };
         tokens.insert(wanted.place, token);
@@ -131,7 +134,7 @@ fn life(token: &[u8]) -> Option<(i64, i64)> {
     Some((claims.get("iat")?.as_i64()?, claims.get("exp")?.as_i64()?))
 }
 
-async fn issue(node: &Node, pod: &Pod, wanted: &TokenRequest) -> Result<String, Error> {
+async fn issue(node: &NodeContext, pod: &Pod, wanted: &TokenRequest) -> Result<String, Error> {
     let (kind, version) = ("Pod".to_owned(), "v1".to_owned());
     let bound = BoundObjectReference {
         api_version: Some(version),

@@ -1,35 +1,23 @@
-//! Background tasks of an agent for its pods: it removes the data of deleted local volumes, renews
-//! tokens before they expire, and runs the DNS server for Services.
+//! Renews service account tokens before they expire.
 
+use super::api_access;
 use super::token::{self, TokenRequest};
-use super::{api_access, dns, dns_checkpoint, reclaim};
-use crate::node::Node;
+use crate::context::NodeContext;
+use crate::pod_manager::PodManager;
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_reconcile::index;
 use quorate_resources::Typed;
 use quorate_seams::spawn_blocking;
 use quorate_types::Uid;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// Time between two checks of the tokens. The shortest-lived tokens still have two minutes left
 /// when they are due.
 const PERIOD: Duration = Duration::from_secs(60);
 
-/// Runs until the future is dropped. An agent that `starts_unsynced` keeps the DNS names on disk.
-pub(crate) async fn upkeep(node: Arc<Node>, starts_unsynced: bool) {
-    let checkpoint = async {
-        if starts_unsynced {
-            dns_checkpoint::keep(&node).await;
-        }
-    };
-    let reclaim = reclaim::reclaim(Arc::clone(&node));
-    tokio::join!(reclaim, renew_tokens(&node), dns::serve(&node), checkpoint);
-}
-
-/// Makes pods update their volumes when one of their tokens is due.
-async fn renew_tokens(node: &Node) {
+/// Makes pods update their volumes when one of their tokens is due, until the future is dropped.
+pub(crate) async fn renew_tokens(node: &NodeContext, workers: &PodManager) {
     let cache = node.cache.wait_for_sync().await;
     loop {
         node.seams.clock.sleep(PERIOD).await;
@@ -45,7 +33,7 @@ async fn renew_tokens(node: &Node) {
             held.into_iter().filter(|held| held.is_due(now)).map(|held| held.uid).collect()
         });
         let due: Vec<Uid> = due.await.unwrap_or_default();
-        due.iter().for_each(|pod| node.notify_of_sources(pod));
+        due.iter().for_each(|pod| workers.notify_of_sources(pod));
     }
 }
 

@@ -6,7 +6,6 @@
 
 use super::Drivers;
 use super::node_info::RETRY;
-use crate::node::Node;
 use quorate_kinds::CSINode;
 use quorate_kinds::k8s_openapi::api::storage::v1::{CSINodeDriver, VolumeNodeResources};
 use quorate_resources::{Error, Object, OwnerReference};
@@ -34,24 +33,22 @@ impl Drivers {
         });
         listed.collect()
     }
-}
 
-impl Node {
     /// Keeps the object up to date until the future is dropped. A node without drivers has no such
     /// object.
-    pub(crate) async fn list_drivers(self: Arc<Self>) {
-        if self.drivers.all.is_empty() {
+    pub(crate) async fn sync_csi_node(self: Arc<Self>) {
+        if self.all.is_empty() {
             return;
         }
-        let (clock, (kind, key)) = (self.seams.clock.clone(), self.identity());
+        let (clock, (kind, key)) = (self.node.seams.clock.clone(), self.node.identity());
         let (mut failures, mut written) = (0, None);
-        let cache = self.cache.wait_for_sync().await;
+        let cache = self.node.cache.wait_for_sync().await;
         loop {
             let node = cache.until(&clock, LOOK, |known| known.object(&kind, &key)).await;
             let Some(node) = node else { continue };
             // The owner reference deletes the object together with the node.
-            let wanted = (node.owner_reference(), self.drivers.listed(&key.name));
-            let mut wait = self.options.heartbeat;
+            let wanted = (node.owner_reference(), self.listed(&key.name));
+            let mut wait = self.node.options.heartbeat;
             if written.as_ref() != Some(&wanted) {
                 match self.write_drivers(&key, &wanted.0, &wanted.1).await {
                     Ok(()) => (failures, written) = (0, Some(wanted)),
@@ -73,7 +70,7 @@ impl Node {
         drivers: &[CSINodeDriver],
     ) -> Result<(), Error> {
         let current =
-            match self.objects.get(&GroupKind::new("storage.k8s.io", "CSINode"), key).await {
+            match self.node.objects.get(&GroupKind::new("storage.k8s.io", "CSINode"), key).await {
                 Err(error) if error.is_not_found() => None,
                 found => Some(found?),
             };
@@ -88,8 +85,8 @@ impl Node {
         object.body.insert("spec".to_owned(), serde_json::to_value(spec).unwrap_or_default());
         match current {
             Some(current) if current == object => Ok(()),
-            Some(_) => self.objects.update(object).await.map(drop),
-            None => self.objects.create(object).await.map(drop),
+            Some(_) => self.node.objects.update(object).await.map(drop),
+            None => self.node.objects.create(object).await.map(drop),
         }
     }
 }

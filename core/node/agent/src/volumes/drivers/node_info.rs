@@ -4,8 +4,7 @@
 //! asks again until the driver responds, without holding up pods.
 
 use super::{Driver, Drivers};
-use crate::csi::{NodeGetInfoResponse, VolumeDriver};
-use crate::node::Node;
+use crate::csi::NodeGetInfoResponse;
 use futures::future::join_all;
 use quorate_reconcile::Backoff;
 use quorate_resources::Metadata;
@@ -35,7 +34,7 @@ impl Driver {
                     self.info.get_or_init(|| info);
                 }
                 Err(error) => {
-                    tracing::warn!(error, "cannot get the node's topology, trying again");
+                    tracing::warn!(%error, "cannot get the node's topology, trying again");
                     failures += 1;
                     clock.sleep(RETRY.ceiling(failures)).await;
                 }
@@ -45,8 +44,14 @@ impl Driver {
 }
 
 impl Drivers {
-    async fn learn(&self, clock: &SharedClock) {
-        join_all(self.all.values().map(|driver| driver.learn(clock))).await;
+    /// Waits briefly for the drivers' information about the node.
+    pub(crate) async fn await_node_info(self: &Arc<Self>) {
+        timeout(&*self.node.seams.clock, FIRST, self.clone().fetch_node_info()).await;
+    }
+
+    /// Asks the drivers until all have responded. The next heartbeat publishes the result.
+    pub(crate) async fn fetch_node_info(self: Arc<Self>) {
+        join_all(self.all.values().map(|driver| driver.learn(&self.node.seams.clock))).await;
     }
 
     /// The information of the drivers that have responded, by driver name.
@@ -74,21 +79,5 @@ impl Drivers {
             told.iter().all(|(key, value)| shown.get(key) == Some(value))
         };
         has(&node.labels, self.labels()) && has(&node.annotations, self.annotations())
-    }
-}
-
-impl Node {
-    /// Sets the drivers, and waits briefly for their information about the node.
-    pub(crate) async fn with_drivers(mut self, all: Vec<Arc<dyn VolumeDriver>>) -> Self {
-        self.drivers = Drivers::new(all, &self.panics);
-        let clock = &self.seams.clock;
-        timeout(&**clock, FIRST, self.drivers.learn(clock)).await;
-        self
-    }
-
-    /// Asks the remaining drivers until all have responded. The next heartbeat publishes the
-    /// result.
-    pub(crate) async fn ask_drivers(self: Arc<Self>) {
-        self.drivers.learn(&self.seams.clock).await;
     }
 }

@@ -1,7 +1,6 @@
 use super::*;
-use crate::journal::Journal;
-use crate::node::EventRecorder;
-use crate::{AgentOptions, ControlPlane};
+use crate::events::EventQueue;
+use crate::{AgentOptions, ControlPlane, NodeResources};
 use async_trait::async_trait;
 use quorate_kinds::k8s_openapi::ByteString;
 use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
@@ -84,7 +83,7 @@ impl ControlPlane for Issuer {
 struct World {
     clock: Arc<ManualClock>,
     issuer: Arc<Issuer>,
-    node: Node,
+    volumes: VolumeManager,
     dir: tempfile::TempDir,
 }
 
@@ -112,28 +111,29 @@ impl World {
         }
         let cache = Cache::start(objects.clone()).await.unwrap();
         let dir = tempfile::tempdir().unwrap();
-        let journal = Journal::open(seams.disk.clone(), dir.path().join("journal")).unwrap();
         let issuer = Arc::new(Issuer { objects, severed: Mutex::default() });
-        let (events, _) = EventRecorder::new();
+        let (events, _) = EventQueue::new();
         let options = AgentOptions::new("node-1", dir.path());
-        let node = Node::new(options, issuer.clone(), cache.into(), journal, events);
-        Self { clock, issuer, node, dir }
+        let resources = NodeResources::default();
+        let node = NodeContext::new(options, &resources, issuer.clone(), cache.into(), events);
+        let volumes = VolumeManager::new(node.clone(), Arc::new(Drivers::new(node, Vec::new())));
+        Self { clock, issuer, volumes, dir }
     }
 
-    async fn sync(&self, spec: Value) -> Result<(), String> {
+    async fn sync(&self, spec: Value) -> Result<(), BoxError> {
         self.sync_from("api", spec).await
     }
 
     /// Like `sync`, for a pod from another source.
-    async fn sync_from(&self, source: &str, spec: Value) -> Result<(), String> {
+    async fn sync_from(&self, source: &str, spec: Value) -> Result<(), BoxError> {
         let mut spec = spec;
         spec["containers"] = json!([{"name": "main"}]);
         let metadata = json!({"name": "web", "namespace": "shop", "uid": "u-1",
             "annotations": {"kubernetes.io/config.source": source}});
         let pod = serde_json::from_value(json!({"metadata": metadata, "spec": spec})).unwrap();
         let uid = Uid::from_stored("u-1");
-        let contents = resolve(&self.node, &uid, &pod, [127, 0, 0, 1].into()).await?;
-        sync(&self.node, &uid, &pod, contents).await
+        let contents = self.volumes.resolve(&uid, &pod, [127, 0, 0, 1].into()).await?;
+        self.volumes.sync(&uid, &pod, contents).await
     }
 
     fn path(&self, file: &str) -> PathBuf {
@@ -200,7 +200,7 @@ async fn access_to_the_api_is_for_those_who_want_it() {
     world.sync(not).await.unwrap();
     assert!(!has_access());
     *world.issuer.severed.lock() = true;
-    let refused = world.sync(with_token("default")).await.unwrap_err();
+    let refused = world.sync(with_token("default")).await.unwrap_err().to_string();
     assert!(refused.contains("volume \"t\"") && refused.contains("the test says so"), "{refused}");
     *world.issuer.severed.lock() = false;
     let wanted = json!({"serviceAccountName": "quiet", "automountServiceAccountToken": true});

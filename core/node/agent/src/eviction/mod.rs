@@ -1,0 +1,13 @@
+//! Ends pods for the sake of the node: under pressure, above their limits for disk space, and
+//! before the machine shuts down.
+
+mod local_storage;
+mod manager;
+pub(crate) mod shutdown;
+mod signals;
+
+pub(crate) use local_storage::LocalStorageLimits;
+pub(crate) use manager::EvictionManager;
+
+/// Pods of this priority and above are never evicted, because the cluster depends on them.
+const CRITICAL: i32 = 2_000_000_000;

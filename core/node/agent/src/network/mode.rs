@@ -1,0 +1,62 @@
+//! Whether pods have network namespaces of their own, or share the node's network.
+
+use crate::PodAddresses;
+use quorate_network::{ClusterRange, RangeRegistry};
+use quorate_pod_network::{Error, PodNetwork, Subnet};
+use std::net::{Ipv4Addr, UdpSocket};
+use std::sync::Arc;
+
+/// How pods are connected.
+#[derive(Clone, Debug)]
+pub(crate) enum NetworkMode {
+    /// Pods share the node's network and have addresses of the node.
+    Shared,
+    /// Like `Shared`, although pods were meant to have their own networks; with the reason.
+    Refused(Arc<str>),
+    /// Each pod has its own network.
+    Own(Arc<PodNetwork>),
+}
+
+impl NetworkMode {
+    /// Opens the best network that this machine allows for pods with these addresses. Returns it
+    /// with the addresses that the pods get. Blocks briefly.
+    pub(crate) fn open(range: PodAddresses) -> (PodAddresses, Self) {
+        if range.is_loopback() {
+            return (range, Self::Shared);
+        }
+        remove_abandoned(range);
+        match PodNetwork::open(range.subnet()) {
+            Ok(network) => {
+                if let Some(reason) = network.shortcoming() {
+                    tracing::warn!(reason, "pods cannot reach addresses outside the cluster");
+                }
+                (range, Self::Own(Arc::new(network)))
+            }
+            // The address range was assigned to this machine deliberately, so pods can use it in
+            // the node's network.
+            Err(Error::Routed { .. }) if is_here(range.host()) => (range, Self::Shared),
+            Err(error) => {
+                tracing::warn!(%error, "cannot create pod networks, pods share the node's network");
+                (range.on_loopback(), Self::Refused(error.to_string().into()))
+            }
+        }
+    }
+}
+
+/// Removes the networks of clusters that no longer exist on this machine. Failures are harmless.
+fn remove_abandoned(own: PodAddresses) {
+    let own = Subnet::new(own.subnet().first(), 16);
+    let registry = RangeRegistry::shared();
+    let is_owned = |first: Ipv4Addr| {
+        own.contains(first)
+            || ClusterRange::containing(first).is_none_or(|range| !registry.is_free(range))
+    };
+    if let Err(error) = PodNetwork::remove_abandoned(is_owned) {
+        tracing::debug!(%error, "cannot remove abandoned pod networks");
+    }
+}
+
+/// Whether an address belongs to this machine.
+pub(super) fn is_here(address: Ipv4Addr) -> bool {
+    UdpSocket::bind((address, 0)).is_ok()
+}

@@ -1,0 +1,10 @@
+//! What the control plane learns about the node: its Node object, and its lease.
+
+mod heartbeat;
+mod lease;
+mod object;
+mod throttle;
+
+pub(crate) use heartbeat::Heartbeat;
+pub(crate) use lease::NodeLease;
+pub(crate) use object::{NodeStatusManager, Pressure, Readiness};

@@ -1,0 +1,31 @@
+//! The parts of the agent that pod workers use.
+
+use crate::journal::Journal;
+use crate::network::NetworkManager;
+use crate::node_status::NodeLease;
+use crate::pod_manager::PodManager;
+use crate::status_manager::StatusManager;
+use crate::volumes::VolumeManager;
+use quorate_types::Uid;
+use std::sync::Arc;
+
+/// The parts that hold something for each pod.
+#[derive(Debug)]
+pub(crate) struct Managers {
+    pub(crate) pods: Arc<PodManager>,
+    pub(crate) network: Arc<NetworkManager>,
+    pub(crate) volumes: VolumeManager,
+    pub(crate) statuses: Arc<StatusManager>,
+    pub(crate) lease: Arc<NodeLease>,
+    pub(crate) journal: Journal,
+}
+
+impl Managers {
+    /// Drops all state of a pod that is gone.
+    pub(super) fn forget(&self, pod: &Uid) {
+        self.pods.forget(pod);
+        self.network.addresses.lock().free(pod);
+        self.network.policies.forget(pod);
+        self.statuses.remove_pod(pod);
+    }
+}
