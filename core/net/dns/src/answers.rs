@@ -31,7 +31,7 @@ impl Answers {
     /// Writes the cached response to a request into `answer`. Returns `false` if there is none.
     pub(crate) fn find(&self, edition: u64, request: &[u8], answer: &mut Vec<u8>) -> bool {
         let Some((number, question)) = request.split_first_chunk::<2>() else { return false };
-        let kept = self.lock();
+        let kept = self.0.lock();
         if kept.edition != edition {
             return false;
         }
@@ -52,17 +52,13 @@ impl Answers {
         if request.len().max(answer.len()) > LONGEST || !is_fixed(answer) {
             return;
         }
-        let (mut kept, bytes) = (self.lock(), question.len() + rest.len() + EACH);
+        let (mut kept, bytes) = (self.0.lock(), question.len() + rest.len() + EACH);
         if kept.edition != edition || kept.bytes + bytes > ROOM {
             *kept = Kept { edition, ..Kept::default() };
         }
         if kept.answers.insert(question.into(), rest.into()).is_none() {
             kept.bytes += bytes;
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Kept> {
-        self.0.lock()
     }
 }
 

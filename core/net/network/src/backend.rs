@@ -102,7 +102,7 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        if let Some(pod) = self.backends.lock().pod_mut(self.address) {
+        if let Some(pod) = self.backends.state.lock().pod_mut(self.address) {
             pod.connections = pod.connections.saturating_sub(1);
         }
     }
@@ -111,7 +111,7 @@ impl Drop for Connection {
 impl Backends {
     /// Replaces the backends. Connections to removed backends stay open until they end.
     pub fn replace(&self, wanted: &Backing) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let known = |address: &SocketAddr| {
             let new = Backend { address: *address, connections: 0, ejected_until: None };
             state.pod(*address).copied().unwrap_or(new)
@@ -126,7 +126,7 @@ impl Backends {
 
     /// Whether an address is still one of the backends.
     pub(crate) fn has(&self, address: SocketAddr) -> bool {
-        self.lock().pod(address).is_some()
+        self.state.lock().pod(address).is_some()
     }
 
     /// Chooses a backend for a client. With client affinity this is the client's last backend.
@@ -141,19 +141,15 @@ impl Backends {
         tried: &[SocketAddr],
         client: IpAddr,
     ) -> Option<Connection> {
-        let address = self.lock().choose(random, now, tried, client)?;
+        let address = self.state.lock().choose(random, now, tried, client)?;
         Some(Connection { backends: self.clone(), address })
     }
 
     /// Records that a backend refused a connection.
     pub fn eject(&self, address: SocketAddr, now: Monotonic) {
-        if let Some(pod) = self.lock().pod_mut(address) {
+        if let Some(pod) = self.state.lock().pod_mut(address) {
             pod.ejected_until = Some(now + EJECTED);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
     }
 }
 

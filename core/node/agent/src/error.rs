@@ -1,6 +1,7 @@
 //! Errors of an agent.
 
 use quorate_types::ObjectKey;
+use std::io;
 use std::path::PathBuf;
 use thiserror::Error;
 
@@ -24,7 +25,7 @@ pub enum Error {
         /// The path.
         path: PathBuf,
         /// The operating system's error.
-        source: std::io::Error,
+        source: io::Error,
     },
     /// The pod does not run on this node.
     #[error("pod {0} does not run on this node")]
@@ -47,7 +48,7 @@ pub enum Error {
         /// The port.
         port: u16,
         /// The operating system's error.
-        source: std::io::Error,
+        source: io::Error,
     },
     /// An executor failed.
     #[error(transparent)]
@@ -70,4 +71,12 @@ struct WithSubject {
 /// Prefixes an error with what it is about.
 pub(crate) fn about(subject: impl Into<String>, source: impl Into<BoxError>) -> BoxError {
     Box::new(WithSubject { subject: subject.into(), source: source.into() })
+}
+
+/// Treats a missing file or directory as removed.
+pub(crate) fn ignore_not_found(removed: io::Result<()>) -> io::Result<()> {
+    match removed {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
 }

@@ -53,7 +53,7 @@ impl Pipes {
 
     /// Takes an empty pipe; `None` if the limit is reached, or the process may not open more files.
     pub(crate) fn take(&self) -> Option<Pipe<'_>> {
-        let mut all = self.lock();
+        let mut all = self.all.lock();
         let ends = match all.idle.pop() {
             Some(ends) => ends,
             None if all.count < self.most => {
@@ -68,11 +68,7 @@ impl Pipes {
 
     #[cfg(test)]
     pub(crate) fn idle(&self) -> usize {
-        self.lock().idle.len()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, All> {
-        self.all.lock()
+        self.all.lock().idle.len()
     }
 }
 
@@ -87,7 +83,7 @@ impl Ends {
 
 impl Drop for Pipe<'_> {
     fn drop(&mut self) {
-        let mut all = self.pipes.lock();
+        let mut all = self.pipes.all.lock();
         if self.held == 0 && all.idle.len() < KEPT {
             all.idle.extend(self.ends.take());
         } else {

@@ -7,6 +7,7 @@
 
 use super::{NetworkManager, dns_checkpoint};
 use crate::context::NodeContext;
+use crate::error::ignore_not_found;
 use quorate_dns::{DnsOptions, DnsServer, LiveZone};
 use std::fs;
 use std::io;
@@ -65,9 +66,7 @@ fn note(node: &NodeContext, has_dns: bool) {
         true => fs::write(&file, ""),
         false => fs::remove_file(&file),
     };
-    if let Err(error) = noted
-        && error.kind() != io::ErrorKind::NotFound
-    {
+    if let Err(error) = ignore_not_found(noted) {
         tracing::warn!(file = %file.display(), %error, "cannot record whether the node has a DNS server");
     }
 }

@@ -3,6 +3,7 @@
 
 use super::managed_files::termination_log;
 use crate::context::NodeContext;
+use crate::error::ignore_not_found;
 use quorate_executor::{LogFile, TaskId};
 use quorate_seams::spawn_blocking;
 use std::fs;
@@ -16,16 +17,10 @@ pub(super) async fn remove_former_run(node: &NodeContext, task: &TaskId) {
     let message = termination_log(&node.pod_dir(&former.pod), &former);
     let log = node.log_path(&former);
     let removed = spawn_blocking(move || {
-        LogFile::parts(&log).into_iter().chain([message]).try_for_each(remove)
+        let mut files = LogFile::parts(&log).into_iter().chain([message]);
+        files.try_for_each(|file| ignore_not_found(fs::remove_file(file)))
     });
     if let Some(Err(error)) = removed.await {
         tracing::warn!(task = %former, %error, "cannot remove the log of an earlier run");
-    }
-}
-
-fn remove(file: PathBuf) -> io::Result<()> {
-    match fs::remove_file(file) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
     }
 }

@@ -7,6 +7,7 @@ use quorate_executor::{ExitCause, ExitRecord, Found, SharedExecutor, Started};
 use quorate_kinds::k8s_openapi::api::core::v1::{
     ContainerState, ContainerStateTerminated, ContainerStatus, Pod, PodStatus,
 };
+use quorate_kinds::k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_resources::Object;
 use quorate_seams::Backoff;
 use quorate_seams::bug;
@@ -165,9 +166,7 @@ fn past_run(terminated: &ContainerStateTerminated) -> PastRun {
 }
 
 fn exit(terminated: &ContainerStateTerminated) -> ExitRecord {
-    let ms = |time: &Option<
-        quorate_kinds::k8s_openapi::apimachinery::pkg::apis::meta::v1::Time,
-    >| { time.as_ref().map_or(0, |time| time.0.as_millisecond()) };
+    let ms = |time: &Option<Time>| time.as_ref().map_or(0, |time| time.0.as_millisecond());
     let message = || terminated.message.clone().unwrap_or_default();
     let cause = match terminated.reason.as_deref() {
         Some("OOMKilled") => ExitCause::OutOfMemory { limit_bytes: None },

@@ -22,7 +22,7 @@ use crate::csi::{
     NodeUnpublishVolumeRequest, NodeUnstageVolumeRequest, Result as Answer, VolumeCapability,
     VolumeDriver,
 };
-use crate::error::{BoxError, about};
+use crate::error::{BoxError, about, ignore_not_found};
 use crate::guard::Panics;
 use quorate_executor::record;
 use quorate_kinds::Secret;
@@ -208,7 +208,10 @@ impl Drivers {
     ) -> Result<(), BoxError> {
         let driver = self.get(&volume.data.driver_name)?;
         let (clock, dir, data) = (&self.node.seams.clock, &self.node.options.dir, &volume.data);
-        let paths = Paths::new(of_volume(dir, &data.volume), of_pod(dir, uid.as_str()).join(name));
+        let paths = Paths {
+            volume: of_volume(dir, &data.volume),
+            pod: of_pod(dir, uid.as_str()).join(name),
+        };
         let _turn = driver.turn.lock().await;
         let before = self.published.lock().get(&paths.pod).copied();
         if before == Some(data.capacity) {
@@ -273,7 +276,7 @@ impl Drivers {
         let dir = of_pod(&self.node.options.dir, pod.as_str());
         let listed = dir.clone();
         let all = blocking(move || match entries(&listed)? {
-            none if none.is_empty() => gone(fs::remove_dir(listed)).map(|()| none),
+            none if none.is_empty() => ignore_not_found(fs::remove_dir(listed)).map(|()| none),
             all => Ok(all),
         });
         let all = all.await?;
@@ -288,7 +291,7 @@ impl Drivers {
             outcome = outcome.and(self.unpublish_one(held).await);
         }
         outcome?;
-        blocking(move || gone(fs::remove_dir(dir))).await
+        blocking(move || ignore_not_found(fs::remove_dir(dir))).await
     }
 
     async fn unpublish_one(&self, held: PathBuf) -> Result<(), BoxError> {
@@ -298,7 +301,7 @@ impl Drivers {
             return blocking(move || forget(&held)).await;
         };
         let driver = self.get(&data.driver_name)?;
-        let paths = Paths::new(of_volume(&self.node.options.dir, &data.volume), held);
+        let paths = Paths { volume: of_volume(&self.node.options.dir, &data.volume), pod: held };
         let (clock, _turn) = (&self.node.seams.clock, driver.turn.lock().await);
         let request = NodeUnpublishVolumeRequest {
             volume_id: data.volume_handle.clone(),
@@ -358,10 +361,6 @@ struct Paths {
 }
 
 impl Paths {
-    fn new(volume: PathBuf, pod: PathBuf) -> Self {
-        Self { volume, pod }
-    }
-
     fn staging(&self) -> PathBuf {
         self.volume.join("globalmount")
     }
@@ -416,7 +415,7 @@ fn read(dir: &Path) -> io::Result<Option<Data>> {
 /// Removes the mount point of a volume after the driver has unmounted it. Never removes contents,
 /// because they may belong to the volume.
 fn clear(mount: &Path) -> io::Result<()> {
-    gone(fs::remove_dir(mount)).map_err(|error| {
+    ignore_not_found(fs::remove_dir(mount)).map_err(|error| {
         let reason = format!("cannot remove the mount point {}: {error}", mount.display());
         io::Error::new(error.kind(), reason)
     })
@@ -424,9 +423,9 @@ fn clear(mount: &Path) -> io::Result<()> {
 
 /// Removes a directory that only contains the agent's own records.
 fn forget(dir: &Path) -> io::Result<()> {
-    gone(fs::remove_file(dir.join(".next")))?;
+    ignore_not_found(fs::remove_file(dir.join(".next")))?;
     record::remove(&dir.join(DATA))?;
-    gone(fs::remove_dir(dir))
+    ignore_not_found(fs::remove_dir(dir))
 }
 
 /// Whether another pod on the node uses the volume, or may do so.
@@ -450,14 +449,6 @@ fn entries(dir: &Path) -> io::Result<Vec<PathBuf>> {
     }
 }
 
-/// Treats a missing file or directory as removed.
-fn gone(removed: io::Result<()>) -> io::Result<()> {
-    match removed {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -465,7 +456,10 @@ mod tests {
     #[test]
     fn a_damaged_record_names_no_other_volume_and_keeps_its_own_staged() {
         let node = tempfile::tempdir().unwrap();
-        let paths = Paths::new(of_volume(node.path(), "pv"), of_pod(node.path(), "a").join("data"));
+        let paths = Paths {
+            volume: of_volume(node.path(), "pv"),
+            pod: of_pod(node.path(), "a").join("data"),
+        };
         let file = paths.pod.join(DATA);
         fs::create_dir_all(&paths.pod).unwrap();
         let old = r#"{"driverName":"nfs","volumeHandle":"disk-2","specVolID":"pv","capacity":1}"#;

@@ -9,6 +9,7 @@ use super::claim::{ClaimedVolume, Place};
 use super::drivers::DriverVolume;
 use super::fill::{make_empty, remove};
 use super::{path_of, read};
+use crate::error::ignore_not_found;
 use quorate_resources::Object;
 use quorate_types::Uid;
 use serde_json::Value;
@@ -115,10 +116,7 @@ impl LocalPath {
     /// Removes the contents of a retired volume.
     pub(super) fn clear(&self, node_dir: &Path) -> io::Result<()> {
         remove(&self.retired(node_dir))?;
-        match fs::remove_file(self.made(node_dir)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
+        ignore_not_found(fs::remove_file(self.made(node_dir)))
     }
 
     fn retired(&self, node_dir: &Path) -> PathBuf {

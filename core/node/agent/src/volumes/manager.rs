@@ -6,7 +6,7 @@ use super::reclaim::reclaim;
 use super::{Drivers, VolumeContext, Volumes, api_access, fill, read, token};
 use crate::context::NodeContext;
 use crate::env::CachedSources;
-use crate::error::{BoxError, about};
+use crate::error::{BoxError, about, ignore_not_found};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_seams::spawn_blocking;
 use quorate_seams::sync::Mutex;
@@ -128,10 +128,7 @@ impl VolumeManager {
             remove(&directory)
         };
         let panicked = || Err(io::Error::other("the thread that removed it panicked"));
-        match spawn_blocking(removed).await.unwrap_or_else(panicked) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
+        ignore_not_found(spawn_blocking(removed).await.unwrap_or_else(panicked))
     }
 }
 

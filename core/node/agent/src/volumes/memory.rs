@@ -52,6 +52,7 @@ fn is_mounted(volume: &Path) -> io::Result<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_test_support::{Need, require};
 
     #[test]
     fn a_volume_in_memory_takes_no_more_than_its_limit_and_goes() {
@@ -59,10 +60,8 @@ mod tests {
         let volume = pod.path().join("volumes/scratch");
         fs::create_dir_all(&volume).unwrap();
         mount_at(&volume, 64 << 10).unwrap();
-        if !is_mounted(&volume).unwrap() {
-            println!("SKIP: this user may not mount");
-            return;
-        }
+        let need = Need::Privilege("CAP_SYS_ADMIN, for mounts");
+        let Some(()) = require(need, is_mounted(&volume).unwrap()) else { return };
         mount_at(&volume, 64 << 10).unwrap();
         fs::write(volume.join("small"), [1; 1000]).unwrap();
         let full = fs::write(volume.join("large"), [1; 100 << 10]).unwrap_err();

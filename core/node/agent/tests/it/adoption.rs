@@ -11,15 +11,13 @@ use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn running_tasks_are_adopted_with_their_attempt_and_never_restarted() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let (kept, ended) = (world.simple_pod("kept").await, world.simple_pod("ended").await);
     let address = world.running("kept").await.pod_ip;
     world.running("ended").await;
     world.executor.exit(&task(&kept, 0), Some(1), None);
     world.waiting("kept", "CrashLoopBackOff").await;
-    let second = |status: &_| (ready(status) && restarts(status) == 1).then_some(());
-    world.passing(world.status("kept", "in its second run", second)).await;
+    world.passing(world.restarted("kept", 1)).await;
     agent.kill();
     world.executor.exit(&task(&ended, 0), Some(42), None);
     let late = world.simple_pod("late").await;
@@ -40,8 +38,7 @@ async fn running_tasks_are_adopted_with_their_attempt_and_never_restarted() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_are_restarted_when_the_node_gets_other_addresses() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let uid = world.simple_pod("web").await;
     assert_eq!(world.running("web").await.pod_ip.as_deref(), Some("127.10.0.2"));
     let moved = async |attempt: i32, address: &str| {
@@ -71,8 +68,7 @@ async fn pods_are_restarted_when_the_node_gets_other_addresses() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tasks_are_adopted_even_without_the_journal() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let uid = world.simple_pod("web").await;
     let before = world.running("web").await;
     agent.stop(StopMode::LeaveTasks).await.unwrap();
@@ -81,17 +77,14 @@ async fn tasks_are_adopted_even_without_the_journal() {
     let _agent = world.agent().await;
     world.executor.exit(&task(&uid, 0), Some(1), None);
     world.waiting("web", "CrashLoopBackOff").await;
-    let second = |status: &_| (ready(status) && restarts(status) == 1).then(|| status.clone());
-    let status: quorate_kinds::PodStatus =
-        world.passing(world.status("web", "restarted", second)).await;
+    let status = world.passing(world.restarted("web", 1)).await;
     assert_eq!((status.pod_ip, status.start_time), (before.pod_ip, before.start_time));
     assert_eq!(world.executor.state().starts[&task(&uid, 0)], 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_container_does_not_run_again_because_a_power_failure_has_set_the_journal_back() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let containers = json!([{"name": "main", "image": "app"}]);
     let uid = world.pod("once", json!({"restartPolicy": "Never", "containers": containers})).await;
     world.running("once").await;
@@ -102,17 +95,13 @@ async fn a_container_does_not_run_again_because_a_power_failure_has_set_the_jour
     std::fs::write(&path, record::encode(&entry).unwrap()).unwrap();
     world.executor.state().tasks.clear();
     let _agent = world.agent().await;
-    let has_failed = |status: &quorate_kinds::PodStatus| {
-        (status.phase.as_deref() == Some("Failed")).then_some(())
-    };
-    world.status("once", "failed", has_failed).await;
+    world.in_phase("once", "Failed").await;
     assert_eq!(world.executor.state().starts.values().sum::<u32>(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tasks_of_pods_that_are_gone_are_stopped_and_removed() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let (gone, kept) = (world.simple_pod("gone").await, world.simple_pod("kept").await);
     world.running("gone").await;
     world.running("kept").await;
@@ -145,8 +134,7 @@ async fn tasks_of_pods_that_are_gone_are_stopped_and_removed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_pod_that_is_gone_has_left_on_the_disk_is_removed() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let uid = world.simple_pod("kept").await;
     world.running("kept").await;
     agent.stop(StopMode::LeaveTasks).await.unwrap();
@@ -167,26 +155,16 @@ async fn nothing_is_touched_before_the_executor_has_said_what_it_holds() {
     world.simple_pod("web").await;
     world.pass(Duration::from_secs(20)).await;
     assert!(world.executor.state().specs.is_empty() && agent.status().executors.is_empty());
-    let answers = |snapshot: &quorate_reconcile::Snapshot| {
-        let node = snapshot.get::<quorate_kinds::Node>(&ObjectKey::cluster("node-1"))?;
-        let conditions = node.value.status.clone()?.conditions?;
-        let told = conditions.into_iter().find(|it| it.type_ == "ExecutorsAnswer")?;
-        Some((told.status, told.message.unwrap_or_default()))
-    };
-    let (status, why) = world.passing(world.until("the node says why", answers)).await;
-    assert!(status == "False" && why.contains("runtime class fake"), "{status}: {why}");
+    let why = world.passing(world.node_condition("ExecutorsAnswer", "False")).await;
+    assert!(why.contains("runtime class fake"), "{why}");
     world.executor.state().mute = false;
     world.passing(world.running("web")).await;
-    let again = |snapshot: &quorate_reconcile::Snapshot| {
-        answers(snapshot).filter(|(status, _)| status == "True")
-    };
-    world.passing(world.until("the node takes it back", again)).await;
+    world.passing(world.node_condition("ExecutorsAnswer", "True")).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stop_with_tasks_ends_them_and_a_kill_takes_them_away() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     world.simple_pod("web").await;
     world.running("web").await;
     assert!(agent.kill_workloads().await.is_err(), "a running agent would start them again");
@@ -194,16 +172,8 @@ async fn a_stop_with_tasks_ends_them_and_a_kill_takes_them_away() {
     agent.stop(StopMode::StopTasks { grace }).await.unwrap();
     let ended = |observed: &Observed| matches!(observed, Observed::Exited(_));
     assert!(world.executor.state().tasks.values().all(ended));
-    let node = ObjectKey::cluster("node-1");
     // The journal was written before `stop` returned. The cache follows shortly afterwards.
-    world
-        .eventually("the node is announced as not ready", || {
-            let node = world.cache.snapshot().get::<quorate_kinds::Node>(&node);
-            let status = node.and_then(|node| node.value.status.clone());
-            let conditions = status.and_then(|status| status.conditions).unwrap_or_default();
-            conditions.iter().any(|it| it.type_ == "Ready" && it.status == "False")
-        })
-        .await;
+    world.node_condition("Ready", "False").await;
     agent.kill_workloads().await.unwrap();
     assert!(world.executor.state().tasks.is_empty());
 }
@@ -237,8 +207,7 @@ async fn a_pod_is_initialized_again_when_its_machine_has_restarted() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_container_that_ends_because_its_agent_stops_has_not_succeeded() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let containers = json!([{"name": "main", "image": "app"}]);
     let spec = json!({"restartPolicy": "OnFailure", "containers": containers});
     let uid = world.pod("job", spec).await;
@@ -251,15 +220,13 @@ async fn a_container_that_ends_because_its_agent_stops_has_not_succeeded() {
     world.executor.exit(&task(&uid, 0), Some(0), None);
     world.passing(stopping.join()).await.unwrap().unwrap();
     let _agent = world.agent().await;
-    let again = |status: &_| (ready(status) && restarts(status) == 1).then_some(());
-    world.passing(world.status("job", "running again", again)).await;
+    world.passing(world.restarted("job", 1)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_agent_leaves_the_conditions_of_others_to_them() {
     const GATE: &str = "example.test/lb";
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let containers = json!([{"name": "main", "image": "app"}]);
     let gates = json!([{"conditionType": GATE}]);
     let spec = json!({"containers": containers, "readinessGates": gates});

@@ -9,8 +9,7 @@ use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deleted_pod_is_stopped_with_grace_and_leaves_nothing_behind() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let uid = world.simple_pod("web").await;
     world.running("web").await;
     let pod_dir = world.executor.state().specs[&task(&uid, 0)].pod_dir.clone();
@@ -31,8 +30,7 @@ async fn a_deleted_pod_is_stopped_with_grace_and_leaves_nothing_behind() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_that_is_stopping_still_serves_and_is_killed_when_it_outlives_its_grace() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     world.executor.state().stubborn = true;
     let uid = world.simple_pod("web").await;
     world.running("web").await;
@@ -47,8 +45,7 @@ async fn a_pod_that_is_stopping_still_serves_and_is_killed_when_it_outlives_its_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_that_cannot_come_up_can_be_deleted() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     world.pod("pulling", json!({"containers": [{"name": "main", "image": "endless"}]})).await;
     world.pod("missing", json!({"containers": [{"name": "main", "image": "missing"}]})).await;
     let spec =
@@ -64,8 +61,7 @@ async fn a_pod_that_cannot_come_up_can_be_deleted() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_whose_executor_is_cut_off_stays_until_its_end_is_proven() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     world.simple_pod("web").await;
     world.running("web").await;
     world.executor.cut(true);
@@ -79,8 +75,7 @@ async fn a_pod_whose_executor_is_cut_off_stays_until_its_end_is_proven() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_can_be_deleted_although_the_journal_takes_nothing() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let uid = world.simple_pod("web").await;
     world.running("web").await;
     // The journal creates this file before it replaces a record. Writing therefore fails as on a
@@ -94,8 +89,7 @@ async fn a_pod_can_be_deleted_although_the_journal_takes_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deleted_pod_that_others_keep_shows_how_it_has_ended() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let finalizers = ["example.test/count"];
     let metadata = json!({"name": "job", "namespace": "shop", "finalizers": finalizers});
     let spec = json!({"nodeName": NODE, "containers": [{"name": "main", "image": "app"}]});
@@ -107,16 +101,12 @@ async fn a_deleted_pod_that_others_keep_shows_how_it_has_ended() {
     let asked = || world.executor.state().stops.contains_key(&task(&uid, 0));
     world.eventually("it is asked to stop", asked).await;
     world.executor.exit(&task(&uid, 0), Some(0), None);
-    let succeeded = |status: &quorate_kinds::PodStatus| {
-        (status.phase.as_deref() == Some("Succeeded")).then_some(())
-    };
-    world.status("job", "succeeded", succeeded).await;
+    world.in_phase("job", "Succeeded").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_that_has_ended_keeps_its_output_and_no_volume() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let volumes = json!([{"name": "cache", "emptyDir": {}}]);
     let containers = json!([{"name": "main", "image": "app"}]);
     let spec = json!({"restartPolicy": "Never", "containers": containers, "volumes": volumes});
@@ -134,8 +124,7 @@ async fn a_pod_that_has_ended_keeps_its_output_and_no_volume() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_asks_for_a_pod_gets_the_one_that_has_the_name_now() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     world.executor.state().stubborn = true;
     for name in ["a", "b", "c", "d"] {
         world.simple_pod(name).await;

@@ -7,22 +7,23 @@ use quorate_agent::csi::{
 };
 use quorate_agent::{Agent, AgentOptions};
 use quorate_reconcile::Snapshot;
+use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 const RACK: &str = "shared.example.com/rack";
 
 /// A driver whose volumes are directories on storage that all nodes share.
 #[derive(Debug)]
-struct Shared {
-    root: PathBuf,
+struct SharedStorage {
+    root: tempfile::TempDir,
     calls: Mutex<Vec<String>>,
     /// Volumes cannot be unpublished.
     stuck: AtomicBool,
@@ -32,14 +33,14 @@ struct Shared {
     buggy: AtomicBool,
 }
 
-impl Shared {
-    fn new(root: PathBuf) -> Arc<Self> {
+impl SharedStorage {
+    fn new() -> Arc<Self> {
         let (calls, stuck, asleep, buggy) = Default::default();
-        Arc::new(Self { root, calls, stuck, asleep, buggy })
+        Arc::new(Self { root: tempfile::tempdir().unwrap(), calls, stuck, asleep, buggy })
     }
 
     fn called(&self, call: &str, volume: &str) {
-        self.calls.lock().unwrap().push(format!("{call} {volume}"));
+        self.calls.lock().push(format!("{call} {volume}"));
     }
 }
 
@@ -52,7 +53,7 @@ fn unless(done: ErrorKind, outcome: io::Result<()>) -> Result<()> {
 }
 
 #[async_trait::async_trait]
-impl VolumeDriver for Shared {
+impl VolumeDriver for SharedStorage {
     fn name(&self) -> &str {
         "shared.example.com"
     }
@@ -66,7 +67,7 @@ impl VolumeDriver for Shared {
 
     async fn node_stage_volume(&self, request: NodeStageVolumeRequest) -> Result<()> {
         self.called("stage", &request.volume_id);
-        fs::create_dir_all(self.root.join(request.volume_id))?;
+        fs::create_dir_all(self.root.path().join(request.volume_id))?;
         let owner = &request.secrets["owner"];
         Ok(fs::write(request.staging_target_path.join("owner"), owner)?)
     }
@@ -74,7 +75,7 @@ impl VolumeDriver for Shared {
     async fn node_publish_volume(&self, request: NodePublishVolumeRequest) -> Result<()> {
         self.called("publish", &request.volume_id);
         assert!(!self.buggy.load(Ordering::Relaxed), "the driver has a bug");
-        let volume = self.root.join(request.volume_id);
+        let volume = self.root.path().join(request.volume_id);
         unless(ErrorKind::AlreadyExists, symlink(volume, request.target_path))
     }
 
@@ -118,28 +119,32 @@ async fn claimed(world: &World, driver: &str, name: &str) {
     world.objects.update_status(claim).await.unwrap();
 }
 
+/// Creates the Secret that the driver needs to stage a volume.
+async fn create_secret(world: &World) {
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "data": {"owner": "bWU="},
+        "metadata": {"name": "owner", "namespace": "shop"}});
+    world.create(secret).await;
+}
+
 fn with_claim(name: &str) -> Value {
     let mounts = json!([{"name": "data", "mountPath": "/data"}]);
     let volumes = json!([{"name": "data", "persistentVolumeClaim": {"claimName": name}}]);
     json!({"containers": [{"name": "main", "image": "app", "volumeMounts": mounts}], "volumes": volumes})
 }
 
-async fn agent(world: &World, options: AgentOptions, driver: &Arc<Shared>) -> Agent {
-    let agent = Agent::builder(world.objects.clone(), world.cache.clone(), options);
+async fn agent(world: &World, driver: &Arc<SharedStorage>) -> Agent {
+    let agent = Agent::builder(world.objects.clone(), world.cache.clone(), world.options());
     agent.volume_driver(driver.clone()).start().await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_driver_gives_a_volume_to_pods_and_takes_it_back_from_the_last_one() {
-    let (world, root) = (World::new().await, tempfile::tempdir().unwrap());
-    let root_path = root.path().canonicalize().unwrap();
-    let driver = Shared::new(root_path.clone());
-    let first = agent(&world, world.options(), &driver).await;
-    let secret = json!({"apiVersion": "v1", "kind": "Secret", "data": {"owner": "bWU="},
-        "metadata": {"name": "owner", "namespace": "shop"}});
-    world.create(secret).await;
+    let (world, driver) = (World::new().await, SharedStorage::new());
+    let root_path = driver.root.path().canonicalize().unwrap();
+    let first = agent(&world, &driver).await;
+    create_secret(&world).await;
     claimed(&world, "shared.example.com", "one").await;
-    let calls = || std::mem::take(&mut *driver.calls.lock().unwrap());
+    let calls = || std::mem::take(&mut *driver.calls.lock());
 
     for pod in ["a", "b"] {
         let uid = world.pod(pod, with_claim("one")).await;
@@ -155,8 +160,7 @@ async fn a_driver_gives_a_volume_to_pods_and_takes_it_back_from_the_last_one() {
     let mut volume = world.objects.get(&kind, &ObjectKey::cluster("one")).await.unwrap();
     volume.body["spec"]["capacity"]["storage"] = "2Gi".into();
     world.objects.update(volume).await.unwrap();
-    let grown =
-        || driver.calls.lock().unwrap().iter().any(|call| call == "expand to 2147483648 one");
+    let grown = || driver.calls.lock().iter().any(|call| call == "expand to 2147483648 one");
     world.eventually("the driver is told that the volume has grown", grown).await;
     assert_eq!(calls().len(), 1, "once for the node");
 
@@ -165,7 +169,7 @@ async fn a_driver_gives_a_volume_to_pods_and_takes_it_back_from_the_last_one() {
     assert_eq!(calls(), ["unpublish one"]);
     // The next agent knows which volumes the first one has published.
     drop(first);
-    let _second = agent(&world, world.options(), &driver).await;
+    let _second = agent(&world, &driver).await;
     world.delete_pod("b").await;
     world.gone("b").await;
     let mut calls = calls();
@@ -193,9 +197,8 @@ async fn a_driver_gives_a_volume_to_pods_and_takes_it_back_from_the_last_one() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_waits_for_a_driver_that_is_not_there() {
-    let (world, root) = (World::new().await, tempfile::tempdir().unwrap());
-    let driver = Shared::new(root.path().to_owned());
-    let _agent = agent(&world, world.options(), &driver).await;
+    let (world, driver) = (World::new().await, SharedStorage::new());
+    let _agent = agent(&world, &driver).await;
     claimed(&world, "other.example.com", "one").await;
     world.pod("web", with_claim("one")).await;
     let why = world.waiting("web", "CreateContainerConfigError").await;
@@ -216,26 +219,17 @@ async fn a_pod_waits_for_a_driver_that_is_not_there() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_that_cannot_be_taken_down_says_why_and_is_tried_ever_less() {
-    let (world, root) = (World::new().await, tempfile::tempdir().unwrap());
-    let driver = Shared::new(root.path().to_owned());
-    let _agent = agent(&world, world.options(), &driver).await;
-    let secret = json!({"apiVersion": "v1", "kind": "Secret", "data": {"owner": "bWU="},
-        "metadata": {"name": "owner", "namespace": "shop"}});
-    world.create(secret).await;
+    let (world, driver) = (World::new().await, SharedStorage::new());
+    let _agent = agent(&world, &driver).await;
+    create_secret(&world).await;
     claimed(&world, "shared.example.com", "one").await;
     world.pod("web", with_claim("one")).await;
     world.running("web").await;
     driver.stuck.store(true, Ordering::Relaxed);
     world.delete_pod("web").await;
-    let told = world.until("an event tells why", |snapshot| {
-        let mut events = snapshot.objects(&GroupKind::new("", "Event"));
-        let failed = events.find(|event| event.body["reason"] == "FailedKillPod")?;
-        Some(failed.body["message"].as_str()?.to_owned())
-    });
-    let told = world.passing(told).await;
+    let told = world.passing(world.event("FailedKillPod")).await;
     assert!(told.contains("NodeUnpublishVolume: the server is busy"), "{told}");
-    let tries =
-        || driver.calls.lock().unwrap().iter().filter(|call| *call == "unpublish one").count();
+    let tries = || driver.calls.lock().iter().filter(|call| *call == "unpublish one").count();
     let before = tries();
     // In steps of 100 ms, each of which is long enough for another attempt.
     for _ in 0..30 {
@@ -248,12 +242,9 @@ async fn a_pod_that_cannot_be_taken_down_says_why_and_is_tried_ever_less() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_volume_that_cannot_be_taken_back_keeps_no_other_and_nothing_is_left() {
-    let (world, root) = (World::new().await, tempfile::tempdir().unwrap());
-    let driver = Shared::new(root.path().to_owned());
-    let first = agent(&world, world.options(), &driver).await;
-    let secret = json!({"apiVersion": "v1", "kind": "Secret", "data": {"owner": "bWU="},
-        "metadata": {"name": "owner", "namespace": "shop"}});
-    world.create(secret).await;
+    let (world, driver) = (World::new().await, SharedStorage::new());
+    let first = agent(&world, &driver).await;
+    create_secret(&world).await;
     let mut spec = with_claim("one");
     claimed(&world, "shared.example.com", "one").await;
     claimed(&world, "shared.example.com", "two").await;
@@ -263,7 +254,7 @@ async fn a_volume_that_cannot_be_taken_back_keeps_no_other_and_nothing_is_left()
     world.running("web").await;
     driver.stuck.store(true, Ordering::Relaxed);
     world.delete_pod("web").await;
-    let asked = |call: &str| driver.calls.lock().unwrap().iter().any(|known| known == call);
+    let asked = |call: &str| driver.calls.lock().iter().any(|known| known == call);
     let both = || asked("unpublish one") && asked("unpublish two");
     world.passing(world.eventually("the driver is asked for both", both)).await;
     driver.stuck.store(false, Ordering::Relaxed);
@@ -273,16 +264,15 @@ async fn a_volume_that_cannot_be_taken_back_keeps_no_other_and_nothing_is_left()
     let left = world.dir.path().join("csi/pods").join(uid.as_str());
     fs::create_dir_all(&left).unwrap();
     drop(first);
-    let _second = agent(&world, world.options(), &driver).await;
+    let _second = agent(&world, &driver).await;
     world.passing(world.eventually("it is removed", || !left.exists())).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_driver_that_works_later_than_its_node_still_says_where_that_is() {
-    let (world, root) = (World::new().await, tempfile::tempdir().unwrap());
-    let driver = Shared::new(root.path().to_owned());
+    let (world, driver) = (World::new().await, SharedStorage::new());
     driver.asleep.store(true, Ordering::Relaxed);
-    let _agent = world.passing(agent(&world, world.options(), &driver)).await;
+    let _agent = world.passing(agent(&world, &driver)).await;
     let labels = |snapshot: &Snapshot| {
         let node = snapshot.object(&GroupKind::new("", "Node"), &ObjectKey::cluster(NODE))?;
         Some(node.metadata.labels.clone())
@@ -295,13 +285,10 @@ async fn a_driver_that_works_later_than_its_node_still_says_where_that_is() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_driver_that_panics_keeps_a_pod_waiting_until_it_does_not() {
-    let (world, root) = (World::new().await, tempfile::tempdir().unwrap());
-    let driver = Shared::new(root.path().to_owned());
+    let (world, driver) = (World::new().await, SharedStorage::new());
     driver.buggy.store(true, Ordering::Relaxed);
-    let agent = agent(&world, world.options(), &driver).await;
-    let secret = json!({"apiVersion": "v1", "kind": "Secret", "data": {"owner": "bWU="},
-        "metadata": {"name": "owner", "namespace": "shop"}});
-    world.create(secret).await;
+    let agent = agent(&world, &driver).await;
+    create_secret(&world).await;
     claimed(&world, "shared.example.com", "one").await;
     world.pod("web", with_claim("one")).await;
     let why = world.waiting("web", "CreateContainerConfigError").await;

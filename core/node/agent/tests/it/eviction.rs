@@ -5,6 +5,7 @@ use quorate_agent::StopMode;
 use quorate_executor::{Observed, Stop, Usage};
 use quorate_kinds::{Node, Pod};
 use quorate_seams::spawn;
+use quorate_test_support::{Need, require};
 use quorate_types::ObjectKey;
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 use serde_json::json;
@@ -20,8 +21,7 @@ fn runs(world: &World, pod: &str) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_is_low_on_memory_evicts_the_pod_that_exceeds_its_request() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let container = |memory: &str| json!({"containers": [{"name": "main", "image": "app", "resources": {"requests": {"memory": memory}}}]});
     let (modest, greedy) =
         (world.pod("modest", container("1Gi")).await, world.pod("greedy", container("1Mi")).await);
@@ -34,44 +34,20 @@ async fn a_node_that_is_low_on_memory_evicts_the_pod_that_exceeds_its_request() 
     world.pass(Duration::from_secs(30)).await;
     assert!(runs(&world, "greedy"), "there is enough");
     world.available(50_000);
-    let status = world.status("greedy", "evicted", |status| {
-        (status.phase.as_deref() == Some("Failed")).then(|| status.clone())
-    });
-    let status = world.passing(status).await;
+    let status = world.passing(world.in_phase("greedy", "Failed")).await;
     assert_eq!(status.reason.as_deref(), Some("Evicted"));
     assert!(status.message.unwrap().contains("available: 50000Ki"));
-    assert_eq!(condition(&status_of(&world, "modest").await, "Ready").as_deref(), Some("True"));
-    let pressed = |value: &'static str| {
-        let world = &world;
-        async move {
-            world
-                .until(value, |snapshot| {
-                    let node = snapshot.get::<Node>(&ObjectKey::cluster(NODE))?;
-                    let conditions = node.value.status.clone()?.conditions?;
-                    let found = conditions.into_iter().find(|it| it.type_ == "MemoryPressure")?;
-                    (found.status == value).then_some(())
-                })
-                .await;
-        }
-    };
-    world.passing(pressed("True")).await;
+    assert_eq!(condition(&world.running("modest").await, "Ready").as_deref(), Some("True"));
+    world.passing(world.node_condition("MemoryPressure", "True")).await;
     world.available(4_000_000);
     world.pass(Duration::from_secs(400)).await;
-    world.passing(pressed("False")).await;
+    world.passing(world.node_condition("MemoryPressure", "False")).await;
     assert!(runs(&world, "modest"));
-}
-
-async fn status_of(world: &World, name: &str) -> quorate_kinds::PodStatus {
-    let read = |snapshot: &quorate_reconcile::Snapshot| {
-        snapshot.get::<Pod>(&key(name))?.value.status.clone().filter(ready)
-    };
-    world.until("ready", read).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn before_its_machine_goes_ordinary_pods_end_and_then_critical_ones() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let containers = json!([{"name": "main", "image": "app"}]);
     let web = world.pod("web", json!({"containers": containers})).await;
     let vital = json!({"containers": containers, "priority": 2_000_000_000});
@@ -106,18 +82,14 @@ async fn before_its_machine_goes_ordinary_pods_end_and_then_critical_ones() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_ends_for_good_once_its_time_is_over() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let containers = json!([{"name": "main", "image": "app"}]);
     let spec = json!({"activeDeadlineSeconds": 30, "terminationGracePeriodSeconds": 3, "containers": containers});
     let pod = world.pod("web", spec).await;
     world.running("web").await;
     world.pass(Duration::from_secs(20)).await;
     assert!(runs(&world, "web"), "it has ten more seconds");
-    let status = world.status("web", "ended", |status| {
-        (status.phase.as_deref() == Some("Failed")).then(|| status.clone())
-    });
-    let status = world.passing(status).await;
+    let status = world.passing(world.in_phase("web", "Failed")).await;
     assert_eq!(status.reason.as_deref(), Some("DeadlineExceeded"));
     let stop = world.executor.state().stops[&task(&pod, 0)];
     assert_eq!(stop, Stop::Graceful { grace: Duration::from_secs(3) });
@@ -132,8 +104,7 @@ async fn a_pod_ends_for_good_once_its_time_is_over() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_that_fills_its_volume_ends_unless_the_cluster_depends_on_it() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let spec = |priority: i32| {
         let volumes = json!([{"name": "cache", "emptyDir": {"sizeLimit": "1Ki"}}]);
         let containers = json!([{"name": "main", "image": "app"}]);
@@ -145,10 +116,7 @@ async fn a_pod_that_fills_its_volume_ends_unless_the_cluster_depends_on_it() {
         let pod_dir = world.executor.state().specs[&task(pod, 0)].pod_dir.clone();
         std::fs::write(pod_dir.join("volumes/cache/file"), vec![1; 100_000]).unwrap();
     }
-    let ended = world.status("web", "evicted", |status| {
-        (status.reason.as_deref() == Some("Evicted")).then_some(())
-    });
-    world.passing(ended).await;
+    world.passing(world.evicted("web")).await;
     // This is long enough to measure both pods again.
     world.pass(Duration::from_secs(70)).await;
     assert!(runs(&world, "dns"));
@@ -180,10 +148,7 @@ async fn a_pod_ends_that_has_written_more_than_its_containers_may() {
             std::fs::create_dir_all(file.parent().unwrap()).unwrap();
             std::fs::write(file, vec![1; bytes]).unwrap();
         }
-        let ended = world.status(name, "evicted", |status| {
-            (status.reason.as_deref() == Some("Evicted")).then(|| status.clone())
-        });
-        let status = world.passing(ended).await;
+        let status = world.passing(world.evicted(name)).await;
         assert_eq!(condition(&status, "DisruptionTarget"), None, "it is its own fault");
         let why = status.message.unwrap();
         assert!(why.contains(wanted), "{why}");
@@ -198,7 +163,7 @@ impl SmallDisk {
     fn new() -> Option<Self> {
         let dir = tempfile::tempdir().unwrap();
         let mounted = mount("it", dir.path(), "tmpfs", MountFlags::empty(), c"size=64m");
-        mounted.is_ok().then(|| Self(dir))
+        require(Need::Privilege("CAP_SYS_ADMIN, for mounts"), mounted).map(|()| Self(dir))
     }
 }
 
@@ -211,10 +176,7 @@ impl Drop for SmallDisk {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_that_fills_the_disk_ends_before_others_have_to() {
     let world = World::new().await;
-    let Some(disk) = SmallDisk::new() else {
-        println!("SKIP: without CAP_SYS_ADMIN there is no disk to fill");
-        return;
-    };
+    let Some(disk) = SmallDisk::new() else { return };
     let mut options = world.options();
     options.dir = disk.0.path().to_owned();
     let _agent = world.agent_with(options).await;
@@ -228,10 +190,7 @@ async fn a_pod_that_fills_the_disk_ends_before_others_have_to() {
         let pod_dir = world.executor.state().specs[&task(&pod, 0)].pod_dir.clone();
         std::fs::write(pod_dir.join("volumes/data/file"), vec![1; bytes]).unwrap();
     }
-    let ended = world.status("greedy", "evicted", |status| {
-        (status.reason.as_deref() == Some("Evicted")).then(|| status.message.clone())
-    });
-    let why = world.passing(ended).await.unwrap();
+    let why = world.passing(world.evicted("greedy")).await.message.unwrap();
     assert!(why.contains("low on resource: ephemeral-storage"), "{why}");
     world.pass(Duration::from_secs(60)).await;
     assert!(runs(&world, "modest"));

@@ -1,6 +1,6 @@
 //! A node that loses the control plane: its pods run on, unless they ask for failover.
 
-use crate::severed::Severable;
+use crate::faulty_control_plane::FaultyControlPlane;
 use crate::world::{NODE, World, condition, task};
 use quorate_agent::{Agent, LeaseState};
 use quorate_executor::{Observed, TaskId};
@@ -14,15 +14,15 @@ use std::time::Duration;
 
 const AFTER: Duration = Duration::from_secs(20);
 
-async fn node(has_deadlines: bool) -> (World, Severable, Agent) {
+async fn node(has_deadlines: bool) -> (World, FaultyControlPlane, Agent) {
     let world = World::new().await;
     world.executor.state().has_deadlines = has_deadlines;
-    let control_plane = Severable::new(world.objects.clone());
+    let control_plane = FaultyControlPlane::new(world.objects.clone());
     let agent = start(&world, &control_plane, world.cache.clone()).await;
     (world, control_plane, agent)
 }
 
-async fn start(world: &World, control_plane: &Severable, cache: Arc<Cache>) -> Agent {
+async fn start(world: &World, control_plane: &FaultyControlPlane, cache: Arc<Cache>) -> Agent {
     let agent =
         Agent::builder(control_plane.clone(), cache, world.options()).start().await.unwrap();
     world.eventually("the lease is held", || agent.status().lease == LeaseState::Held).await;
@@ -54,7 +54,7 @@ fn promise(status: &PodStatus) -> Option<String> {
     condition(status, failover::CONDITION)
 }
 
-async fn lose_lease(world: &World, control_plane: &Severable, agent: &Agent) {
+async fn lose_lease(world: &World, control_plane: &FaultyControlPlane, agent: &Agent) {
     control_plane.cut(true);
     let is_lost = || agent.status().lease == LeaseState::Lost;
     world.passing(world.eventually("the lease is lost", is_lost)).await;
@@ -112,7 +112,7 @@ async fn a_late_renewal_does_not_start_a_pod_whose_deletion_the_node_has_not_see
     // numbers give it the same uid.
     let stale = World::new().await;
     assert_eq!(database(&stale, true, "app", json!([])).await, pod);
-    let control_plane = Severable::new(world.objects.clone());
+    let control_plane = FaultyControlPlane::new(world.objects.clone());
     let agent = start(&world, &control_plane, stale.cache.clone()).await;
     let (first, second) = (task(&pod, 0), task(&pod, 1));
     world.passing(world.eventually("it runs", || runs(&world, &first))).await;

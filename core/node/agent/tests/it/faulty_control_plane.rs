@@ -5,14 +5,15 @@ use quorate_agent::ControlPlane;
 use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
 use quorate_resources::{DeleteOptions, Error, Object, Objects};
 use quorate_seams::Seams;
+use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey};
 use std::future::pending;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 
 /// Clones are disconnected together.
 #[derive(Clone, Debug)]
-pub(crate) struct Severable {
+pub(crate) struct FaultyControlPlane {
     objects: Objects,
     cut: Arc<AtomicBool>,
     /// Kind and name of an object whose writes are rejected.
@@ -23,7 +24,7 @@ pub(crate) struct Severable {
     buggy: Arc<AtomicBool>,
 }
 
-impl Severable {
+impl FaultyControlPlane {
     pub(crate) fn new(objects: Objects) -> Self {
         let (cut, refused, mute, buggy) = Default::default();
         Self { objects, cut, refused, mute, buggy }
@@ -31,7 +32,7 @@ impl Severable {
 
     /// Rejects all writes of an object of this kind and name, and of no other.
     pub(crate) fn refuse(&self, object: Option<(&'static str, &'static str)>) {
-        *self.refused.lock().unwrap() = object;
+        *self.refused.lock() = object;
     }
 
     /// Leaves requests for tokens without a response.
@@ -50,7 +51,7 @@ impl Severable {
     }
 
     fn admit(&self, object: &Object) -> Result<&Objects, Error> {
-        let refused = *self.refused.lock().unwrap();
+        let refused = *self.refused.lock();
         if refused == Some((object.kind.as_str(), object.metadata.name.as_str())) {
             let (kind, reason) = (GroupKind::new("", &object.kind), "by the test".to_owned());
             return Err(Error::Denied { kind, key: object.key(), reason });
@@ -71,7 +72,7 @@ impl Severable {
 }
 
 #[async_trait]
-impl ControlPlane for Severable {
+impl ControlPlane for FaultyControlPlane {
     fn seams(&self) -> &Seams {
         self.objects.seams()
     }

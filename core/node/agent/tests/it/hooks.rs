@@ -17,8 +17,7 @@ fn exec(command: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_container_runs_once_its_first_hook_has_succeeded() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     world.executor.state().codes.insert("/bin/warm".into(), 1);
     let uid = pod(&world, json!({"postStart": exec("/bin/warm")})).await;
     world.eventually("killed", || world.executor.state().stops.contains_key(&task(&uid, 0))).await;
@@ -35,8 +34,7 @@ async fn a_container_runs_once_its_first_hook_has_succeeded() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_container_is_asked_to_stop_once_its_last_hook_is_over() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let uid = pod(&world, json!({"preStop": {"sleep": {"seconds": 10}}})).await;
     world.running("web").await;
     world.delete_pod("web").await;
@@ -51,8 +49,7 @@ async fn a_container_is_asked_to_stop_once_its_last_hook_is_over() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_last_hook_that_fails_holds_nobody_up() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     world.executor.state().codes.insert("/bin/bye".into(), 1);
     let uid = pod(&world, json!({"preStop": exec("/bin/bye")})).await;
     world.running("web").await;

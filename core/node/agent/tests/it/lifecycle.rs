@@ -1,6 +1,6 @@
 //! Starts, exits, back-off, failed starts.
 
-use crate::severed::Severable;
+use crate::faulty_control_plane::FaultyControlPlane;
 use crate::world::{NODE, World, ready, restarts, task};
 use quorate_agent::{Agent, LeaseState, StopMode};
 use quorate_executor::{Observed, TaskSpec, Usage};
@@ -62,8 +62,7 @@ async fn a_bound_pod_runs_with_its_environment_and_its_own_address() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_crashing_container_is_restarted_after_growing_waits() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let uid = world.simple_pod("web").await;
     world.running("web").await;
     for (attempt, wait) in [(0, 1), (1, 2), (2, 4)] {
@@ -73,9 +72,7 @@ async fn a_crashing_container_is_restarted_after_growing_waits() {
         assert!(!world.executor.state().tasks.contains_key(&task(&uid, attempt + 1)), "too early");
         world.clock.advance(Duration::from_millis(100));
         let attempt = i32::try_from(attempt).unwrap() + 1;
-        let back =
-            |status: &_| (ready(status) && restarts(status) == attempt).then(|| status.clone());
-        let status = world.status("web", "restarted", back).await;
+        let status = world.restarted("web", attempt).await;
         let last = status.container_statuses.unwrap()[0].last_state.clone().unwrap();
         assert_eq!(last.terminated.unwrap().exit_code, 7);
     }
@@ -85,16 +82,10 @@ async fn a_crashing_container_is_restarted_after_growing_waits() {
 async fn a_pod_that_shares_its_nodes_network_says_that_its_port_is_taken() {
     let taken = std::net::TcpListener::bind("0.0.0.0:0").unwrap();
     let port = taken.local_addr().unwrap().port();
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let container = json!({"name": "main", "image": "app", "ports": [{"containerPort": port}]});
     world.pod("web", json!({"containers": [container]})).await;
-    let told = world.until("an event says so", |snapshot| {
-        let mut events = snapshot.objects(&GroupKind::new("", "Event"));
-        let event = events.find(|event| event.body["reason"] == "PortInUse")?;
-        Some(event.body["message"].as_str()?.to_owned())
-    });
-    let told = told.await;
+    let told = world.event("PortInUse").await;
     assert!(told.contains(&format!(":{port}, probably at 0.0.0.0")), "{told}");
 }
 
@@ -128,8 +119,7 @@ async fn an_executor_that_panics_is_an_event_of_its_pods_and_is_asked_again() {
     world.executor.exit(&task(&uid, 0), Some(1), None);
     told("FailedSync", "observe").await;
     is_buggy(&[]);
-    let again = |status: &_| (ready(status) && restarts(status) == 1).then_some(());
-    world.passing(world.status("web", "running again", again)).await;
+    world.passing(world.restarted("web", 1)).await;
     let usage = Usage { cpu_us: 5, memory_bytes: 4096, pids: 1 };
     world.executor.state().usage.insert(uid, usage);
     let measured = world.until("it is measured again", |snapshot| {
@@ -144,10 +134,7 @@ async fn an_executor_that_panics_is_an_event_of_its_pods_and_is_asked_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_outlives_a_panic_of_its_control_plane() {
-    let world = World::new().await;
-    let control_plane = Severable::new(world.objects.clone());
-    let builder = Agent::builder(control_plane.clone(), world.cache.clone(), world.options());
-    let _agent = builder.start().await.unwrap();
+    let (world, control_plane, _agent) = World::with_faults().await;
     world.simple_pod("web").await;
     world.running("web").await;
     control_plane.break_deletion();
@@ -159,11 +146,8 @@ async fn a_pod_outlives_a_panic_of_its_control_plane() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_whose_status_is_refused_holds_up_no_other() {
-    let world = World::new().await;
-    let control_plane = Severable::new(world.objects.clone());
+    let (world, control_plane, _agent) = World::with_faults().await;
     control_plane.refuse(Some(("Pod", "refused")));
-    let builder = Agent::builder(control_plane.clone(), world.cache.clone(), world.options());
-    let _agent = builder.start().await.unwrap();
     world.simple_pod("refused").await;
     let runs = || !world.executor.state().starts.is_empty();
     world.eventually("it runs, and nobody hears of that", runs).await;
@@ -180,8 +164,7 @@ async fn a_pod_whose_status_is_refused_holds_up_no_other() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_agent_that_stops_waits_for_no_image_and_no_hook() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     world.pod("pulling", json!({"containers": [{"name": "main", "image": "endless"}]})).await;
     let hooks = json!({"postStart": {"sleep": {"seconds": 100_000}}});
     let warm = json!({"name": "main", "image": "app", "lifecycle": hooks});
@@ -197,15 +180,14 @@ async fn an_agent_that_stops_waits_for_no_image_and_no_hook() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_that_never_restarts_succeeds_or_fails_and_frees_its_executor() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     for (name, code, phase) in [("good", 0, "Succeeded"), ("bad", 3, "Failed")] {
         let containers = json!([{"name": "main", "image": "app"}]);
         let spec = json!({"restartPolicy": "Never", "containers": containers});
         let uid = world.pod(name, spec).await;
         world.running(name).await;
         world.executor.exit(&task(&uid, 0), Some(code), None);
-        world.status(name, phase, |s| (s.phase.as_deref() == Some(phase)).then_some(())).await;
+        world.in_phase(name, phase).await;
         world.eventually("freed", || world.executor.state().freed.contains(&uid)).await;
         let started: Vec<_> = world.executor.state().starts.values().copied().collect();
         assert!(started.iter().all(|times| *times == 1), "{started:?}");
@@ -214,8 +196,7 @@ async fn a_pod_that_never_restarts_succeeds_or_fails_and_frees_its_executor() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn init_containers_run_to_success_first() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let containers = json!([{"name": "main", "image": "app"}]);
     let init = json!([{"name": "setup", "image": "app"}]);
     let uid = world.pod("web", json!({"initContainers": init, "containers": containers})).await;
@@ -229,8 +210,7 @@ async fn init_containers_run_to_success_first() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_cannot_run_says_so_while_other_pods_keep_running() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     world.simple_pod("fine").await;
     world.pod("no-image", json!({"containers": [{"name": "main", "image": "missing"}]})).await;
     let none = json!({"name": "main", "image": "app", "command": ["/bin/none"]});
@@ -254,8 +234,7 @@ async fn what_cannot_run_says_so_while_other_pods_keep_running() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_that_waits_for_a_config_map_starts_as_soon_as_there_is_one() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let from = json!([{"configMapRef": {"name": "late"}}]);
     world
         .pod("web", json!({"containers": [{"name": "main", "image": "app", "envFrom": from}]}))
@@ -269,8 +248,7 @@ async fn a_pod_that_waits_for_a_config_map_starts_as_soon_as_there_is_one() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unreachable_executor_restarts_nothing_and_heals_without_a_trace() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let uid = world.simple_pod("web").await;
     world.running("web").await;
     world.executor.cut(true);
@@ -286,8 +264,7 @@ async fn an_unreachable_executor_restarts_nothing_and_heals_without_a_trace() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_run_while_the_store_is_away_and_are_reported_afterwards() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let uid = world.simple_pod("web").await;
     world.running("web").await;
     for _ in 0..3 {
@@ -302,16 +279,12 @@ async fn pods_run_while_the_store_is_away_and_are_reported_afterwards() {
         .eventually("restarted", || world.executor.state().tasks.contains_key(&task(&uid, 1)))
         .await;
     world.pass(secs(10)).await;
-    let back = |status: &_| (ready(status) && restarts(status) == 1).then_some(());
-    world.status("web", "reported", back).await;
+    world.restarted("web", 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_go_on_for_an_hour_without_a_control_plane() {
-    let world = World::new().await;
-    let control_plane = Severable::new(world.objects.clone());
-    let builder = Agent::builder(control_plane.clone(), world.cache.clone(), world.options());
-    let agent = builder.start().await.unwrap();
+    let (world, control_plane, agent) = World::with_faults().await;
     let (kept, gone) = (world.simple_pod("kept").await, world.simple_pod("gone").await);
     world.running("kept").await;
     world.running("gone").await;
@@ -331,8 +304,7 @@ async fn pods_go_on_for_an_hour_without_a_control_plane() {
     let state = world.executor.state().tasks[&task(&kept, 3)].clone();
     assert!(matches!(state, Observed::Running(_)), "{state:?}");
     control_plane.cut(false);
-    let told = |status: &_| (ready(status) && restarts(status) == 3).then_some(());
-    world.passing(world.status("kept", "reported with its restarts", told)).await;
+    world.passing(world.restarted("kept", 3)).await;
     world.passing(world.gone("gone")).await;
 }
 

@@ -7,13 +7,11 @@ use quorate_executor::LogFile;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_output_of_the_latest_two_runs_stays_on_disk() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let uid = world.simple_pod("web").await;
     let mut logs = Vec::new();
     for attempt in 0..4 {
-        let running = |status: &_| (ready(status) && restarts(status) == attempt).then_some(());
-        world.passing(world.status("web", "running again", running)).await;
+        world.passing(world.restarted("web", attempt)).await;
         let run = task(&uid, attempt.unsigned_abs());
         let log = world.executor.state().specs[&run].log_path.clone();
         for part in [log.clone(), log.with_added_extension("1")] {
@@ -35,8 +33,7 @@ async fn only_the_output_of_the_latest_two_runs_stays_on_disk() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_previous_run_of_a_container_that_waits_is_the_one_that_has_just_ended() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let uid = world.simple_pod("web").await;
     world.running("web").await;
     let log = world.executor.state().specs[&task(&uid, 0)].log_path.clone();
@@ -50,8 +47,7 @@ async fn the_previous_run_of_a_container_that_waits_is_the_one_that_has_just_end
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn output_that_cannot_be_read_to_its_end_ends_with_an_error() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let uid = world.simple_pod("web").await;
     world.running("web").await;
     let log = world.executor.state().specs[&task(&uid, 0)].log_path.clone();

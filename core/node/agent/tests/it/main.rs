@@ -5,17 +5,15 @@
 mod adoption;
 mod deletion;
 mod drivers;
-mod endings;
+mod eviction;
 mod failover;
+mod faulty_control_plane;
 mod hooks;
 mod lifecycle;
 mod logs;
-mod manifests;
 mod node;
 mod probes;
 mod process;
-mod severed;
+mod static_pods;
 mod volumes;
 mod world;
-
-use quorate_test_support::fake_executor as fake;

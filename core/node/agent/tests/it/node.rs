@@ -2,7 +2,7 @@
 
 mod unsynced;
 
-use crate::severed::Severable;
+use crate::faulty_control_plane::FaultyControlPlane;
 use crate::world::{NODE, World};
 use quorate_agent::{Agent, Capacity, Error, LeaseState, NodeResources};
 use quorate_kinds::k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -21,8 +21,7 @@ fn lease_key() -> ObjectKey {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_registers_itself_and_renews_its_lease_without_touching_its_object() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let lease = world.until("leased", |snapshot| snapshot.get::<Lease>(&lease_key())).await;
     let node = world.until("registered", |snapshot| {
         snapshot.get::<Node>(&ObjectKey::cluster(NODE)).filter(|node| node.value.status.is_some())
@@ -88,8 +87,7 @@ async fn a_node_offers_what_the_application_gives_it_less_what_is_kept() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_was_declared_dead_declares_itself_ready_again() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let key = ObjectKey::cluster(NODE);
     let ready = |snapshot: &quorate_reconcile::Snapshot| {
         let node = snapshot.get::<Node>(&key)?;
@@ -178,31 +176,19 @@ async fn a_node_names_the_largest_images_that_it_has() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_could_not_be_told_of_a_node_is_told_later() {
-    let world = World::new().await;
-    let control_plane = Severable::new(world.objects.clone());
-    let builder = Agent::builder(control_plane.clone(), world.cache.clone(), world.options());
-    let _agent = builder.start().await.unwrap();
-    let pressure = |wanted: &'static str| {
-        move |snapshot: &quorate_reconcile::Snapshot| {
-            let node = snapshot.get::<Node>(&ObjectKey::cluster(NODE))?;
-            let conditions = node.value.status.clone()?.conditions?;
-            let told = conditions.into_iter().find(|it| it.type_ == "MemoryPressure")?;
-            (told.status == wanted).then_some(())
-        }
-    };
-    world.until("there is memory", pressure("False")).await;
+    let (world, control_plane, _agent) = World::with_faults().await;
+    world.node_condition("MemoryPressure", "False").await;
     control_plane.refuse(Some(("Node", NODE)));
     world.available(50_000);
     // The agent checks every ten seconds.
     world.pass(Duration::from_secs(30)).await;
     control_plane.refuse(None);
-    world.passing(world.until("there is none", pressure("True"))).await;
+    world.passing(world.node_condition("MemoryPressure", "True")).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_the_nodes_process_has_to_say_of_an_object_is_an_event() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let metadata = json!({"name": "web", "namespace": "shop"});
     let spec = json!({"ports": [{"port": 80}]});
     let service =

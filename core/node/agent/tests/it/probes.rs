@@ -70,8 +70,7 @@ async fn pass_until(world: &World, name: &str, wanted: impl Fn(&quorate_kinds::P
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn readiness_follows_the_server_and_is_found_at_once() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let server = Server::start(200).await;
     world.pod("web", server.container(json!({"readinessProbe": server.probe()}))).await;
     // The clock does not advance, so the first probe alone makes the pod ready.
@@ -99,8 +98,7 @@ async fn readiness_follows_the_server_and_is_found_at_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failed_liveness_probe_stops_the_container_and_it_runs_again() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let server = Server::start(200).await;
     let uid = world.pod("web", server.container(json!({"livenessProbe": server.probe()}))).await;
     world.running("web").await;
@@ -108,38 +106,26 @@ async fn a_failed_liveness_probe_stops_the_container_and_it_runs_again() {
     pass_until(&world, "web", |status| restarts(status) >= 1).await;
     let stop = world.executor.state().stops[&task(&uid, 0)];
     assert_eq!(stop, Stop::Graceful { grace: Duration::from_secs(4) });
-    assert_eq!(killing(&world).await, "Container main failed its probe, will be restarted");
+    assert_eq!(world.event("Killing").await, "Container main failed its probe, will be restarted");
     server.status.store(200, Ordering::SeqCst);
     pass_until(&world, "web", ready).await;
 }
 
-/// The message of the event about the first stop of a container.
-async fn killing(world: &World) -> String {
-    let message = |snapshot: &quorate_reconcile::Snapshot| {
-        let mut events = snapshot.objects(&GroupKind::new("", "Event"));
-        let event = events.find(|event| event.body["reason"] == "Killing")?;
-        Some(event.body["message"].as_str()?.to_owned())
-    };
-    world.until("an event says why it stops", message).await
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sidecar_that_is_no_longer_needed_has_failed_no_probe() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let sidecar = json!({"name": "proxy", "image": "app", "restartPolicy": "Always"});
     let main = json!({"name": "main", "image": "app"});
     let spec = json!({"initContainers": [sidecar], "containers": [main], "restartPolicy": "Never"});
     let uid = world.pod("job", spec).await;
     world.running("job").await;
     world.executor.exit(&task(&uid, 0), Some(0), None);
-    assert_eq!(killing(&world).await, "Stopping container proxy");
+    assert_eq!(world.event("Killing").await, "Stopping container proxy");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_probe_may_leave_a_container_another_time_to_end_than_its_pod_has() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let server = Server::start(200).await;
     for (name, seconds) in [("short", 2), ("long", 50)] {
         let mut probe = server.probe();
@@ -156,17 +142,14 @@ async fn a_probe_may_leave_a_container_another_time_to_end_than_its_pod_has() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_startup_probe_holds_back_readiness_and_liveness() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let server = Server::start(503).await;
     let startup = json!({
         "tcpSocket": {"host": "127.0.0.1", "port": 1}, "periodSeconds": 1, "failureThreshold": 100,
     });
     let closed = json!({"startupProbe": startup, "livenessProbe": server.probe(), "readinessProbe": server.probe()});
     world.pod("closed", server.container(closed)).await;
-    world
-        .status("closed", "running", |s| (s.phase.as_deref() == Some("Running")).then_some(()))
-        .await;
+    world.in_phase("closed", "Running").await;
     world.pass(Duration::from_secs(5)).await;
     let state = |status: &quorate_kinds::PodStatus| {
         let container = &status.container_statuses.as_ref().unwrap()[0];
@@ -184,8 +167,7 @@ async fn a_startup_probe_holds_back_readiness_and_liveness() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_command_in_the_container_decides_whether_it_is_ready() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     world.executor.state().codes.insert("/bin/ready now".into(), 3);
     let probe = json!({"exec": {"command": ["/bin/ready", "now"]}, "periodSeconds": 1, "failureThreshold": 1});
     let container = json!({"name": "main", "image": "app", "readinessProbe": probe});
@@ -196,12 +178,7 @@ async fn a_command_in_the_container_decides_whether_it_is_ready() {
         told.any(|message| message.contains("exit code 3: code 3"))
     })
     .await;
-    let told = world.until("an event tells why", |snapshot| {
-        let mut events = snapshot.objects(&GroupKind::new("", "Event"));
-        let unhealthy = events.find(|event| event.body["reason"] == "Unhealthy")?;
-        Some(unhealthy.body["message"].as_str()?.to_owned())
-    });
-    let told = told.await;
+    let told = world.event("Unhealthy").await;
     assert!(told.starts_with("Readiness probe failed: ") && told.contains("code 3"), "{told}");
     world.executor.state().codes.clear();
     pass_until(&world, "web", ready).await;
@@ -209,8 +186,7 @@ async fn a_command_in_the_container_decides_whether_it_is_ready() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_probes_command_that_hangs_is_there_only_once() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let probe = json!({"exec": {"command": ["/bin/hang"]}, "periodSeconds": 1});
     let container = json!({"name": "main", "image": "app", "readinessProbe": probe});
     world.pod("web", json!({"containers": [container]})).await;

@@ -7,12 +7,12 @@ use crate::world::{NODE, condition, key};
 use quorate_agent::{Agent, AgentOptions, LogOptions, StopMode};
 use quorate_executor::SharedExecutor;
 use quorate_kinds::{Pod, PodStatus};
-use quorate_process::testing::shim_program;
 use quorate_process::{ProcessExecutor, ProcessOptions, ShimCommand};
 use quorate_reconcile::Cache;
 use quorate_resources::{DeleteOptions, Objects};
 use quorate_seams::{Seams, SharedClock};
 use quorate_store::MemoryStore;
+use quorate_test_support::{Need, built, require};
 use quorate_types::GroupKind;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -33,8 +33,6 @@ struct Machine {
     cache: Arc<Cache>,
     clock: SharedClock,
     dir: tempfile::TempDir,
-    /// Whether pods can have mounts on this machine.
-    mounts: bool,
 }
 
 impl Machine {
@@ -44,8 +42,8 @@ impl Machine {
         let store = MemoryStore::new(clock.clone());
         let objects = Objects::new(store, Arc::new(quorate_kinds::registry()), seams);
         let cache = Cache::start(objects.clone()).await.unwrap();
-        let (dir, mounts) = (tempfile::tempdir().unwrap(), may_mount());
-        let machine = Self { objects, cache, clock, dir, mounts };
+        let dir = tempfile::tempdir().unwrap();
+        let machine = Self { objects, cache, clock, dir };
         let metadata = json!({"name": "shop"});
         machine
             .create(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}))
@@ -122,10 +120,7 @@ impl Machine {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_processes_start_outlive_the_agent_are_reported_and_leave_nothing() {
-    let Some(shim) = shim_program() else {
-        println!("SKIP: quorate-shim is not built; cargo build -p quorate-process makes it");
-        return;
-    };
+    let Some(shim) = built("quorate-shim") else { return };
     let machine = Machine::new().await;
     let agent = machine.agent(&shim).await;
     machine.pod("warm", "exec sleep 600").await;
@@ -175,10 +170,7 @@ fn end(status: &PodStatus) -> Option<(String, String)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn programs_say_why_they_end_and_find_what_their_pod_names() {
-    let Some(shim) = shim_program() else {
-        println!("SKIP: quorate-shim is not built; cargo build -p quorate-process makes it");
-        return;
-    };
+    let Some(shim) = built("quorate-shim") else { return };
     let machine = Machine::new().await;
     let agent = machine.agent(&shim).await;
     let once = || json!({"restartPolicy": "Never"});
@@ -188,7 +180,7 @@ async fn programs_say_why_they_end_and_find_what_their_pod_names() {
     assert_eq!(said, ("Error".to_owned(), "disk is full".to_owned()));
     let text = agent.logs(&key("quoted"), None, LogOptions::default()).await.unwrap();
     assert_eq!(text, "disk is full", "its last line has no end");
-    if machine.mounts {
+    if require(Need::Privilege("CAP_SYS_ADMIN, for mounts"), may_mount()).is_some() {
         let script = "echo no disk >/dev/termination-log; exit 4";
         machine.pod_with("writes", script, json!({}), once()).await;
         let said = machine.status("writes", end).await;

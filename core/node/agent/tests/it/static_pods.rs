@@ -1,6 +1,6 @@
 //! Static pods.
 
-use crate::severed::Severable;
+use crate::faulty_control_plane::FaultyControlPlane;
 use crate::world::{World, ready, restarts};
 use quorate_agent::Agent;
 use quorate_executor::Observed;
@@ -31,7 +31,7 @@ async fn a_nodes_own_pod_runs_without_a_control_plane_which_can_only_look_at_it(
     std::fs::write(&file, MANIFEST).unwrap();
     let mut options = world.options();
     options.manifests = Some(dir.path().to_owned());
-    let control_plane = Severable::new(world.objects.clone());
+    let control_plane = FaultyControlPlane::new(world.objects.clone());
     control_plane.cut(true);
     let builder = Agent::builder(control_plane.clone(), world.cache.clone(), options);
     let _agent = builder.start().await.unwrap();

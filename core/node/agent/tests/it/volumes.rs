@@ -1,7 +1,7 @@
 //! Volumes as containers see them.
 
 use crate::world::{NODE, World, key, ready, restarts, task};
-use quorate_agent::StopMode;
+use quorate_agent::{Agent, StopMode};
 use quorate_executor::Mount;
 use quorate_reconcile::Snapshot;
 use quorate_resources::{DeleteOptions, Object};
@@ -44,6 +44,22 @@ async fn bind(world: &World, claim: &str, volume: &str) {
     world.objects.update_status(edit(named, "status", "phase", "Bound")).await.unwrap();
 }
 
+async fn add_label(world: &World, pod: &str) {
+    let mut pod = world.objects.get(&GroupKind::new("", "Pod"), &key(pod)).await.unwrap();
+    pod.metadata.labels.insert("tier".to_owned(), "gold".to_owned());
+    pod.metadata.resource_version = None;
+    world.objects.update(pod).await.unwrap();
+}
+
+/// A node whose pods may mount a directory.
+async fn with_host_path() -> (World, tempfile::TempDir, Agent) {
+    let (world, given) = (World::new().await, tempfile::tempdir().unwrap());
+    let mut options = world.options();
+    options.host_paths.push(given.path().to_owned());
+    let agent = world.agent_with(options).await;
+    (world, given, agent)
+}
+
 fn mounted(mounts: &[Mount], at: &str) -> PathBuf {
     let at = Path::new("/in").join(at);
     mounts.iter().find(|mount| mount.task_path == at).unwrap().host_path.clone()
@@ -51,8 +67,7 @@ fn mounted(mounts: &[Mount], at: &str) -> PathBuf {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_claim_is_waited_for_and_a_running_container_sees_a_config_map_change() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let disk = tempfile::tempdir().unwrap();
     let size = json!({"storage": "1Gi"});
     let claim = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": size}});
@@ -84,8 +99,7 @@ async fn a_claim_is_waited_for_and_a_running_container_sees_a_config_map_change(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_container_sees_what_has_changed_while_no_agent_ran() {
-    let world = World::new().await;
-    let agent = world.agent().await;
+    let (world, agent) = World::with_agent().await;
     let settings = object("ConfigMap", "settings", json!({"data": {"text": "one"}}));
     let mut settings = world.create(settings).await;
     let volumes = json!([{"name": "settings", "configMap": {"name": "settings"}}]);
@@ -107,8 +121,7 @@ async fn a_container_sees_what_has_changed_while_no_agent_ran() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_container_runs_again_although_its_config_map_is_gone() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     for name in ["gone", "kept"] {
         world.create(object("ConfigMap", name, json!({"data": {"text": "one"}}))).await;
     }
@@ -125,8 +138,7 @@ async fn a_container_runs_again_although_its_config_map_is_gone() {
     kept.body["data"]["text"] = "two".into();
     world.objects.update(kept).await.unwrap();
     world.executor.exit(&task(&uid, 0), Some(1), None);
-    let again = |status: &_| (ready(status) && restarts(status) == 1).then_some(());
-    world.passing(world.status("web", "running again", again)).await;
+    world.passing(world.restarted("web", 1)).await;
     let mounts = world.executor.state().specs[&task(&uid, 1)].mounts.clone();
     let text = |name| fs::read_to_string(mounted(&mounts, name).join("text")).unwrap_or_default();
     assert_eq!(text("gone"), "one");
@@ -135,8 +147,7 @@ async fn a_container_runs_again_although_its_config_map_is_gone() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_running_container_sees_new_labels_of_its_pod() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     let labels = json!({"path": "labels", "fieldRef": {"fieldPath": "metadata.labels"}});
     let uid = world.pod("web", pod(json!([{"name": "info", "downwardAPI": {"items": [labels]}}])));
     let uid = uid.await;
@@ -144,22 +155,14 @@ async fn a_running_container_sees_new_labels_of_its_pod() {
     let mounts = world.executor.state().specs[&task(&uid, 0)].mounts.clone();
     let file = mounted(&mounts, "info").join("labels");
     assert_eq!(fs::read_to_string(&file).unwrap(), "app=\"web\"\n");
-    let found = world.objects.get(&GroupKind::new("", "Pod"), &key("web")).await;
-    let mut labelled = found.unwrap();
-    labelled.metadata.labels.insert("tier".to_owned(), "gold".to_owned());
-    labelled.metadata.resource_version = None;
-    world.objects.update(labelled).await.unwrap();
+    add_label(&world, "web").await;
     let is_shown = || fs::read_to_string(&file).is_ok_and(|text| text.contains("tier=\"gold\""));
     world.eventually("its containers see that", is_shown).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_have_what_the_node_gives_them_and_nothing_else() {
-    let world = World::new().await;
-    let given = tempfile::tempdir().unwrap();
-    let mut options = world.options();
-    options.host_paths.push(given.path().to_owned());
-    let _agent = world.agent_with(options).await;
+    let (world, given, _agent) = with_host_path().await;
     let host = |path: &Path| json!([{"name": "host", "hostPath": {"path": path, "type": "DirectoryOrCreate"}}]);
     world.pod("other", pod(host(Path::new("/etc")))).await;
     let why = world.waiting("other", "CreateContainerConfigError").await;
@@ -186,11 +189,7 @@ fn with_silent(given: &Path, name: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_path_that_does_not_respond_holds_up_only_the_pods_that_use_it() {
-    let world = World::new().await;
-    let given = tempfile::tempdir().unwrap();
-    let mut options = world.options();
-    options.host_paths.push(given.path().to_owned());
-    let _agent = world.agent_with(options).await;
+    let (world, given, _agent) = with_host_path().await;
     let (silent, begun) = (given.path().join("silent"), given.path().join("stuck"));
     pipe(&silent);
     world.pod("stuck", with_silent(given.path(), "stuck")).await;
@@ -206,11 +205,7 @@ async fn a_path_that_does_not_respond_holds_up_only_the_pods_that_use_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_path_that_does_not_respond_keeps_no_pod_from_going_and_no_agent_from_stopping() {
-    let world = World::new().await;
-    let given = tempfile::tempdir().unwrap();
-    let mut options = world.options();
-    options.host_paths.push(given.path().to_owned());
-    let agent = world.agent_with(options).await;
+    let (world, given, agent) = with_host_path().await;
     let (silent, begun) = (given.path().join("silent"), |pod: &str| given.path().join(pod));
     world.pod("running", with_silent(given.path(), "running")).await;
     world.running("running").await;
@@ -218,11 +213,7 @@ async fn a_path_that_does_not_respond_keeps_no_pod_from_going_and_no_agent_from_
     fs::rename(begun("pipe"), &silent).unwrap();
     // New labels make the agent update the volumes.
     fs::remove_dir(begun("running")).unwrap();
-    let found = world.objects.get(&GroupKind::new("", "Pod"), &key("running")).await;
-    let mut labelled = found.unwrap();
-    labelled.metadata.labels.insert("tier".to_owned(), "gold".to_owned());
-    labelled.metadata.resource_version = None;
-    world.objects.update(labelled).await.unwrap();
+    add_label(&world, "running").await;
     for name in ["starting", "left"] {
         world.pod(name, with_silent(given.path(), name)).await;
     }
@@ -274,8 +265,7 @@ fn with_claim() -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_local_volume_is_made_for_its_first_pod_and_removed_with_its_object() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     provisioned(&world, NODE).await;
     let uid = world.pod("web", with_claim()).await;
     world.running("web").await;
@@ -297,8 +287,7 @@ async fn a_local_volume_is_made_for_its_first_pod_and_removed_with_its_object() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_does_not_start_where_its_volume_is_not() {
-    let world = World::new().await;
-    let _agent = world.agent().await;
+    let (world, _agent) = World::with_agent().await;
     provisioned(&world, "node-2").await;
     world.pod("web", with_claim()).await;
     let why = world.waiting("web", "CreateContainerConfigError").await;

@@ -1,15 +1,16 @@
 //! An in-memory control plane and one node.
 
-use crate::fake::FakeExecutor;
+use crate::faulty_control_plane::FaultyControlPlane;
 use quorate_agent::{Agent, AgentOptions, MemoryPressure};
 use quorate_executor::{SharedExecutor, TaskId};
-use quorate_kinds::{Pod, PodStatus};
+use quorate_kinds::{Node, Pod, PodStatus};
 use quorate_reconcile::{Cache, Snapshot};
 use quorate_resources::{DeleteOptions, Object, Objects};
 use quorate_seams::{
     ManualClock, OsDisk, Seams, SeededRandom, SharedClock, SystemClock, spawn, spawn_blocking,
 };
 use quorate_store::MemoryStore;
+use quorate_test_support::fake_executor::FakeExecutor;
 use quorate_types::{GroupKind, ObjectKey, Uid};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -60,6 +61,21 @@ impl World {
             .create(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}))
             .await;
         world
+    }
+
+    /// A world with a running agent.
+    pub(crate) async fn with_agent() -> (Self, Agent) {
+        let world = Self::new().await;
+        let agent = world.agent().await;
+        (world, agent)
+    }
+
+    /// A world with an agent whose control plane can be made to fail.
+    pub(crate) async fn with_faults() -> (Self, FaultyControlPlane, Agent) {
+        let world = Self::new().await;
+        let control_plane = FaultyControlPlane::new(world.objects.clone());
+        let builder = Agent::builder(control_plane.clone(), world.cache.clone(), world.options());
+        (world, control_plane, builder.start().await.unwrap())
     }
 
     pub(crate) async fn create(&self, object: Value) -> Object {
@@ -142,6 +158,44 @@ impl World {
 
     pub(crate) async fn running(&self, name: &str) -> PodStatus {
         self.status(name, "running and ready", |status| ready(status).then(|| status.clone())).await
+    }
+
+    /// Waits until the pod is ready after this many restarts of its container.
+    pub(crate) async fn restarted(&self, name: &str, count: i32) -> PodStatus {
+        let back =
+            |status: &_| (ready(status) && restarts(status) == count).then(|| status.clone());
+        self.status(name, &format!("ready after {count} restarts"), back).await
+    }
+
+    pub(crate) async fn in_phase(&self, name: &str, phase: &str) -> PodStatus {
+        let is_in = |status: &PodStatus| status.phase.as_deref() == Some(phase);
+        self.status(name, phase, |status| is_in(status).then(|| status.clone())).await
+    }
+
+    pub(crate) async fn evicted(&self, name: &str) -> PodStatus {
+        let is_evicted = |status: &PodStatus| status.reason.as_deref() == Some("Evicted");
+        self.status(name, "evicted", |status| is_evicted(status).then(|| status.clone())).await
+    }
+
+    /// Waits for an event with this reason; returns its message.
+    pub(crate) async fn event(&self, reason: &str) -> String {
+        let message = |snapshot: &Snapshot| {
+            let mut events = snapshot.objects(&GroupKind::new("", "Event"));
+            let event = events.find(|event| event.body["reason"] == reason)?;
+            Some(event.body["message"].as_str()?.to_owned())
+        };
+        self.until(reason, message).await
+    }
+
+    /// Waits until a condition of the node has this status; returns its message.
+    pub(crate) async fn node_condition(&self, type_: &str, status: &str) -> String {
+        let message = |snapshot: &Snapshot| {
+            let node = snapshot.get::<Node>(&ObjectKey::cluster(NODE))?;
+            let mut conditions = node.value.status.clone()?.conditions?.into_iter();
+            let found = conditions.find(|it| it.type_ == type_ && it.status == status)?;
+            Some(found.message.unwrap_or_default())
+        };
+        self.until(&format!("{type_} is {status}"), message).await
     }
 
     /// Waits until the only container is waiting for the given reason; returns the message.

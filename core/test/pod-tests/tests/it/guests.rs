@@ -1,20 +1,17 @@
 //! WebAssembly in the pods of a whole cluster: guests resolve the names of services.
 
-#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
-
+use crate::{CLUSTER_LOCK, TIMEOUT, key, low_ports};
 use quorate::Cluster;
 use quorate::agent::LogOptions;
 use quorate::kinds::{Pod, Service};
-use quorate::process::testing::shim_program;
 use quorate::types::ObjectKey;
+use quorate_test_support::built;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, UdpSocket};
 use std::time::Duration;
 
-const LIMIT: Duration = Duration::from_secs(60);
-
 /// A component that prints the addresses of the names in its arguments.
-const GUEST: &str = include_str!("../../../../executors/wasm/tests/it/names.wat");
+const GUEST: &str = include_str!("../../../../../executors/wasm/tests/it/names.wat");
 
 const SERVICE: &str = "
 apiVersion: v1
@@ -36,12 +33,6 @@ spec:
       args: [web, web.default, web.default.svc.cluster.local.]
 ";
 
-/// Whether this user may bind port 53, as a DNS server has to.
-fn may_answer() -> bool {
-    let bound = UdpSocket::bind((Ipv4Addr::LOCALHOST, 53));
-    !bound.is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
-}
-
 /// Waits until the node's DNS server answers. Pods that start earlier use that of the machine.
 async fn answers(cluster: &Cluster) -> bool {
     let (clock, noted) =
@@ -57,14 +48,8 @@ async fn answers(cluster: &Cluster) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_guest_finds_a_service_by_its_name() {
-    let Some(shim) = shim_program() else {
-        println!("SKIP: quorate-shim is not built; cargo build -p quorate-process makes it");
-        return;
-    };
-    if !may_answer() {
-        println!("SKIP: a name server takes the right to use port 53");
-        return;
-    }
+    let Some(shim) = low_ports().and_then(|()| built("quorate-shim")) else { return };
+    let _lock = CLUSTER_LOCK.lock().await;
     let dir = tempfile::tempdir().unwrap();
     let guest = dir.path().join("names.wasm");
     std::fs::write(&guest, wat::parse_str(GUEST).unwrap()).unwrap();
@@ -72,15 +57,14 @@ async fn a_guest_finds_a_service_by_its_name() {
     let cluster = cluster.start().await.unwrap();
     assert!(answers(&cluster).await, "the node has no name server");
 
-    let key = |name: &str| ObjectKey::namespaced("default", name);
     cluster.apply("web.yaml", SERVICE).await.unwrap();
-    let address = cluster.until(LIMIT, |snapshot| {
+    let address = cluster.until(TIMEOUT, |snapshot| {
         snapshot.get::<Service>(&key("web"))?.spec.as_ref()?.cluster_ip.clone()
     });
     let address: Ipv4Addr = address.await.unwrap().parse().unwrap();
     let pod = POD.replace("GUEST", &guest.display().to_string());
     cluster.apply("guest.yaml", &pod).await.unwrap();
-    let ended = cluster.until(LIMIT, |snapshot| {
+    let ended = cluster.until(TIMEOUT, |snapshot| {
         let phase = snapshot.get::<Pod>(&key("guest"))?.status.as_ref()?.phase.clone()?;
         matches!(&*phase, "Succeeded" | "Failed").then_some(phase)
     });

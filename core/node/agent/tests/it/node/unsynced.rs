@@ -1,6 +1,6 @@
 //! Agents that start before their cache has synced.
 
-use crate::severed::Severable;
+use crate::faulty_control_plane::FaultyControlPlane;
 use crate::world::{World, key, task};
 use quorate_agent::{Agent, AgentOptions, StopMode};
 use quorate_executor::Observed;
@@ -16,7 +16,11 @@ fn core(kind: &str) -> GroupKind {
 }
 
 /// An agent whose cache syncs when the test lists the pods.
-async fn start(world: &World, control_plane: &Severable, options: AgentOptions) -> (Agent, Feeder) {
+async fn start(
+    world: &World,
+    control_plane: &FaultyControlPlane,
+    options: AgentOptions,
+) -> (Agent, Feeder) {
     let registry = Arc::clone(world.objects.registry());
     let (cache, feeder) = Cache::builder().syncing(registry, [core("Pod")]);
     let agent = Agent::builder_syncing(control_plane.clone(), cache, options);
@@ -52,7 +56,7 @@ async fn pods_and_their_files_stay_until_it_is_known_that_they_are_gone() {
     };
     first.stop(StopMode::LeaveTasks).await.unwrap();
 
-    let control_plane = Severable::new(world.objects.clone());
+    let control_plane = FaultyControlPlane::new(world.objects.clone());
     control_plane.cut(true);
     let (agent, feeder) = start(&world, &control_plane, world.options()).await;
     world.pass(Duration::from_secs(600)).await;
@@ -85,7 +89,7 @@ async fn static_pods_start_unless_they_refer_to_objects_that_are_not_known_yet()
         .unwrap();
     let mut options = world.options();
     options.manifests = Some(dir.path().to_owned());
-    let control_plane = Severable::new(world.objects.clone());
+    let control_plane = FaultyControlPlane::new(world.objects.clone());
     control_plane.cut(true);
     let (_agent, feeder) = start(&world, &control_plane, options).await;
     let exists = |image: &str| world.executor.state().specs.values().any(|it| it.image == image);
@@ -100,7 +104,7 @@ async fn static_pods_start_unless_they_refer_to_objects_that_are_not_known_yet()
 async fn the_names_are_saved_for_the_next_agent_once_they_are_known() {
     let world = World::new().await;
     let file = world.dir.path().join("dns-names.json");
-    let control_plane = Severable::new(world.objects.clone());
+    let control_plane = FaultyControlPlane::new(world.objects.clone());
     let (_agent, feeder) = start(&world, &control_plane, world.options()).await;
     world.pass(Duration::from_secs(60)).await;
     assert!(!file.exists(), "it would replace what an earlier agent knew");

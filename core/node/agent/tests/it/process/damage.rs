@@ -2,7 +2,7 @@
 
 use super::Machine;
 use quorate_kinds::PodStatus;
-use quorate_process::testing::shim_program;
+use quorate_test_support::built;
 use serde_json::json;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -36,12 +36,8 @@ fn identity(status: PodStatus) -> impl PartialEq + std::fmt::Debug {
 
 /// Damages a file, in whose path `{}` stands for the pod. The pod and its neighbour keep running,
 /// a new pod gets an address of its own, and the pod's deletion leaves nothing behind.
-#[allow(clippy::print_stdout, reason = "says what it skips")]
 async fn survives(file: &str, damage: impl FnOnce(&mut Vec<u8>)) {
-    let Some(shim) = shim_program() else {
-        println!("SKIP: quorate-shim is not built; cargo build -p quorate-process makes it");
-        return;
-    };
+    let Some(shim) = built("quorate-shim") else { return };
     let machine = Machine::new().await;
     let (agent, dir) = (machine.agent(&shim).await, machine.dir.path());
     let script = format!("echo started >>{}/starts; exec sleep 600", dir.display());

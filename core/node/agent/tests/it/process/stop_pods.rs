@@ -3,7 +3,7 @@
 use super::{Machine, end};
 use crate::world::NODE;
 use quorate_agent::{AgentOptions, StopMode, stop_pods};
-use quorate_process::testing::shim_program;
+use quorate_test_support::built;
 use serde_json::json;
 use std::fs;
 use std::path::Path;
@@ -18,10 +18,7 @@ async fn until(machine: &Machine, holds: impl Fn() -> bool) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_pod_has_its_grace_period_and_the_next_agent_knows_how_it_ended() {
-    let Some(shim) = shim_program() else {
-        println!("SKIP: quorate-shim is not built; cargo build -p quorate-process makes it");
-        return;
-    };
+    let Some(shim) = built("quorate-shim") else { return };
     let machine = Machine::new().await;
     let (agent, dir) = (machine.agent(&shim).await, machine.dir.path());
     for (name, policy, grace, trap) in [

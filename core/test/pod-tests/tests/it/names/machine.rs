@@ -1,51 +1,41 @@
 //! A cluster whose API is reachable from pods, with one node that runs processes.
 
+use crate::{CLUSTER_LOCK, TIMEOUT, key, low_ports};
 use quorate::Cluster;
 use quorate::agent::{Agent, AgentOptions, LogOptions, PodAddresses, StopMode};
 use quorate::kinds::{Pod, Service, ServiceAccount};
-use quorate::process::testing::shim_program;
 use quorate::process::{ProcessExecutor, ProcessOptions, ShimCommand};
 use quorate::resources::Object;
 use quorate::types::ObjectKey;
+use quorate_test_support::{Need, built, require};
 use serde_json::{Value, json};
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, UdpSocket};
 use std::time::Duration;
+use tokio::sync::MutexGuard;
 
-const LIMIT: Duration = Duration::from_secs(60);
 const NODE: &str = "node-1";
 
 pub(crate) struct Machine {
     pub(crate) cluster: Cluster,
     agent: Agent,
     dir: tempfile::TempDir,
-}
-
-pub(crate) fn key(name: &str) -> ObjectKey {
-    ObjectKey::namespaced("default", name)
+    _lock: MutexGuard<'static, ()>,
 }
 
 impl Machine {
-    /// Returns `None` and prints the reason where the machine cannot run these tests: no shim, no right to mount files
-    /// into processes or to bind low ports.
+    /// Requires the shim, and the rights to mount files into processes and to bind low ports.
     pub(crate) async fn start() -> Option<Self> {
-        let Some(shim) = shim_program() else {
-            println!("SKIP: quorate-shim is not built; cargo build -p quorate-process makes it");
-            return None;
-        };
+        low_ports()?;
+        let (shim, _lock) = (built("quorate-shim")?, CLUSTER_LOCK.lock().await);
         let dir = tempfile::tempdir().unwrap();
         let cluster = Cluster::builder().data_dir(dir.path().join("data")).start().await.unwrap();
         let mut options = ProcessOptions::new(dir.path().join("run"));
         options.shim = ShimCommand::Program(shim);
         let executor = ProcessExecutor::new(options, cluster.objects().seams().clone()).unwrap();
         let mut options = AgentOptions::new(NODE, dir.path().join(NODE)).executor(executor);
-        if !options.executors[0].capabilities().file_mounts {
-            println!("SKIP: mounting takes privileges");
-            cluster.shutdown().await.unwrap();
-            return None;
-        }
-        if !may_use_low_ports() {
-            println!("SKIP: names and the API take the right to ports below 1024");
+        let can_mount = options.executors[0].capabilities().file_mounts;
+        if require(Need::Privilege("CAP_SYS_ADMIN, for mounts"), can_mount).is_none() {
             cluster.shutdown().await.unwrap();
             return None;
         }
@@ -59,8 +49,8 @@ impl Machine {
         let agent = agent.start().await.unwrap();
         let account =
             |s: &quorate::reconcile::Snapshot| s.get::<ServiceAccount>(&key("default")).map(drop);
-        cluster.until(LIMIT, account).await.expect("the namespace has its account");
-        Some(Self { cluster, agent, dir })
+        cluster.until(TIMEOUT, account).await.expect("the namespace has its account");
+        Some(Self { cluster, agent, dir, _lock })
     }
 
     pub(crate) async fn create(&self, api_version: &str, object: Value) -> Object {
@@ -72,7 +62,7 @@ impl Machine {
         let service = json!({"kind": "Service", "metadata": {"name": name}, "spec": spec});
         self.create("v1", service).await;
         let known = |s: &quorate::reconcile::Snapshot| s.get::<Service>(&key(name)).map(drop);
-        self.cluster.until(LIMIT, known).await.unwrap();
+        self.cluster.until(TIMEOUT, known).await.unwrap();
     }
 
     /// Creates a pod with one container. `container` and `pod` add fields to the container and to the pod's spec.
@@ -88,7 +78,7 @@ impl Machine {
     /// Runs a shell script in a pod and returns its output. Panics if the script fails.
     pub(crate) async fn run(&self, name: &str, script: &str, pod: Value) -> String {
         self.pod(name, json!({"args": ["-ec", script]}), pod).await;
-        let ended = self.cluster.until(LIMIT, |snapshot| {
+        let ended = self.cluster.until(TIMEOUT, |snapshot| {
             let status = snapshot.get::<Pod>(&key(name))?.status.clone()?;
             let phase = status.phase.clone()?;
             matches!(&*phase, "Succeeded" | "Failed").then_some((phase, status))
@@ -110,11 +100,6 @@ impl Machine {
         self.cluster.shutdown().await.unwrap();
         drop(self.dir);
     }
-}
-
-fn may_use_low_ports() -> bool {
-    let bound = UdpSocket::bind((Ipv4Addr::LOCALHOST, 53));
-    !bound.is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
 }
 
 async fn create(cluster: &Cluster, api_version: &str, object: Value) -> Object {

@@ -1,7 +1,5 @@
-//! Pods find Services by their DNS names, and the API server by the mounted service account. The pods are real
-//! processes.
-
-#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
+//! Pods find Services by their DNS names, and the API server by the mounted service account. The
+//! pods are processes in the network of this machine.
 
 mod machine;
 mod operator;

@@ -1,21 +1,18 @@
 //! The operator of `examples/operator` is a plain kube-rs program that does not know Quorate. It runs as a pod and has
 //! nothing but its service account.
 
-use crate::machine::{Machine, key};
+use super::machine::Machine;
+use crate::{TIMEOUT, key};
 use quorate::kinds::{ConfigMap, Pod};
-use quorate::process::testing::shim_program;
+use quorate_test_support::built;
 use serde_json::json;
 use std::time::Duration;
 
-const MANIFEST: &str = include_str!("../../../../../examples/operator/operator.yaml");
+const MANIFEST: &str = include_str!("../../../../../../examples/operator/operator.yaml");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_operator_runs_as_a_pod_with_its_mounted_token() {
-    let beside = shim_program().map(|shim| shim.with_file_name("operator"));
-    let Some(program) = beside.filter(|program| program.is_file()) else {
-        println!("SKIP: the operator is not built; cargo build -p operator makes it");
-        return;
-    };
+    let Some(program) = built("operator") else { return };
     let Some(machine) = Machine::start().await else { return };
     let _api = machine.cluster.serve_pods().await.unwrap();
     let image = format!("image: file://{}", program.display());
@@ -24,7 +21,7 @@ async fn an_operator_runs_as_a_pod_with_its_mounted_token() {
     let map =
         json!({"kind": "ConfigMap", "metadata": {"name": "guest", "labels": {"greet": "yes"}}});
     machine.create("v1", map).await;
-    let greeted = machine.cluster.until(Duration::from_secs(60), |snapshot| {
+    let greeted = machine.cluster.until(TIMEOUT, |snapshot| {
         let guest = snapshot.get::<ConfigMap>(&key("guest"))?;
         guest.data.as_ref()?.get("greeting").cloned()
     });

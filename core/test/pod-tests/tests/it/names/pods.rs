@@ -1,6 +1,7 @@
 //! What a pod gets without configuration: variables, DNS and the service account.
 
-use crate::machine::Machine;
+use super::machine::Machine;
+use quorate_test_support::installed;
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -43,10 +44,7 @@ async fn a_pod_finds_services_itself_and_the_api() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kubectl_in_a_pod_is_the_pods_service_account() {
-    if std::process::Command::new("kubectl").arg("--help").output().is_err() {
-        println!("SKIP: no kubectl on the path");
-        return;
-    }
+    let Some(_kubectl) = installed("kubectl") else { return };
     let Some(machine) = Machine::start().await else { return };
     let _api = machine.cluster.serve_pods().await.unwrap();
     let script = "export HOME=$PWD; kubectl auth whoami -o jsonpath='{.status.userInfo.username}'";

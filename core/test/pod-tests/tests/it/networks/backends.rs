@@ -1,15 +1,22 @@
 //! Network backends: routes that lead into interfaces, and clusters whose nodes reach each other's pods by each
 //! backend, although the link between them drops unencrypted packets of pods.
 
-use super::cluster::{LIMIT, PYTHON, SERVE, answers, pod, runtime};
+use super::cluster::{
+    PYTHON, SERVE, answers, cluster_ip, delete_workloads, pod, runtime, until_condition,
+};
 use super::machine::{Host, on_machine, run, until};
+use super::programs::ends_well;
 use super::shim::with_shim;
+use super::two_machines::{QUICK, link};
+use crate::{TIMEOUT, key};
 use quorate::client::JoinToken;
 use quorate::kinds::{Node, Pod, Service};
 use quorate::types::{GroupKind, ObjectKey};
 use quorate::{Backend, Cluster, NodeTiming, ServeOptions, Worker};
 use quorate_pod_network::{PodNetwork, Subnet, Tunnel, Way, WireGuard, WireGuardPeer};
+use quorate_test_support::{Need, require};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
 use std::os::fd::AsRawFd;
@@ -76,6 +83,14 @@ fn what_has_no_way_is_refused_and_what_has_an_interface_goes_there() {
     });
 }
 
+/// The result of using WireGuard, which may only fail because the kernel lacks it.
+fn require_wireguard<T>(result: Result<T, impl Display>) -> Option<T> {
+    if let Err(error) = &result {
+        assert!(error.to_string().contains("this kernel has no WireGuard"), "{error}");
+    }
+    require(Need::Platform("WireGuard"), result)
+}
+
 /// A second machine. It sends a datagram from each address that it gets, with the address as content.
 fn sender(orders: &Receiver<Ipv4Addr>, done: &Sender<()>) {
     // The first order says that the link exists.
@@ -101,17 +116,14 @@ fn nobody_in_the_network_is_taken_for_a_pod_where_packets_are_encrypted() {
             orders.send(from.into()).unwrap();
             is_done.recv().unwrap();
         };
-        let there = format!("/proc/{}/fd/{}", std::process::id(), far.namespace.as_raw_fd());
-        run(&format!("ip link add far type veth peer name near netns {there}"));
-        run("ip address add 192.168.79.1/24 dev far");
-        run("ip link set far up");
+        link(&far, [192, 168, 79, 1].into());
         // Turn off the kernel's own check of source addresses.
         for name in ["all", "far"] {
             std::fs::write(format!("/proc/sys/net/ipv4/conf/{name}/rp_filter"), "0").unwrap();
         }
         let network = PodNetwork::open(range(1)).unwrap();
         let socket = UdpSocket::bind("10.77.1.1:7000").unwrap();
-        socket.set_read_timeout(Some(LIMIT)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         let hear = || {
             let mut text = [0; 64];
             let length = socket.recv(&mut text).unwrap();
@@ -140,14 +152,7 @@ fn nobody_in_the_network_is_taken_for_a_pod_where_packets_are_encrypted() {
 fn an_interface_of_wireguard_keeps_its_key_and_knows_its_peers_also_after_it_was_deleted() {
     on_machine(|| {
         let open = || WireGuard::open(range(1), Ipv4Addr::LOCALHOST, &[7; 32]);
-        let first = match open() {
-            Ok(interface) => interface,
-            Err(error) => {
-                assert!(error.to_string().contains("this kernel has no WireGuard"), "{error}");
-                println!("SKIP: {error}");
-                return;
-            }
-        };
+        let Some(first) = require_wireguard(open()) else { return };
         assert_eq!(open().unwrap(), first);
         let allowed_ips = BTreeSet::from([range(3), range(4)]);
         let peer = WireGuardPeer::new("192.0.2.1:51820".parse().unwrap(), allowed_ips);
@@ -181,13 +186,6 @@ for ip in sys.argv[1:]:
   n = 0
   while b := c.recv(65536): n += len(b)
   assert n > 0";
-
-/// A lost node is noticed soon, but its pods are not evicted.
-const QUICK: NodeTiming = NodeTiming {
-    heartbeat: Duration::from_secs(1),
-    lease: Duration::from_secs(5),
-    evict_after: Duration::from_secs(3600),
-};
 
 /// An order for the second machine.
 enum Order {
@@ -249,21 +247,10 @@ fn second(dir: &Path, shim: &Path, way: &Backend, orders: &Receiver<Order>, done
     }
 }
 
-/// Waits until the second machine's node is ready, or is not.
-fn until_ready(runtime: &Runtime, cluster: &Cluster, ready: bool) {
-    let is_so = cluster.until(LIMIT, |snapshot| {
-        let far = snapshot.get::<Node>(&ObjectKey::cluster("far"))?;
-        let conditions = far.status.as_ref()?.conditions.clone()?;
-        let condition = conditions.into_iter().find(|it| it.type_ == "Ready")?;
-        ((condition.status == "True") == ready).then_some(())
-    });
-    runtime.block_on(is_so).unwrap_or_else(|| panic!("node far, ready: {ready}"));
-}
-
 /// The address of a pod, once it runs.
 fn address(runtime: &Runtime, cluster: &Cluster, name: &str) -> Ipv4Addr {
-    let found = cluster.until(LIMIT, |snapshot| {
-        let pod = snapshot.get::<Pod>(&ObjectKey::namespaced("default", name))?;
+    let found = cluster.until(TIMEOUT, |snapshot| {
+        let pod = snapshot.get::<Pod>(&key(name))?;
         let status = pod.status.clone()?;
         let runs = status.phase.as_deref() == Some("Running");
         status.pod_ip.filter(|_| runs)?.parse().ok()
@@ -292,10 +279,7 @@ fn reach_each_other(here: Backend, there: Backend) {
             orders.send(order).unwrap();
             is_done.recv().unwrap();
         };
-        let there = format!("/proc/{}/fd/{}", std::process::id(), far.namespace.as_raw_fd());
-        run(&format!("ip link add far type veth peer name near netns {there}"));
-        run("ip address add 192.168.78.1/24 dev far");
-        run("ip link set far up");
+        link(&far, [192, 168, 78, 1].into());
         forbid_plain("far");
 
         let runtime = runtime();
@@ -316,12 +300,7 @@ fn reach_each_other(here: Backend, there: Backend) {
         apply(&["a", "c"].map(service).concat());
         let [a, c, bulk, echo] =
             ["a", "c", "bulk", "echo"].map(|name| address(&runtime, &cluster, name));
-        let [to_a, to_c] = ["a", "c"].map(|name| {
-            let service =
-                cluster.snapshot().get::<Service>(&ObjectKey::namespaced("default", name));
-            let spec = service.unwrap().spec.clone().unwrap();
-            spec.cluster_ip.unwrap().parse::<Ipv4Addr>().unwrap()
-        });
+        let [to_a, to_c] = ["a", "c"].map(|name| cluster_ip(&cluster, name));
 
         let hear_both = || {
             for at in [SocketAddr::from((c, 8080)), (to_c, 80).into()] {
@@ -339,7 +318,7 @@ fn reach_each_other(here: Backend, there: Backend) {
         assert_eq!(all.len(), 3_000_000);
         // A connection survives a restart of the agents that carry its packets.
         let mut held = connect(echo);
-        held.set_read_timeout(Some(LIMIT)).unwrap();
+        held.set_read_timeout(Some(TIMEOUT)).unwrap();
         let mut say = |text: &[u8; 4]| {
             let mut heard = [0; 4];
             held.write_all(text).unwrap();
@@ -355,12 +334,7 @@ fn reach_each_other(here: Backend, there: Backend) {
             &clients.clone().map(|(name, node, at)| pod(name, node, "client", ASK, &at)).concat(),
         );
         for (name, ..) in clients {
-            let key = ObjectKey::namespaced("default", name);
-            let ended = cluster.until(LIMIT, |snapshot| {
-                let phase = snapshot.get::<Pod>(&key)?.status.as_ref()?.phase.clone()?;
-                matches!(&*phase, "Succeeded" | "Failed").then_some(phase)
-            });
-            assert_eq!(runtime.block_on(ended).as_deref(), Some("Succeeded"), "{name}");
+            ends_well(&runtime, &cluster, name);
         }
 
         // Somebody deletes the interfaces between the nodes. They come back when one of the nodes changes.
@@ -373,18 +347,12 @@ fn reach_each_other(here: Backend, there: Backend) {
             run(&format!("ip link delete {name}"));
         }
         run("ip link set far down");
-        until_ready(&runtime, &cluster, false);
+        until_condition(&runtime, &cluster, "Ready", false);
         run("ip link set far up");
         hear_both();
-        until_ready(&runtime, &cluster, true);
+        until_condition(&runtime, &cluster, "Ready", true);
 
-        let kind = GroupKind::new("", "Pod");
-        for pod in cluster.snapshot().objects(&kind) {
-            let key = pod.key();
-            runtime.block_on(cluster.objects().delete(&kind, &key, Default::default())).unwrap();
-        }
-        let gone = cluster.until(LIMIT, |all| (all.list::<Pod>().count() == 0).then_some(()));
-        runtime.block_on(gone).expect("all pods go");
+        delete_workloads(&runtime, &cluster);
         drop(orders);
         far.ended();
         runtime.block_on(cluster.shutdown()).unwrap();
@@ -406,15 +374,9 @@ fn wireguard_is_used_where_the_kernel_has_it_and_named_where_not() {
         let (dir, runtime) = (tempfile::tempdir().unwrap(), runtime());
         let cluster = Cluster::builder().data_dir(dir.path()).agents(1).shim(&shim);
         let cluster = cluster.pod_networks(true).network_backend(Backend::WireGuard);
-        match runtime.block_on(cluster.start()) {
-            Ok(cluster) => {
-                runtime.block_on(cluster.shutdown()).unwrap();
-                asked.send(()).unwrap();
-            }
-            Err(error) => {
-                assert!(error.to_string().contains("this kernel has no WireGuard"), "{error}");
-                println!("SKIP: {error}");
-            }
+        if let Some(cluster) = require_wireguard(runtime.block_on(cluster.start())) {
+            runtime.block_on(cluster.shutdown()).unwrap();
+            asked.send(()).unwrap();
         }
     });
     if told.recv().is_ok() {

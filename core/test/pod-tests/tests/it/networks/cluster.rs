@@ -5,6 +5,7 @@ use super::policies::{POLICIES, TRY};
 use super::programs::ends_well;
 use super::shim::with_shim;
 use super::two_machines::{FAR, NEAR, Order, TwoMachines};
+use crate::{TIMEOUT, key};
 use quorate::Cluster;
 use quorate::kinds::{EndpointSlice, Ingress, Node, Pod, Service};
 use quorate::reconcile::Snapshot;
@@ -16,7 +17,6 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 
-pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 pub(crate) const PYTHON: &str = "/usr/bin/python3";
 
 /// Sends the host name on each connection.
@@ -26,6 +26,37 @@ const ASK: &str = "import socket, sys\nfor ip, port in (it.split(\":\") for it i
 
 pub(crate) fn runtime() -> Runtime {
     Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap()
+}
+
+/// The cluster IP of a Service.
+pub(crate) fn cluster_ip(cluster: &Cluster, name: &str) -> Ipv4Addr {
+    let service = cluster.snapshot().get::<Service>(&key(name)).unwrap();
+    service.spec.as_ref().unwrap().cluster_ip.as_ref().unwrap().parse().unwrap()
+}
+
+/// Deletes all workloads, and waits until their pods are gone.
+pub(crate) fn delete_workloads(runtime: &Runtime, cluster: &Cluster) {
+    let kinds = [("apps", "Deployment"), ("apps", "StatefulSet"), ("", "Pod")];
+    for kind in kinds.map(|(group, kind)| GroupKind::new(group, kind)) {
+        let snapshot = cluster.snapshot();
+        for object in snapshot.objects(&kind).filter(|it| it.metadata.owner_references.is_empty()) {
+            let key = object.key();
+            runtime.block_on(cluster.objects().delete(&kind, &key, Default::default())).unwrap();
+        }
+    }
+    let gone = cluster.until(TIMEOUT, |all| (all.list::<Pod>().count() == 0).then_some(()));
+    runtime.block_on(gone).expect("all pods go");
+}
+
+/// Waits until a condition of the second machine's node is true, or is not.
+pub(crate) fn until_condition(runtime: &Runtime, cluster: &Cluster, type_: &str, holds: bool) {
+    let found = cluster.until(TIMEOUT, |snapshot| {
+        let far = snapshot.get::<Node>(&ObjectKey::cluster("far"))?;
+        let conditions = far.status.as_ref()?.conditions.clone()?;
+        let condition = conditions.into_iter().find(|it| it.type_ == type_)?;
+        ((condition.status == "True") == holds).then_some(())
+    });
+    runtime.block_on(found).unwrap_or_else(|| panic!("node far, {type_}: {holds}"));
 }
 
 /// A pod on a node that runs a Python program: once if it has arguments, otherwise forever.
@@ -149,7 +180,7 @@ fn pods_of_two_machines_answer_through_one_service_on_both() {
         // The same from within pods: through the Service, and to the pods of both machines.
         let mut asked = vec![format!("{address}:80")];
         for (name, _) in placed {
-            let pod = cluster.snapshot().get::<Pod>(&ObjectKey::namespaced("default", name));
+            let pod = cluster.snapshot().get::<Pod>(&key(name));
             let ip = pod.unwrap().status.as_ref().unwrap().pod_ip.clone().unwrap();
             asked.push(format!("{ip}:8080"));
         }
@@ -165,8 +196,8 @@ fn pods_of_two_machines_answer_through_one_service_on_both() {
         // The second machine's node serves Ingresses as the first one's does.
         apply(&format!("{PAGES}{}", pod("page", "far", "page", PAGE, &[] as &[&str])));
         for machine in [NEAR, FAR].map(|address| address.to_string()) {
-            let reached = cluster.until(LIMIT, |snapshot| {
-                let pages = snapshot.get::<Ingress>(&ObjectKey::namespaced("default", "pages"))?;
+            let reached = cluster.until(TIMEOUT, |snapshot| {
+                let pages = snapshot.get::<Ingress>(&key("pages"))?;
                 let status = pages.object.pointer("/status")?.to_string();
                 status.contains(&machine).then_some(())
             });
@@ -179,7 +210,7 @@ fn pods_of_two_machines_answer_through_one_service_on_both() {
             run(&format!("ip link set far {state}"));
             let expected: BTreeSet<String> =
                 expected.iter().map(|name| (*name).to_owned()).collect();
-            let changed = cluster.until(LIMIT, |it| (behind(it) == expected).then_some(()));
+            let changed = cluster.until(TIMEOUT, |it| (behind(it) == expected).then_some(()));
             runtime.block_on(changed).unwrap_or_else(|| panic!("link {state}: {expected:?}"));
         }
         answers((address, 80).into(), &names);
@@ -187,14 +218,7 @@ fn pods_of_two_machines_answer_through_one_service_on_both() {
 
         // The second machine's node enforces policies, too.
         apply(POLICIES);
-        let enforced = cluster.until(LIMIT, |snapshot| {
-            let far = snapshot.get::<Node>(&ObjectKey::cluster("far"))?;
-            let conditions = far.status.as_ref()?.conditions.clone()?;
-            let condition =
-                conditions.into_iter().find(|it| it.type_ == "NetworkPolicyEnforced")?;
-            (condition.status == "True").then_some(())
-        });
-        runtime.block_on(enforced).expect("the node says that it enforces policies");
+        until_condition(runtime, cluster, "NetworkPolicyEnforced", true);
         let far_pod = &asked[3];
         end_well([
             ("friend", pod("friend", "node-1", "friend", TRY, &[format!("{far_pod}:yes")])),
@@ -207,8 +231,7 @@ fn pods_of_two_machines_answer_through_one_service_on_both() {
 
 /// The addresses of the Service and of its pod, once the pod runs after this many restarts.
 fn addresses(runtime: &Runtime, cluster: &Cluster, restarts: i32) -> (Ipv4Addr, Ipv4Addr) {
-    let key = |name: &str| ObjectKey::namespaced("default", name);
-    let found = cluster.until(LIMIT, |snapshot| {
+    let found = cluster.until(TIMEOUT, |snapshot| {
         let service = snapshot.get::<Service>(&key("web"))?.spec.as_ref()?.cluster_ip.clone()?;
         let status = snapshot.get::<Pod>(&key("a"))?.status.clone()?;
         let container = status.container_statuses?.into_iter().next()?;
@@ -237,7 +260,7 @@ fn a_cluster_is_switched_over_and_back_with_its_objects() {
         runtime.block_on(cluster.apply("web.yaml", &web)).unwrap();
         let shared = addresses(&runtime, &cluster, 0);
         assert!(shared.0.is_loopback() && shared.1.is_loopback(), "{shared:?}");
-        let told = cluster.until(LIMIT, |snapshot| {
+        let told = cluster.until(TIMEOUT, |snapshot| {
             let mut events = snapshot.objects(&GroupKind::new("", "Event"));
             events.find(|event| event.pointer("/reason").is_some_and(|it| it == "SharedNetwork"))
         });
@@ -263,10 +286,7 @@ fn a_cluster_is_switched_over_and_back_with_its_objects() {
         let cluster = start(false);
         assert_eq!(addresses(&runtime, &cluster, 2), shared);
         answers((shared.0, 80).into(), &BTreeSet::from(["a"]));
-        let (kind, key) = (GroupKind::new("", "Pod"), ObjectKey::namespaced("default", "a"));
-        runtime.block_on(cluster.objects().delete(&kind, &key, Default::default())).unwrap();
-        let gone = cluster.until(LIMIT, |all| (all.list::<Pod>().count() == 0).then_some(()));
-        runtime.block_on(gone).expect("the pod goes");
+        delete_workloads(&runtime, &cluster);
         runtime.block_on(cluster.shutdown()).unwrap();
     });
 }

@@ -3,6 +3,8 @@
 use super::cluster::{PYTHON, SERVE, answers, pod};
 use super::machine::{Host, run, until};
 use super::shim::with_shim;
+use super::two_machines::link;
+use quorate_test_support::built;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -82,21 +84,14 @@ fn kubectl(dir: &Path, line: &str) -> Result<String, String> {
 
 #[test]
 fn a_second_machine_takes_a_token_a_name_and_its_address() {
-    with_shim(&[PYTHON, KUBECTL], |shim| {
-        let program = shim.with_file_name("mini-kube");
-        if !program.is_file() {
-            println!("SKIP: {} is not built", program.display());
-            return;
-        }
+    let Some(program) = built("mini-kube") else { return };
+    with_shim(&[PYTHON, KUBECTL], move |_| {
         let temporary = tempfile::tempdir().unwrap();
         let dir = temporary.path();
         let (data, (tell, told), (hear, heard)) = (dir.join("data"), channel(), channel());
         let (there, token) = (program.clone(), data.join("join-token"));
         let far = Host::run(move || second(&there, &token, &told, &hear)).unwrap();
-        let network = format!("/proc/{}/fd/{}", std::process::id(), far.namespace.as_raw_fd());
-        run(&format!("ip link add far type veth peer name near netns {network}"));
-        run(&format!("ip address add {NEAR}/24 dev far"));
-        run("ip link set far up");
+        link(&far, NEAR);
 
         let mut server = Command::new(&program);
         server.args(["dev", "--tls", "--listen", &format!("{NEAR}:6443")]);

@@ -10,6 +10,7 @@ use quorate::Cluster;
 use quorate::docker::{DockerExecutor, DockerOptions};
 use quorate::executor::{Executor, Health};
 use quorate::seams::Seams;
+use quorate_test_support::{Need, require};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
@@ -77,10 +78,11 @@ fn with_image(
         options.socket = engine();
         let connected = DockerExecutor::connect(options, Seams::system());
         let executor = runtime.block_on(connected).unwrap();
-        if let Health::Unhealthy(reason) = runtime.block_on(executor.health()) {
-            println!("SKIP: no usable Docker Engine here: {reason}");
-            return;
-        }
+        let health = match runtime.block_on(executor.health()) {
+            Health::Unhealthy(reason) => Err(reason),
+            _ => Ok(()),
+        };
+        let Some(()) = require(Need::Peer("a Docker Engine"), health) else { return };
         let image = format!("quorate-test-{name}-{}:1", std::process::id());
         let rootfs = archive(programs, files);
         let entry = ["/bin/sh".to_owned()];

@@ -1,8 +1,5 @@
-//! Pods and machines in network namespaces that each test creates, and whole clusters on them: what pods can reach, and
-//! what data they keep. The tests do not touch this machine's own network.
-
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-#![allow(clippy::print_stdout, reason = "says what it skips")]
+//! Connectivity and volumes of pods with network namespaces of their own, on one machine and on
+//! two. Each machine is a network namespace too, so this machine's network is not touched.
 
 mod backends;
 mod cluster;

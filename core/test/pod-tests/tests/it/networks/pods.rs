@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
-const LIMIT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 fn open(node: u8) -> PodNetwork {
     PodNetwork::open(Subnet::new([10, 77, node, 0].into(), 24)).unwrap()
@@ -66,7 +66,7 @@ impl Drop for Pod {
 /// The text that a server at this address sends to the caller.
 fn said(address: impl Into<SocketAddr>) -> Result<String, ErrorKind> {
     let mut text = String::new();
-    let connected = TcpStream::connect_timeout(&address.into(), LIMIT);
+    let connected = TcpStream::connect_timeout(&address.into(), TIMEOUT);
     let read = connected.and_then(|mut stream| stream.read_to_string(&mut text));
     read.map(|_| text).map_err(|error| error.kind())
 }

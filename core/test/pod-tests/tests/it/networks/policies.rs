@@ -1,8 +1,9 @@
 //! NetworkPolicies, tested by pods that try to connect to each other.
 
-use super::cluster::{LIMIT, PYTHON, SERVE, answers, pod, runtime};
+use super::cluster::{PYTHON, SERVE, answers, cluster_ip, delete_workloads, pod, runtime};
 use super::programs::ends_well;
 use super::shim::with_shim;
+use crate::{TIMEOUT, key};
 use quorate::Cluster;
 use quorate::kinds::{Pod, Service};
 use quorate::types::{GroupKind, ObjectKey};
@@ -49,9 +50,8 @@ fn pods_connect_as_policies_say_directly_and_through_services() {
             pod("web", "node-1", "web", SERVE, none),
             pod("open", "node-2", "open", SERVE, none)
         ));
-        let key = |name: &str| ObjectKey::namespaced("default", name);
         let address = |name: &str| {
-            let found = cluster.until(LIMIT, |snapshot| {
+            let found = cluster.until(TIMEOUT, |snapshot| {
                 let status = snapshot.get::<Pod>(&key(name))?.status.clone()?;
                 let runs = status.container_statuses?.first()?.ready;
                 status.pod_ip.filter(|_| runs)?.parse::<Ipv4Addr>().ok()
@@ -59,9 +59,7 @@ fn pods_connect_as_policies_say_directly_and_through_services() {
             runtime.block_on(found).unwrap_or_else(|| panic!("{name} runs"))
         };
         let (web, open) = (address("web"), address("open"));
-        let service = cluster.snapshot().get::<Service>(&key("web")).unwrap();
-        let service: Ipv4Addr =
-            service.spec.as_ref().unwrap().cluster_ip.as_ref().unwrap().parse().unwrap();
+        let service = cluster_ip(&cluster, "web");
         answers((service, 80).into(), &BTreeSet::from(["web"]));
 
         let sees = |direct: &str, by_service: &str, other: &str| {
@@ -95,14 +93,7 @@ fn pods_connect_as_policies_say_directly_and_through_services() {
         apply(&pod("later", "node-1", "stranger", TRY, &sees("yes", "yes", "yes")));
         ends_well(&runtime, &cluster, "later");
 
-        let kind = GroupKind::new("", "Pod");
-        for pod in cluster.snapshot().objects(&kind) {
-            runtime
-                .block_on(cluster.objects().delete(&kind, &pod.key(), Default::default()))
-                .unwrap();
-        }
-        let gone = cluster.until(LIMIT, |all| (all.list::<Pod>().count() == 0).then_some(()));
-        runtime.block_on(gone).expect("all pods go");
+        delete_workloads(&runtime, &cluster);
         runtime.block_on(cluster.shutdown()).unwrap();
     });
 }

@@ -1,8 +1,9 @@
 //! Pods that are reached through ports of their node, and UDP Services with session affinity.
 
-use super::cluster::{LIMIT, PYTHON, SERVE, answers};
+use super::cluster::{PYTHON, SERVE, answers};
 use super::machine::until;
 use super::programs::{ends_well, service, with_cluster};
+use crate::{TIMEOUT, key};
 use quorate::kinds::{Node, Service};
 use quorate::types::ObjectKey;
 use std::collections::BTreeSet;
@@ -52,9 +53,8 @@ fn pods_answer_at_ports_of_their_node_and_behind_every_type_of_service() {
         until("the pod with the node's network answers", || {
             TcpStream::connect((Ipv4Addr::LOCALHOST, 8070)).is_ok()
         });
-        let told = cluster.until(LIMIT, |snapshot| {
-            let balanced =
-                snapshot.get::<Service>(&ObjectKey::namespaced("default", "balanced"))?;
+        let told = cluster.until(TIMEOUT, |snapshot| {
+            let balanced = snapshot.get::<Service>(&key("balanced"))?;
             let ip = balanced.object.pointer("/status/loadBalancer/ingress/0/ip")?.as_str()?;
             ip.parse::<IpAddr>().ok()
         });
@@ -100,7 +100,7 @@ fn datagrams_of_a_client_go_to_one_pod_as_its_service_says() {
         runtime.block_on(cluster.apply("echo.yaml", &datagrams())).unwrap();
         let address: IpAddr = service(runtime, cluster, "echo", 2).parse().unwrap();
         let snapshot = cluster.snapshot();
-        let echo = snapshot.get::<Service>(&ObjectKey::namespaced("default", "echo")).unwrap();
+        let echo = snapshot.get::<Service>(&key("echo")).unwrap();
         let opened = echo.spec.clone().unwrap().ports.unwrap()[0].node_port.unwrap();
         let node = snapshot.get::<Node>(&ObjectKey::cluster("node-1")).unwrap();
         let addresses = node.status.as_ref().unwrap().addresses.iter().flatten();

@@ -1,7 +1,8 @@
 //! Unmodified programs of Debian, run from ordinary Kubernetes manifests.
 
-use super::cluster::{LIMIT, PYTHON, pause, runtime};
+use super::cluster::{PYTHON, delete_workloads, pause, runtime};
 use super::shim::with_shim;
+use crate::{TIMEOUT, key};
 use quorate::kinds::{Ingress, Pod, Service};
 use quorate::resources::DeleteOptions;
 use quorate::types::{GroupKind, ObjectKey};
@@ -233,23 +234,15 @@ pub(crate) fn on_cluster(
     let dir = tempfile::tempdir().unwrap();
     let cluster = set(Cluster::builder().data_dir(dir.path()).agents(1).pod_networks(true));
     let cluster = runtime.block_on(cluster.start()).unwrap();
-    runtime.block_on(cluster.ready(LIMIT)).unwrap();
+    runtime.block_on(cluster.ready(TIMEOUT)).unwrap();
     test(&cluster);
-    let kinds = [("apps", "Deployment"), ("apps", "StatefulSet"), ("", "Pod")];
-    for kind in kinds.map(|(group, kind)| GroupKind::new(group, kind)) {
-        let snapshot = cluster.snapshot();
-        for object in snapshot.objects(&kind).filter(|it| it.metadata.owner_references.is_empty()) {
-            delete(runtime, &cluster, &kind, &object.key(), DeleteOptions::default());
-        }
-    }
-    let gone = cluster.until(LIMIT, |all| (all.list::<Pod>().count() == 0).then_some(()));
-    runtime.block_on(gone).expect("all pods go");
+    delete_workloads(runtime, &cluster);
     runtime.block_on(cluster.shutdown()).unwrap();
 }
 
 /// Waits until a pod has succeeded.
 pub(crate) fn ends_well(runtime: &Runtime, cluster: &Cluster, name: &str) {
-    let ended = cluster.until(LIMIT, |snapshot| {
+    let ended = cluster.until(TIMEOUT, |snapshot| {
         let status = snapshot.get::<Pod>(&key(name))?.status.clone()?;
         matches!(status.phase.as_deref()?, "Succeeded" | "Failed").then_some(status)
     });
@@ -257,23 +250,9 @@ pub(crate) fn ends_well(runtime: &Runtime, cluster: &Cluster, name: &str) {
     assert_eq!(status.phase.as_deref(), Some("Succeeded"), "{:?}", status.container_statuses);
 }
 
-fn delete(
-    runtime: &Runtime,
-    cluster: &Cluster,
-    kind: &GroupKind,
-    key: &ObjectKey,
-    options: DeleteOptions,
-) {
-    runtime.block_on(cluster.objects().delete(kind, key, options)).unwrap();
-}
-
-fn key(name: &str) -> ObjectKey {
-    ObjectKey::namespaced("default", name)
-}
-
 /// The address of a Service, once this many pods behind it are ready.
 pub(crate) fn service(runtime: &Runtime, cluster: &Cluster, name: &str, pods: usize) -> String {
-    let found = cluster.until(LIMIT, |snapshot| {
+    let found = cluster.until(TIMEOUT, |snapshot| {
         let service = snapshot.get::<Service>(&key(name))?;
         let wanted = service.spec.as_ref()?.selector.clone()?;
         let ready = |pod: &quorate::resources::Typed<Pod>| {
@@ -358,7 +337,7 @@ fn three_replicas_of_nginx_share_a_node() {
     with_cluster(&[NGINX], |runtime, cluster| {
         let pods = share_a_node(runtime, cluster, WEB);
         runtime.block_on(cluster.apply("ingress.yaml", INGRESS)).unwrap();
-        let reached = cluster.until(LIMIT, |snapshot| {
+        let reached = cluster.until(TIMEOUT, |snapshot| {
             let ingress = snapshot.get::<Ingress>(&key("web"))?;
             let ip = ingress.object.pointer("/status/loadBalancer/ingress/0/ip")?.as_str()?;
             Some(ip.to_owned())
@@ -426,7 +405,9 @@ pub(crate) fn keeps_its_data(runtime: &Runtime, cluster: &Cluster, manifest: &st
         || cluster.snapshot().get::<Pod>(&key("db-0")).and_then(|pod| pod.metadata().uid.clone());
     let before = uid().unwrap();
     let now = DeleteOptions { grace_seconds: Some(0), ..DeleteOptions::default() };
-    delete(runtime, cluster, &GroupKind::new("", "Pod"), &key("db-0"), now);
+    runtime
+        .block_on(cluster.objects().delete(&GroupKind::new("", "Pod"), &key("db-0"), now))
+        .unwrap();
     until(|| format!("{:?}", uid()), |now| now != "None" && !now.contains(before.as_str()));
     service(runtime, cluster, "db", 1);
     until(|| sql("select count(*), sum(n) from t"), |said| said == "1000|500500");

@@ -1,9 +1,10 @@
 //! A node on another machine that starts again: without a server, with another address, after its deletion, or twice.
 
-use super::cluster::{LIMIT, PYTHON, SERVE, WEB, answers, pause, pod};
+use super::cluster::{PYTHON, SERVE, WEB, answers, cluster_ip, pause, pod};
 use super::machine::{run, until};
 use super::shim::with_shim;
 use super::two_machines::{FAR, NEAR, Order, TwoMachines};
+use crate::TIMEOUT;
 use quorate::kinds::{Node, Service};
 use quorate::types::{GroupKind, ObjectKey};
 use std::collections::BTreeSet;
@@ -22,9 +23,7 @@ fn with_service(test: impl FnOnce(&TwoMachines, SocketAddr) + Send + 'static) {
         let pods = pods.map(|(name, node)| pod(name, node, "web", SERVE, &[] as &[&str]));
         let manifest = format!("{WEB}{}", pods.concat());
         machines.runtime.block_on(machines.cluster.apply("web.yaml", &manifest)).unwrap();
-        let web = ObjectKey::namespaced("default", "web");
-        let web = machines.cluster.snapshot().get::<Service>(&web).unwrap().spec.clone().unwrap();
-        let web = SocketAddr::new(web.cluster_ip.unwrap().parse().unwrap(), 80);
+        let web = SocketAddr::from((cluster_ip(&machines.cluster, "web"), 80));
         both_answer(&machines, web);
         test(&machines, web);
         both_answer(&machines, web);
@@ -141,7 +140,7 @@ fn a_deleted_node_whose_range_has_gone_to_another_gets_a_new_one() {
         runtime.block_on(cluster.apply("other.yaml", &other)).unwrap();
         start(machines, FAR, None);
         let joined =
-            cluster.until(LIMIT, |all| all.get::<Node>(&far)?.spec.as_ref()?.pod_cidr.clone());
+            cluster.until(TIMEOUT, |all| all.get::<Node>(&far)?.spec.as_ref()?.pod_cidr.clone());
         let new = runtime.block_on(joined).expect("it registers again");
         assert_ne!(new, former);
         let [old, new] = [former, new].map(|range| format!(" {}/24", gateway(&range)));

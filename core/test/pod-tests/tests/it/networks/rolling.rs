@@ -1,10 +1,11 @@
 //! Connections to Services during rolling updates of their pods.
 
-use super::cluster::{LIMIT, PYTHON, SERVE, ask, pause, runtime};
+use super::cluster::{PYTHON, SERVE, ask, cluster_ip, pause, runtime};
 use super::machine::until;
 use super::programs::on_cluster;
 use super::shim::with_shim;
 use super::two_machines::{Order, TwoMachines};
+use crate::TIMEOUT;
 use quorate::Cluster;
 use quorate::kinds::{Pod, Service};
 use quorate::reconcile::Snapshot;
@@ -48,11 +49,9 @@ fn replaced(snapshot: &Snapshot, release: &str, count: usize) -> Option<BTreeSet
 /// Applies the first release and waits for its pods. Returns the address of the Service.
 fn begin(runtime: &Runtime, cluster: &Cluster, web: &str, count: usize) -> SocketAddr {
     runtime.block_on(cluster.apply("web.yaml", web)).unwrap();
-    let first = cluster.until(LIMIT, |snapshot| replaced(snapshot, "first", count));
+    let first = cluster.until(TIMEOUT, |snapshot| replaced(snapshot, "first", count));
     runtime.block_on(first).expect("the pods are ready");
-    let service = cluster.snapshot().get::<Service>(&ObjectKey::namespaced("default", "web"));
-    let service = service.unwrap().spec.clone().unwrap().cluster_ip.unwrap();
-    let address = SocketAddr::from((service.parse::<Ipv4Addr>().unwrap(), 80));
+    let address = SocketAddr::from((cluster_ip(cluster, "web"), 80));
     // The proxy sees them a moment later.
     until("they answer", || ask(address).is_ok());
     address

@@ -1,22 +1,15 @@
 //! Tests with whole clusters, which need the program `quorate-shim` beside the tests.
 
 use super::machine::on_machine;
-use quorate::process::testing::shim_program;
-use quorate_seams::sync::Mutex;
+use crate::CLUSTER_LOCK;
+use quorate_test_support::{Need, built, require};
 use std::path::{Path, PathBuf};
 
-/// Held by each test with a cluster: the range of a stopped cluster may be given to another one.
-static ALONE: Mutex<()> = Mutex::new(());
-
-/// Runs a test with clusters alone, and in a network namespace of its own. The test gets the path of the shim. Prints
-/// what is missing if there is no shim, or one of the files does not exist.
+/// Runs a test that requires these files in a network namespace of its own, while no other cluster
+/// runs. The test gets the path of the shim.
 pub(crate) fn with_shim(files: &[&str], test: impl FnOnce(PathBuf) + Send + 'static) {
-    let are_there = files.iter().all(|file| Path::new(file).exists());
-    let Some(shim) = shim_program().filter(|_| are_there) else {
-        let all = [&["quorate-shim beside the tests"][..], files].concat();
-        println!("SKIP: this takes {}", all.join(", "));
-        return;
-    };
-    let _alone = ALONE.lock();
+    let exists = |file: &&str| require(Need::Peer(file), Path::new(file).exists()).is_some();
+    let Some(shim) = built("quorate-shim").filter(|_| files.iter().all(exists)) else { return };
+    let _lock = CLUSTER_LOCK.blocking_lock();
     on_machine(move || test(shim));
 }

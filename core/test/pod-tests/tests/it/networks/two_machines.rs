@@ -1,6 +1,6 @@
 //! A cluster on two machines with one link between them: that of the caller, and one that executes orders.
 
-use super::cluster::{LIMIT, answers, ask, pause, runtime};
+use super::cluster::{answers, ask, delete_workloads, pause, runtime};
 use super::machine::{Host, run};
 use quorate::client::JoinToken;
 use quorate::ingress_proxy::IngressOptions;
@@ -23,7 +23,7 @@ pub(crate) const NEAR: Ipv4Addr = Ipv4Addr::new(192, 168, 77, 1);
 pub(crate) const FAR: Ipv4Addr = Ipv4Addr::new(192, 168, 77, 2);
 
 /// A lost node is noticed soon, but its pods are not evicted.
-const QUICK: NodeTiming = NodeTiming {
+pub(crate) const QUICK: NodeTiming = NodeTiming {
     heartbeat: Duration::from_secs(1),
     lease: Duration::from_secs(5),
     evict_after: Duration::from_secs(3600),
@@ -63,10 +63,7 @@ impl TwoMachines {
         let ((orders, ordered), (done, is_done)) = (channel(), channel());
         let (far_dir, far_shim) = (dir.path().to_owned(), shim.to_owned());
         let far = Host::run(move || second(&far_dir, &far_shim, &ordered, &done)).unwrap();
-        let there = format!("/proc/{}/fd/{}", std::process::id(), far.namespace.as_raw_fd());
-        run(&format!("ip link add far type veth peer name near netns {there}"));
-        run(&format!("ip address add {NEAR}/24 dev far"));
-        run("ip link set far up");
+        link(&far, NEAR);
 
         let runtime = runtime();
         let api = ServeOptions::new(format!("{NEAR}:0")).tls();
@@ -101,21 +98,20 @@ impl TwoMachines {
     /// Deletes all pods, and then stops both machines.
     pub(crate) fn stop(self) {
         let Self { cluster, runtime, orders, far, .. } = self;
-        for kind in [GroupKind::new("apps", "Deployment"), GroupKind::new("", "Pod")] {
-            let all = cluster.snapshot();
-            for object in all.objects(&kind).filter(|it| it.metadata.owner_references.is_empty()) {
-                let key = object.key();
-                let deleted = cluster.objects().delete(&kind, &key, Default::default());
-                runtime.block_on(deleted).unwrap();
-            }
-        }
-        let gone = cluster.until(LIMIT, |all| (all.list::<Pod>().count() == 0).then_some(()));
-        runtime.block_on(gone).expect("all pods go");
+        delete_workloads(&runtime, &cluster);
         drop(orders);
         far.ended();
         runtime.block_on(cluster.shutdown()).unwrap();
         assert!(!run("ip link").contains("quorate-"), "nothing is left of the pods' network");
     }
+}
+
+/// Connects this machine to another one. The interface is called `far` here, and `near` there.
+pub(crate) fn link(far: &Host, address: Ipv4Addr) {
+    let there = format!("/proc/{}/fd/{}", std::process::id(), far.namespace.as_raw_fd());
+    run(&format!("ip link add far type veth peer name near netns {there}"));
+    run(&format!("ip address add {address}/24 dev far"));
+    run("ip link set far up");
 }
 
 /// The second machine, which completes each order before it takes the next one.

@@ -1,8 +1,9 @@
 //! Volumes that pods keep and share: ordinary manifests, and real processes.
 
-use super::cluster::{LIMIT, runtime};
+use super::cluster::runtime;
 use super::programs::{ends_well, on_cluster, with_cluster};
 use super::shim::with_shim;
+use crate::TIMEOUT;
 use quorate::Cluster;
 use quorate::types::{GroupKind, ObjectKey};
 use serde_json::Value;
@@ -51,7 +52,7 @@ fn of_claim(
     suits: impl Fn(&str) -> bool,
 ) -> String {
     let (kind, key) = (core("PersistentVolumeClaim"), ObjectKey::namespaced("default", "data"));
-    let found = cluster.until(LIMIT, |snapshot| {
+    let found = cluster.until(TIMEOUT, |snapshot| {
         let claim = snapshot.object(&kind, &key)?;
         claim.pointer(path).and_then(Value::as_str).filter(|text| suits(text)).map(str::to_owned)
     });
@@ -85,7 +86,7 @@ fn a_claim_without_a_class_is_shared_on_its_node_grows_and_leaves_nothing() {
         let gone = |kind: &str| {
             let kind = core(kind);
             let gone =
-                cluster.until(LIMIT, |all| all.objects(&kind).next().is_none().then_some(()));
+                cluster.until(TIMEOUT, |all| all.objects(&kind).next().is_none().then_some(()));
             runtime.block_on(gone).expect("all of them go");
         };
         gone("Pod");
