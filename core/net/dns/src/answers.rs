@@ -6,20 +6,19 @@
 use crate::respond::TRUNCATED;
 use quorate_seams::sync::Mutex;
 use std::collections::HashMap;
-use std::sync::MutexGuard;
 
-/// Limit on the total size of requests and responses, including `EACH` bytes of overhead for each pair.
-const ROOM: usize = 4 << 20;
-const EACH: usize = 64;
+/// Limit on the total size of requests and responses, including `ENTRY_OVERHEAD` bytes of overhead for each pair.
+const MAX_CACHE_BYTES: usize = 4 << 20;
+const ENTRY_OVERHEAD: usize = 64;
 /// Limit on the size of one request or response.
-const LONGEST: usize = 512;
+const MAX_MESSAGE_BYTES: usize = 512;
 
 /// The responses cached since the last change of the zone.
 #[derive(Debug, Default)]
-pub(crate) struct Answers(Mutex<Kept>);
+pub(crate) struct Answers(Mutex<Entries>);
 
 #[derive(Debug, Default)]
-struct Kept {
+struct Entries {
     /// The edition of the zone for which the responses hold.
     edition: u64,
     bytes: usize,
@@ -49,12 +48,12 @@ impl Answers {
         else {
             return;
         };
-        if request.len().max(answer.len()) > LONGEST || !is_fixed(answer) {
+        if request.len().max(answer.len()) > MAX_MESSAGE_BYTES || !is_fixed(answer) {
             return;
         }
-        let (mut kept, bytes) = (self.0.lock(), question.len() + rest.len() + EACH);
-        if kept.edition != edition || kept.bytes + bytes > ROOM {
-            *kept = Kept { edition, ..Kept::default() };
+        let (mut kept, bytes) = (self.0.lock(), question.len() + rest.len() + ENTRY_OVERHEAD);
+        if kept.edition != edition || kept.bytes + bytes > MAX_CACHE_BYTES {
+            *kept = Entries { edition, ..Entries::default() };
         }
         if kept.answers.insert(question.into(), rest.into()).is_none() {
             kept.bytes += bytes;
@@ -80,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_given_again_until_the_names_change() {
+    fn responses_are_cached_until_the_zone_changes() {
         let (answers, mut given) = (Answers::default(), Vec::new());
         answers.keep(5, &request(1, 9), &answer(1));
         assert!(answers.find(5, &request(2, 9), &mut given));
@@ -92,11 +91,11 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_of_names_takes_no_more_than_its_room() {
+    fn the_cache_is_bounded_under_a_flood_of_names() {
         let answers = Answers::default();
         for name in 0..100_000 {
             answers.keep(0, &request(1, name), &answer(0));
-            assert!(answers.lock().bytes <= ROOM);
+            assert!(answers.lock().bytes <= MAX_CACHE_BYTES);
         }
         assert!(answers.find(0, &request(1, 99_999), &mut Vec::new()));
         assert!(!answers.find(0, &request(1, 0), &mut Vec::new()));

@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_reads_as_the_resolver_reads_it() {
+    fn resolv_conf_is_parsed_as_by_libc() {
         let text = "# made by hand\nsearch old.test\nnameserver 10.0.0.1 ; the first\nnameserver fe80::1%eth0\n\
                     options ndots:2\nsearch a.test  b.test\noptions edns0\nsortlist 10.0.0.0\nnameserver\n";
         let read = ResolvConf::parse(text);

@@ -18,9 +18,9 @@ const UDP_BYTES: u16 = 1232;
 /// Limit on a response over UDP to clients that do not announce a buffer size by EDNS.
 const OLD_UDP_BYTES: u16 = 512;
 /// Limit on the length of a chain of CNAMEs.
-const ALIASES: usize = 8;
+const MAX_CNAME_CHAIN: usize = 8;
 /// Limit on the additional records of a query: EDNS options and a signature.
-const EXTRAS: u16 = 2;
+const MAX_ADDITIONAL_RECORDS: u16 = 2;
 
 /// Response codes of responses that consist of a header only.
 const MALFORMED: u8 = 1;
@@ -115,7 +115,10 @@ pub(crate) fn respond(zone: &Zone, own: IpAddr, packet: &[u8], transport: Transp
 fn is_question(header: &[u8; 12]) -> bool {
     let [_, _, _, _, q1, q0, a1, a0, n1, n0, x1, x0] = *header;
     let count = |high, low| u16::from_be_bytes([high, low]);
-    count(q1, q0) == 1 && count(a1, a0) == 0 && count(n1, n0) == 0 && count(x1, x0) <= EXTRAS
+    count(q1, q0) == 1
+        && count(a1, a0) == 0
+        && count(n1, n0) == 0
+        && count(x1, x0) <= MAX_ADDITIONAL_RECORDS
 }
 
 /// A response that consists of a header only.
@@ -143,8 +146,8 @@ fn reply_to(request: &Message, question: &Query) -> Message {
 fn resolve(zone: &Zone, own: IpAddr, question: &Query, reply: &mut Message) -> Option<Name> {
     let wanted = question.query_type();
     let mut name = question.name().clone();
-    for _ in 0..ALIASES {
-        let Some(Ours { found, apex }) = ours(zone, own, &name) else { return Some(name) };
+    for _ in 0..MAX_CNAME_CHAIN {
+        let Some(Authoritative { found, apex }) = ours(zone, own, &name) else { return Some(name) };
         if zone.is_unknown {
             break;
         }
@@ -185,7 +188,7 @@ fn is_wanted(wanted: RecordType, record: &RData) -> bool {
 }
 
 /// A name for which this server is authoritative.
-struct Ours {
+struct Authoritative {
     /// `None` if it does not exist.
     found: Option<Found>,
     /// The name of the zone that contains it.
@@ -193,20 +196,23 @@ struct Ours {
 }
 
 /// Looks up a name in the zone; `None` if the query has to be forwarded.
-fn ours(zone: &Zone, own: IpAddr, name: &Name) -> Option<Ours> {
+fn ours(zone: &Zone, own: IpAddr, name: &Name) -> Option<Authoritative> {
     let labels: Vec<String> =
         name.iter().map(|label| String::from_utf8_lossy(label).to_lowercase()).collect();
     let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
     let domain: Vec<&str> = DOMAIN.split('.').collect();
     if let Some(below) = labels.strip_suffix(&domain[..]) {
-        return Some(Ours { found: zone.find(below, own), apex: name.trim_to(domain.len()) });
+        return Some(Authoritative {
+            found: zone.find(below, own),
+            apex: name.trim_to(domain.len()),
+        });
     }
     let address = address_of(name, &labels)?;
     let found = zone.called(address);
     // No other server knows names for the loopback addresses of this machine.
     let found = Some(found).filter(|found| !found.records.is_empty());
     (found.is_some() || address.is_loopback())
-        .then(|| Ours { found, apex: name.trim_to(name.iter().len().min(3)) })
+        .then(|| Authoritative { found, apex: name.trim_to(name.iter().len().min(3)) })
 }
 
 /// The address that a reverse lookup (`in-addr.arpa`, `ip6.arpa`) asks about.

@@ -18,22 +18,22 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 
 /// Limit on queries that are being forwarded at the same time.
-const FORWARDED: usize = 256;
+const MAX_FORWARDED: usize = 256;
 /// Limit on simultaneous TCP connections.
-const CONNECTIONS: usize = 128;
+const MAX_CONNECTIONS: usize = 128;
 /// A TCP connection is closed after this time without a query.
-const IDLE: Duration = Duration::from_secs(10);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Options of a [`DnsServer`].
 #[derive(Clone, Debug)]
 pub struct DnsOptions {
     upstreams: Upstreams,
-    patience: Duration,
+    upstream_timeout: Duration,
 }
 
 impl Default for DnsOptions {
     fn default() -> Self {
-        Self { upstreams: Upstreams::default(), patience: Duration::from_secs(2) }
+        Self { upstreams: Upstreams::default(), upstream_timeout: Duration::from_secs(2) }
     }
 }
 
@@ -44,10 +44,17 @@ impl DnsOptions {
         Self { upstreams, ..self }
     }
 
+    /// The former name of [`Self::upstream_timeout`].
+    #[deprecated(note = "renamed to `upstream_timeout`")]
+    #[must_use]
+    pub fn patience(self, timeout: Duration) -> Self {
+        self.upstream_timeout(timeout)
+    }
+
     /// The timeout for each upstream server; 2 s by default.
     #[must_use]
-    pub fn patience(self, patience: Duration) -> Self {
-        Self { patience, ..self }
+    pub fn upstream_timeout(self, upstream_timeout: Duration) -> Self {
+        Self { upstream_timeout, ..self }
     }
 }
 
@@ -72,14 +79,14 @@ impl DnsServer {
     ) -> io::Result<Self> {
         let (udp, tcp) = sockets(address).await?;
         let address = udp.local_addr()?;
-        let DnsOptions { upstreams, patience } = options;
+        let DnsOptions { upstreams, upstream_timeout } = options;
         let shared = Arc::new(Shared {
             zone,
             answers: Answers::default(),
             address,
-            forwarder: Forwarder::new(upstreams, address, patience, seams.clone()),
-            forwarded: Semaphore::new(FORWARDED),
-            connections: Arc::new(Semaphore::new(CONNECTIONS)),
+            forwarder: Forwarder::new(upstreams, address, upstream_timeout, seams.clone()),
+            forwarded: Semaphore::new(MAX_FORWARDED),
+            connections: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
             seams,
         });
         let tasks = TaskSet::new();
@@ -178,11 +185,11 @@ async fn serve_tcp(listener: TcpListener, shared: Arc<Shared>) {
 
 async fn serve_connection(mut stream: TcpStream, shared: &Shared) -> io::Result<()> {
     let clock = &*shared.seams.clock;
-    while let Some(packet) = timeout(clock, IDLE, read_message(&mut stream)).await {
+    while let Some(packet) = timeout(clock, IDLE_TIMEOUT, read_message(&mut stream)).await {
         let packet = packet?;
         let outcome = shared.respond(&packet, Transport::Tcp);
         let Some(reply) = shared.finish(outcome, &packet, Transport::Tcp).await else { break };
-        let written = timeout(clock, IDLE, write_message(&mut stream, &reply)).await;
+        let written = timeout(clock, IDLE_TIMEOUT, write_message(&mut stream, &reply)).await;
         written.unwrap_or_else(|| Err(io::ErrorKind::TimedOut.into()))?;
     }
     Ok(())

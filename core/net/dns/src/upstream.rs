@@ -14,11 +14,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 
 /// Limit on the servers that are tried, one after another; the C library's resolver has the same.
-const MOST_SERVERS: usize = 3;
+const MAX_SERVERS: usize = 3;
 /// How long the contents of `/etc/resolv.conf` are cached.
-const FRESH: Duration = Duration::from_secs(5);
+const RESOLV_CONF_TTL: Duration = Duration::from_secs(5);
 /// Limit on the records of an upstream response that completes an alias.
-const MOST_RECORDS: u32 = 256;
+const MAX_RECORDS: u32 = 256;
 /// The port of DNS.
 const PORT: u16 = 53;
 
@@ -39,7 +39,7 @@ pub(crate) struct Forwarder {
     upstreams: Upstreams,
     /// The address of this server, which must not forward to itself.
     own: SocketAddr,
-    patience: Duration,
+    upstream_timeout: Duration,
     seams: Seams,
     machine: Mutex<Option<(Monotonic, Vec<SocketAddr>)>>,
 }
@@ -48,10 +48,10 @@ impl Forwarder {
     pub(crate) fn new(
         upstreams: Upstreams,
         own: SocketAddr,
-        patience: Duration,
+        upstream_timeout: Duration,
         seams: Seams,
     ) -> Self {
-        Self { upstreams, own, patience, seams, machine: Mutex::default() }
+        Self { upstreams, own, upstream_timeout, seams, machine: Mutex::default() }
     }
 
     /// The response of the first server that answers; `None` if none does.
@@ -63,7 +63,7 @@ impl Forwarder {
                     Transport::Tcp => over_tcp(server, request).await,
                 }
             };
-            match timeout(&*self.seams.clock, self.patience, answer).await {
+            match timeout(&*self.seams.clock, self.upstream_timeout, answer).await {
                 Some(Ok(answer)) => return Some(answer),
                 Some(Err(error)) => tracing::debug!(%server, %error, "upstream name server failed"),
                 None => tracing::debug!(%server, "upstream name server timed out"),
@@ -101,7 +101,7 @@ impl Forwarder {
             Upstreams::Machine => self.machine_servers(),
         };
         servers.retain(|server| *server != self.own);
-        servers.truncate(MOST_SERVERS);
+        servers.truncate(MAX_SERVERS);
         servers
     }
 
@@ -109,7 +109,7 @@ impl Forwarder {
         let now = self.seams.clock.now();
         let mut known = self.machine.lock();
         match &*known {
-            Some((read, servers)) if now < *read + FRESH => servers.clone(),
+            Some((read, servers)) if now < *read + RESOLV_CONF_TTL => servers.clone(),
             _ => {
                 let servers = servers_of(Path::new("/etc/resolv.conf"));
                 *known = Some((now, servers.clone()));
@@ -125,12 +125,12 @@ fn servers_of(file: &Path) -> Vec<SocketAddr> {
     addresses.map(|address| SocketAddr::new(address, PORT)).collect()
 }
 
-/// Whether a response announces no more than [`MOST_RECORDS`] records.
+/// Whether a response announces no more than [`MAX_RECORDS`] records.
 fn is_small(answer: &[u8]) -> bool {
     let Some(header) = answer.first_chunk::<12>() else { return false };
     let counts =
         header[4..].chunks_exact(2).map(|it| u32::from(u16::from_be_bytes([it[0], it[1]])));
-    counts.sum::<u32>() <= MOST_RECORDS
+    counts.sum::<u32>() <= MAX_RECORDS
 }
 
 /// Whether a packet is the response to this request and not one from somebody else.

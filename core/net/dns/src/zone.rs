@@ -18,7 +18,7 @@ pub const DOMAIN: &str = "cluster.local";
 /// The label of an EndpointSlice that names its Service.
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
 /// Longest label of a DNS name.
-const LONGEST_LABEL: usize = 63;
+const MAX_LABEL_BYTES: usize = 63;
 
 /// All DNS names of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -231,7 +231,7 @@ fn named(endpoint: &Endpoint) -> Option<Named> {
     let addresses = endpoint.addresses.iter().filter_map(|address| address.parse().ok());
     let addresses: Vec<IpAddr> = addresses.collect();
     let fits =
-        |name: &&String| !name.is_empty() && name.len() <= LONGEST_LABEL && !name.contains('.');
+        |name: &&String| !name.is_empty() && name.len() <= MAX_LABEL_BYTES && !name.contains('.');
     let pod = endpoint.target_ref.as_ref().and_then(|target| target.name.as_ref());
     let name = endpoint.hostname.as_ref().filter(fits).or(pod.filter(fits));
     let dashed = || Some(addresses.first()?.to_string().replace(['.', ':'], "-"));

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_timer_serves_one_limit_after_the_other() {
+    async fn one_timer_serves_consecutive_deadlines() {
         let (clock, mut alarm) = (ManualClock::new(), Alarm::default());
         let five = Duration::from_secs(5);
         assert!(!rings(&mut alarm, &clock, 10).await);

@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_has_its_own_certificate_or_one_for_all() {
+    fn a_host_gets_its_own_certificate_or_the_default() {
         let made = ["one", "two", "three"].map(|name| {
             let made = rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
             certificate(&secret(&made.cert.pem(), &made.signing_key.serialize_pem())).unwrap()
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_secret_is_said() {
+    fn invalid_tls_secrets_are_explained() {
         let made = |name: &str| rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
         let (one, two) = (made("a"), made("b"));
         let (pem, key) = (one.cert.pem(), two.signing_key.serialize_pem());

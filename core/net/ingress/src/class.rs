@@ -15,7 +15,7 @@ const NAME: &str = "quorate";
 /// The annotation of the default class, which Ingresses without a class use.
 pub(crate) const IS_DEFAULT: &str = "ingressclass.kubernetes.io/is-default-class";
 /// The annotation that named an Ingress's class before `spec.ingressClassName` existed.
-pub(crate) const FORMER: &str = "kubernetes.io/ingress.class";
+pub(crate) const LEGACY_CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
 
 /// The Ingresses that this controller serves, the oldest first.
 pub(crate) fn served(snapshot: &Snapshot) -> Vec<Typed<Ingress>> {
@@ -28,8 +28,9 @@ pub(crate) fn served(snapshot: &Snapshot) -> Vec<Typed<Ingress>> {
     let by_default = classes.iter().any(|class| is_default(&class.object));
     let is_served = |ingress: &Typed<Ingress>| {
         let named = ingress.spec.as_ref().and_then(|spec| spec.ingress_class_name.as_deref());
-        let named =
-            named.or_else(|| ingress.metadata().annotations.get(FORMER).map(String::as_str));
+        let named = named.or_else(|| {
+            ingress.metadata().annotations.get(LEGACY_CLASS_ANNOTATION).map(String::as_str)
+        });
         named.map_or(by_default, |name| names.contains(name))
     };
     let mut ingresses: Vec<Typed<Ingress>> =
@@ -115,9 +116,9 @@ mod tests {
             class("own", CONTROLLER),
             class("nginx", "k8s.io/ingress-nginx"),
             ingress("without", None, "x"),
-            ingress("own", Some("own"), FORMER),
+            ingress("own", Some("own"), LEGACY_CLASS_ANNOTATION),
             ingress("other", Some("nginx"), "x"),
-            ingress("formerly-other", None, FORMER),
+            ingress("formerly-other", None, LEGACY_CLASS_ANNOTATION),
             ingress("unknown", Some("missing"), "x"),
         ]);
         let names: Vec<String> =

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn the_older_of_two_ingresses_has_what_both_want() {
+    fn the_older_ingress_wins_a_conflict() {
         let rule = |service: &str| {
             let path =
                 json!({ "path": "/", "pathType": "Prefix", "backend": self::service(service) });
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_served_is_named() {
+    fn unservable_rules_are_reported() {
         let resource = json!({ "apiGroup": "x.test", "kind": "Bucket", "name": "files" });
         let tls = json!([{ "hosts": ["a.test"], "secretName": "missing" }]);
         let spec = json!({ "tls": tls, "defaultBackend": { "resource": resource } });

@@ -81,15 +81,27 @@ impl IngressProxy {
 
     /// Starts to serve Ingresses for a node in a process of its own, on [`IngressOptions::addresses`] only. The cache
     /// has to hold the objects that [`view`](crate::view()) returns. Instead of writing statuses and events, it calls
-    /// `tell` with the reason why it cannot listen on some address, or with `None` if it listens on all of them.
+    /// `report` with the reason why it cannot listen on some address, or with `None` if it listens on all of them.
+    #[must_use]
+    pub fn start_for_node(
+        cache: &Arc<Cache>,
+        seams: Seams,
+        options: IngressOptions,
+        report: impl Fn(Option<String>) + Send + Sync + 'static,
+    ) -> Self {
+        Self::follow(cache, seams, options, Reports::Node(Box::new(report)))
+    }
+
+    /// The former name of [`Self::start_for_node`].
+    #[deprecated(note = "renamed to `start_for_node`")]
     #[must_use]
     pub fn start_apart(
         cache: &Arc<Cache>,
         seams: Seams,
         options: IngressOptions,
-        tell: impl Fn(Option<String>) + Send + Sync + 'static,
+        report: impl Fn(Option<String>) + Send + Sync + 'static,
     ) -> Self {
-        Self::follow(cache, seams, options, Reports::Node(Box::new(tell)))
+        Self::start_for_node(cache, seams, options, report)
     }
 
     fn follow(cache: &Arc<Cache>, seams: Seams, options: IngressOptions, reports: Reports) -> Self {
@@ -127,7 +139,7 @@ struct Follower {
 
 /// What a change affects.
 #[derive(Clone, Copy, Debug, Default)]
-struct Concerns {
+struct Affected {
     rules: bool,
     pods: bool,
 }
@@ -159,7 +171,7 @@ impl Follower {
     async fn run(mut self, mut changes: Changes) {
         let clock = Arc::clone(&self.server.seams.clock);
         let mut listening = self.listening.subscribe();
-        let mut concerns = Concerns { rules: true, pods: true };
+        let mut concerns = Affected { rules: true, pods: true };
         loop {
             let snapshot = changes.seen().clone();
             if concerns.rules {
@@ -171,7 +183,7 @@ impl Follower {
             }
             self.tell();
             let written = self.write_statuses().await;
-            concerns = Concerns::default();
+            concerns = Affected::default();
             tokio::select! {
                 update = changes.next() => match update {
                     Some(update) => {
@@ -188,7 +200,7 @@ impl Follower {
         }
     }
 
-    fn note(&self, concerns: &mut Concerns, kind: &GroupKind, key: &ObjectKey) {
+    fn note(&self, concerns: &mut Affected, kind: &GroupKind, key: &ObjectKey) {
         let rules = [IngressObject::group_kind(), IngressClass::group_kind()];
         concerns.rules |= rules.contains(kind)
             || (*kind == Secret::group_kind() && self.config.secrets.contains(key))

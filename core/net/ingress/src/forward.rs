@@ -3,9 +3,9 @@
 //! Invariant: no request gets two responses, and none is lost because a pod terminates. If it was not sent, or has no
 //! body and an idempotent method (`GET` and the like), it is sent to another pod.
 
-use crate::headers::{self, Asked};
+use crate::headers::{self, ClientInfo};
 use crate::pool::{Pool, Relayed, Sender, Sent, Tasks};
-use crate::server::Place;
+use crate::server::ConnectionSlot;
 use crate::upload::Upload;
 use crate::upstream::Upstream;
 use http_body_util::{Either, Empty, Full};
@@ -23,9 +23,9 @@ use std::time::Duration;
 use tokio::io::copy_bidirectional;
 
 /// Timeout for the head of a pod's response.
-const ANSWER: Duration = Duration::from_secs(60);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Limit on the attempts to get a response to one request.
-const ATTEMPTS: usize = 8;
+const MAX_ATTEMPTS: usize = 8;
 
 /// The response to a client.
 pub(crate) type Answer = Response<Either<Relayed, Full<Bytes>>>;
@@ -51,7 +51,7 @@ pub(crate) fn own(status: StatusCode) -> Answer {
 }
 
 /// What is needed to send a request to a pod, and to send it again.
-struct Question {
+struct ProxyRequest {
     head: Parts,
     /// `None` for a request without a body.
     body: Option<Upload>,
@@ -65,12 +65,12 @@ impl Forwarder {
         &self,
         to: &Arc<Upstream>,
         mut request: Request<Incoming>,
-        asked: &Asked,
+        asked: &ClientInfo,
         host: &HeaderValue,
     ) -> Answer {
         let protocol = headers::upgrade(request.headers());
         let protocol = protocol.filter(|_| request.version() == Version::HTTP_11);
-        let place = request.extensions_mut().remove::<Place>();
+        let place = request.extensions_mut().remove::<ConnectionSlot>();
         let client = protocol.is_some().then(|| (hyper::upgrade::on(&mut request), place));
         let (mut head, body) = request.into_parts();
         let http2 = protocol.is_none() && to.speaks_http2(&head.headers);
@@ -84,7 +84,7 @@ impl Forwarder {
         let body = Some(body).filter(|body| !body.is_end_stream());
         let body = body.map(|body| Upload::new(body, &self.seams.clock));
         let repeatable = body.is_none() && client.is_none() && head.method.is_idempotent();
-        let question = Question { head, body, repeatable };
+        let question = ProxyRequest { head, body, repeatable };
         match self.ask(to, question, http2, asked).await {
             Ok((answer, pod)) => self.relay(answer, pod, client),
             Err(status) => own(status),
@@ -95,16 +95,16 @@ impl Forwarder {
     async fn ask(
         &self,
         to: &Arc<Upstream>,
-        question: Question,
+        question: ProxyRequest,
         http2: bool,
-        asked: &Asked,
+        asked: &ClientInfo,
     ) -> Result<(Response<Incoming>, Origin), StatusCode> {
-        let Question { head, mut body, repeatable } = question;
+        let ProxyRequest { head, mut body, repeatable } = question;
         let (clock, mut tried) = (&self.seams.clock, Vec::new());
         let mut status = StatusCode::SERVICE_UNAVAILABLE;
         // The pod may have closed an idle connection: then try the same pod again on a new one.
         let mut again = None;
-        for _ in 0..ATTEMPTS {
+        for _ in 0..MAX_ATTEMPTS {
             let fresh = again.is_some();
             let random = self.seams.random.next_u64();
             let chosen =
@@ -119,7 +119,7 @@ impl Forwarder {
             };
             let content = body.take().map_or(Either::Right(Empty::new()), Either::Left);
             let request: Request<Sent> = Request::from_parts(head.clone(), content);
-            let Some(answer) = sender.send(request, &**clock, ANSWER).await else {
+            let Some(answer) = sender.send(request, &**clock, RESPONSE_TIMEOUT).await else {
                 return Err(StatusCode::GATEWAY_TIMEOUT);
             };
             let mut error = match answer {
@@ -149,7 +149,7 @@ impl Forwarder {
         &self,
         mut answer: Response<Incoming>,
         from: Origin,
-        client: Option<(OnUpgrade, Option<Place>)>,
+        client: Option<(OnUpgrade, Option<ConnectionSlot>)>,
     ) -> Answer {
         let changed = answer.status() == StatusCode::SWITCHING_PROTOCOLS;
         let protocol = changed.then(|| headers::upgrade(answer.headers())).flatten();
@@ -191,7 +191,7 @@ fn address(head: &mut Parts, host: &HeaderValue, http2: bool) {
 }
 
 /// Copies bytes in both directions until one side ends.
-async fn join(client: OnUpgrade, pod: OnUpgrade, _counted: (Connection, Option<Place>)) {
+async fn join(client: OnUpgrade, pod: OnUpgrade, _counted: (Connection, Option<ConnectionSlot>)) {
     if let (Ok(client), Ok(pod)) = tokio::join!(client, pod) {
         // Either side may close its connection at any time.
         let _ = copy_bidirectional(&mut TokioIo::new(client), &mut TokioIo::new(pod)).await;

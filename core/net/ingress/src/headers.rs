@@ -7,7 +7,7 @@ use hyper::header::{
 use std::net::{IpAddr, SocketAddr};
 
 /// Hop-by-hop headers. They are never forwarded, and neither are those that `Connection` names.
-static OF_CONNECTIONS: [HeaderName; 6] = [
+static HOP_BY_HOP: [HeaderName; 6] = [
     CONNECTION,
     HeaderName::from_static("keep-alive"),
     HeaderName::from_static("proxy-connection"),
@@ -21,13 +21,13 @@ static FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 
 /// The client of a connection, and how it has connected.
 #[derive(Debug)]
-pub(crate) struct Asked {
+pub(crate) struct ClientInfo {
     pub(crate) by: IpAddr,
     /// The headers that tell pods about it; they are the same for every request.
     told: Vec<(HeaderName, HeaderValue)>,
 }
 
-impl Asked {
+impl ClientInfo {
     /// A client that has connected to the address `at`, with TLS or without.
     pub(crate) fn new(by: IpAddr, at: SocketAddr, secure: bool) -> Self {
         let scheme = HeaderValue::from_static(if secure { "https" } else { "http" });
@@ -59,7 +59,7 @@ fn tokens(headers: &HeaderMap) -> impl Iterator<Item = &str> {
 /// Removes hop-by-hop headers, except `TE: trailers`, which gRPC requires.
 pub(crate) fn strip(headers: &mut HeaderMap) {
     // Most requests and responses have none of them, and few headers.
-    if !headers.keys().any(|name| OF_CONNECTIONS.contains(name)) {
+    if !headers.keys().any(|name| HOP_BY_HOP.contains(name)) {
         return;
     }
     let named: Vec<HeaderName> = tokens(headers).filter_map(|token| token.parse().ok()).collect();
@@ -68,7 +68,7 @@ pub(crate) fn strip(headers: &mut HeaderMap) {
     });
     // A client must not remove these by naming them in `Connection`.
     let kept = |name: &HeaderName| *name == HOST || *name == TRAILER;
-    for name in named.iter().filter(|name| !kept(name)).chain(&OF_CONNECTIONS) {
+    for name in named.iter().filter(|name| !kept(name)).chain(&HOP_BY_HOP) {
         headers.remove(name);
     }
     if trailers {
@@ -94,7 +94,7 @@ pub(crate) fn set_upgrade(headers: &mut HeaderMap, protocol: HeaderValue) {
 }
 
 /// Sets the headers that tell a pod about the client, and drops what the client itself says there.
-pub(crate) fn forwarded(headers: &mut HeaderMap, asked: &Asked, host: &HeaderValue) {
+pub(crate) fn forwarded(headers: &mut HeaderMap, asked: &ClientInfo, host: &HeaderValue) {
     headers.remove(FORWARDED);
     // hyper answers `Expect: 100-continue` itself when it reads the client's body.
     headers.remove(EXPECT);
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn what_concerns_one_connection_is_not_passed_on() {
+    fn hop_by_hop_headers_are_removed() {
         let mut asked = headers(&[
             ("connection", "Upgrade, x-private"),
             ("connection", "keep-alive, host"),
@@ -141,10 +141,10 @@ mod tests {
     }
 
     #[test]
-    fn a_client_cannot_say_that_it_is_another_one() {
+    fn a_client_cannot_spoof_forwarded_headers() {
         let mut told = headers(&[("x-forwarded-for", "10.0.0.1"), ("forwarded", "for=10.0.0.1")]);
         let at = SocketAddr::from(([192, 168, 7, 1], 443));
-        let asked = Asked::new([192, 168, 7, 9].into(), at, true);
+        let asked = ClientInfo::new([192, 168, 7, 9].into(), at, true);
         forwarded(&mut told, &asked, &HeaderValue::from_static("a.test"));
         assert!(!told.contains_key("forwarded"));
         assert_eq!(

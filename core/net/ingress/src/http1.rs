@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_takes_no_other_task_and_one_turn() {
+    async fn a_response_needs_no_extra_task_and_one_poll() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let mut pod = listener.accept().await.unwrap().0;

@@ -1,6 +1,6 @@
 //! Connections to pods: idle ones, which wait for the next request, and new ones.
 //!
-//! Invariants: a pod has at most [`MOST`] idle connections, none of them idle for longer than [`IDLE`]; a request that
+//! Invariants: a pod has at most [`MAX_IDLE_PER_POD`] idle connections, none of them idle for longer than [`IDLE_TIMEOUT`]; a request that
 //! was not sent is returned, so that it can be sent elsewhere.
 
 use crate::http1::Http1;
@@ -28,12 +28,12 @@ use tokio::net::TcpStream;
 pub(crate) type Sent = Either<Upload, Empty<Bytes>>;
 
 /// Limit on idle connections to one pod.
-const MOST: usize = 128;
+const MAX_IDLE_PER_POD: usize = 128;
 /// Limit on the time a connection stays idle. Servers close idle connections after two seconds or more, and a request
 /// sent at that moment would be lost.
-const IDLE: Duration = Duration::from_secs(1);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for connecting to a pod.
-const CONNECT: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// All connections to pods.
 #[derive(Debug)]
@@ -102,7 +102,7 @@ impl Pool {
     }
 
     async fn open(&self, pod: SocketAddr, http2: bool) -> io::Result<Sender> {
-        let connected = timeout(&*self.clock, CONNECT, TcpStream::connect(pod)).await;
+        let connected = timeout(&*self.clock, CONNECT_TIMEOUT, TcpStream::connect(pod)).await;
         let stream = connected.ok_or(io::ErrorKind::TimedOut)??;
         // Small requests must not be delayed, and a pod's machine may vanish. A connection without these options works
         // as well.
@@ -129,7 +129,7 @@ impl Pool {
         }
         loop {
             let Idle { mut connection, since } = take(self.idle.lock().get_mut(&pod)?)?;
-            if self.clock.now() - since >= IDLE {
+            if self.clock.now() - since >= IDLE_TIMEOUT {
                 continue;
             }
             // It may still be finishing its last exchange, which takes a moment at most.
@@ -151,7 +151,7 @@ impl Pool {
             self.tasks.execute(clear_away(clock, pool));
         }
         let waiting = idle.entry(pod).or_default();
-        if waiting.len() < MOST {
+        if waiting.len() < MAX_IDLE_PER_POD {
             waiting.push(Idle { connection, since: self.clock.now() });
         }
     }
@@ -163,7 +163,7 @@ impl Pool {
 }
 
 async fn is_soon_ready(clock: &dyn Clock, connection: &mut Http1) -> bool {
-    timeout(clock, IDLE, connection.ready()).await == Some(true)
+    timeout(clock, IDLE_TIMEOUT, connection.ready()).await == Some(true)
 }
 
 /// The latest connection that is ready; otherwise the latest one, for which the caller has to wait.
@@ -177,11 +177,11 @@ fn take(waiting: &mut Vec<Idle>) -> Option<Idle> {
 /// Closes expired connections until no idle ones are left.
 async fn clear_away(clock: SharedClock, pool: Weak<Pool>) {
     loop {
-        clock.sleep(IDLE).await;
+        clock.sleep(IDLE_TIMEOUT).await;
         let Some(pool) = pool.upgrade() else { return };
         let (mut idle, now) = (pool.idle.lock(), clock.now());
         idle.retain(|_, waiting| {
-            waiting.retain(|it| !it.connection.is_closed() && now - it.since < IDLE);
+            waiting.retain(|it| !it.connection.is_closed() && now - it.since < IDLE_TIMEOUT);
             !waiting.is_empty()
         });
         if idle.is_empty() {

@@ -1,13 +1,13 @@
 //! Accepts connections, and routes each request to its backend.
 //!
 //! Invariants: there are never more connections than [`IngressOptions::max_connections`](crate::IngressOptions); a
-//! client that connects and sends nothing is disconnected after [`HEAD`]; a change of routes affects no open
+//! client that connects and sends nothing is disconnected after [`HEADER_TIMEOUT`]; a change of routes affects no open
 //! connection.
 
 use crate::alarm::HeadTimer;
 use crate::certificates::Certificates;
 use crate::forward::{Answer, own};
-use crate::headers::Asked;
+use crate::headers::ClientInfo;
 use crate::pool::Tasks;
 use crate::routes::Routes;
 use crate::upstream::Upstream;
@@ -35,16 +35,16 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio_rustls::TlsAcceptor;
 
 /// Timeout of a TLS handshake.
-const HANDSHAKE: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for the head of a request, and for idle connections.
-const HEAD: Duration = Duration::from_secs(60);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for the reply to a keep-alive ping of HTTP/2.
-const PONG: Duration = Duration::from_secs(20);
+const PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// Limit on requests of one HTTP/2 connection that the client has reset before the server has accepted them. Beyond it,
 /// hyper closes the connection, and with it all other requests on it.
-const GIVEN_UP: usize = 1000;
+const MAX_RESET_STREAMS: usize = 1000;
 /// Pause after a failed accept, which is usually caused by a lack of file descriptors.
-const PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 
 /// The routes and certificates in effect.
 #[derive(Debug, Default)]
@@ -54,7 +54,7 @@ pub(crate) struct Live {
 }
 
 /// The permit of a client connection and the thread that serves it. An upgraded connection holds both until it ends.
-pub(crate) type Place = Arc<(OwnedSemaphorePermit, Arc<Worker>)>;
+pub(crate) type ConnectionSlot = Arc<(OwnedSemaphorePermit, Arc<Worker>)>;
 
 /// Serves the requests of all listeners.
 pub(crate) struct Server {
@@ -97,10 +97,10 @@ impl Server {
                     // connection without these options works as well.
                     let _ = stream.set_nodelay(true);
                     let _ = keep_alive(&stream);
-                    let asked = Asked::new(from.ip().to_canonical(), at, tls.is_some());
+                    let asked = ClientInfo::new(from.ip().to_canonical(), at, tls.is_some());
                     let worker = self.workers.least_busy().await;
                     let (server, tls) = (Arc::clone(&self), tls.clone());
-                    let place = Place::new((place, Arc::clone(&worker)));
+                    let place = ConnectionSlot::new((place, Arc::clone(&worker)));
                     let serve = |stream| server.serve(stream, tls, asked, place);
                     if let Err(error) = worker.serve(stream, &self.connections, serve) {
                         tracing::debug!(%error, "cannot serve a connection");
@@ -108,7 +108,7 @@ impl Server {
                 }
                 Err(error) => {
                     tracing::warn!(%at, %error, "cannot accept a connection");
-                    self.seams.clock.sleep(PAUSE).await;
+                    self.seams.clock.sleep(ACCEPT_RETRY).await;
                 }
             }
         }
@@ -126,18 +126,18 @@ impl Server {
         self: Arc<Self>,
         stream: TcpStream,
         tls: Option<TlsAcceptor>,
-        asked: Asked,
-        place: Place,
+        asked: ClientInfo,
+        place: ConnectionSlot,
     ) {
         let Some(tls) = tls else { return self.http(stream, asked, place).await };
-        match timeout(&*self.seams.clock, HANDSHAKE, tls.accept(stream)).await {
+        match timeout(&*self.seams.clock, HANDSHAKE_TIMEOUT, tls.accept(stream)).await {
             Some(Ok(stream)) => self.http(stream, asked, place).await,
             Some(Err(error)) => tracing::debug!(%error, "TLS handshake failed"),
             None => tracing::debug!("TLS handshake timed out"),
         }
     }
 
-    async fn http<S>(self: Arc<Self>, stream: S, asked: Asked, place: Place)
+    async fn http<S>(self: Arc<Self>, stream: S, asked: ClientInfo, place: ConnectionSlot)
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
@@ -150,7 +150,7 @@ impl Server {
             heard.notify_one();
             if request.headers().contains_key(UPGRADE) {
                 // The connection may be upgraded, and then keeps its permit.
-                request.extensions_mut().insert(Place::clone(&by.2));
+                request.extensions_mut().insert(ConnectionSlot::clone(&by.2));
             }
             let by = Arc::clone(&by);
             async move {
@@ -159,10 +159,13 @@ impl Server {
             }
         });
         let mut builder = auto::Builder::new(tasks);
-        builder.http1().timer(HeadTimer::new(&clock)).header_read_timeout(HEAD);
+        builder.http1().timer(HeadTimer::new(&clock)).header_read_timeout(HEADER_TIMEOUT);
         let http2 = &mut builder.http2();
-        http2.timer(TokioTimer::new()).keep_alive_interval(HEAD).keep_alive_timeout(PONG);
-        http2.max_pending_accept_reset_streams(GIVEN_UP);
+        http2
+            .timer(TokioTimer::new())
+            .keep_alive_interval(HEADER_TIMEOUT)
+            .keep_alive_timeout(PING_TIMEOUT);
+        http2.max_pending_accept_reset_streams(MAX_RESET_STREAMS);
         let mut connection =
             pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
         // Until the client sends something, the version of HTTP is unknown, and hyper applies the timeouts of neither.
@@ -178,7 +181,7 @@ impl Server {
         }
     }
 
-    async fn answer(&self, request: Request<Incoming>, asked: &Asked, by: &Worker) -> Answer {
+    async fn answer(&self, request: Request<Incoming>, asked: &ClientInfo, by: &Worker) -> Answer {
         if request.method() == Method::CONNECT {
             return own(StatusCode::METHOD_NOT_ALLOWED);
         }
@@ -197,7 +200,7 @@ impl Server {
 
 /// Ends if the client sends no request in time.
 async fn silence(clock: &dyn quorate_seams::Clock, begun: &Notify) {
-    if timeout(clock, HEAD, begun.notified()).await.is_some() {
+    if timeout(clock, HEADER_TIMEOUT, begun.notified()).await.is_some() {
         std::future::pending::<()>().await;
     }
 }

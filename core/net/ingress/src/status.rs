@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_server_answers_for_the_addresses_of_its_machine() {
+    fn each_server_owns_the_status_addresses_of_its_machine() {
         let ingress = |balancer: Value| {
             let ingress = json!({ "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
                 "metadata": { "name": "web", "namespace": "a" }, "status": { "loadBalancer": balancer } });

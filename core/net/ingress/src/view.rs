@@ -1,6 +1,6 @@
 //! The objects that a node in a process of its own needs for serving Ingresses, and sees instead of the whole cluster.
 
-use crate::class::{CONTROLLER, FORMER, IS_DEFAULT};
+use crate::class::{CONTROLLER, IS_DEFAULT, LEGACY_CLASS_ANNOTATION};
 use crate::config::Config;
 use quorate_kinds::{EndpointSlice, IngressClass, Secret, Service};
 use quorate_network::table::SERVICE_LABEL;
@@ -40,7 +40,9 @@ fn reduced(object: &Object) -> Object {
     let mut object = object.clone();
     object.body.remove("status");
     let mut known = std::mem::take(&mut object.metadata);
-    known.annotations.retain(|name, _| [FORMER, IS_DEFAULT].contains(&name.as_str()));
+    known
+        .annotations
+        .retain(|name, _| [LEGACY_CLASS_ANNOTATION, IS_DEFAULT].contains(&name.as_str()));
     object.metadata = Metadata {
         name: known.name,
         namespace: known.namespace,
@@ -71,7 +73,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn whoever_sees_nothing_else_serves_the_same() {
+    fn the_view_is_enough_to_build_the_same_config() {
         let namespaced = |version: &str, kind: &str, name: &str, mut object: Value| {
             (object["apiVersion"], object["kind"]) = (version.into(), kind.into());
             object["metadata"]["name"] = name.into();

@@ -7,9 +7,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 /// The most clients that are remembered; any others go to any pod.
-const MOST: usize = 65_536;
+const MAX_CLIENTS: usize = 65_536;
 /// The shortest time between two searches for expired clients.
-const SEARCH: Duration = Duration::from_secs(1);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The last pod of each client.
 #[derive(Debug)]
@@ -37,14 +37,14 @@ impl Affinity {
 
     /// Records the pod of a client.
     pub(crate) fn note(&mut self, client: IpAddr, pod: SocketAddr, now: Monotonic) {
-        if self.clients.len() >= MOST && !self.clients.contains_key(&client) {
-            if self.searched.is_some_and(|at| now - at < SEARCH) {
+        if self.clients.len() >= MAX_CLIENTS && !self.clients.contains_key(&client) {
+            if self.searched.is_some_and(|at| now - at < SWEEP_INTERVAL) {
                 return;
             }
             self.searched = Some(now);
             let timeout = self.timeout;
             self.clients.retain(|_, (_, at)| now - *at < timeout);
-            if self.clients.len() >= MOST {
+            if self.clients.len() >= MAX_CLIENTS {
                 return;
             }
         }
@@ -57,14 +57,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_is_remembered_for_its_time_and_a_flood_of_them_is_bounded() {
+    fn affinity_entries_expire_and_are_bounded() {
         let (pod, start) = (SocketAddr::from(([10, 20, 1, 2], 80)), Monotonic::default());
         let client = |number: u32| IpAddr::from(number.to_be_bytes());
         let mut affinity = Affinity::new(Duration::from_secs(10));
         for number in 0..70_000 {
             affinity.note(client(number), pod, start);
         }
-        assert_eq!(affinity.clients.len(), MOST);
+        assert_eq!(affinity.clients.len(), MAX_CLIENTS);
         assert_eq!(affinity.pod(client(1), start), Some(pod));
         assert_eq!(affinity.pod(client(69_999), start), None);
         let later = start + Duration::from_secs(10);

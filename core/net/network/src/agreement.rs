@@ -13,7 +13,7 @@ use quorate_types::Revision;
 /// octets for private addresses.
 const KEY: &str = "/quorate/network/range";
 /// The key with the previous range, for as long as objects may still have addresses in it.
-const FORMER: &str = "/quorate/network/former-range";
+const FORMER_KEY: &str = "/quorate/network/former-range";
 
 /// The agreement at the time of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +66,7 @@ impl AgreedRange {
         range: ClusterRange,
     ) -> Result<bool, quorate_store::Error> {
         let mut ops = vec![Op::put(KEY, text(range))];
-        ops.extend(former.map(|former| Op::put(FORMER, text(former))));
+        ops.extend(former.map(|former| Op::put(FORMER_KEY, text(former))));
         Ok(store.txn(Txn::ops(ops).when(self.unchanged())).await?.succeeded)
     }
 
@@ -112,10 +112,11 @@ impl AgreedRange {
     /// As [`renumber`]; calling it again continues.
     pub async fn settle(&self, objects: &Objects) -> Result<(), Error> {
         let store = objects.store();
-        let found = store.range(RangeRequest::key(FORMER)).await?;
+        let found = store.range(RangeRequest::key(FORMER_KEY)).await?;
         if let (Some(range), Some(kv)) = (self.range, found.kvs.first()) {
-            renumber(objects, parse(FORMER, &kv.value)?, range).await?;
-            let done = Txn::delete(FORMER).when(Compare::mod_revision(FORMER, kv.mod_revision));
+            renumber(objects, parse(FORMER_KEY, &kv.value)?, range).await?;
+            let done =
+                Txn::delete(FORMER_KEY).when(Compare::mod_revision(FORMER_KEY, kv.mod_revision));
             store.txn(done).await?;
         }
         Ok(())

@@ -6,11 +6,11 @@ use crate::table::Backing;
 use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a backend that refused a connection is skipped while others are available.
-const EJECTED: Duration = Duration::from_secs(1);
+const EJECTION_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug)]
 struct Backend {
@@ -148,7 +148,7 @@ impl Backends {
     /// Records that a backend refused a connection.
     pub fn eject(&self, address: SocketAddr, now: Monotonic) {
         if let Some(pod) = self.state.lock().pod_mut(address) {
-            pod.ejected_until = Some(now + EJECTED);
+            pod.ejected_until = Some(now + EJECTION_TIME);
         }
     }
 }
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn only_clients_of_the_given_ranges_and_this_machine_are_let_in() {
+    fn source_ranges_admit_only_listed_and_local_clients() {
         let backends = backends(1);
         let range = Ranges::parse("10.1.0.0/16");
         let sources = Some(Ranges::of(range));
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusing_backend_is_passed_over_until_its_time_is_up_or_nobody_else_is_left() {
+    fn an_ejected_backend_is_skipped_until_it_expires_or_is_the_last() {
         let backends = backends(2);
         let start = Monotonic::default();
         backends.eject(address(1), start);
@@ -238,7 +238,7 @@ mod tests {
             assert_eq!(backends.choose(random, start, &[], CLIENT).unwrap().address, address(2));
         }
         assert_eq!(backends.choose(0, start, &[address(2)], CLIENT).unwrap().address, address(1));
-        let later = start + EJECTED;
+        let later = start + EJECTION_TIME;
         assert_eq!(backends.choose(0, later, &[], CLIENT).unwrap().address, address(1));
         assert!(backends.choose(0, start, &[address(1), address(2)], CLIENT).is_none());
     }
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_comes_back_to_its_pod_as_long_as_that_is_there() {
+    fn session_affinity_lasts_as_long_as_the_pod() {
         let (backends, now) = (backends(0), Monotonic::default());
         let affinity = Some(Duration::from_secs(60));
         let replace = |pods: &[u8]| {

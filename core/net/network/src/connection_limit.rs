@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 /// The upper bound of the limit, however many files the process may open.
-const MOST: usize = 65_536;
+const MAX_LIMIT: usize = 65_536;
 /// The lower bound of the limit.
-const FEWEST: usize = 64;
+const MIN_LIMIT: usize = 64;
 
 /// The limit of connections to all Services together.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ impl ConnectionLimit {
     /// As many connections as the process's open files allow: a connection needs two files, and a
     /// quarter of all files is reserved for other uses.
     pub(crate) fn of_process() -> Self {
-        Self::new((open_files() / 8 * 3).clamp(FEWEST, MOST))
+        Self::new((open_files() / 8 * 3).clamp(MIN_LIMIT, MAX_LIMIT))
     }
 
     pub(crate) fn new(all: usize) -> Self {
@@ -97,6 +97,6 @@ mod tests {
         assert_eq!(take(&quiet).len(), 25, "they are given back at once");
         drop(flood);
         assert_eq!(take(&quiet).len(), 50);
-        assert!(ConnectionLimit::of_process().all() >= FEWEST);
+        assert!(ConnectionLimit::of_process().all() >= MIN_LIMIT);
     }
 }

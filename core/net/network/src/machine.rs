@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_that_is_over_uses_no_address() {
+    fn a_closed_connection_uses_no_address() {
         let line = |state| format!(" 3: 0203107F:1F90 00000000:0000 {state} 00000000:00000000");
         if cfg!(target_endian = "little") {
             let address = Some(Ipv4Addr::new(127, 16, 3, 2));

@@ -22,7 +22,8 @@ mod watch;
 
 pub use ranges::Ranges;
 pub use report::{CONDITION, PolicyReporter};
-pub use view::{is_told, view};
+#[expect(deprecated, reason = "the former name stays")]
+pub use view::{is_complete, is_told, view};
 pub use watch::PolicyWatch;
 
 use crate::table::Protocol;
@@ -34,7 +35,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 /// More addresses than all pods of a cluster can have, unless a user gives nodes larger ranges.
-const MOST_UNKNOWN: usize = 1 << 15;
+const MAX_UNKNOWN: usize = 1 << 15;
 
 /// An allowed combination of peers and ports.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -133,7 +134,7 @@ impl PolicyTable {
         let mut egress: BTreeSet<Ipv4Addr> = among(|policy| &policy.egress);
         let unknown = self.unknown.iter();
         let unknown = unknown.flat_map(|(first, last)| first.to_bits()..=last.to_bits());
-        egress.extend(unknown.take(MOST_UNKNOWN).map(Ipv4Addr::from_bits));
+        egress.extend(unknown.take(MAX_UNKNOWN).map(Ipv4Addr::from_bits));
         [among(|policy| &policy.ingress), egress]
     }
 

@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn private_ranges_have_the_same_places_as_the_loopback_range_that_they_go_with() {
+    fn private_ranges_have_the_offsets_of_their_loopback_range() {
         let loopback = ClusterRange::new(20);
         let private: Vec<String> = loopback.private().map(|range| range.to_string()).collect();
         assert_eq!(private, ["10.20.0.0/16", "172.20.0.0/16"]);
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_is_read_as_it_is_written() {
+    fn a_range_round_trips_through_text() {
         for range in ClusterRange::all() {
             assert_eq!(range.to_string().parse(), Ok(range));
         }

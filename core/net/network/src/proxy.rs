@@ -31,9 +31,9 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
 /// Pause after a socket error, which may repeat immediately.
-pub(crate) const AFTER_ERROR: Duration = Duration::from_millis(10);
+pub(crate) const ERROR_BACKOFF: Duration = Duration::from_millis(10);
 /// How long the connection of a pod that has just started waits until the pod's policies are known.
-const PATIENCE: Duration = Duration::from_secs(5);
+const POLICY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time between two checks which external addresses of Services this machine has.
 const EXTERNAL_PERIOD: Duration = Duration::from_secs(2);
 /// Longer than any process lives, but still within the range of every clock.
@@ -110,13 +110,13 @@ impl Proxy {
     #[must_use]
     pub fn start(cache: Arc<Cache>, seams: Seams, options: ProxyOptions) -> Self {
         let policies = Arc::clone(&cache);
-        Self::start_apart(cache, policies, seams, options)
+        Self::start_with_policies(cache, policies, seams, options)
     }
 
     /// Like [`Proxy::start`], with a separate cache for NetworkPolicies and the pods that they
     /// refer to.
     #[must_use]
-    pub fn start_apart(
+    pub fn start_with_policies(
         cache: Arc<Cache>,
         policies: Arc<Cache>,
         seams: Seams,
@@ -125,7 +125,19 @@ impl Proxy {
         Self::start_in(ProxyMode::default(), cache, policies, seams, options)
     }
 
-    /// Like [`Proxy::start_apart`], with a choice between kernel and proxy.
+    /// The former name of [`Self::start_with_policies`].
+    #[deprecated(note = "renamed to `start_with_policies`")]
+    #[must_use]
+    pub fn start_apart(
+        cache: Arc<Cache>,
+        policies: Arc<Cache>,
+        seams: Seams,
+        options: ProxyOptions,
+    ) -> Self {
+        Self::start_with_policies(cache, policies, seams, options)
+    }
+
+    /// Like [`Proxy::start_with_policies`], with a choice between kernel and proxy.
     #[must_use]
     pub fn start_in(
         mode: ProxyMode,
@@ -160,22 +172,33 @@ impl Proxy {
     #[must_use]
     pub fn with_events(self, cache: Arc<Cache>, objects: Objects) -> Self {
         let events = EventRecorder::start("service-proxy", Arc::clone(&cache), objects);
-        self.tell_refusals(cache, move |service, reason, message| {
+        self.with_event_sink(cache, move |service, reason, message| {
             events.event(service, EventType::Warning, reason, message);
         })
     }
 
-    /// Like [`Proxy::with_events`], for a process that writes events in another way: `tell` is
+    /// Like [`Proxy::with_events`], for a process that writes events in another way: `sink` is
     /// called with the Service, and the reason and message of the event.
+    #[must_use]
+    pub fn with_event_sink(
+        self,
+        cache: Arc<Cache>,
+        sink: impl Fn(Arc<Object>, &'static str, String) + Send + 'static,
+    ) -> Self {
+        let refused = self.shared.refusals.take();
+        let events = refused.map(|refused| spawn(report(refused, cache, sink)));
+        Self { _events: events, ..self }
+    }
+
+    /// The former name of [`Self::with_event_sink`].
+    #[deprecated(note = "renamed to `with_event_sink`")]
     #[must_use]
     pub fn tell_refusals(
         self,
         cache: Arc<Cache>,
-        tell: impl Fn(Arc<Object>, &'static str, String) + Send + 'static,
+        sink: impl Fn(Arc<Object>, &'static str, String) + Send + 'static,
     ) -> Self {
-        let refused = self.shared.refusals.take();
-        let events = refused.map(|refused| spawn(report(refused, cache, tell)));
-        Self { _events: events, ..self }
+        self.with_event_sink(cache, sink)
     }
 
     /// The counters since it started.
@@ -259,7 +282,7 @@ impl Shared {
         let mut policies = self.policies.subscribe();
         let known =
             async { policies.wait_for(|policies| !policies.is_unknown(client)).await.is_ok() };
-        timeout(&*self.seams.clock, PATIENCE, known).await == Some(true)
+        timeout(&*self.seams.clock, POLICY_TIMEOUT, known).await == Some(true)
     }
 
     /// Chooses a pod that is not in `tried` and that the client may connect to. The policies are
@@ -405,7 +428,7 @@ async fn accept(
                 // The process is out of file descriptors, or the client left before it was
                 // accepted.
                 tracing::warn!(%address, %error, "cannot accept a connection to a Service");
-                shared.seams.clock.sleep(AFTER_ERROR).await;
+                shared.seams.clock.sleep(ERROR_BACKOFF).await;
             }
         }
     }
@@ -525,7 +548,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_flood_at_a_pod_that_says_nothing_leaves_places_for_other_services() {
+    async fn a_flood_at_a_hanging_pod_leaves_connections_for_other_services() {
         let (silent, web) = (pod().await, pod().await);
         let seams = Seams::system();
         let shared = Shared::new(seams, ProxyOptions::default());

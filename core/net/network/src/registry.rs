@@ -34,7 +34,7 @@ const SHARED: &str = "/var/tmp/quorate";
 /// held it may just be exiting.
 const ATTEMPTS: u32 = 20;
 /// Time between two attempts.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The entries of a machine.
 #[derive(Clone, Debug)]
@@ -130,7 +130,7 @@ impl RangeRegistry {
                     self.enter(range, owner);
                     return Ok(claim);
                 }
-                clock.sleep(PAUSE).await;
+                clock.sleep(RETRY_INTERVAL).await;
             }
         }
         let claim = self.claim_any(Some(owner))?;
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_range_on_which_something_listens_is_given_to_nobody_else() {
+    async fn a_range_with_a_listener_is_not_claimed() {
         let root = tempfile::tempdir().unwrap();
         let registry = RangeRegistry::at(root.path().join("registry"));
         let first = owner(root.path(), "first");
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-    async fn many_that_claim_at_once_get_a_range_each() {
+    async fn concurrent_claims_get_distinct_ranges() {
         let root = tempfile::tempdir().unwrap();
         let registry = RangeRegistry::at(root.path().join("registry"));
         let owners: Vec<_> = (0..40).map(|at| owner(root.path(), &at.to_string())).collect();
@@ -430,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_is_read_as_it_is_written_and_half_of_one_is_none() {
+    fn an_entry_round_trips_and_a_truncated_one_is_ignored() {
         let file = PathBuf::from("/srv/my shop/cluster.json");
         for cluster in [None, Some(Uid::from_stored("6ab1e2b0"))] {
             let owner = RangeOwner { file: file.clone(), cluster };

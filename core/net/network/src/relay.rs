@@ -20,9 +20,9 @@ use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::task::coop::consume_budget;
 
 /// Number of bytes from which a pipe pays off.
-const MUCH: usize = 256 * 1024;
+const SPLICE_THRESHOLD: usize = 256 * 1024;
 /// Pieces smaller than this are copied, which is faster for them, however much was sent before.
-const LITTLE: usize = 4096;
+const MIN_SPLICE_BYTES: usize = 4096;
 
 /// Forwards data until both sides have ended or one fails; reads up to `size` bytes at a time.
 pub(crate) async fn relay(
@@ -45,7 +45,7 @@ async fn pass(
     let mut much = 0;
     loop {
         from.readable().await?;
-        let pipe = if much < MUCH { None } else { pipes.take() };
+        let pipe = if much < SPLICE_THRESHOLD { None } else { pipes.take() };
         let (bytes, ended) = match pipe {
             Some(pipe) => pipe.pass(from.as_ref(), to.as_ref()).await?,
             None => copy(&mut from, &mut to, size).await?,
@@ -61,12 +61,12 @@ async fn pass(
 fn streamed(before: usize, bytes: usize) -> usize {
     match bytes {
         0 => before,
-        1..LITTLE => 0,
+        1..MIN_SPLICE_BYTES => 0,
         _ => before + bytes,
     }
 }
 
-/// Copies the available data, but stops at [`MUCH`], where a pipe is faster. Returns the number of
+/// Copies the available data, but stops at [`SPLICE_THRESHOLD`], where a pipe is faster. Returns the number of
 /// bytes, and whether the sender has ended.
 async fn copy(
     from: &mut ReadHalf<'_>,
@@ -75,7 +75,7 @@ async fn copy(
 ) -> io::Result<(usize, bool)> {
     let (mut buffer, mut copied) = (Vec::with_capacity(size.max(1)), 0);
     let mut waited = false;
-    while copied < MUCH {
+    while copied < SPLICE_THRESHOLD {
         buffer.clear();
         match read(from, &mut buffer).await? {
             Some(0) => return Ok((copied, true)),
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_comes_after_the_end_of_a_request() {
+    async fn a_response_arrives_after_a_half_close() {
         let pipes = Pipes::new(2);
         exchange(10_000, 1000, &pipes).await;
         assert_eq!(pipes.idle(), 0, "little is copied");
@@ -160,8 +160,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_side_may_stream_and_talk_by_turns() {
-        assert_eq!((streamed(MUCH, 0), streamed(MUCH, 64), streamed(1, MUCH)), (MUCH, 0, MUCH + 1));
+    async fn bulk_and_interactive_traffic_may_alternate() {
+        assert_eq!(
+            (
+                streamed(SPLICE_THRESHOLD, 0),
+                streamed(SPLICE_THRESHOLD, 64),
+                streamed(1, SPLICE_THRESHOLD)
+            ),
+            (SPLICE_THRESHOLD, 0, SPLICE_THRESHOLD + 1)
+        );
         let pipes = Pipes::new(2);
         let ((mut client, one), (other, mut pod)) = (connection().await, connection().await);
         let talking = async {
@@ -179,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn much_is_copied_if_there_are_enough_pipes() {
+    async fn bulk_data_is_relayed_with_any_number_of_pipes() {
         let pipes = Pipes::new(1);
         let taken = pipes.take().unwrap();
         assert!(pipes.take().is_none());
@@ -191,7 +198,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_side_that_is_lost_in_the_middle_takes_its_pipe_along() {
+    async fn a_broken_connection_discards_its_pipe() {
         let pipes = Pipes::new(2);
         let ((mut client, one), (other, mut pod)) = (connection().await, connection().await);
         let asking = async {
@@ -199,7 +206,7 @@ mod tests {
             while client.write_all(&piece).await.is_ok() {}
         };
         let answering = async {
-            let mut heard = vec![0; MUCH * 4];
+            let mut heard = vec![0; SPLICE_THRESHOLD * 4];
             pod.read_exact(&mut heard).await.unwrap();
             drop(pod);
         };

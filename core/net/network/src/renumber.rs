@@ -10,7 +10,7 @@ use serde_json::Value;
 use std::net::Ipv4Addr;
 
 /// The parts of objects that contain addresses of their cluster, by kind.
-const PLACES: [(&str, &str, &[&str]); 4] = [
+const ADDRESS_FIELDS: [(&str, &str, &[&str]); 4] = [
     ("", "Service", &["spec", "status"]),
     ("", "Node", &["spec", "status"]),
     ("", "Pod", &["status"]),
@@ -31,7 +31,7 @@ pub async fn renumber(
     to: ClusterRange,
 ) -> Result<(), Error> {
     admission::renumber_claims(objects.store(), from, to).await?;
-    for (group, kind, parts) in PLACES {
+    for (group, kind, parts) in ADDRESS_FIELDS {
         let info = objects.registry().require(&GroupKind::new(group, kind))?;
         let stored = objects.store().range(RangeRequest::prefix(info.storage_prefix())).await?;
         for kv in stored.kvs {
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_address_keeps_its_place_and_those_of_others_stay() {
+    async fn addresses_keep_their_offsets_and_foreign_ones_stay() {
         let store = MemoryStore::new(Seams::system().clock);
         let (old, new) = (ClusterRange::new(16), ClusterRange::new(20));
         let before = objects(&store, old);

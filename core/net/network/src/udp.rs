@@ -9,7 +9,7 @@
 
 use crate::backend::{Backends, Connection};
 use crate::connection_limit::{AddressShare, ConnectionPermit};
-use crate::proxy::{AFTER_ERROR, Shared, bind, origin};
+use crate::proxy::{ERROR_BACKOFF, Shared, bind, origin};
 use crate::table::Protocol;
 use crate::traffic::{Flow, Forwarded};
 use quorate_seams::{Monotonic, TaskSet, timeout};
@@ -25,17 +25,17 @@ use tokio::task::coop::consume_budget;
 
 /// The most clients of one address at the same time. One more takes the place of the one that has
 /// sent nothing for the longest time.
-const MOST: usize = 4096;
+const MAX_SESSIONS: usize = 4096;
 /// How long a client keeps its pod while no datagrams are sent.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(60);
 /// Larger than any datagram.
-const LARGEST: usize = 1 << 16;
+const BUFFER_BYTES: usize = 1 << 16;
 /// The most datagrams that are forwarded before other tasks may run.
-const ROUND: usize = 64;
+const BATCH_SIZE: usize = 64;
 
 /// Serves an address until the future is dropped.
 pub(crate) async fn serve(address: SocketAddr, backends: Arc<Backends>, shared: Arc<Shared>) {
-    serve_at_most(MOST, address, backends, shared).await;
+    serve_at_most(MAX_SESSIONS, address, backends, shared).await;
 }
 
 /// The same with another limit on the number of clients.
@@ -59,7 +59,7 @@ async fn serve_at_most(
             // The error may concern an earlier answer that the client did not accept, or may be
             // permanent.
             tracing::debug!(%address, %error, "cannot receive datagrams for a Service");
-            relay.shared.seams.clock.sleep(AFTER_ERROR).await;
+            relay.shared.seams.clock.sleep(ERROR_BACKOFF).await;
         }
     }
 }
@@ -95,8 +95,8 @@ impl Relay {
     /// Forwards the datagrams that clients have sent. The buffer exists only during this call,
     /// because most addresses are idle.
     async fn round(&mut self) -> io::Result<()> {
-        let mut datagram = Vec::<u8>::with_capacity(LARGEST);
-        for _ in 0..ROUND {
+        let mut datagram = Vec::<u8>::with_capacity(BUFFER_BYTES);
+        for _ in 0..BATCH_SIZE {
             consume_budget().await;
             datagram.clear();
             let client = match self.socket.try_recv_buf_from(&mut datagram) {
@@ -222,8 +222,8 @@ impl Replies {
     /// Forwards the available answers. The buffer exists only during this call, because most
     /// sessions are idle.
     async fn round(&self) -> io::Result<()> {
-        let mut datagram = Vec::<u8>::with_capacity(LARGEST);
-        for _ in 0..ROUND {
+        let mut datagram = Vec::<u8>::with_capacity(BUFFER_BYTES);
+        for _ in 0..BATCH_SIZE {
             datagram.clear();
             match self.from.try_recv_buf(&mut datagram) {
                 // An answer that the client does not accept is dropped.
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_client_too_many_takes_the_place_of_the_oldest() {
+    async fn a_full_session_table_evicts_the_oldest() {
         let (a, _a) = pod("a").await;
         let backends = Arc::new(Backends::default());
         backends.replace(&Backing { pods: BTreeSet::from([a]), ..Backing::default() });
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_reaches_no_pod_takes_nobodys_place() {
+    async fn a_client_without_a_backend_evicts_no_session() {
         let (a, _a) = pod("a").await;
         let backing = Backing { pods: BTreeSet::from([a]), ..Backing::default() };
         let backends = Arc::new(Backends::default());
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_client_stays_with_its_pod_until_that_goes() {
+    async fn a_session_lasts_as_long_as_its_pod() {
         let ((a, _a), (b, _b)) = (pod("a").await, pod("b").await);
         let backends = Arc::new(Backends::default());
         let replace = |pods: &[SocketAddr]| {

@@ -9,7 +9,7 @@
 //!                                   └── route 10.20.3.0/24 via the other node's address ── its bridge
 //! ```
 //!
-//! A [`Way`] says how packets get to another machine: by plain routes, or through an interface that encrypts them, such
+//! A [`NextHop`] says how packets get to another machine: by plain routes, or through an interface that encrypts them, such
 //! as [`WireGuard`], or whose packets a program carries ([`Tunnel`]).
 //!
 //! All nodes of a cluster on one machine share a bridge, named after the cluster's range, so that their pods reach each
@@ -37,6 +37,7 @@ mod kernel;
 mod link;
 mod message;
 mod network;
+mod next_hop;
 mod nftables;
 mod restrict;
 mod route;
@@ -45,14 +46,14 @@ mod socket;
 mod subnet;
 mod sysctl;
 mod tunnel;
-mod way;
 mod wireguard;
 
 pub use error::Error;
 pub use network::PodNetwork;
+#[expect(deprecated, reason = "the former name stays")]
+pub use next_hop::{NextHop, Way};
 pub use restrict::{Exception, Restrictions};
 pub use services::{Endpoints, ServicePort, ServiceRules};
 pub use subnet::Subnet;
 pub use tunnel::Tunnel;
-pub use way::Way;
 pub use wireguard::{WireGuard, WireGuardPeer};

@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_read_as_they_are_written() {
+    fn netlink_messages_round_trip() {
         let batch = Batch::default()
             .add(16, 4, &[7; 4], |of| {
                 of.text(3, "eth0");
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_short_or_lies_about_its_length_ends_the_reading() {
+    fn parsing_stops_at_a_truncated_message_or_a_wrong_length() {
         let whole = Batch::default().add(16, 0, &[1; 12], |of| of.text(3, "bridge"));
         for end in 0..whole.bytes().len() {
             for (_, body) in messages(&whole.bytes()[..end]) {

@@ -5,8 +5,8 @@ use crate::message::Batch;
 use crate::route::Hop;
 use crate::socket::{Socket, unless};
 use crate::{
-    Error, Exception, Restrictions, Subnet, Way, filter, guard, restrict, route, services, sysctl,
-    tunnel, wireguard,
+    Error, Exception, NextHop, Restrictions, Subnet, filter, guard, restrict, route, services,
+    sysctl, tunnel, wireguard,
 };
 use quorate_seams::sync::Mutex;
 use rustix::io::Errno;
@@ -23,11 +23,11 @@ use std::slice;
 /// The prefix of the names of bridges.
 const BRIDGE: &str = "quorate-";
 /// The name of the interface in a pod, as in other container runtimes.
-const INSIDE: &str = "eth0";
+const POD_INTERFACE: &str = "eth0";
 /// The index of the loopback interface in every namespace.
 const LOOPBACK: u32 = 1;
 /// Routes with a shorter prefix are default routes, and do not take the cluster's range.
-const WIDE: u8 = 8;
+const MIN_SPECIFIC_PREFIX: u8 = 8;
 /// What pods may do in their own namespace, whatever user they run as: listen on every port and send pings.
 const POD_SYSCTLS: [(&str, &str); 2] =
     [("ip_unprivileged_port_start", "0"), ("ping_group_range", "0 2147483647")];
@@ -41,7 +41,7 @@ pub struct PodNetwork {
     /// The range of this node's pods. Its first usable address is the node's own, and the pods' gateway.
     pods: Subnet,
     bridge: String,
-    shortcoming: Option<String>,
+    egress_error: Option<String>,
     /// Held while a pod is being connected, because its containers may start at the same time.
     turn: Mutex<()>,
 }
@@ -100,15 +100,22 @@ impl PodNetwork {
         network.check_vacant()?;
         network.set_up()?;
         let rules = network.rules();
-        network.shortcoming =
+        network.egress_error =
             rules.err().map(|error| format!("cannot set nftables rules: {error}"));
         Ok(network)
     }
 
     /// Why pods reach only the addresses of the cluster, if that is so.
     #[must_use]
+    pub fn egress_error(&self) -> Option<&str> {
+        self.egress_error.as_deref()
+    }
+
+    /// The former name of [`Self::egress_error`].
+    #[deprecated(note = "renamed to `egress_error`")]
+    #[must_use]
     pub fn shortcoming(&self) -> Option<&str> {
-        self.shortcoming.as_deref()
+        self.egress_error()
     }
 
     /// Restores what others have changed: the bridge with its addresses, the kernel's settings and the rules.
@@ -117,7 +124,7 @@ impl PodNetwork {
     /// The kernel refuses.
     pub fn keep(&self) -> Result<(), Error> {
         self.set_up()?;
-        match &self.shortcoming {
+        match &self.egress_error {
             None => self.rules().map_err(Error::doing("setting nftables rules")),
             Some(_) => Ok(()),
         }
@@ -199,25 +206,34 @@ impl PodNetwork {
     /// The first address that cannot be a gateway, because it is in no network of this machine. The other routes are
     /// made.
     pub fn reach(&self, others: &BTreeMap<Subnet, Ipv4Addr>) -> Result<(), Error> {
-        self.reach_by(&others.iter().map(|(to, by)| (*to, Way::Gateway(*by))).collect())
+        self.set_routes(&others.iter().map(|(to, by)| (*to, NextHop::Gateway(*by))).collect())
     }
 
     /// The routes to pods of other machines that are in force, including those that an earlier agent has made.
     ///
     /// # Errors
     /// The kernel refuses.
-    pub fn routes(&self) -> Result<BTreeMap<Subnet, Way>, Error> {
+    pub fn routes(&self) -> Result<BTreeMap<Subnet, NextHop>, Error> {
         let routes = Socket::route().and_then(|socket| self.ways(&socket));
         routes.map_err(Error::doing("reading the routes"))
     }
 
+    /// The former name of [`Self::set_routes`].
+    ///
+    /// # Errors
+    /// The same.
+    #[deprecated(note = "renamed to `set_routes`")]
+    pub fn reach_by(&self, others: &BTreeMap<Subnet, NextHop>) -> Result<(), Error> {
+        self.set_routes(others)
+    }
+
     /// Routes packets to pods of other machines by these ways, and removes all other routes to pods. A route that
-    /// changes is replaced without a gap. If the cluster's whole range leads to [`Way::Nowhere`], so that only known
+    /// changes is replaced without a gap. If the cluster's whole range leads to [`NextHop::Nowhere`], so that only known
     /// pods are reached, packets that claim to come from a pod are accepted only from the interfaces of the other ways.
     ///
     /// # Errors
     /// The first route that cannot be made. The others are made.
-    pub fn reach_by(&self, others: &BTreeMap<Subnet, Way>) -> Result<(), Error> {
+    pub fn set_routes(&self, others: &BTreeMap<Subnet, NextHop>) -> Result<(), Error> {
         let doing = |error| Error::doing("reading the routes")(error);
         let socket = Socket::route().map_err(doing)?;
         let present = self.ways(&socket).map_err(doing)?;
@@ -271,7 +287,7 @@ impl PodNetwork {
     fn of(pods: Subnet) -> Self {
         let [first, second, ..] = pods.first().octets();
         let bridge = format!("{BRIDGE}{first}-{second}");
-        Self { pods, bridge, shortcoming: None, turn: Mutex::default() }
+        Self { pods, bridge, egress_error: None, turn: Mutex::default() }
     }
 
     /// The network of a whole cluster, given by the name of its bridge; `None` for other interfaces.
@@ -282,7 +298,7 @@ impl PodNetwork {
     }
 
     /// The current routes to the pods of other machines.
-    fn ways(&self, socket: &Socket) -> io::Result<BTreeMap<Subnet, Way>> {
+    fn ways(&self, socket: &Socket) -> io::Result<BTreeMap<Subnet, NextHop>> {
         let bridge = socket.index(&self.bridge)?;
         let routes = route::all(socket)?.into_iter();
         let ours = routes.filter(|route| {
@@ -290,39 +306,39 @@ impl PodNetwork {
             route.ours && !own && self.cluster().overlaps(route.to)
         });
         let way = |route: route::Route| match (route.gateway, route.device) {
-            (Some(gateway), _) => Way::Gateway(gateway),
-            (None, Some(device)) if route.leads => Way::Interface(socket.name(device)),
-            _ => Way::Nowhere,
+            (Some(gateway), _) => NextHop::Gateway(gateway),
+            (None, Some(device)) if route.leads => NextHop::Interface(socket.name(device)),
+            _ => NextHop::Nowhere,
         };
         Ok(ours.map(|route| (route.to, way(route))).collect())
     }
 
     /// The next hop for a way.
-    fn hop(&self, socket: &Socket, way: &Way) -> io::Result<Hop> {
+    fn hop(&self, socket: &Socket, way: &NextHop) -> io::Result<Hop> {
         Ok(match way {
-            Way::Gateway(gateway) => Hop::Gateway(*gateway),
-            Way::Interface(name) => {
+            NextHop::Gateway(gateway) => Hop::Gateway(*gateway),
+            NextHop::Interface(name) => {
                 let index = socket.index(name)?.ok_or(Errno::NODEV)?;
                 // Masqueraded packets need a source address that the other machines know.
                 let address = route::add_address(Batch::default(), index, self.gateway(), 32);
                 socket.tell(&address)?;
                 Hop::Device { index, source: self.gateway() }
             }
-            Way::Nowhere => Hop::Refused,
+            NextHop::Nowhere => Hop::Refused,
         })
     }
 
-    /// Drops packets that claim to come from pods but arrive on other interfaces, if [`Self::reach_by`] requires that.
-    fn guard(&self, others: &BTreeMap<Subnet, Way>) -> io::Result<()> {
-        if self.shortcoming.is_some() {
+    /// Drops packets that claim to come from pods but arrive on other interfaces, if [`Self::set_routes`] requires that.
+    fn guard(&self, others: &BTreeMap<Subnet, NextHop>) -> io::Result<()> {
+        if self.egress_error.is_some() {
             return Ok(());
         }
         let all = |to: &Subnet| to.prefix() < self.pods.prefix() && to.contains(self.pods.first());
-        if !others.iter().any(|(to, way)| *way == Way::Nowhere && all(to)) {
+        if !others.iter().any(|(to, way)| *way == NextHop::Nowhere && all(to)) {
             return guard::remove(&self.guard_table());
         }
         let interfaces = others.values().filter_map(|way| match way {
-            Way::Interface(name) => Some(name.as_str()),
+            NextHop::Interface(name) => Some(name.as_str()),
             _ => None,
         });
         let interfaces: BTreeSet<&str> = interfaces.chain(["lo", &self.bridge]).collect();
@@ -379,7 +395,7 @@ impl PodNetwork {
         let own: Vec<u32> = own.map_err(doing)?.into_iter().flatten().collect();
         let range = self.cluster();
         let taken = route::all(&socket).map_err(doing)?.into_iter().find(|route| {
-            let narrow = route.to.prefix() >= WIDE && route.to.overlaps(range);
+            let narrow = route.to.prefix() >= MIN_SPECIFIC_PREFIX && route.to.overlaps(range);
             let elsewhere = route.device.is_none_or(|device| !own.contains(&device));
             narrow && route.leads && !route.ours && elsewhere
         });
@@ -434,16 +450,16 @@ impl PodNetwork {
         enter(namespace)?;
         let inside = Socket::route()?;
         let port = port(address);
-        let pair = link::pair(&port, bridge, Inner { namespace, name: INSIDE, address });
+        let pair = link::pair(&port, bridge, Inner { namespace, name: POD_INTERFACE, address });
         match outside.tell(&pair) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 // Do not look this up earlier: for a missing interface, the kernel starts programs that search for a
                 // module.
-                if let Some(index) = inside.index(INSIDE)? {
+                if let Some(index) = inside.index(POD_INTERFACE)? {
                     if route::addresses(&inside, index)?.contains(&address) {
                         return Ok(());
                     }
-                    inside.tell(&link::remove(INSIDE))?;
+                    inside.tell(&link::remove(POD_INTERFACE))?;
                 }
                 // The port of a former namespace with this address, which the kernel has not cleaned up yet.
                 unless(Errno::NODEV, outside.tell(&link::remove(&port)))?;
@@ -451,7 +467,7 @@ impl PodNetwork {
             }
             made => made?,
         }
-        let device = inside.index(INSIDE)?.ok_or(Errno::NODEV)?;
+        let device = inside.index(POD_INTERFACE)?.ok_or(Errno::NODEV)?;
         let up = link::up(link::up(Batch::default(), LOOPBACK), device);
         // All pods of the cluster count as neighbours; the bridge answers ARP requests for those of other machines.
         let addressed = route::add_address(up, device, address, 17);

@@ -29,7 +29,7 @@ use std::net::Ipv4Addr;
 
 const NAME: &str = "quorate";
 /// Limit on the elements of a set in one message, which holds at most 64 KiB.
-const ELEMENTS: usize = 1000;
+const MAX_ELEMENTS: usize = 1000;
 
 /// What a pod may receive and send.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -69,7 +69,7 @@ const EGRESS: Side = Side { chain: "egress", hook: 3, interface: 5, peer: 16 };
 const IPV4: u8 = 2;
 /// The key of a connection's state, and the bits for established and related connections.
 const STATE: u32 = 0;
-const KNOWN: u32 = 2 | 4;
+const ESTABLISHED_OR_RELATED: u32 = 2 | 4;
 
 /// Replaces all rules in the namespace of the calling thread at once. Open connections stay.
 pub(crate) fn set(rules: &Restrictions) -> io::Result<()> {
@@ -101,7 +101,7 @@ pub(crate) fn set(rules: &Restrictions) -> io::Result<()> {
             });
             let batch = rule(batch, side, |of| {
                 // Connections that were accepted before, including responses.
-                tracked(of, STATE, KNOWN);
+                tracked(of, STATE, ESTABLISHED_OR_RELATED);
             });
             exceptions.iter().enumerate().fold(batch, |batch, (number, exception)| {
                 allow(batch, side, &format!("{}-{number}", side.chain), exception)
@@ -167,7 +167,7 @@ fn addresses(batch: Batch, name: &str, ranges: &[(Ipv4Addr, Ipv4Addr)]) -> Batch
         big(of, NFTA_SET_KEY_LEN, 4);
         big(of, NFTA_SET_ID, 1);
     });
-    ranges.chunks(ELEMENTS).fold(batch, |batch, ranges| {
+    ranges.chunks(MAX_ELEMENTS).fold(batch, |batch, ranges| {
         batch.add(NFT_MSG_NEWSETELEM, NLM_F_CREATE, &of_family, |of| {
             of.text(TABLE, NAME);
             of.text(NFTA_SET_ELEM_LIST_SET, name);

@@ -46,7 +46,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::Duration;
 
 /// Messages of about this size, in bytes, go into one transaction. Every socket may send three times as much.
-const LARGE: usize = 64 * 1024;
+const TRANSACTION_BYTES: usize = 64 * 1024;
 /// The number of UDP among the IP protocols.
 const UDP: u8 = 17;
 
@@ -93,7 +93,7 @@ pub struct ServiceRules {
     known: Known,
     passed_over: BTreeSet<Ipv4Addr>,
     /// Whether the table has the rules of this process, and no longer those of a former one.
-    is_told: bool,
+    is_synced: bool,
 }
 
 impl ServiceRules {
@@ -119,7 +119,7 @@ impl ServiceRules {
                 outer: BTreeSet::new(),
                 known: Known::default(),
                 passed_over: BTreeSet::new(),
-                is_told: false,
+                is_synced: false,
             }))
         };
         open().map_err(Error::doing("creating nftables rules for Services"))
@@ -128,7 +128,7 @@ impl ServiceRules {
     /// Whether rules of a process that has ended are still in force. The first update replaces them all.
     #[must_use]
     pub fn takes_over(&self) -> bool {
-        self.claim.was_there && !self.is_told
+        self.claim.was_there && !self.is_synced
     }
 
     /// Removes the rules.
@@ -184,7 +184,7 @@ impl ServiceRules {
     /// # Errors
     /// As for [`Self::update`]: somebody may have removed the rules.
     pub fn connections(&self) -> Result<BTreeMap<ServicePort, u64>, Error> {
-        if !self.is_told {
+        if !self.is_synced {
             return Ok(BTreeMap::new());
         }
         let counted = sets::connections(&self.socket, &self.table);
@@ -196,7 +196,7 @@ impl ServiceRules {
         changed: &BTreeMap<ServicePort, Endpoints>,
         passed_over: &BTreeSet<Ipv4Addr>,
     ) -> io::Result<()> {
-        let is_first = !self.is_told;
+        let is_first = !self.is_synced;
         // The first rules replace the former ones in a single transaction, if the kernel takes that much at once.
         let least = if is_first { self.socket.room() } else { 0 };
         let mut batch = self.look_around(changed)?;
@@ -205,7 +205,7 @@ impl ServiceRules {
         {
             for pod in pods {
                 batch = rules::pass_over(batch, &self.table, pod, there);
-                batch = self.carry_out(batch, least.max(LARGE))?;
+                batch = self.carry_out(batch, least.max(TRANSACTION_BYTES))?;
             }
         }
         self.passed_over.clone_from(passed_over);
@@ -220,15 +220,15 @@ impl ServiceRules {
                     lost.insert((*port, pod));
                 }
                 batch = rules::write(batch, &self.table, change);
-                batch = self.carry_out(batch, least.max(2 * LARGE))?;
+                batch = self.carry_out(batch, least.max(2 * TRANSACTION_BYTES))?;
             }
-            batch = self.carry_out(batch, least.max(LARGE))?;
+            batch = self.carry_out(batch, least.max(TRANSACTION_BYTES))?;
         }
         for change in self.known.tidy() {
             batch = rules::write(batch, &self.table, change);
         }
         self.carry_out(batch, 0)?;
-        self.is_told = true;
+        self.is_synced = true;
         // A UDP flow has no end at which the kernel would forget its pod.
         if is_first && changed.keys().any(|port| port.protocol == UDP) {
             flows::forget(|way| is_stale(changed, way))
@@ -248,7 +248,7 @@ impl ServiceRules {
         self.outer.extend(outer);
         let now = Machine::read(&self.machine, self.net, &self.outer)?.ok_or(Errno::NODEV)?;
         let before = std::mem::replace(&mut self.machine, now);
-        let (batch, before) = match self.is_told {
+        let (batch, before) = match self.is_synced {
             true => (Batch::default(), before),
             false => {
                 let new = rules::create(Batch::default(), &self.table, &self.claim, self.net);
@@ -291,7 +291,7 @@ pub(crate) fn name([first, second]: Net) -> String {
 
 /// Whether a UDP flow still goes to a pod that was withdrawn while no process maintained the rules. Flows to the port
 /// itself belong to whoever listens there.
-fn is_stale(ports: &BTreeMap<ServicePort, Endpoints>, (port, pod): &flows::Way) -> bool {
+fn is_stale(ports: &BTreeMap<ServicePort, Endpoints>, (port, pod): &flows::Flow) -> bool {
     let is_sent_on = *pod != SocketAddrV4::new(port.address, port.port);
     is_sent_on && ports.get(port).is_some_and(|now| !now.pods.contains(pod))
 }

@@ -17,7 +17,7 @@ use std::os::fd::OwnedFd;
 /// Larger than any response of the kernel.
 const BUFFER: usize = 64 * 1024;
 /// The size of the send buffer, if the kernel allows it.
-const MOST: usize = 1 << 29;
+const SEND_BUFFER_BYTES: usize = 1 << 29;
 
 /// A netlink socket.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ impl Socket {
     pub(crate) fn filter() -> io::Result<Self> {
         let socket = Self::open(Some(netlink::NETFILTER))?;
         // In a container, root may lack the right to do so: then less is sent at once.
-        let _ = sockopt::set_socket_send_buffer_size_force(&socket.0, MOST);
+        let _ = sockopt::set_socket_send_buffer_size_force(&socket.0, SEND_BUFFER_BYTES);
         Ok(socket)
     }
 

@@ -48,9 +48,9 @@ const KEEPALIVE: u16 = 25;
 /// The most that encryption adds to a packet, in bytes.
 const OVERHEAD: u32 = 80;
 /// The MTU of most networks.
-const USUAL_MTU: u32 = 1500;
+const DEFAULT_MTU: u32 = 1500;
 /// The packet size that every IPv4 host has to accept.
-const LEAST_MTU: u32 = 576;
+const MIN_MTU: u32 = 576;
 
 type Key = [u8; 32];
 
@@ -211,8 +211,8 @@ fn open(name: &str, address: Ipv4Addr, secret: &Key, port: u16) -> io::Result<De
     let links = Socket::route()?;
     if links.index(name)?.is_none() {
         let below = route::holder(&links, address)?.map(|index| link::mtu(&links, index));
-        let below = below.transpose()?.flatten().unwrap_or(USUAL_MTU);
-        let mtu = below.saturating_sub(OVERHEAD).max(LEAST_MTU);
+        let below = below.transpose()?.flatten().unwrap_or(DEFAULT_MTU);
+        let mtu = below.saturating_sub(OVERHEAD).max(MIN_MTU);
         // Another node of this machine may be creating it at the same time.
         unless(Errno::EXIST, links.tell(&link::of_kind(name, "wireguard", mtu)))?;
     }
@@ -332,7 +332,7 @@ mod tests {
     use crate::message::messages;
 
     #[test]
-    fn a_peer_is_read_as_it_is_written() {
+    fn a_peer_round_trips() {
         let range = |third| Subnet::new([10, 20, third, 0].into(), 24);
         let allowed_ips = BTreeSet::from([range(3), range(4)]);
         let endpoint = SocketAddrV4::new([192, 168, 7, 2].into(), PORT);

@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_range_says_so_and_goes_on_once_one_is_freed() {
+    fn a_full_range_fails_until_an_address_is_freed() {
         let mut pool = AddressPool::new("127.0.5.0/29".parse().unwrap());
         for at in 0..5 {
             assert!(pool.allocate(&pod(&at.to_string())).is_some(), "{at}");
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn in_a_full_range_who_has_ended_makes_room() {
+    fn a_full_range_reuses_addresses_of_terminated_pods() {
         let mut pool = AddressPool::new("127.0.5.0/29".parse().unwrap());
         for at in 0..5 {
             pool.allocate(&pod(&at.to_string())).unwrap();
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn in_another_range_pods_keep_their_places() {
+    fn pods_keep_their_offsets_in_a_new_range() {
         let mut pool = AddressPool::new(PodAddresses::loopback(20, 1));
         pool.keep(Ipv4Addr::new(127, 16, 1, 7), &pod("moved"));
         pool.keep(Ipv4Addr::new(127, 20, 1, 8), &pod("kept"));

@@ -36,7 +36,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 
 /// How long a stopping agent waits for its last statuses to be written.
-const FLUSH: Duration = Duration::from_secs(2);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What happens to the tasks when an agent stops.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -479,7 +479,8 @@ impl Agent {
         let clock = self.node.seams.clock.clone();
         if mode != StopMode::LeaveTasks
             && let Some(Err(error)) =
-                timeout(&*clock, FLUSH, self.node_status.register(Readiness::Stopping)).await
+                timeout(&*clock, FLUSH_TIMEOUT, self.node_status.register(Readiness::Stopping))
+                    .await
         {
             tracing::warn!(%error, "cannot mark the node as not ready");
         }
@@ -490,7 +491,7 @@ impl Agent {
         let _ = running.sender.send(Message::Detach).await;
         // The supervisor ends by itself after this message, or has ended because it panicked.
         let _ = running.supervisor.join().await;
-        if timeout(&*clock, FLUSH, self.managers.statuses.flushed()).await.is_none() {
+        if timeout(&*clock, FLUSH_TIMEOUT, self.managers.statuses.flushed()).await.is_none() {
             tracing::warn!("cannot write the last pod statuses");
         }
         running.status_manager.stop().await;

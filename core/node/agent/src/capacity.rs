@@ -7,9 +7,9 @@ use std::fs;
 use std::path::Path;
 
 /// The mount point of the cgroup file systems.
-const GROUPS: &str = "/sys/fs/cgroup";
+const CGROUP_ROOT: &str = "/sys/fs/cgroup";
 /// Assumed memory of a machine whose memory size cannot be read.
-const UNKNOWN: i64 = 4 << 30;
+const FALLBACK_MEMORY: i64 = 4 << 30;
 
 /// The capacity of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ impl Default for Capacity {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         Self {
             cpu: Quantity::from_units(i64::try_from(cores).unwrap_or(1)),
-            memory: Quantity::from_units(memory().unwrap_or(UNKNOWN)),
+            memory: Quantity::from_units(memory().unwrap_or(FALLBACK_MEMORY)),
             pods: 110,
         }
     }
@@ -101,7 +101,7 @@ fn memory() -> Option<i64> {
     let total = info.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
     let total = total.trim().strip_suffix(" kB")?.parse::<i64>().ok()?.checked_mul(1024)?;
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    Some(limit(Path::new(GROUPS), &groups).map_or(total, |limit| limit.min(total)))
+    Some(limit(Path::new(CGROUP_ROOT), &groups).map_or(total, |limit| limit.min(total)))
 }
 
 /// The lowest memory limit of all cgroups that contain a process, for cgroup v1 and v2.
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_tightest_group_says_how_much_memory_there_is() {
+    fn the_tightest_cgroup_limits_memory() {
         let dir = tempfile::tempdir().unwrap();
         let write = |path: &str, text: &str| {
             let path = dir.path().join(path);
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn pods_get_what_the_node_has_less_what_is_reserved() {
+    fn allocatable_is_capacity_minus_reserved() {
         let quantity = |text: &str| text.parse::<Quantity>().unwrap();
         let machine = Capacity::default();
         assert!(machine.memory > Quantity::ZERO);

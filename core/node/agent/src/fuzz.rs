@@ -35,7 +35,7 @@ fn record(data: &[u8]) {
 }
 
 #[test]
-fn records_and_their_like_break_no_promise() {
+fn fuzzed_records_keep_the_invariants() {
     let words = [
         "\"containers\":{",
         "\"attempt\":4294967295",

@@ -10,7 +10,7 @@ use quorate_seams::{SharedClock, timeout};
 use std::time::Duration;
 
 /// Minimum grace period that a container gets after its `preStop` hook, as with a kubelet.
-const LEAST_GRACE: Duration = Duration::from_secs(2);
+const MIN_GRACE: Duration = Duration::from_secs(2);
 
 /// What one hook does.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,7 +115,7 @@ impl GracefulStop {
         };
         let hook = timeout(&*self.clock, self.grace, running).await;
         let hook = hook.unwrap_or_else(|| Err(format!("timed out after {:?}", self.grace)));
-        let left = self.grace.saturating_sub(self.clock.now() - began).max(LEAST_GRACE);
+        let left = self.grace.saturating_sub(self.clock.now() - began).max(MIN_GRACE);
         let stop = match &self.target.executor {
             Some(executor) => {
                 executor.stop(&self.target.task, Stop::Graceful { grace: left }).await
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_done_is_refused_with_its_field() {
+    fn unsupported_hooks_are_refused_with_their_field() {
         for (lifecycle, wanted) in [
             (json!({"preStop": {}}), "lifecycle.preStop: has no action"),
             (json!({"postStart": {"exec": {}}}), "lifecycle.postStart: exec.command is empty"),

@@ -14,7 +14,7 @@ use std::time::Duration;
 /// Time between two updates.
 const PERIOD: Duration = Duration::from_secs(60);
 /// Maximum number of listed images. The largest are listed, as by a kubelet.
-const MOST: usize = 50;
+const MAX_IMAGES: usize = 50;
 
 /// The images that the executors have.
 #[derive(Debug)]
@@ -76,5 +76,5 @@ fn largest(found: BTreeMap<String, u64>) -> Vec<ContainerImage> {
         names: Some(vec![name]),
         size_bytes: Some(i64::try_from(bytes).unwrap_or(i64::MAX)),
     };
-    found.into_iter().take(MOST).map(image).collect()
+    found.into_iter().take(MAX_IMAGES).map(image).collect()
 }

@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_is_called_as_it_asks_for_and_otherwise_by_its_name() {
+    fn the_hostname_follows_the_spec_and_defaults_to_the_pod_name() {
         let name = |text: &str| Ok(Some(text.to_owned()));
         assert_eq!(named(json!({})), name("web-0"));
         assert_eq!(named(json!({ "hostname": "db", "subdomain": "pair" })), name("db"));

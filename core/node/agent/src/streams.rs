@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 
 /// How long to wait for a port to accept a connection.
-const ACCEPT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Connects to a port at the pod's address, which its probes use as well. As in Kubernetes, this
 /// also reaches a program that only listens at `127.0.0.1`, provided that the pod has its own
@@ -37,7 +37,7 @@ pub(crate) async fn connect(
             None => Err(refused),
         }
     };
-    let connected = timeout(&*node.seams.clock, ACCEPT, connecting).await;
+    let connected = timeout(&*node.seams.clock, CONNECT_TIMEOUT, connecting).await;
     let connected = connected.unwrap_or_else(|| Err(io::ErrorKind::TimedOut.into()));
     connected.map_err(|source| Error::Port { pod: pod.clone(), port, source })
 }

@@ -20,13 +20,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Number of tasks that are measured concurrently.
-const AT_ONCE: usize = 8;
+const CONCURRENCY: usize = 8;
 /// Number of measurements after which unchanged figures are reported again, so that they do not
 /// look stale.
 const REPEAT: u32 = 4;
 /// Number of measurements to skip for a task whose executor does not respond: at first, and at
 /// most.
-const SILENCE: (u32, u32) = (2, 40);
+const SKIPPED_ROUNDS: (u32, u32) = (2, 40);
 
 /// Measures the tasks of the node periodically.
 #[derive(Debug)]
@@ -75,7 +75,7 @@ impl UsageReporter {
             task_usage(node, &kind, &task).await.map(|usage| (pod, task, usage))
         };
         let reads: Vec<_> = tasks.into_iter().map(read).collect();
-        let read: Vec<_> = iter(reads).buffered(AT_ONCE).collect().await;
+        let read: Vec<_> = iter(reads).buffered(CONCURRENCY).collect().await;
         let (mut used, mut spent) = (Vec::new(), BTreeMap::new());
         for (pod, task, usage) in read.into_iter().flatten() {
             match usage {
@@ -110,7 +110,7 @@ impl UsageReporter {
         self.node.events.record_of(pod, &task.pod, event);
         let failures = self.silent.get(&task).map_or(0, |(failures, _)| *failures) + 1;
         let pause = self.node.options.measure_every;
-        let silence = Backoff { base: pause * SILENCE.0, limit: pause * SILENCE.1 };
+        let silence = Backoff { base: pause * SKIPPED_ROUNDS.0, limit: pause * SKIPPED_ROUNDS.1 };
         self.silent.insert(task, (failures, now + silence.ceiling(failures)));
     }
 
@@ -186,7 +186,7 @@ mod tests {
     use quorate_types::Uid;
 
     #[test]
-    fn processors_are_averaged_over_the_time_since_the_last_look() {
+    fn cpu_usage_is_averaged_since_the_last_measurement() {
         let task = |name: &str| {
             let pod = Uid::from_stored("u");
             TaskId { pod, name: name.to_owned(), attempt: 1 }

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Time between two observations of stopping tasks.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a task may outlive its grace period before the stop counts as failed.
 const SLACK: Duration = Duration::from_secs(10);
 
@@ -93,7 +93,7 @@ pub(crate) async fn stop_found(
                     (executor.kind(), format!("task {task} has not ended in time"));
                 return Err(quorate_executor::Error::Unreachable { executor, reason }.into());
             }
-            clock.sleep(LOOK).await;
+            clock.sleep(POLL_INTERVAL).await;
         }
     }
     if how == StopTasks::Kill {

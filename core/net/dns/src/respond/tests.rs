@@ -28,7 +28,7 @@ fn texts(records: &[Record]) -> Vec<String> {
 }
 
 #[test]
-fn answers_say_what_there_is_and_for_how_long_there_is_nothing() {
+fn responses_have_records_or_a_negative_ttl() {
     let zone = zone(shop());
     let web = answer(&zone, &question("Web.shop.svc.Cluster.local.", RecordType::A));
     assert_eq!(texts(&web.answers), ["Web.shop.svc.Cluster.local. 10.0.0.7"], "as it was asked");
@@ -52,7 +52,7 @@ fn answers_say_what_there_is_and_for_how_long_there_is_nothing() {
 }
 
 #[test]
-fn others_are_asked_for_what_is_not_the_clusters() {
+fn names_outside_the_cluster_are_forwarded() {
     let mut objects = shop();
     let near = json!({ "type": "ExternalName", "externalName": "web.shop.svc.cluster.local" });
     let round = json!({ "type": "ExternalName", "externalName": "round.shop.svc.cluster.local" });
@@ -90,7 +90,7 @@ fn crowd() -> Zone {
 }
 
 #[test]
-fn what_does_not_fit_into_a_packet_is_had_over_tcp() {
+fn large_responses_are_truncated_over_udp_and_whole_over_tcp() {
     let zone = crowd();
     let mut request = question("crowd.shop.svc.cluster.local.", RecordType::A);
     let small = answer(&zone, &request);
@@ -109,7 +109,7 @@ fn what_does_not_fit_into_a_packet_is_had_over_tcp() {
 }
 
 #[test]
-fn what_is_no_question_is_refused_or_ignored() {
+fn malformed_queries_are_refused_or_ignored() {
     let zone = zone(shop());
     let mut request = question("web.shop.svc.cluster.local.", RecordType::AXFR).to_vec().unwrap();
     let code = |packet: &[u8]| match respond(&zone, OWN, packet, Transport::Udp) {
@@ -130,7 +130,7 @@ fn what_is_no_question_is_refused_or_ignored() {
 }
 
 #[test]
-fn no_packet_does_harm() {
+fn arbitrary_packets_cause_no_panic() {
     let zone = crowd();
     let names =
         ["crowd.shop.svc.cluster.local.", "_a._tcp.crowd.shop.svc.cluster.local.", "1.ip6.arpa."];

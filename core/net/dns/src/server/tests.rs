@@ -10,7 +10,7 @@ async fn server(upstreams: Vec<SocketAddr>) -> (DnsServer, Feeder, Arc<Cache>) {
     let (cache, feeder) = Cache::builder().synced(quorate_kinds::registry().into(), []);
     shop().into_iter().for_each(|object| feeder.put(object));
     let options = DnsOptions::default().upstreams(Upstreams::Given(upstreams));
-    let options = options.patience(Duration::from_secs(20));
+    let options = options.upstream_timeout(Duration::from_secs(20));
     let (address, zone) = ("127.0.0.1:0".parse().unwrap(), LiveZone::follow(&cache));
     let server = DnsServer::bind(address, zone, options, Seams::system()).await.unwrap();
     (server, feeder, cache)
@@ -71,7 +71,7 @@ async fn other() -> (SocketAddr, TaskSet) {
 }
 
 #[tokio::test]
-async fn the_cluster_is_answered_for_and_others_are_asked_for_the_rest() {
+async fn cluster_names_are_answered_and_others_forwarded() {
     let (upstream, _answering) = other().await;
     let (server, feeder, _cache) = server(vec![upstream]).await;
     assert_eq!(addresses(&over_udp(&server, "web.shop.svc.cluster.local.").await), ["10.0.0.7"]);
@@ -126,7 +126,7 @@ async fn an_external_name_is_resolved_where_only_udp_passes() {
 }
 
 #[tokio::test]
-async fn without_others_their_names_fail_and_the_clusters_do_not() {
+async fn without_upstreams_only_cluster_names_resolve() {
     let (server, _feeder, _cache) = server(Vec::new()).await;
     let failed = over_udp(&server, "example.test.").await;
     assert_eq!(failed.metadata.response_code, ResponseCode::ServFail);

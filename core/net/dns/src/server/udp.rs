@@ -10,13 +10,13 @@ use tokio::net::UdpSocket;
 use tokio::task::coop::consume_budget;
 
 /// Size of the buffer for a request.
-const REQUEST: usize = 4096;
+const REQUEST_BYTES: usize = 4096;
 /// After this many requests without a pause the second task is started.
-const MANY: usize = 64;
+const BURST_THRESHOLD: usize = 64;
 
 /// Serves until the task is aborted.
 pub(super) async fn serve(socket: UdpSocket, shared: Arc<Shared>) {
-    let mut first = Desk::new(Arc::new(socket), shared, Arc::default());
+    let mut first = Responder::new(Arc::new(socket), shared, Arc::default());
     let mut second: Option<Task<()>> = None;
     loop {
         let more = match first.socket.readable().await {
@@ -34,7 +34,7 @@ pub(super) async fn serve(socket: UdpSocket, shared: Arc<Shared>) {
 }
 
 /// The state of one task that answers datagrams one by one.
-struct Desk {
+struct Responder {
     socket: Arc<UdpSocket>,
     shared: Arc<Shared>,
     /// Tasks that wait for upstream servers.
@@ -43,9 +43,9 @@ struct Desk {
     answer: Vec<u8>,
 }
 
-impl Desk {
+impl Responder {
     fn new(socket: Arc<UdpSocket>, shared: Arc<Shared>, forwarded: Arc<TaskSet>) -> Self {
-        Self { socket, shared, forwarded, request: vec![0; REQUEST], answer: Vec::new() }
+        Self { socket, shared, forwarded, request: vec![0; REQUEST_BYTES], answer: Vec::new() }
     }
 
     fn another(&self) -> Self {
@@ -59,9 +59,9 @@ impl Desk {
         while self.answer().await.unwrap_or(false) {}
     }
 
-    /// Answers up to `MANY` datagrams. Returns `false` when none is left, `true` if there may be more.
+    /// Answers up to `BURST_THRESHOLD` datagrams. Returns `false` when none is left, `true` if there may be more.
     async fn answer(&mut self) -> io::Result<bool> {
-        for _ in 0..MANY {
+        for _ in 0..BURST_THRESHOLD {
             consume_budget().await;
             let (length, client) = match self.socket.try_recv_from(&mut self.request) {
                 Ok(received) => received,

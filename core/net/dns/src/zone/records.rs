@@ -11,7 +11,7 @@ pub(crate) const TTL: u32 = 5;
 /// The version of the specification, which `dns-version` reports.
 const VERSION: &str = "1.0.1";
 /// Priority and weight in SRV records: all endpoints are equal.
-const ALIKE: (u16, u16) = (0, 100);
+const SRV_PRIORITY_WEIGHT: (u16, u16) = (0, 100);
 /// The DNS server's own name below the domain.
 const SERVER: &str = "ns.dns";
 
@@ -31,7 +31,7 @@ impl Found {
     /// Adds an SRV record for a port, and the addresses of its target.
     fn serve(&mut self, number: u16, name: &str, addresses: &[IpAddr]) {
         let Some(name) = full_name(name) else { return };
-        let (priority, weight) = ALIKE;
+        let (priority, weight) = SRV_PRIORITY_WEIGHT;
         self.records.push(RData::SRV(SRV::new(priority, weight, number, name.clone())));
         self.additionals.extend(addresses.iter().map(|it| (name.clone(), address(*it))));
     }

@@ -94,7 +94,7 @@ fn names_have_the_records_of_the_specification() {
 }
 
 #[test]
-fn addresses_lead_back_to_names() {
+fn addresses_have_ptr_records() {
     let zone = zone(shop());
     let called = |ip: [u8; 4]| {
         let found = zone.called(ip.into()).records;
@@ -134,7 +134,7 @@ fn change(random: &SeededRandom, feeder: &Feeder) -> (GroupKind, ObjectKey) {
 }
 
 #[test]
-fn a_zone_that_follows_changes_is_the_one_that_is_read_anew() {
+fn an_incrementally_updated_zone_equals_a_rebuilt_one() {
     for seed in 0..40 {
         let random = SeededRandom::new(seed);
         let (_cache, feeder) = Cache::builder().synced(quorate_kinds::registry().into(), []);

@@ -52,7 +52,7 @@ fn paths_match_as_kubernetes_documents_it() {
 }
 
 #[test]
-fn the_most_particular_host_counts_and_then_the_defaults() {
+fn the_most_specific_host_wins_before_defaults() {
     let rule = |host, path| Rule { host, path, kind: PathMatch::Prefix };
     let mut routes = routes(&[rule("", "/any"), rule("*.a.test", "/"), rule("Web.a.test", "/web")]);
     for (host, path, expected) in [
@@ -75,7 +75,7 @@ fn the_most_particular_host_counts_and_then_the_defaults() {
 }
 
 #[test]
-fn nobody_comes_past_a_rule_by_writing_a_path_in_another_way() {
+fn paths_are_normalized_before_matching() {
     let rule = |path| Rule { host: "", path, kind: PathMatch::Prefix };
     let routes = routes(&[rule("/public"), rule("/private/a b")]);
     for path in [
@@ -139,7 +139,7 @@ proptest! {
     })]
 
     #[test]
-    fn the_table_finds_what_comparing_all_rules_finds(
+    fn the_table_agrees_with_a_linear_search(
         rules in rules(),
         host in prop::sample::select(&["web.a.test", "x.a.test", "a.test", "b.test", "x.web.a.test"][..]),
         path in prop::sample::select(&["/", "/a", "/a/", "/a/b", "/a/b/", "/a/b/c/d", "/ab", "/c"][..]),
@@ -150,7 +150,7 @@ proptest! {
     }
 
     #[test]
-    fn whatever_is_asked_for_a_normal_path_stays_as_it_is(path in "(/|[a-z.%0-9]|%2e|é){0,20}") {
+    fn path_normalization_is_idempotent(path in "(/|[a-z.%0-9]|%2e|é){0,20}") {
         let once = normal(&path).into_owned();
         prop_assert!(once.starts_with('/') && !once.contains("//"), "{}", once);
         prop_assert!(once.split('/').all(|element| element != "." && element != ".."), "{}", once);

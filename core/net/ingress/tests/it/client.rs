@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
 /// How often a condition is checked, every 10 ms, before the test fails.
-const LOOKS: usize = 6000;
+const MAX_POLLS: usize = 6000;
 
 /// A connection that stays open.
 pub(crate) struct Client {
@@ -52,7 +52,7 @@ impl Client {
 
 /// Connects to an address, and retries until somebody listens there.
 pub(crate) async fn connect(to: SocketAddr) -> TcpStream {
-    for _ in 0..LOOKS {
+    for _ in 0..MAX_POLLS {
         if let Ok(stream) = TcpStream::connect(to).await {
             return stream;
         }
@@ -69,7 +69,7 @@ pub(crate) async fn until(to: SocketAddr, host: &str, path: &str, begins: &str) 
 
 /// Waits until a condition holds.
 pub(crate) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    for _ in 0..LOOKS {
+    for _ in 0..MAX_POLLS {
         if holds().await {
             return;
         }

@@ -65,7 +65,7 @@ async fn each_host_has_its_certificate_and_http_2() {
 }
 
 #[tokio::test]
-async fn what_is_no_request_is_refused_and_disturbs_nobody() {
+async fn malformed_requests_are_refused_without_affecting_others() {
     let world = World::start().await;
     let pod = Pod::start("web").await;
     world.service("web", &[pod.address]).await;
@@ -169,7 +169,7 @@ async fn a_client_may_send_everything_before_it_reads_the_answer() {
 }
 
 #[tokio::test]
-async fn a_client_may_take_its_time_to_send_everything() {
+async fn a_slow_upload_does_not_time_out() {
     let clock = ManualClock::new();
     let world = World::with(clock.clone(), 100).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -192,7 +192,7 @@ async fn a_client_may_take_its_time_to_send_everything() {
 }
 
 #[tokio::test]
-async fn a_client_that_asks_for_nothing_more_is_disconnected() {
+async fn an_idle_client_is_disconnected() {
     let clock = ManualClock::new();
     let world = World::with(clock.clone(), 100).await;
     let pod = Pod::start("web").await;
@@ -275,7 +275,7 @@ async fn next_frame(stream: &mut TcpStream) -> (u8, u32) {
 }
 
 #[tokio::test]
-async fn requests_that_are_given_up_in_one_moment_leave_the_connection_to_others() {
+async fn a_burst_of_stream_resets_keeps_the_connection_open() {
     let world = World::start().await;
     let pod = Pod::start("web").await;
     world.service("web", &[pod.address]).await;

@@ -39,7 +39,7 @@ async fn requests_go_by_host_and_path_to_the_pods_behind_a_service() {
 }
 
 #[tokio::test]
-async fn a_pod_that_accepts_and_says_nothing_holds_up_nobody_else() {
+async fn a_hanging_pod_blocks_no_other_request() {
     let clock = ManualClock::new();
     let world = World::with(clock.clone(), 100).await;
     let (silent, web) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Pod::start("web").await);

@@ -9,9 +9,9 @@ use serde_json::{Map, Value};
 type Fields = Map<String, Value>;
 
 /// Fields of Services with a cluster IP.
-const OF_ADDRESS: &[&str] = &["clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"];
+const CLUSTER_IP_FIELDS: &[&str] = &["clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"];
 /// Fields of Services with node ports.
-const OF_NODES: &[&str] = &["externalTrafficPolicy", "allocateLoadBalancerNodePorts"];
+const NODE_PORT_FIELDS: &[&str] = &["externalTrafficPolicy", "allocateLoadBalancerNodePorts"];
 
 /// Whether a Service of this type has a cluster IP.
 pub(super) fn needs_address(service: &Object) -> bool {
@@ -34,8 +34,10 @@ pub(super) fn inherit(service: &mut Object, old: &Object) {
     let Some(before) = old.body.get("spec").and_then(Value::as_object) else { return };
     let Some(spec) = service.body.get_mut("spec").and_then(Value::as_object_mut) else { return };
     match address {
-        (true, true) => keep(spec, before, OF_ADDRESS),
-        (true, false) => leave(spec, before, &[OF_ADDRESS, &["internalTrafficPolicy"]].concat()),
+        (true, true) => keep(spec, before, CLUSTER_IP_FIELDS),
+        (true, false) => {
+            leave(spec, before, &[CLUSTER_IP_FIELDS, &["internalTrafficPolicy"]].concat())
+        }
         _ => {}
     }
     match nodes {
@@ -44,7 +46,7 @@ pub(super) fn inherit(service: &mut Object, old: &Object) {
             keep_ports(spec, before);
         }
         (true, false) => {
-            leave(spec, before, &[OF_NODES, &["healthCheckNodePort"]].concat());
+            leave(spec, before, &[NODE_PORT_FIELDS, &["healthCheckNodePort"]].concat());
             leave_ports(spec, before);
         }
         _ => {}
@@ -127,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_given_stays_when_the_manifest_is_applied_again() {
+    fn allocated_fields_survive_reapplying_the_manifest() {
         let given = json!({ "type": "NodePort", "clusterIP": "127.1.128.1",
             "clusterIPs": ["127.1.128.1"], "ports": [
                 { "name": "a", "port": 80, "nodePort": 30_001 },
@@ -143,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_type_needed_goes_with_it() {
+    fn fields_of_the_former_service_type_are_dropped() {
         let given = json!({ "type": "NodePort", "clusterIP": "127.1.128.1",
             "externalTrafficPolicy": "Cluster", "ports": [{ "port": 80, "nodePort": 30_001 }] });
         let mut inner = given.clone();

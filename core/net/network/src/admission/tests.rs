@@ -34,7 +34,7 @@ async fn an_unchanged_manifest_replaces_a_service_and_it_keeps_its_address() {
 }
 
 #[tokio::test]
-async fn a_change_of_type_gives_and_takes_what_the_type_needs() {
+async fn a_change_of_type_allocates_and_releases_ips_and_ports() {
     let objects = objects().await;
     let far = service("web", json!({ "type": "ExternalName", "externalName": "example.com" }));
     assert_eq!(address(&objects.create(far.clone()).await.unwrap()), None);
@@ -72,7 +72,7 @@ async fn an_address_belongs_to_one_service() {
 }
 
 #[tokio::test]
-async fn a_port_of_the_nodes_belongs_to_one_service() {
+async fn a_node_port_belongs_to_one_service() {
     let objects = objects().await;
     let on = |name: &str, port: u16| {
         service(name, json!({ "type": "NodePort", "ports": [{ "port": 80, "nodePort": port }] }))
@@ -89,7 +89,7 @@ async fn a_port_of_the_nodes_belongs_to_one_service() {
 }
 
 #[tokio::test]
-async fn a_full_range_says_so_and_goes_on_once_an_address_is_freed() {
+async fn a_full_range_fails_until_an_address_is_freed() {
     let objects = objects().await;
     let all: Vec<Ipv4Addr> = ClusterRange::new(16).service_addresses(0).collect();
     for some in all.chunks(1000) {

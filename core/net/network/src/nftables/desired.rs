@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn the_kernel_gets_what_it_can_do_alone() {
+    fn the_kernel_gets_only_ports_that_need_no_proxy() {
         let (tcp, udp) = (Protocol::Tcp, Protocol::Udp);
         let pods = ["10.20.1.2:8080", "10.20.2.2:8080"];
         let mut desired = DesiredRules::default();

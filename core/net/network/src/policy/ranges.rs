@@ -77,7 +77,7 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     #[test]
-    fn blocks_are_read_as_they_are_meant() {
+    fn ip_blocks_are_parsed_to_ranges() {
         let ends = |text| Ranges::parse(text).map(|ends| Ranges::of([ends]).iter().next().unwrap());
         let ip = |text: &str| text.parse::<Ipv4Addr>().unwrap();
         assert_eq!(ends("10.1.2.3/8"), Some((ip("10.0.0.0"), ip("10.255.255.255"))));
@@ -104,7 +104,7 @@ mod tests {
         })]
 
         #[test]
-        fn an_address_is_in_what_is_left_if_it_was_in_one_and_not_in_the_other(a in some(), b in some()) {
+        fn subtracting_ranges_is_the_set_difference(a in some(), b in some()) {
             let is_in = |ranges: &[(u32, u32)], at: u32| ranges.iter().any(|(first, last)| (*first..=*last).contains(&at));
             let (one, other) = (Ranges::of(a.clone()), Ranges::of(b.clone()));
             let left = one.without(&other);

@@ -1,6 +1,6 @@
 //! Evaluates which addresses and ports the policies of a cluster refer to.
 
-use super::{Allowed, PodPolicy, PolicyTable, Ranges, is_told};
+use super::{Allowed, PodPolicy, PolicyTable, Ranges, is_complete};
 use crate::table::Protocol;
 use quorate_kinds::k8s_openapi::api::networking::v1::{
     NetworkPolicyEgressRule, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
@@ -32,7 +32,7 @@ struct Peers {
 
 pub(super) fn read(snapshot: &Snapshot) -> PolicyTable {
     let policies: Vec<Typed<NetworkPolicy>> = snapshot.list().collect();
-    let whole = is_told(snapshot);
+    let whole = is_complete(snapshot);
     if policies.is_empty() {
         return PolicyTable { whole, ..PolicyTable::default() };
     }

@@ -252,7 +252,7 @@ proptest! {
 }
 
 #[test]
-fn nodes_reach_their_pods_whatever_policies_say() {
+fn nodes_reach_their_pods_regardless_of_policies() {
     let pod = APod { namespace: "red", app: "x", ip: Ipv4Addr::new(10, 20, 1, 2), web: 80 };
     let closed =
         APolicy { namespace: "red", app: None, ingress: Some(vec![]), egress: Some(vec![]) };
@@ -272,7 +272,7 @@ fn nodes_reach_their_pods_whatever_policies_say() {
 }
 
 #[test]
-fn whoever_has_the_address_of_no_known_pod_may_be_restricted() {
+fn an_unknown_pod_address_may_be_restricted() {
     let pod = APod { namespace: "red", app: "x", ip: Ipv4Addr::new(10, 20, 1, 2), web: 80 };
     let node = json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": "a" },
         "spec": { "podCIDR": "10.20.1.0/24" } });

@@ -24,8 +24,15 @@ pub fn view(snapshot: &Snapshot) -> Vec<Object> {
 /// Whether a cache that is filled with such a view is complete. Every cluster has namespaces, and
 /// they come last.
 #[must_use]
-pub fn is_told(snapshot: &Snapshot) -> bool {
+pub fn is_complete(snapshot: &Snapshot) -> bool {
     snapshot.objects(&Namespace::group_kind()).next().is_some()
+}
+
+/// The former name of [`is_complete`].
+#[deprecated(note = "renamed to `is_complete`")]
+#[must_use]
+pub fn is_told(snapshot: &Snapshot) -> bool {
+    is_complete(snapshot)
 }
 
 /// An object with this body, and with only its identity and labels as metadata.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Changes within this time are processed together, because a starting Deployment causes many.
-const PAUSE: Duration = Duration::from_millis(20);
+const DEBOUNCE: Duration = Duration::from_millis(20);
 
 /// The policy table of a cache, updated with a short delay.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ impl PolicyWatch {
                 };
                 self.due = update.changes.iter().any(|change| self.table.concerns(change));
             }
-            self.clock.sleep(PAUSE).await;
+            self.clock.sleep(DEBOUNCE).await;
             let (snapshot, changes) = self.cache.subscribe();
             let table = PolicyTable::read(&snapshot);
             (self.changes, self.due) = (changes, false);

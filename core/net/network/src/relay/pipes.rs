@@ -8,13 +8,12 @@ use quorate_seams::sync::Mutex;
 use rustix::pipe::{PipeFlags, SpliceFlags, fcntl_setpipe_size, pipe_with, splice};
 use std::io::{self, ErrorKind};
 use std::os::fd::OwnedFd;
-use std::sync::MutexGuard;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::task::coop::consume_budget;
 
 /// The most idle pipes that are kept.
-const KEPT: usize = 64;
+const MAX_IDLE: usize = 64;
 /// Capacity of a pipe in bytes, if the kernel allows it.
 const SIZE: usize = 256 * 1024;
 
@@ -22,11 +21,11 @@ const SIZE: usize = 256 * 1024;
 #[derive(Debug)]
 pub(crate) struct Pipes {
     most: usize,
-    all: Mutex<All>,
+    all: Mutex<Pool>,
 }
 
 #[derive(Debug, Default)]
-struct All {
+struct Pool {
     count: usize,
     /// Unused pipes.
     idle: Vec<Ends>,
@@ -84,7 +83,7 @@ impl Ends {
 impl Drop for Pipe<'_> {
     fn drop(&mut self) {
         let mut all = self.pipes.all.lock();
-        if self.held == 0 && all.idle.len() < KEPT {
+        if self.held == 0 && all.idle.len() < MAX_IDLE {
             all.idle.extend(self.ends.take());
         } else {
             all.count -= 1;

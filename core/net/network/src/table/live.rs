@@ -36,11 +36,11 @@ struct Claim {
 }
 
 /// Returns whether this machine has an address.
-type Here = Box<dyn Fn(IpAddr) -> bool + Send>;
+type IsLocal = Box<dyn Fn(IpAddr) -> bool + Send>;
 
 /// The table, with all data that it is computed from.
 pub(crate) struct LiveTable {
-    here: Here,
+    here: IsLocal,
     nodes: Nodes,
     slices: ServicePods,
     ports: HostPorts,

@@ -56,7 +56,7 @@ fn nodes() -> [Value; 2] {
 }
 
 #[test]
-fn ports_are_told_apart_by_name_and_protocol() {
+fn ports_are_distinguished_by_name_and_protocol() {
     let ports = json!([{ "name": "dns", "port": 53, "protocol": "UDP" },
         { "name": "dns-tcp", "port": 53, "protocol": "TCP" },
         { "name": "other", "port": 54, "protocol": "SCTP" }]);
@@ -69,7 +69,7 @@ fn ports_are_told_apart_by_name_and_protocol() {
 }
 
 #[test]
-fn ports_of_nodes_and_load_balancers_are_open_at_the_nodes_of_this_machine() {
+fn node_ports_and_load_balancers_are_served_at_local_nodes() {
     let at = |kind: &str, policy: &str| {
         let ports = json!([{ "port": 80, "nodePort": 30_080 }]);
         let spec = json!({ "type": kind, "ports": ports, "externalTrafficPolicy": policy });
@@ -90,7 +90,7 @@ fn ports_of_nodes_and_load_balancers_are_open_at_the_nodes_of_this_machine() {
 }
 
 #[test]
-fn the_older_of_two_services_keeps_the_port_that_both_want() {
+fn the_older_service_wins_a_port_conflict() {
     let balanced = |name: &str, ip: &str, created: &str| {
         let mut service = service(json!({ "type": "LoadBalancer", "ports": [{ "port": 80 }] }));
         service["spec"]["clusterIP"] = ip.into();
@@ -129,7 +129,7 @@ fn an_external_address_is_served_while_this_machine_has_it() {
 }
 
 #[test]
-fn a_load_balancer_lets_in_whom_its_service_names() {
+fn a_load_balancer_honours_source_ranges() {
     let ports = json!([{ "port": 80, "nodePort": 30_080 }]);
     let spec = json!({ "type": "LoadBalancer", "ports": ports,
         "loadBalancerSourceRanges": ["10.1.0.0/16", "192.0.2.7/32"] });
@@ -146,7 +146,7 @@ fn a_load_balancer_lets_in_whom_its_service_names() {
 }
 
 #[test]
-fn without_a_ready_pod_those_serve_that_are_terminating() {
+fn terminating_pods_serve_if_none_is_ready() {
     let mut slice = slice(json!([{ "name": "", "port": 8080 }]));
     for at in 0..2 {
         slice["endpoints"][at]["conditions"] = json!({ "ready": false, "serving": false });
@@ -159,7 +159,7 @@ fn without_a_ready_pod_those_serve_that_are_terminating() {
 }
 
 #[test]
-fn ports_of_the_host_lead_to_pods_with_networks_of_their_own() {
+fn host_ports_lead_to_pods_with_their_own_networks() {
     let pod = |name: &str, ip: &str, node: &str, ports: Value| {
         json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": name, "namespace": "shop" },
             "spec": { "nodeName": node, "containers": [{ "name": "a", "ports": ports }] },
@@ -231,7 +231,7 @@ proptest! {
     })]
 
     #[test]
-    fn whatever_services_and_slices_say_each_port_leads_to_its_pods(
+    fn each_port_leads_to_its_pods_for_arbitrary_services(
         services in prop::collection::vec(some_ports(), 1..4),
         slices in prop::collection::vec(
             (0..4_usize, some_ports(), prop::collection::vec((2..6_u8, 0..3_usize), 0..4)),
@@ -270,7 +270,7 @@ proptest! {
     }
 
     #[test]
-    fn a_table_that_follows_changes_is_the_one_that_is_read_anew(
+    fn an_incrementally_updated_table_equals_a_rebuilt_one(
         steps in prop::collection::vec((0..5_usize, 0..3_u8, 0..32_u8, any::<bool>()), 1..30),
     ) {
         let (cache, feeder) = Cache::builder().synced(Arc::new(quorate_kinds::registry()), []);

@@ -2,7 +2,7 @@
 //! the proxy.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-#![allow(clippy::print_stdout, reason = "says what it skips")]
+#![allow(clippy::print_stdout, reason = "says which setup fails")]
 
 mod pod;
 mod ranges;

@@ -15,7 +15,7 @@ use std::time::Duration;
 const LIMIT: Duration = Duration::from_secs(60);
 
 #[test]
-fn a_service_says_that_nobody_may_listen_at_its_port() {
+fn a_denied_bind_is_an_event_of_the_service() {
     on_machine(|| {
         // Like a program of an ordinary user.
         let mut rights = capabilities(None).unwrap();

@@ -4,6 +4,7 @@ use super::machine::{on_machine, run, until};
 use super::pod::{Call, PORT, Pod, ask, client};
 use super::world::{WEB, address};
 use quorate_pod_network::{Endpoints, Error, PodNetwork, ServicePort, ServiceRules, Subnet};
+use quorate_test_support::{Need, require};
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -18,7 +19,7 @@ fn open() -> Result<Option<ServiceRules>, Error> {
 }
 
 #[test]
-fn one_process_has_the_rules_and_they_go_with_the_network_of_the_pods() {
+fn one_process_owns_the_rules_which_end_with_the_pod_network() {
     on_machine(|| {
         assert!(open().unwrap().is_none(), "pods have no network here");
         let network = || PodNetwork::open(Subnet::new([10, 77, 1, 0].into(), 24)).unwrap();
@@ -28,7 +29,9 @@ fn one_process_has_the_rules_and_they_go_with_the_network_of_the_pods() {
         assert!(open().is_err_and(|error| denied(&error)));
         let table = "quorate-10-77-services";
         assert!(run("nft list ruleset").contains(table));
-        if are_protected() {
+        if require(Need::Platform("Linux 6.9, which protects nftables tables"), are_protected())
+            .is_some()
+        {
             // Reloading a firewall does this.
             run("nft flush ruleset");
             assert!(run("nft list ruleset").contains(table));
@@ -96,7 +99,7 @@ fn the_rules_of_a_process_serve_until_those_of_the_next_one_replace_them() {
 }
 
 #[test]
-fn rules_that_cannot_be_changed_are_removed_or_said_to_stay() {
+fn rules_that_cannot_be_updated_are_removed_or_reported() {
     on_machine(|| {
         let network = PodNetwork::open(Subnet::new([10, 77, 1, 0].into(), 24)).unwrap();
         let (pod, none) = (Pod::start("a"), BTreeSet::new());
@@ -140,7 +143,7 @@ fn services(count: u16, taste: u8) -> BTreeMap<ServicePort, Endpoints> {
 }
 
 #[test]
-fn thousands_of_services_are_told_to_the_kernel_changed_and_removed() {
+fn thousands_of_services_are_installed_changed_and_removed() {
     on_machine(|| {
         PodNetwork::open(Subnet::new([10, 77, 1, 0].into(), 24)).unwrap();
         let mut rules = open().unwrap().unwrap();
@@ -173,7 +176,7 @@ fn thousands_of_services_are_told_to_the_kernel_changed_and_removed() {
 }
 
 #[test]
-fn datagrams_find_another_pod_if_theirs_went_while_nobody_had_the_rules() {
+fn stale_udp_flows_are_cleared_after_a_takeover() {
     on_machine(|| {
         let _connected = two_pods();
         let lead_to = |name| {

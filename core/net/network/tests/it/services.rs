@@ -3,7 +3,7 @@
 use super::machine::{Host, on_machine, run, until};
 use super::pod::{Call, PORT, Pod, ask, client, visit};
 use super::segment::{self, resets};
-use super::world::{WAYS, WEB, Way, World, address, answer};
+use super::world::{SETUPS, Setup, WEB, World, address, answer};
 use quorate_network::ProxyMode;
 use quorate_pod_network::{PodNetwork, Subnet};
 use serde_json::{Value, json};
@@ -13,17 +13,17 @@ use std::os::fd::AsRawFd;
 use std::sync::mpsc::{Sender, channel};
 
 /// Runs a test in each way, on a machine of its own.
-fn in_all_ways(test: fn(Way)) {
-    for way in WAYS {
-        println!("{way:?}");
-        on_machine(move || test(way));
+fn in_all_setups(test: fn(Setup)) {
+    for setup in SETUPS {
+        println!("{setup:?}");
+        on_machine(move || test(setup));
     }
 }
 
 #[test]
-fn ready_pods_answer_everybody_and_open_connections_stay_with_theirs() {
-    in_all_ways(|way| {
-        let world = World::new(way, &["a", "b", "c"]);
+fn ready_pods_serve_all_clients_and_open_connections_persist() {
+    in_all_setups(|setup| {
+        let world = World::new(setup, &["a", "b", "c"]);
         world.serve(json!({}));
         world.behind("abc");
         world.settled(2);
@@ -98,9 +98,9 @@ fn services_answer_while_their_proxy_is_gone_and_while_the_next_one_learns_of_th
 }
 
 #[test]
-fn a_client_keeps_its_pod_if_the_service_says_so_until_that_goes() {
-    in_all_ways(|way| {
-        let world = World::new(way, &["a", "b", "c", "d"]);
+fn session_affinity_lasts_as_long_as_the_pod() {
+    in_all_setups(|setup| {
+        let world = World::new(setup, &["a", "b", "c", "d"]);
         world.serve(json!({ "sessionAffinity": "ClientIP" }));
         world.behind("abcd");
         world.settled(2);
@@ -122,9 +122,9 @@ fn a_client_keeps_its_pod_if_the_service_says_so_until_that_goes() {
 }
 
 #[test]
-fn datagrams_of_a_client_go_to_one_pod_until_that_goes() {
-    in_all_ways(|way| {
-        let world = World::new(way, &["a", "b"]);
+fn a_udp_flow_lasts_as_long_as_its_pod() {
+    in_all_setups(|setup| {
+        let world = World::new(setup, &["a", "b"]);
         world.serve(json!({}));
         world.behind("a");
         world.settled(2);
@@ -143,9 +143,9 @@ fn datagrams_of_a_client_go_to_one_pod_until_that_goes() {
 
 #[test]
 fn a_packet_that_comes_too_late_ends_no_connection() {
-    for way in WAYS.into_iter().filter(|(mode, _)| *mode == ProxyMode::Nftables) {
+    for setup in SETUPS.into_iter().filter(|(mode, _)| *mode == ProxyMode::Nftables) {
         on_machine(move || {
-            let world = World::new(way, &["a"]);
+            let world = World::new(setup, &["a"]);
             world.serve(json!({}));
             world.behind("a");
             world.settled(2);
@@ -165,7 +165,7 @@ fn a_packet_that_comes_too_late_ends_no_connection() {
 }
 
 #[test]
-fn the_proxy_looks_whether_both_ends_of_a_connection_are_still_there() {
+fn the_proxy_sets_keepalive_on_both_ends() {
     on_machine(|| {
         let world = World::new((ProxyMode::Userspace, false), &["a"]);
         world.serve(json!({}));
@@ -211,10 +211,10 @@ fn node(name: &str, address: &str) -> Value {
 }
 
 #[test]
-fn ports_of_nodes_lead_to_pods_of_all_machines() {
-    in_all_ways(|way| {
+fn node_ports_lead_to_pods_of_all_machines() {
+    in_all_setups(|setup| {
         let (far, _stay) = neighbour();
-        let world = World::new(way, &["a", "b"]);
+        let world = World::new(setup, &["a", "b"]);
         // The second machine has a pod, too.
         let pod = Pod::start("z");
         visit(&far.namespace, || {
@@ -253,9 +253,9 @@ fn ports_of_nodes_lead_to_pods_of_all_machines() {
 
 #[test]
 fn an_external_address_may_move_to_this_machine() {
-    in_all_ways(|way| {
+    in_all_setups(|setup| {
         let (_far, _stay) = neighbour();
-        let world = World::new(way, &["a"]);
+        let world = World::new(setup, &["a"]);
         world.serve(json!({ "externalIPs": ["192.168.77.9"] }));
         world.behind("a");
         world.settled(2);
@@ -266,11 +266,11 @@ fn an_external_address_may_move_to_this_machine() {
 
 #[test]
 fn a_program_of_the_machine_keeps_its_port() {
-    in_all_ways(|way| {
+    in_all_setups(|setup| {
         let (far, _stay) = neighbour();
         let login = TcpListener::bind((Ipv4Addr::UNSPECIFIED, 22)).unwrap();
         login.set_nonblocking(true).unwrap();
-        let world = World::new(way, &["a"]);
+        let world = World::new(setup, &["a"]);
         world.put(node("here", "192.168.77.1"));
         let port = json!([{ "name": "tcp", "port": 22 }]);
         world.serve(json!({ "type": "LoadBalancer", "ports": port }));
@@ -287,9 +287,9 @@ fn a_program_of_the_machine_keeps_its_port() {
 }
 
 #[test]
-fn policies_are_asked_on_the_way_to_a_service() {
-    in_all_ways(|way| {
-        let world = World::new(way, &["a", "b", "c", "d"]);
+fn policies_apply_to_connections_through_services() {
+    in_all_setups(|setup| {
+        let world = World::new(setup, &["a", "b", "c", "d"]);
         world.put(
             json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } }),
         );
@@ -338,8 +338,8 @@ fn holds_a_connection() -> bool {
 
 #[test]
 fn a_pod_that_has_just_started_waits_for_its_policies() {
-    in_all_ways(|way| {
-        let world = World::new(way, &["a", "b", "c", "d"]);
+    in_all_setups(|setup| {
+        let world = World::new(setup, &["a", "b", "c", "d"]);
         for name in ["shop", "free"] {
             world.put(
                 json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } }),

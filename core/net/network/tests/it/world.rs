@@ -7,6 +7,7 @@ use quorate_pod_network::{PodNetwork, Subnet};
 use quorate_reconcile::{Cache, Feeder};
 use quorate_resources::Object;
 use quorate_seams::Seams;
+use quorate_test_support::{Need, require};
 use quorate_types::GroupKind;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,9 +21,9 @@ pub(crate) const WEB: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(10, 77, 130
 
 /// The mode of the proxy, and whether IP rules also apply to bridged packets, which they do not on
 /// most machines.
-pub(crate) type Way = (ProxyMode, bool);
+pub(crate) type Setup = (ProxyMode, bool);
 
-pub(crate) const WAYS: [Way; 3] =
+pub(crate) const SETUPS: [Setup; 3] =
     [(ProxyMode::Nftables, false), (ProxyMode::Nftables, true), (ProxyMode::Userspace, false)];
 
 pub(crate) struct World {
@@ -51,9 +52,10 @@ fn start(mode: ProxyMode, runtime: &Runtime) -> (Proxy, Feeder) {
 
 impl World {
     /// The machine of a node with these pods.
-    pub(crate) fn new((mode, filters_bridges): Way, pods: &[&'static str]) -> Self {
+    pub(crate) fn new((mode, filters_bridges): Setup, pods: &[&'static str]) -> Self {
         let filtered = Path::new("/proc/sys/net/bridge/bridge-nf-call-iptables");
-        if filtered.exists() {
+        let is_set = filters_bridges || filtered.exists();
+        if is_set && require(Need::Platform("br_netfilter"), filtered.exists()).is_some() {
             std::fs::write(filtered, u8::from(filters_bridges).to_string()).unwrap();
         }
         let network = PodNetwork::open(Subnet::new([10, 77, 1, 0].into(), 24)).unwrap();

@@ -15,7 +15,7 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 
 /// Flags of a table: only the socket that has created it may change it, and it outlives that socket.
 const OWNED: u32 = 2;
-const LASTING: u32 = 4;
+const PERSIST: u32 = 4;
 
 /// Ownership of a table. Dropping this gives it up.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ pub(super) struct Claim {
 impl Claim {
     /// Creates a table that nobody else can own, or takes over one without an owner, with everything in it.
     pub(super) fn take(socket: &Socket, table: &str) -> io::Result<Self> {
-        let flags = OWNED | LASTING;
+        let flags = OWNED | PERSIST;
         match make(socket, table, flags) {
             Err(error) if is(&error, Errno::OPNOTSUPP) => {
                 let name = Some(hold(table)?);

@@ -15,10 +15,10 @@ use std::io;
 use std::net::SocketAddrV4;
 
 /// Where a flow goes: the destination to which the client sends, and the pod that gets the packets.
-pub(super) type Way = (ServicePort, SocketAddrV4);
+pub(super) type Flow = (ServicePort, SocketAddrV4);
 
 /// Makes the kernel forget the flows for which `is_lost` holds, so that their next packets go to other pods.
-pub(super) fn forget(is_lost: impl Fn(&Way) -> bool) -> io::Result<()> {
+pub(super) fn forget(is_lost: impl Fn(&Flow) -> bool) -> io::Result<()> {
     let (socket, mut flows) = (Socket::filter()?, Vec::new());
     let all = Batch::default().add(IPCTNL_MSG_CT_GET, NLM_F_DUMP, &head(AF_INET, 0), |_| {});
     let asked = socket.ask(&all, |_, body| {
@@ -39,7 +39,7 @@ pub(super) fn forget(is_lost: impl Fn(&Way) -> bool) -> io::Result<()> {
 }
 
 /// The way of a UDP flow.
-fn way(flow: &[u8]) -> Option<Way> {
+fn way(flow: &[u8]) -> Option<Flow> {
     let (asked, answered) = (part(flow, CTA_TUPLE_ORIG)?, part(flow, CTA_TUPLE_REPLY)?);
     let protocol = *part(part(asked, CTA_TUPLE_PROTO)?, CTA_PROTO_NUM)?.first()?;
     let (address, port) = end(asked, CTA_IP_V4_DST, CTA_PROTO_DST_PORT)?;

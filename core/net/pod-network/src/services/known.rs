@@ -33,7 +33,7 @@ pub(super) enum Change {
     /// With session affinity: the number of the pod for each number that may be drawn.
     Draw { port: ServicePort, drawn: u32, number: u32, there: bool },
     /// The entry of a port, which leads to a chain.
-    Way { port: ServicePort, choice: Choice, there: bool },
+    Port { port: ServicePort, choice: Choice, there: bool },
 }
 
 /// The pods of a port, in the order in which they are drawn.
@@ -110,7 +110,7 @@ impl Known {
 
         let mut changes = Vec::new();
         if let Some(choice) = old.filter(|_| moves) {
-            changes.push(Change::Way { port, choice, there: false });
+            changes.push(Change::Port { port, choice, there: false });
             if let Some(ports) = self.chains.get_mut(&choice) {
                 *ports -= 1;
             }
@@ -137,7 +137,7 @@ impl Known {
                 0
             });
             *ports += 1;
-            changes.push(Change::Way { port, choice, there: true });
+            changes.push(Change::Port { port, choice, there: true });
         }
         if new.is_some() {
             self.ports.insert(port, after);
@@ -210,10 +210,10 @@ mod tests {
                 Change::Draw { port, drawn, number, there: false } => {
                     self.draws.remove(&(port, drawn)) == Some(number)
                 }
-                Change::Way { port, choice, there: true } => {
+                Change::Port { port, choice, there: true } => {
                     self.chains.contains(&choice) && self.ways.insert(port, choice).is_none()
                 }
-                Change::Way { port, choice, there: false } => {
+                Change::Port { port, choice, there: false } => {
                     self.ways.remove(&port) == Some(choice)
                 }
             };
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_changes_the_kernel_has_what_is_wanted_and_nothing_else() {
+    fn the_kernel_converges_after_arbitrary_changes() {
         for seed in 0..200 {
             let mut draw = Draw(seed);
             let (mut known, mut kernel) = (Known::default(), Kernel::default());
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn one_pod_in_place_of_another_costs_the_same_however_many_there_are() {
+    fn replacing_an_endpoint_has_constant_cost() {
         let mut known = Known::default();
         let mut pods: BTreeSet<_> = (0..200).map(pod).collect();
         known.set(port(1), &Endpoints { pods: pods.clone(), affinity: None });

@@ -30,12 +30,12 @@ const OUTPUT: u32 = 3;
 const DESTINATION_NAT: i32 = -100;
 
 /// Keys and flags of a packet and of its connection.
-const COMES_BY: u32 = 6;
-const GOES_BY: u32 = 7;
+const IIFNAME: u32 = 6;
+const OIFNAME: u32 = 7;
 const STATE: u32 = 0;
 const IS_INVALID: u32 = 1;
 const STATUS: u32 = 2;
-const HAS_OTHER_DESTINATION: u32 = 0x20;
+const IPS_DST_NAT: u32 = 0x20;
 
 /// Replaces the table by a new one, for a cluster with these addresses.
 pub(super) fn create(batch: Batch, table: &str, claim: &Claim, net: Net) -> Batch {
@@ -43,7 +43,7 @@ pub(super) fn create(batch: Batch, table: &str, claim: &Claim, net: Net) -> Batc
 
     let batch = base(batch, table, FROM_OTHERS, ("nat", PREROUTING, DESTINATION_NAT));
     let batch = rule(batch, table, FROM_OTHERS, |of| {
-        load_meta(of, 1, COMES_BY);
+        load_meta(of, 1, IIFNAME);
         expression(of, "lookup", |of| {
             of.text(1, DOORS);
             big(of, 2, 1);
@@ -100,7 +100,7 @@ pub(super) fn follow(
     });
     let bridge = interface_name(&now.bridge);
     let by_bridge = |of: &mut Attributes<'_>, is: Is| {
-        load_meta(of, 1, GOES_BY);
+        load_meta(of, 1, OIFNAME);
         compare(of, is, &bridge);
     };
     // Clients outside the cluster with a pod of this machine: its responses come back through this machine anyway.
@@ -118,7 +118,7 @@ pub(super) fn follow(
         verdict(of, Verdict::Accept);
     });
     let is_ours = |of: &mut Attributes<'_>| {
-        tracked(of, STATUS, HAS_OTHER_DESTINATION);
+        tracked(of, STATUS, IPS_DST_NAT);
         is_in(of, DESTINATION, Is::Equal, net);
     };
     // Pods on the same bridge would respond to each other directly, and the client would not recognise the address.
@@ -165,7 +165,7 @@ pub(super) fn write(batch: Batch, table: &str, change: Change) -> Batch {
             let key = [&key(port)[..], &drawn.to_ne_bytes()].concat();
             element(batch, table, there, (DRAWS, &key), |of| of.put(1, &number.to_ne_bytes()))
         }
-        Change::Way { port, choice, there } => {
+        Change::Port { port, choice, there } => {
             element(batch, table, there, (SERVICES, &key(port)), |of| {
                 of.nest(2, |of| {
                     // The verdict `goto`.

@@ -30,7 +30,7 @@ const NUMBER: u32 = 19;
 const INTERFACE: u32 = 41;
 
 /// Limit on the clients that are remembered for session affinity. Any pod serves the others.
-const MOST: u32 = 65_536;
+const MAX_CLIENTS: u32 = 65_536;
 
 /// Creates all sets and maps.
 pub(super) fn create(batch: Batch, table: &str) -> Batch {
@@ -56,7 +56,7 @@ pub(super) fn create(batch: Batch, table: &str) -> Batch {
     let batch = set(batch, table, (3, CLIENTS), &client, |of| {
         // A map to which rules add entries that expire.
         data(of, NFT_SET_MAP | NFT_SET_TIMEOUT | NFT_SET_EVAL, &[NUMBER]);
-        of.nest(NFTA_SET_DESC, |of| big(of, 1, MOST));
+        of.nest(NFTA_SET_DESC, |of| big(of, 1, MAX_CLIENTS));
     });
     let batch = set(batch, table, (4, DRAWS), &numbered, |of| data(of, NFT_SET_MAP, &[NUMBER]));
     let batch = set(batch, table, (5, DOORS), &[INTERFACE], |of| {

@@ -41,13 +41,13 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use verifier::PeerVerifier;
 
 /// Maximum number of concurrent handshakes. Further connections wait.
-const HANDSHAKES: usize = 64;
+const MAX_HANDSHAKES: usize = 64;
 /// Timeout for opening a connection.
-const PATIENCE: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// First and longest wait before the next attempt to connect to a node.
 const RETRY: Backoff = Backoff { base: Duration::from_millis(100), limit: Duration::from_secs(2) };
 /// The maximum length of an IP packet.
-const LONGEST: usize = u16::MAX as usize;
+const MAX_PACKET_BYTES: usize = u16::MAX as usize;
 
 /// A backend in which the agents encrypt the packets. Its connections end with the agent, and the
 /// next agent opens them again.
@@ -226,14 +226,15 @@ struct Carrier {
 impl Carrier {
     /// Accepts connections of other agents.
     async fn accept(self: Arc<Self>, listener: TcpListener) {
-        let (connections, places) = (TaskSet::new(), Arc::new(Semaphore::new(HANDSHAKES)));
+        let (connections, places) = (TaskSet::new(), Arc::new(Semaphore::new(MAX_HANDSHAKES)));
         // The semaphore is never closed.
         while let Ok(place) = Arc::clone(&places).acquire_owned().await {
             match listener.accept().await {
                 Ok((stream, _)) => {
                     let carrier = Arc::clone(&self);
                     connections.spawn(async move {
-                        let opened = timeout(&*carrier.clock, PATIENCE, carrier.answer(stream));
+                        let opened =
+                            timeout(&*carrier.clock, CONNECT_TIMEOUT, carrier.answer(stream));
                         let opened = opened.await;
                         drop(place);
                         if let Some(Ok((stream, peer))) = opened {
@@ -270,7 +271,7 @@ impl Carrier {
         let mut wait = RETRY.base;
         loop {
             if !peer.is_connected() {
-                match timeout(&*self.clock, PATIENCE, self.call(&peer)).await {
+                match timeout(&*self.clock, CONNECT_TIMEOUT, self.call(&peer)).await {
                     Some(Ok(stream)) => {
                         let began = self.clock.now();
                         self.carry(stream, &peer).await;
@@ -326,7 +327,7 @@ impl Carrier {
 
     /// Forwards the packets that arrive at the interface.
     async fn send_all(self: Arc<Self>) {
-        let mut packet = vec![0; LONGEST];
+        let mut packet = vec![0; MAX_PACKET_BYTES];
         while let Ok(mut ready) = self.packets.readable().await {
             match ready.try_io(|packets| packets.get_ref().read(&mut packet)) {
                 Ok(Ok(length)) => self.send(&packet[..length]),

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 const API: (&str, &str) = ("default", "kubernetes");
 /// Maximum size of all variables of a namespace. Linux limits the environment of a program to
 /// little more.
-const MOST_BYTES: usize = 512 << 10;
+const MAX_BYTES: usize = 512 << 10;
 
 /// The variables of the API's Service and, with `links`, of all Services in a namespace. If these
 /// are too large, the pod gets only those of the API, as with `enableServiceLinks: false`.
@@ -29,7 +29,7 @@ pub(crate) fn service_variables(
     services.extend(own.map(|service| (service.metadata().name.clone(), service)));
     let all = variables_of(services.iter().map(|(name, service)| (&**name, &**service)));
     let bytes: usize = all.iter().map(|(name, value)| name.len() + value.len() + 2).sum();
-    if bytes > MOST_BYTES {
+    if bytes > MAX_BYTES {
         tracing::warn!(
             namespace,
             bytes,

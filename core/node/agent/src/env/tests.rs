@@ -130,7 +130,7 @@ fn config_maps_and_secrets_are_read_by_key_and_as_a_whole() {
 }
 
 #[test]
-fn what_is_missing_is_named_unless_it_is_optional() {
+fn missing_sources_are_errors_unless_optional() {
     let error = value_from(json!({"configMapKeyRef": {"name": "nope", "key": "k"}})).unwrap_err();
     assert!(error.contains("ConfigMap \"nope\" does not exist"), "{error}");
     let error = value_from(json!({"configMapKeyRef": {"name": "settings", "key": "k"}}));

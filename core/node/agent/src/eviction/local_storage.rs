@@ -21,16 +21,16 @@ use std::time::Duration;
 
 /// Disk usage is measured once per this many measurements of CPU and memory, because it takes
 /// longer.
-const SELDOM: u32 = 4;
+const PERIOD_FACTOR: u32 = 4;
 /// Minimum pause after a round, as a multiple of its duration. A round may have to read all files
 /// of the pods.
-const REST: u32 = 10;
+const PAUSE_FACTOR: u32 = 10;
 
 /// A place where a pod writes data, with its limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Limited {
+struct StorageLimit {
     pod: Uid,
-    place: Place,
+    storage: Storage,
     /// Tasks whose own file systems count as well, and the kind of their executor.
     tasks: Vec<TaskId>,
     executor: String,
@@ -40,12 +40,12 @@ struct Limited {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Place {
+enum Storage {
     Directory(PathBuf),
     Log(PathBuf),
 }
 
-impl Place {
+impl Storage {
     /// The disk usage in bytes. Blocks.
     fn bytes(&self) -> u64 {
         match self {
@@ -68,10 +68,10 @@ impl LocalStorageLimits {
     /// Measures everything that has a limit until the future is dropped.
     pub(crate) async fn run(self) {
         let (clock, pause) =
-            (self.node.seams.clock.clone(), self.node.options.measure_every * SELDOM);
+            (self.node.seams.clock.clone(), self.node.options.measure_every * PERIOD_FACTOR);
         let mut took = Duration::ZERO;
         loop {
-            clock.sleep(pause.max(took * REST)).await;
+            clock.sleep(pause.max(took * PAUSE_FACTOR)).await;
             let began = clock.now();
             self.evict_writers().await;
             took = clock.now() - began;
@@ -82,8 +82,8 @@ impl LocalStorageLimits {
         // By task, because a file system may count towards two limits: that of its container and
         // that of the pod.
         let mut known: BTreeMap<TaskId, u64> = BTreeMap::new();
-        for Limited { pod, place, tasks, executor, limit, message } in self.limited() {
-            let mut written = spawn_blocking(move || place.bytes()).await.unwrap_or_default();
+        for StorageLimit { pod, storage, tasks, executor, limit, message } in self.limited() {
+            let mut written = spawn_blocking(move || storage.bytes()).await.unwrap_or_default();
             for task in tasks {
                 let own = match known.get(&task) {
                     Some(own) => *own,
@@ -109,7 +109,7 @@ impl LocalStorageLimits {
     }
 
     /// All limits of the pods that may still be running.
-    fn limited(&self) -> Vec<Limited> {
+    fn limited(&self) -> Vec<StorageLimit> {
         let Some(snapshot) = self.node.cache.snapshot() else { return Vec::new() };
         let pods = self.pods.active();
         let pods = pods
@@ -131,11 +131,11 @@ impl LocalStorageLimits {
         runs: &Runs,
         spec: &PodSpec,
         whole: Option<Quantity>,
-    ) -> Vec<Limited> {
+    ) -> Vec<StorageLimit> {
         let dir = self.node.pod_dir(pod);
-        let limited = |place, tasks, limit, message| {
+        let limited = |storage, tasks, limit, message| {
             let (pod, executor) = (pod.clone(), runs.executor.clone());
-            Limited { pod, place, tasks, executor, limit, message }
+            StorageLimit { pod, storage, tasks, executor, limit, message }
         };
         let task = |(name, attempt): (&String, &u32)| TaskId {
             pod: pod.clone(),
@@ -145,8 +145,8 @@ impl LocalStorageLimits {
         let volumes = spec.volumes.iter().flatten().filter_map(|volume| {
             let (name, limit) = (&volume.name, limit(volume)?);
             let message = format!("{VOLUME_TOO_LARGE} {name:?} exceeds the limit \"{limit}\".");
-            let place = Place::Directory(dir.join("volumes").join(name));
-            Some(limited(place, Vec::new(), limit, message))
+            let storage = Storage::Directory(dir.join("volumes").join(name));
+            Some(limited(storage, Vec::new(), limit, message))
         });
         let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
         let logs = containers.filter_map(|container| {
@@ -155,12 +155,12 @@ impl LocalStorageLimits {
                 "{LOG_TOO_LARGE} {name} exceeded its local ephemeral storage limit \"{limit}\"."
             );
             let task = task(runs.attempts.get_key_value(name)?);
-            Some(limited(Place::Log(self.node.log_path(&task)), vec![task], limit, message))
+            Some(limited(Storage::Log(self.node.log_path(&task)), vec![task], limit, message))
         });
         let whole = whole.map(|limit| {
             let message = format!("{POD_TOO_LARGE} exceeds the total limit of containers {limit}.");
             let tasks = runs.attempts.iter().map(task).collect();
-            limited(Place::Directory(dir.clone()), tasks, limit, message)
+            limited(Storage::Directory(dir.clone()), tasks, limit, message)
         });
         volumes.chain(logs).chain(whole).collect()
     }

@@ -221,7 +221,7 @@ mod tests {
     use serde_json::{Value, json};
 
     #[test]
-    fn who_exceeds_its_request_goes_first_then_who_matters_least() {
+    fn victims_rank_by_excess_over_requests_then_priority() {
         let pod = |name: &str, priority, used, requested| Candidate {
             uid: Uid::from_stored(name),
             priority,
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_pod_requests_as_a_whole_counts_before_its_containers() {
+    fn pod_level_requests_override_those_of_containers() {
         let of = |resources: Value| {
             let one = json!({"name": "a", "resources": {"requests": {"memory": "2Ki"}}});
             let spec =
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn the_kernels_own_files_are_understood() {
+    fn memory_signals_are_read_from_proc() {
         let memory = read(Path::new("/proc")).unwrap();
         assert!(memory.available_bytes > 0 && memory.stalled_percent < 100.0);
         let limits = MemoryPressure::default();

@@ -13,7 +13,7 @@ use quorate_types::Uid;
 use std::time::Duration;
 
 /// Time between two checks of the remaining pods.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Additional time for killing containers and reporting their end.
 const SLACK: Duration = Duration::from_secs(2);
 
@@ -49,7 +49,7 @@ async fn end_up_to(node: &NodeContext, pods: &PodManager, priority: i32, grace: 
                 pods.evict(&uid, eviction);
             }
         }
-        clock.sleep(LOOK).await;
+        clock.sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -6,9 +6,9 @@ use std::fs;
 use std::path::Path;
 
 /// Minimum percentage of the disk's inodes that have to be free, as with a kubelet.
-const LEAST_FILES: u64 = 5;
+const MIN_FREE_INODES_PERCENT: u64 = 5;
 /// Minimum percentage of process IDs that have to be free.
-const LEAST_PIDS: u64 = 5;
+const MIN_FREE_PIDS_PERCENT: u64 = 5;
 
 /// A disk with too little free space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub(super) fn full_disk(directory: &Path) -> Option<FullDisk> {
     // Some file systems have no limit on inodes and report zero.
     let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
     let (free, least_free) = (bytes(disk.f_bavail), least_free(bytes(disk.f_blocks)));
-    let is_full = free < least_free || lacks(disk.f_favail, disk.f_files, LEAST_FILES);
+    let is_full = free < least_free || lacks(disk.f_favail, disk.f_files, MIN_FREE_INODES_PERCENT);
     is_full.then_some(FullDisk { free, least_free })
 }
 
@@ -40,7 +40,7 @@ pub(super) fn lacks_pids(kernel: &Path) -> bool {
         load.split(' ').nth(3).and_then(|field| field.split('/').nth(1)?.parse::<u64>().ok());
     let most = number("pid_max").into_iter().chain(number("threads-max")).min();
     let left = used.zip(most).map(|(used, most)| (most.saturating_sub(used), most));
-    left.is_some_and(|(left, most)| lacks(left, most, LEAST_PIDS))
+    left.is_some_and(|(left, most)| lacks(left, most, MIN_FREE_PIDS_PERCENT))
 }
 
 fn lacks(left: u64, all: u64, least_percent: u64) -> bool {
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shares_decide_and_what_has_no_bound_is_never_short() {
+    fn thresholds_are_percentages_and_ignore_unlimited_resources() {
         assert!(lacks(9, 100, 10) && !lacks(10, 100, 10) && !lacks(0, 0, 5));
         assert_eq!([0, 1000, 1 << 40].map(least_free), [0, 100, 1 << 30]);
         let kernel = tempfile::tempdir().unwrap();

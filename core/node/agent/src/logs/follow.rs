@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Time between two checks for new output.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Follows a container's output from the position that the options specify. The stream ends with
 /// the pod, and continues across restarts of the container. If reading fails, the last item is the
@@ -67,7 +67,7 @@ impl Follower {
             match latest {
                 None => break,
                 Some(attempt) if attempt > self.task.attempt => self.go_on(self.task.attempt + 1),
-                Some(_) => self.node.seams.clock.sleep(LOOK).await,
+                Some(_) => self.node.seams.clock.sleep(POLL_INTERVAL).await,
             }
         }
         Ok(None)

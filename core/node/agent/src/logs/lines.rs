@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_comes_back_however_it_is_read() {
+    fn output_is_the_same_for_any_chunking() {
         for piece in [1, 7, TEXT.len()] {
             let all = unframed(Unframer::default(), piece);
             assert_eq!(all, "one\ntwo, second half\n\nfour words in it\r\n42");

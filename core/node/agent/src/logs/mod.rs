@@ -202,7 +202,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn a_part_is_taken_from_the_right_end_of_all_files() {
+    fn tail_and_limit_apply_across_rotated_files() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let line = |text: &str| format!("2026-01-01T00:00:00Z stdout F {text}\n");

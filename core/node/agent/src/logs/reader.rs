@@ -8,7 +8,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 /// Maximum number of bytes per read.
-const PIECE: u64 = 256 << 10;
+const CHUNK_BYTES: u64 = 256 << 10;
 /// Block size for finding the last lines, from the end backwards.
 const BLOCK: u64 = 64 << 10;
 /// Length of the prefix of a log line that certainly contains its timestamp, stream and tag.
@@ -85,7 +85,7 @@ impl Reader {
     /// A file cannot be read, or the rotation has deleted unread output.
     pub(super) fn read(&mut self) -> io::Result<Vec<u8>> {
         loop {
-            let most = self.left.map_or(PIECE, |left| left.min(PIECE));
+            let most = self.left.map_or(CHUNK_BYTES, |left| left.min(CHUNK_BYTES));
             if most == 0 {
                 return Ok(Vec::new());
             }
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn every_line_is_read_once_also_when_files_are_put_aside() {
+    fn every_line_is_read_once_across_rotation() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let mut reader = Reader::new(path.clone(), Unframer::default());
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn what_there_is_now_comes_in_pieces_and_ends() {
+    fn existing_output_is_read_in_chunks_and_ends() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let log = LogFile::open(&path).unwrap();

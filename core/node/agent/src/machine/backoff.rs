@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_long_run_forgets_earlier_ends() {
+    fn only_a_long_run_resets_the_back_off() {
         let back_off = RestartBackOff::default();
         let ran = |ms: i64| ExitRecord {
             code: Some(1),

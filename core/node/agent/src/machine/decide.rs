@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// Minimum grace period of a sidecar, however long the other containers took to stop; as with a
 /// kubelet.
-const LEAST_GRACE: Duration = Duration::from_secs(2);
+const MIN_GRACE: Duration = Duration::from_secs(2);
 
 /// A snapshot of what is observed about a pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -215,7 +215,7 @@ fn end_all(
 ) {
     let needed = if grace.is_zero() { BTreeSet::new() } else { needed_sidecars(plan, seen) };
     let since = *decision.history.ending.get_or_insert(now);
-    let left = grace.saturating_sub(now - since).max(LEAST_GRACE).min(grace);
+    let left = grace.saturating_sub(now - since).max(MIN_GRACE).min(grace);
     for (task, observed) in &seen.tasks {
         if !seen.busy.contains(&task.name) && !needed.contains(task.name.as_str()) {
             let waited = plan.sidecars().any(|sidecar| sidecar.name == task.name);

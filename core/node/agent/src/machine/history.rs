@@ -93,12 +93,16 @@ const PULL_BACK_OFF: &str = "ImagePullBackOff";
 
 /// Why a container cannot be started at present, as shown in its status.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Trouble {
+pub struct StartFailure {
     /// `ErrImagePull`, `ImagePullBackOff`, `CreateContainerError` or `CreateContainerConfigError`.
     pub reason: &'static str,
     /// What is wrong, and with which object.
     pub message: String,
 }
+
+/// The former name of [`StartFailure`].
+#[deprecated(note = "renamed to `StartFailure`")]
+pub type Trouble = StartFailure;
 
 /// State of a container that is not kept in the journal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -106,9 +110,9 @@ pub(crate) struct Memory {
     /// The container must not be started before this time.
     pub(crate) not_before: Monotonic,
     /// Why the latest run could not be started.
-    pub(crate) trouble: Option<Trouble>,
+    pub(crate) start_failure: Option<StartFailure>,
     /// Number of consecutive failed starts.
-    pub(crate) troubles: u32,
+    pub(crate) failed_starts: u32,
 }
 
 /// Everything that has happened to a pod.
@@ -179,23 +183,23 @@ impl History {
 
     /// Records that a container could not be started. The next attempt follows after an increasing
     /// wait.
-    pub fn note_trouble(
+    pub fn note_start_failure(
         &mut self,
         container: &str,
-        trouble: Trouble,
+        start_failure: StartFailure,
         back_off: &RestartBackOff,
         now: Monotonic,
     ) {
         let memory = self.memory.entry(container.to_owned()).or_default();
-        memory.not_before = now + back_off.delay(memory.troubles);
-        memory.troubles = memory.troubles.saturating_add(1);
-        let before = memory.trouble.take().map_or("", |before| before.reason);
-        memory.trouble = Some(match (before, trouble.reason) {
-            (PULL_FAILED | PULL_BACK_OFF, PULL_FAILED) => Trouble {
+        memory.not_before = now + back_off.delay(memory.failed_starts);
+        memory.failed_starts = memory.failed_starts.saturating_add(1);
+        let before = memory.start_failure.take().map_or("", |before| before.reason);
+        memory.start_failure = Some(match (before, start_failure.reason) {
+            (PULL_FAILED | PULL_BACK_OFF, PULL_FAILED) => StartFailure {
                 reason: PULL_BACK_OFF,
-                message: format!("Back-off pulling image: {}", trouble.message),
+                message: format!("Back-off pulling image: {}", start_failure.message),
             },
-            _ => trouble,
+            _ => start_failure,
         });
     }
 
@@ -209,8 +213,8 @@ impl History {
     }
 
     /// Makes failed starts due immediately, because something that they depend on may have changed.
-    pub fn retry_troubles(&mut self, now: Monotonic) {
-        for memory in self.memory.values_mut().filter(|memory| memory.trouble.is_some()) {
+    pub fn retry_failed_starts(&mut self, now: Monotonic) {
+        for memory in self.memory.values_mut().filter(|memory| memory.start_failure.is_some()) {
             memory.not_before = memory.not_before.min(now);
         }
     }
@@ -237,8 +241,33 @@ impl History {
 
     /// Why a container cannot be started at present.
     #[must_use]
-    pub fn trouble(&self, container: &str) -> Option<&Trouble> {
-        self.memory.get(container)?.trouble.as_ref()
+    pub fn start_failure(&self, container: &str) -> Option<&StartFailure> {
+        self.memory.get(container)?.start_failure.as_ref()
+    }
+
+    /// The former name of [`Self::start_failure`].
+    #[deprecated(note = "renamed to `start_failure`")]
+    #[must_use]
+    pub fn trouble(&self, container: &str) -> Option<&StartFailure> {
+        self.start_failure(container)
+    }
+
+    /// The former name of [`Self::note_start_failure`].
+    #[deprecated(note = "renamed to `note_start_failure`")]
+    pub fn note_trouble(
+        &mut self,
+        container: &str,
+        failure: StartFailure,
+        back_off: &RestartBackOff,
+        now: Monotonic,
+    ) {
+        self.note_start_failure(container, failure, back_off, now);
+    }
+
+    /// The former name of [`Self::retry_failed_starts`].
+    #[deprecated(note = "renamed to `retry_failed_starts`")]
+    pub fn retry_troubles(&mut self, now: Monotonic) {
+        self.retry_failed_starts(now);
     }
 
     pub(super) fn not_before(&self, container: &str) -> Monotonic {

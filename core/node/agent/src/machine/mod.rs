@@ -32,7 +32,9 @@ pub use decide::{Action, Decision, Observation, decide};
 pub(crate) use decide::{is_done, is_over, succeeded};
 pub(crate) use ephemeral::decide_with;
 pub(crate) use history::PULL_FAILED;
-pub use history::{ContainerRecord, Eviction, History, PastRun, PodRecord, Trouble};
+#[expect(deprecated, reason = "the former name stays")]
+pub use history::Trouble;
+pub use history::{ContainerRecord, Eviction, History, PastRun, PodRecord, StartFailure};
 pub(crate) use notes::Notes;
 pub use plan::{ContainerPlan, PodPlan, RestartPolicy};
 pub(crate) use restarts::{ContainerRestartPolicies, ContainerRestartPolicy, ExitCodes};

@@ -35,7 +35,7 @@ fn every_container_starts_and_a_second_decision_asks_for_nothing() {
 }
 
 #[test]
-fn the_policy_decides_which_ends_lead_to_another_run() {
+fn the_restart_policy_decides_which_exits_restart() {
     for (policy, code, again) in [
         (RestartPolicy::Always, 0, true),
         (RestartPolicy::Always, 1, true),
@@ -54,7 +54,7 @@ fn the_policy_decides_which_ends_lead_to_another_run() {
 }
 
 #[test]
-fn runs_that_end_at_once_are_repeated_after_growing_waits() {
+fn crashing_containers_back_off() {
     let mut world = settled(plan(RestartPolicy::Always, 0, 1));
     for (attempt, wait) in [(1, 1), (2, 2), (3, 4), (4, 8)] {
         exits(&mut world, 0, 1);
@@ -67,7 +67,7 @@ fn runs_that_end_at_once_are_repeated_after_growing_waits() {
 }
 
 #[test]
-fn a_wait_goes_on_after_the_agent_restarts_and_a_set_back_clock_does_not_stretch_it() {
+fn back_off_survives_an_agent_restart_and_a_clock_step() {
     let mut world = settled(plan(RestartPolicy::Always, 0, 1));
     exits(&mut world, 0, 1);
     let back_off = RestartBackOff::default();
@@ -97,7 +97,7 @@ fn init_containers_run_one_by_one_before_the_others() {
 }
 
 #[test]
-fn a_sidecar_starts_in_its_turn_runs_again_whatever_the_policy_and_ends_after_the_others() {
+fn a_sidecar_starts_in_order_always_restarts_and_stops_last() {
     let mut world = World::new(plan(RestartPolicy::Never, 2, 1));
     world.plan.init[0].sidecar = true;
     let seen = Observation { unstarted: ["init0".to_owned()].into(), ..world.observation() };
@@ -125,7 +125,7 @@ fn debugger() -> Vec<ContainerPlan> {
 }
 
 #[test]
-fn a_container_that_is_added_later_starts_at_once_runs_once_and_ends_with_the_pod() {
+fn an_ephemeral_container_starts_at_once_runs_once_and_ends_with_the_pod() {
     let mut world = settled(plan(RestartPolicy::OnFailure, 1, 1));
     world.ephemeral = debugger();
     world.settle().unwrap();
@@ -170,7 +170,7 @@ fn a_failed_init_container_of_a_pod_that_never_restarts_ends_the_pod() {
 }
 
 #[test]
-fn sidecars_have_what_the_others_leave_of_the_grace_period() {
+fn sidecars_get_the_rest_of_the_grace_period() {
     let mut world = World::new(plan(RestartPolicy::Always, 2, 1));
     world.plan.init.iter_mut().for_each(|container| container.sidecar = true);
     world.settle().unwrap();
@@ -186,7 +186,7 @@ fn sidecars_have_what_the_others_leave_of_the_grace_period() {
 }
 
 #[test]
-fn a_container_may_have_a_policy_of_its_own_and_codes_that_lead_to_another_run() {
+fn container_restart_policies_and_rules_override_the_pods() {
     use RestartPolicy::{Always, Never};
     for (pod, own, code, again) in [
         (Never, Always, 0, true),
@@ -208,7 +208,7 @@ fn a_container_may_have_a_policy_of_its_own_and_codes_that_lead_to_another_run()
 }
 
 #[test]
-fn a_container_that_is_to_have_another_image_runs_again_with_it_at_once() {
+fn an_image_change_restarts_the_container_at_once() {
     for policy in [RestartPolicy::Always, RestartPolicy::Never] {
         let mut world = World::new(plan(policy, 0, 1));
         world.plan.main[0].image = "web:1".to_owned();
@@ -377,21 +377,21 @@ fn a_busy_container_is_left_alone() {
 }
 
 #[test]
-fn trouble_is_told_and_repeated_after_growing_waits_under_the_same_attempt() {
+fn start_failures_are_reported_and_back_off_under_the_same_attempt() {
     let mut world = World::new(plan(RestartPolicy::Always, 0, 1));
     let back_off = RestartBackOff::default();
     world.history = world.decide().history;
-    let trouble = Trouble { reason: "ErrImagePull", message: "no such image".into() };
+    let start_failure = StartFailure { reason: "ErrImagePull", message: "no such image".into() };
     for (wait, reason) in [(1, "ErrImagePull"), (2, "ImagePullBackOff"), (4, "ImagePullBackOff")] {
-        world.history.note_trouble("main0", trouble.clone(), &back_off, world.now);
-        assert_eq!(world.history.trouble("main0").unwrap().reason, reason);
+        world.history.note_start_failure("main0", start_failure.clone(), &back_off, world.now);
+        assert_eq!(world.history.start_failure("main0").unwrap().reason, reason);
         let decision = world.decide();
         assert_eq!((decision.actions, decision.wake), (vec![], Some(world.now + secs(wait))));
         world.now = world.now + secs(wait);
         assert_eq!(world.decide().actions, [Action::Start(task("main0", 0))]);
     }
-    world.history.note_trouble("main0", trouble, &back_off, world.now);
-    world.history.retry_troubles(world.now);
+    world.history.note_start_failure("main0", start_failure, &back_off, world.now);
+    world.history.retry_failed_starts(world.now);
     assert_eq!(world.decide().actions, [Action::Start(task("main0", 0))]);
 }
 
@@ -443,7 +443,7 @@ proptest! {
     /// the same container may be alive, no run starts twice, and no action is taken on a task in an
     /// unknown state. A deletion always ends without leftovers.
     #[test]
-    fn no_history_breaks_a_promise_and_deletion_always_ends(
+    fn random_histories_keep_the_invariants_and_deletion_ends(
         policy in policy(),
         init in 0usize..2,
         sidecar in any::<bool>(),

@@ -8,7 +8,7 @@ use super::mode::is_here;
 use crate::PodAddresses;
 use crate::backend::{HostGateway, NetworkBackend, PeerNode};
 use crate::guard::Panics;
-use quorate_pod_network::{Subnet, Way};
+use quorate_pod_network::{NextHop, Subnet};
 use quorate_reconcile::Snapshot;
 use quorate_resources::Object;
 use quorate_seams::spawn_blocking;
@@ -78,30 +78,30 @@ impl Backends {
 
     /// The routes that do not depend on other nodes. Without plain routes, packets for pods of
     /// unknown nodes must not follow the machine's default route.
-    pub(super) fn default_routes(&self, pods: PodAddresses) -> BTreeMap<Subnet, Way> {
+    pub(super) fn default_routes(&self, pods: PodAddresses) -> BTreeMap<Subnet, NextHop> {
         let plain = self.data().contains_key(HostGateway::NAME);
         let every = Subnet::new(pods.subnet().first(), 17);
-        (!plain).then_some((every, Way::Nowhere)).into_iter().collect()
+        (!plain).then_some((every, NextHop::Nowhere)).into_iter().collect()
     }
 
     /// Connects to these nodes. Returns the routes to their pods, and the first problem.
     async fn reach(
         &self,
         pods: PodAddresses,
-        others: Vec<Other>,
-    ) -> (BTreeMap<Subnet, Way>, Result<(), String>) {
+        others: Vec<RemoteNode>,
+    ) -> (BTreeMap<Subnet, NextHop>, Result<(), String>) {
         let (backend_data, mut outcome) = (self.data(), Ok(()));
         let usable = self.all.iter().filter(|backend| backend_data.contains_key(backend.name()));
         let mut usable: Vec<_> = usable.map(|backend| (backend, Vec::new())).collect();
         let mut ways = self.default_routes(pods);
-        for Other { node, mut backend_data } in others {
+        for RemoteNode { node, mut backend_data } in others {
             let common = usable.iter_mut().find(|(it, _)| backend_data.contains_key(it.name()));
             if let Some((backend, nodes)) = common {
                 let backend_data = backend_data.remove(backend.name()).unwrap_or_default();
                 nodes.push(PeerNode { backend_data, ..node });
                 continue;
             }
-            ways.insert(node.pods.subnet(), Way::Nowhere);
+            ways.insert(node.pods.subnet(), NextHop::Nowhere);
             let has: Vec<String> = backend_data.into_keys().collect();
             let own: Vec<&str> = self.all.iter().map(|backend| backend.name()).collect();
             outcome = outcome.and(Err(format!(
@@ -116,9 +116,9 @@ impl Backends {
             let reached = reached.unwrap_or_else(Err);
             for node in nodes {
                 let way = match &reached {
-                    Ok(Some(interface)) => Way::Interface(interface.clone()),
-                    Ok(None) => Way::Gateway(node.address),
-                    Err(_) => Way::Nowhere,
+                    Ok(Some(interface)) => NextHop::Interface(interface.clone()),
+                    Ok(None) => NextHop::Gateway(node.address),
+                    Err(_) => NextHop::Nowhere,
                 };
                 ways.insert(node.pods.subnet(), way);
             }
@@ -138,7 +138,7 @@ impl Backends {
         &self,
         range: PodAddresses,
         nodes: &Snapshot,
-    ) -> (BTreeMap<Subnet, Way>, Result<(), String>) {
+    ) -> (BTreeMap<Subnet, NextHop>, Result<(), String>) {
         let nodes: Vec<Arc<Object>> = nodes.objects(&GroupKind::new("", "Node")).collect();
         let others = spawn_blocking(move || others(&nodes, range, is_here)).await;
         self.reach(range, others.unwrap_or_default()).await
@@ -160,7 +160,7 @@ pub(crate) fn backend_data_of(node: &Object) -> BTreeMap<String, String> {
 
 /// A node on another machine, with what it publishes about each of its backends.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Other {
+struct RemoteNode {
     node: PeerNode,
     backend_data: BTreeMap<String, String>,
 }
@@ -170,7 +170,7 @@ fn others(
     nodes: &[Arc<Object>],
     range: PodAddresses,
     is_here: impl Fn(Ipv4Addr) -> bool,
-) -> Vec<Other> {
+) -> Vec<RemoteNode> {
     let cluster = Subnet::new(range.subnet().first(), 16);
     let other = |node: &Arc<Object>| {
         let pods = node.pointer("/spec/podCIDR")?.as_str()?.parse::<PodAddresses>().ok()?;
@@ -192,7 +192,7 @@ fn others(
             backend_data.insert(HostGateway::NAME.to_owned(), String::new());
         }
         let name = node.metadata.name.clone();
-        Some(Other {
+        Some(RemoteNode {
             node: PeerNode { name, address, pods, backend_data: String::new() },
             backend_data,
         })
@@ -221,13 +221,13 @@ mod tests {
         "10.20.1.0/24".parse().unwrap()
     }
 
-    fn found(nodes: &[Arc<Object>]) -> Vec<Other> {
+    fn found(nodes: &[Arc<Object>]) -> Vec<RemoteNode> {
         let here = [Ipv4Addr::new(192, 168, 7, 1), Ipv4Addr::new(10, 20, 6, 1)];
         others(nodes, own(), |address| here.contains(&address))
     }
 
     #[test]
-    fn only_nodes_of_other_machines_are_reached_by_a_way() {
+    fn only_nodes_of_other_machines_get_routes() {
         let nodes = [
             node("this", json!("10.20.1.0/24"), "192.168.7.1", &[]),
             node("same-machine", json!("10.20.2.0/24"), "192.168.7.1", &[]),
@@ -269,7 +269,7 @@ mod tests {
     }
 
     /// The routes from a node with these backends to the others, by the third byte of their ranges.
-    async fn ways(all: &[&'static str], nodes: &[Arc<Object>]) -> (Vec<(u8, Way)>, String) {
+    async fn ways(all: &[&'static str], nodes: &[Arc<Object>]) -> (Vec<(u8, NextHop)>, String) {
         let all = all.iter().map(|&name| Arc::new(Fake(name)) as Arc<dyn NetworkBackend>);
         let backends = Backends::new(all.collect(), Panics::default());
         let (name, address) = ("this".to_owned(), [192, 168, 7, 1].into());
@@ -283,30 +283,31 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nodes_use_the_best_way_that_both_have_and_none_in_plain_by_mistake() {
+    async fn nodes_use_the_best_common_backend_and_never_fall_back_to_plaintext() {
         let nodes = [
             node("old", json!("10.20.2.0/24"), "192.168.7.2", &[]),
             node("both", json!("10.20.3.0/24"), "192.168.7.3", &["slow", "fast"]),
             node("slow", json!("10.20.4.0/24"), "192.168.7.4", &["slow"]),
         ];
-        let by = |name: &str| Way::Interface(name.to_owned());
+        let by = |name: &str| NextHop::Interface(name.to_owned());
         let (found, error) = ways(&["fast", "slow"], &nodes).await;
-        let wanted = [(0, Way::Nowhere), (2, Way::Nowhere), (3, by("fast")), (4, by("slow"))];
+        let wanted =
+            [(0, NextHop::Nowhere), (2, NextHop::Nowhere), (3, by("fast")), (4, by("slow"))];
         assert_eq!(found, wanted);
         assert!(
             error.contains("node old uses the network backend host-gw, and this node fast"),
             "{error}"
         );
         let (found, _) = ways(&["-fast", "slow"], &nodes[1..]).await;
-        assert_eq!(found, [(0, Way::Nowhere), (3, by("slow")), (4, by("slow"))]);
+        assert_eq!(found, [(0, NextHop::Nowhere), (3, by("slow")), (4, by("slow"))]);
         let (found, error) = ways(&[], &nodes).await;
-        let gateway = Way::Gateway([192, 168, 7, 2].into());
-        assert_eq!(found, [(2, gateway), (3, Way::Nowhere), (4, Way::Nowhere)]);
+        let gateway = NextHop::Gateway([192, 168, 7, 2].into());
+        assert_eq!(found, [(2, gateway), (3, NextHop::Nowhere), (4, NextHop::Nowhere)]);
         assert!(error.contains("use the same one"), "{error}");
         assert_eq!(ways(&["-fast"], &nodes).await.1, "-fast: not here");
         let odd = [node("odd", json!("10.20.3.0/24"), "192.168.7.3", &["!odd"])];
         let (found, error) = ways(&["!odd"], &odd).await;
-        assert_eq!(found, [(0, Way::Nowhere), (3, Way::Nowhere)]);
+        assert_eq!(found, [(0, NextHop::Nowhere), (3, NextHop::Nowhere)]);
         assert_eq!(error, "!odd: reach has panicked: it has a bug");
     }
 }

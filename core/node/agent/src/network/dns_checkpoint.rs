@@ -82,7 +82,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn the_names_are_read_as_they_were_written_or_not_at_all() {
+    fn the_checkpoint_round_trips_and_detects_damage() {
         let objects = [
             json!({"apiVersion": "v1", "kind": "Service", "spec": {"clusterIP": "10.0.0.7"},
                 "metadata": {"name": "web", "namespace": "shop"}}),

@@ -23,10 +23,10 @@ use tokio::net::TcpSocket;
 use tokio::sync::watch;
 
 /// Interval for repairing what other programs have changed.
-const REPAIR: Duration = Duration::from_secs(30);
+const REPAIR_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The condition that says whether pods can reach the pods of all other machines.
-const REACH: &str = "PodsReachOtherNodes";
+const REACHABILITY_CONDITION: &str = "PodsReachOtherNodes";
 
 /// What a [`NetworkManager`] starts with.
 pub(crate) struct NetworkConfig {
@@ -199,7 +199,7 @@ impl NetworkManager {
                 if let Some(error) = &outcome {
                     tracing::warn!(error, "pods on other machines may be unreachable");
                 }
-                self.node.set_condition(REACH, outcome.clone());
+                self.node.set_condition(REACHABILITY_CONDITION, outcome.clone());
             }
             reported = outcome;
             let changed = async {
@@ -212,7 +212,7 @@ impl NetworkManager {
                 biased;
                 () = changed => {}
                 _ = range.changed() => {}
-                () = self.node.seams.clock.sleep(REPAIR) => {}
+                () = self.node.seams.clock.sleep(REPAIR_INTERVAL) => {}
             }
         }
     }
@@ -234,7 +234,7 @@ impl NetworkManager {
             if !is_synced {
                 ways.extend(network.routes()?);
             }
-            network.reach_by(&ways).and(closed)
+            network.set_routes(&ways).and(closed)
         });
         let kept = kept.await.unwrap_or(Ok(()));
         opened?;

@@ -27,7 +27,7 @@ impl NetworkMode {
         remove_abandoned(range);
         match PodNetwork::open(range.subnet()) {
             Ok(network) => {
-                if let Some(reason) = network.shortcoming() {
+                if let Some(reason) = network.egress_error() {
                     tracing::warn!(reason, "pods cannot reach addresses outside the cluster");
                 }
                 (range, Self::Own(Arc::new(network)))

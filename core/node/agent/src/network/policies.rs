@@ -12,7 +12,7 @@ use crate::pod_manager::PodManager;
 use crate::pod_spec::host_name;
 use quorate_kinds::NetworkPolicy;
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
-use quorate_network::policy::{Allowed, Direction, PolicyTable, PolicyWatch, Ranges, is_told};
+use quorate_network::policy::{Allowed, Direction, PolicyTable, PolicyWatch, Ranges, is_complete};
 use quorate_pod_network::{Exception, Restrictions};
 use quorate_reconcile::{Snapshot, SyncingCache};
 use quorate_seams::sync::Mutex;
@@ -27,9 +27,9 @@ use tokio::sync::watch;
 /// Wait before a failed update of rules is repeated.
 const RETRY: Duration = Duration::from_secs(1);
 /// How long a starting pod waits until the policies that select it are known.
-const PATIENCE: Duration = Duration::from_secs(5);
+const POLICY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of one wait for the first policies, which is then repeated.
-const LOOK: Duration = Duration::from_secs(3600);
+const SYNC_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Keeps the rules in the networks of pods in line with the policies.
 #[derive(Debug)]
@@ -63,7 +63,7 @@ impl PolicyEnforcer {
         let mode = self.mode.borrow().clone();
         Some(match (mode, &self.policies) {
             (NetworkMode::Own(_), Some(policies))
-                if policies.snapshot().is_some_and(|it| is_told(&it)) =>
+                if policies.snapshot().is_some_and(|it| is_complete(&it)) =>
             {
                 ("True", "PodsHaveNetworks", "network policies are enforced")
             }
@@ -103,15 +103,16 @@ impl PolicyEnforcer {
     /// A static pod has no key, and does not wait for them.
     async fn policies_for(&self, pod: Option<&ObjectKey>) -> Result<Option<Snapshot>, String> {
         let Some(policies) = &self.policies else { return Ok(None) };
-        let Some(pod) = pod else { return Ok(policies.snapshot().filter(is_told)) };
+        let Some(pod) = pod else { return Ok(policies.snapshot().filter(is_complete)) };
         let unknown = || "the network policies for the pod are not known yet".to_owned();
-        let synced = timeout(&*self.node.seams.clock, PATIENCE, policies.wait_for_sync()).await;
+        let synced =
+            timeout(&*self.node.seams.clock, POLICY_TIMEOUT, policies.wait_for_sync()).await;
         let policies = synced.ok_or_else(unknown)?;
-        if !is_told(&policies.snapshot()) {
+        if !is_complete(&policies.snapshot()) {
             return Ok(None);
         }
         // The pod arrives through another cache, which may be ahead of this one.
-        let found = policies.until(&self.node.seams.clock, PATIENCE, |snapshot| {
+        let found = policies.until(&self.node.seams.clock, POLICY_TIMEOUT, |snapshot| {
             let none = snapshot.list::<NetworkPolicy>().next().is_none();
             (none || snapshot.get::<Pod>(pod).is_some()).then(|| snapshot.clone())
         });
@@ -129,7 +130,11 @@ impl PolicyEnforcer {
         let clock = Arc::clone(&self.node.seams.clock);
         let Some(cache) = &self.policies else { return };
         let cache = cache.wait_for_sync().await;
-        while cache.until(&clock, LOOK, |known| is_told(known).then_some(())).await.is_none() {}
+        while cache
+            .until(&clock, SYNC_TIMEOUT, |known| is_complete(known).then_some(()))
+            .await
+            .is_none()
+        {}
         let mut policies = PolicyWatch::new(cache, Arc::clone(&clock));
         loop {
             let settled = self.update_rules(&pods, policies.table()).await;

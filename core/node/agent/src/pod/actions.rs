@@ -59,7 +59,7 @@ impl PodWorker {
     fn start(&mut self, task: TaskId) -> Result<(), BoxError> {
         let pod = self.desired.pod.clone().ok_or("the pod has been deleted")?;
         let executor = self.executor.clone().ok_or("there is no executor")?;
-        self.tell_unenforced(&task, &pod, executor.capabilities());
+        self.warn_unenforced(&task, &pod, executor.capabilities());
         self.statuses.start_began(&task.name);
         let post_start = self.desired.hooks(&task.name).and_then(|hooks| hooks.post_start.clone());
         let target = pod.spec.as_ref().and_then(|spec| target(spec, &task.name));
@@ -81,7 +81,7 @@ impl PodWorker {
     }
 
     /// Reports once, before the first run, what the node cannot enforce for a container.
-    fn tell_unenforced(&self, task: &TaskId, pod: &Pod, capabilities: Capabilities) {
+    fn warn_unenforced(&self, task: &TaskId, pod: &Pod, capabilities: Capabilities) {
         let spec = pod.spec.as_ref().filter(|_| task.attempt == 0);
         let Some((spec, container)) = spec.and_then(|spec| Some((spec, find(spec, &task.name)?)))
         else {

@@ -33,7 +33,7 @@ impl PodWorker {
                 Some(format!("every address of {range} is in use, delete pods on this node"));
         }
         self.history.record.pod_ip = address;
-        self.tell_shared_network();
+        self.warn_shared_network();
     }
 
     /// Whether the pod waits for a free address of the node.
@@ -43,7 +43,7 @@ impl PodWorker {
     }
 
     /// Records the reason why a pod that should have its own network does not have one.
-    fn tell_shared_network(&self) {
+    fn warn_shared_network(&self) {
         if let NetworkMode::Refused(reason) = self.managers.network.mode() {
             let message = format!("The pod shares the network and the ports of its node: {reason}");
             self.warn("", "SharedNetwork", message);

@@ -8,7 +8,7 @@ use std::time::Duration;
 const BACKOFF: Backoff = Backoff { base: Duration::from_millis(50), limit: Duration::from_secs(5) };
 
 /// Number of consecutive failures after which an event is recorded.
-const LASTING: u32 = 5;
+const EVENT_THRESHOLD: u32 = 5;
 
 /// Schedules retries with an increasing wait after each consecutive failure.
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ impl RetryBackoff {
 
     /// Whether the latest failure is the one after which the problem counts as lasting.
     pub(super) fn is_lasting(&self) -> bool {
-        self.failures == LASTING
+        self.failures == EVENT_THRESHOLD
     }
 
     /// When the next retry is due, if one is scheduled.

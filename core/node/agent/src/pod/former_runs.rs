@@ -7,8 +7,6 @@ use crate::error::ignore_not_found;
 use quorate_executor::{LogFile, TaskId};
 use quorate_seams::spawn_blocking;
 use std::fs;
-use std::io::{self, ErrorKind};
-use std::path::PathBuf;
 
 /// Removes the files of the run before the previous one, when a new run begins.
 pub(super) async fn remove_former_run(node: &NodeContext, task: &TaskId) {

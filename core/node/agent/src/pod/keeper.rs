@@ -22,7 +22,7 @@ const RETRY: Backoff = Backoff { base: Duration::from_secs(1), limit: Duration::
 pub(crate) async fn keep(mut config: WorkerConfig) {
     let mut failures = 0;
     while AssertUnwindSafe(PodWorker::new(config.clone()).run()).catch_unwind().await.is_err() {
-        config.tell_panic();
+        config.report_panic();
         loop {
             failures += 1;
             if config.is_detached_within(RETRY.ceiling(failures)).await {
@@ -40,7 +40,7 @@ pub(crate) async fn keep(mut config: WorkerConfig) {
 }
 
 impl WorkerConfig {
-    fn tell_panic(&self) {
+    fn report_panic(&self) {
         tracing::error!(pod = %self.record.name, "the pod's worker has panicked, starting another one");
         let message = "error syncing pod: a call has panicked, see the node's log".to_owned();
         self.node.events.record(&self.record, ContainerEvent::warning("", "FailedSync", message));

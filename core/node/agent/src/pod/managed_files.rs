@@ -43,7 +43,7 @@ pub(super) struct Run<'a> {
     /// The DNS server that resolves the cluster's Services.
     pub(super) nameserver: Option<IpAddr>,
     /// Whether the pod has its own network.
-    pub(super) apart: bool,
+    pub(super) has_own_network: bool,
 }
 
 /// The file on the node that serves as the termination log of a run.
@@ -106,7 +106,7 @@ impl Run<'_> {
         let machine = |path: &str| fs::read_to_string(path).unwrap_or_default();
         let hosts = hosts(self.pod, self.host, || machine(HOSTS));
         let settings = || ResolvConf::parse(&machine(RESOLV_CONF));
-        let settings = of_pod(self.pod, self.nameserver, self.apart, settings);
+        let settings = of_pod(self.pod, self.nameserver, self.has_own_network, settings);
         [hosts, settings.map(|settings| settings.to_string())]
     }
 

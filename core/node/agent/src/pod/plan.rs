@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_done_is_refused_before_anything_runs() {
+    fn unsupported_specs_are_refused_before_anything_runs() {
         for (spec, wanted) in [
             (
                 json!({"containers": [{"name": "a", "volumeMounts": [{"name": "v", "mountPath": "/v"}]}]}),

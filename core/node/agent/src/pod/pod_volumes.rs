@@ -81,7 +81,7 @@ impl PodVolumes {
         let (node, uid, task) = (Arc::clone(&self.node), self.uid.clone(), task.clone());
         let (pod, container, name) = (Arc::clone(pod), container.clone(), &container.name);
         let network = self.managers.network.clone();
-        let apart = matches!(network.mode(), NetworkMode::Own(_));
+        let has_own_network = matches!(network.mode(), NetworkMode::Own(_));
         let made = spawn_blocking(move || {
             let run = Run {
                 pod_dir: &node.pod_dir(&uid),
@@ -90,7 +90,7 @@ impl PodVolumes {
                 container: &container,
                 host: host.as_ref().map(|(ip, name)| (*ip, name.as_str())),
                 nameserver: dns::nameserver(&node, &network),
-                apart,
+                has_own_network,
             };
             match mounted {
                 true => run.managed_files(),

@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn logins_come_from_all_secrets_that_hold_some() {
+    fn credentials_come_from_all_pull_secrets() {
         let login = |registry: &str, password: &str| Login {
             registry: registry.to_owned(),
             user: "u".to_owned(),
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_is_what_it_is_in_kubernetes() {
+    fn pull_policies_match_kubernetes() {
         for (given, policy) in [
             (json!("Always"), PullPolicy::Always),
             (json!("IfNotPresent"), PullPolicy::IfMissing),

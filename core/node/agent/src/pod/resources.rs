@@ -5,7 +5,7 @@ use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use quorate_types::Quantity;
 
 /// Pods of this priority and above are critical for their node.
-const VITAL: i32 = 2_000_001_000;
+const NODE_CRITICAL: i32 = 2_000_001_000;
 
 /// The limits of a container. A limit of zero means no limit.
 fn limits(container: &Container) -> Result<Resources, String> {
@@ -62,7 +62,7 @@ pub(super) fn oom_score(pod: &Pod, container: &Container, memory: Quantity) -> u
     let class = pod.status.as_ref().and_then(|status| status.qos_class.as_deref());
     let priority = pod.spec.as_ref().and_then(|spec| spec.priority).unwrap_or_default();
     match class {
-        _ if priority >= VITAL => 0,
+        _ if priority >= NODE_CRITICAL => 0,
         Some("Guaranteed") => 0,
         Some("BestEffort") => 1000,
         _ => {
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_requested_least_is_ended_first() {
+    fn the_oom_score_rises_as_requests_fall() {
         let score = |class: &str, priority: i32, memory: Value| {
             let pod = json!({"spec": {"containers": [], "priority": priority}, "status": {"qosClass": class}});
             let container = container(json!({"requests": {"memory": memory}}));
@@ -121,7 +121,7 @@ mod tests {
         let burstable = ["0", "2Gi", "8Gi", "80Gi"].map(|it| score("Burstable", 0, json!(it)));
         assert_eq!(burstable, [999, 750, 3, 3]);
         assert_eq!(score("Guaranteed", 0, json!("1Gi")), 0);
-        assert_eq!(score("BestEffort", VITAL, json!("0")), 0);
+        assert_eq!(score("BestEffort", NODE_CRITICAL, json!("0")), 0);
     }
 
     #[test]
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_enforced_is_said() {
+    fn unenforced_limits_are_reported() {
         let limited = container(json!({"limits": {"cpu": 1, "memory": "1Gi"}}));
         let mut capabilities = Capabilities::default();
         let said = unenforced(&limited, capabilities).unwrap();

@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_counts_before_its_pod() {
+    fn a_containers_security_context_overrides_the_pods() {
         let pod = json!({"runAsUser": 1, "runAsGroup": 2, "fsGroup": 3, "supplementalGroups": [4]});
         let read = read(pod, json!({"runAsUser": 9, "readOnlyRootFilesystem": true})).unwrap();
         let expected = Security {
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_honoured_is_refused_by_field() {
+    fn unsupported_security_fields_are_refused() {
         let profile =
             |name: &str| json!({"seccompProfile": {"type": "Localhost", "localhostProfile": name}});
         for (pod, own, field) in [

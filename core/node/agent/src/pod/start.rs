@@ -12,7 +12,7 @@ use super::failover::StartGate;
 use super::former_runs::remove_former_run;
 use super::plan::enforceable;
 use super::pod_volumes::PodVolumes;
-use super::ports::tell_taken;
+use super::ports::warn_if_port_taken;
 use super::pull::pull;
 use super::resources::{cpu_request, limits_in, oom_score};
 use super::security::security;
@@ -21,7 +21,7 @@ use crate::env::CachedSources;
 use crate::env::resolve;
 use crate::error::BoxError;
 use crate::hooks::Hook;
-use crate::machine::{PULL_FAILED, Trouble};
+use crate::machine::{PULL_FAILED, StartFailure};
 use crate::pod_spec::{host_name, on_host_network};
 use crate::probe::Subject;
 use quorate_executor::{
@@ -42,14 +42,14 @@ pub(super) enum StartOutcome {
     /// The container is running.
     Started(Started),
     /// The start failed, or its outcome is unknown. The task has to be observed.
-    Failed(Trouble),
+    Failed(StartFailure),
     /// Cancelled before the task was started.
     Cancelled,
 }
 
 impl StartOutcome {
     fn failed(reason: &'static str, error: impl ToString) -> Self {
-        Self::Failed(Trouble { reason, message: error.to_string() })
+        Self::Failed(StartFailure { reason, message: error.to_string() })
     }
 }
 
@@ -79,7 +79,7 @@ impl ContainerStart {
     }
 
     async fn steps(&mut self) -> Result<StartOutcome, StartOutcome> {
-        let Order { spec, mut extras, pull } =
+        let TaskRequest { spec, mut extras, pull } =
             self.resolve().await.map_err(|error| match *self.cancel.borrow() {
                 true => StartOutcome::Cancelled,
                 false => StartOutcome::failed("CreateContainerConfigError", error),
@@ -92,7 +92,7 @@ impl ContainerStart {
         remove_former_run(&self.node, &self.task).await;
         extras.sandbox = self.connect(extras.host_name.as_deref()).await?;
         if !extras.sandbox {
-            tell_taken(&self.node, &spec);
+            warn_if_port_taken(&self.node, &spec);
         }
         self.executor.create_with(&spec, &extras).await.map_err(failed)?;
         let Self { node, executor, task, cancel, gate, .. } = self;
@@ -133,7 +133,7 @@ impl ContainerStart {
 
     /// Resolves the specification for the executor, and creates the directories and volumes that it
     /// needs.
-    async fn resolve(&self) -> Result<Order, BoxError> {
+    async fn resolve(&self) -> Result<TaskRequest, BoxError> {
         let (snapshot, options) = (self.node.cache.snapshot(), &self.node.options);
         let namespace = self.pod.metadata.namespace.as_deref().unwrap_or_default();
         let storage = self.node.allocatable("ephemeral-storage");
@@ -180,12 +180,12 @@ impl ContainerStart {
             task.mounts.extend(own.mounts);
             extras.termination_log = own.termination_log;
         }
-        Ok(Order { spec: task, extras, pull })
+        Ok(TaskRequest { spec: task, extras, pull })
     }
 }
 
 /// The arguments for the executor.
-struct Order {
+struct TaskRequest {
     spec: TaskSpec,
     extras: TaskExtras,
     pull: Pull,

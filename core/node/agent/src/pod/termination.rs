@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failed_run_without_a_message_is_quoted() {
+    fn the_termination_message_falls_back_to_the_log() {
         let dir = tempfile::tempdir().unwrap();
         let (file, log) = (dir.path().join("message"), dir.path().join("log"));
         assert_eq!(message(&file, Some(&log)), "");

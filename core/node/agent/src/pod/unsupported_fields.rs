@@ -42,7 +42,7 @@ mod tests {
     use serde_json::{Value, json};
 
     #[test]
-    fn only_what_was_asked_for_and_is_not_there_is_told() {
+    fn only_fields_that_are_set_and_unsupported_are_reported() {
         let told_by = |spec: Value, file_mounts: bool, names: bool| {
             let spec: PodSpec = serde_json::from_value(spec).unwrap();
             let mut capabilities = Capabilities::default();

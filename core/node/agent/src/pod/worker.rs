@@ -17,7 +17,7 @@ use super::volume_updater::VolumeUpdater;
 use crate::context::NodeContext;
 use crate::journal::Entry;
 use crate::machine::{
-    Action, Decision, History, Notes, Observation, PodRecord, Trouble, decide_with, is_over,
+    Action, Decision, History, Notes, Observation, PodRecord, StartFailure, decide_with, is_over,
 };
 use crate::pod_manager::{Changed, PodSignal};
 use crate::pod_spec::on_host_network;
@@ -206,7 +206,7 @@ impl PodWorker {
         }
         if changed.sources {
             let now = self.now();
-            self.history.retry_troubles(now);
+            self.history.retry_failed_starts(now);
         }
         if !self.updates.has_changed().unwrap_or(false) {
             return false;
@@ -424,21 +424,21 @@ impl PodWorker {
         match outcome {
             StartOutcome::Started(started) => self.statuses.start_succeeded(task, started),
             StartOutcome::Cancelled => self.statuses.start_failed(&task),
-            StartOutcome::Failed(trouble) => {
+            StartOutcome::Failed(start_failure) => {
                 self.statuses.start_failed(&task);
-                self.start_failed(&task, trouble);
+                self.start_failed(&task, start_failure);
             }
         }
     }
 
-    fn start_failed(&mut self, task: &TaskId, trouble: Trouble) {
-        tracing::info!(%task, reason = trouble.reason, message = %trouble.message, "cannot start a container");
-        if trouble.reason == POST_START_FAILED {
-            let message = trouble.message.clone();
+    fn start_failed(&mut self, task: &TaskId, start_failure: StartFailure) {
+        tracing::info!(%task, reason = start_failure.reason, message = %start_failure.message, "cannot start a container");
+        if start_failure.reason == POST_START_FAILED {
+            let message = start_failure.message.clone();
             self.warn(&task.name, "FailedPostStartHook", message);
         }
         let (back_off, now) = (self.node.options.restart_back_off, self.now());
-        self.history.note_trouble(&task.name, trouble, &back_off, now);
+        self.history.note_start_failure(&task.name, start_failure, &back_off, now);
     }
 }
 

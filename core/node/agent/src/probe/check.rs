@@ -12,7 +12,7 @@ use std::net::IpAddr;
 use tokio::net::TcpStream;
 
 /// Maximum number of redirects, as with a kubelet.
-const PAGES: usize = 10;
+const MAX_REDIRECTS: usize = 10;
 
 /// The container that a probe checks.
 #[derive(Clone, Debug)]
@@ -46,14 +46,14 @@ pub(crate) async fn execute(action: &ProbeAction, subject: &Subject) -> Result<(
         ProbeAction::HttpGet { host, port, path, headers, tls } => {
             let host = host.as_deref();
             let mut page = Page { port: *port, path: path.clone(), tls: *tls };
-            for _ in 0..PAGES {
+            for _ in 0..MAX_REDIRECTS {
                 let sent_on = page.get(host, ip, headers).await?;
                 let next = sent_on.and_then(|to| page.redirected(&to, &authority_host(host, ip)));
                 let Some(next) = next else { return Ok(()) };
                 page = next;
             }
             Err(format!(
-                "GET {}:{port}{path}: stopped after {PAGES} redirects",
+                "GET {}:{port}{path}: stopped after {MAX_REDIRECTS} redirects",
                 authority_host(host, ip)
             ))
         }
@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_probe_is_sent_on_within_its_host() {
+    fn a_probe_follows_redirects_within_its_host() {
         let page = |port, path: &str, tls| Page { port, path: path.to_owned(), tls };
         let asked = page(8080, "/app/live?full=1", false);
         for (to, wanted) in [

@@ -5,7 +5,7 @@ use futures::StreamExt;
 use quorate_executor::{ExecEvent, ExecSpec};
 
 /// How much of the command's output an error message contains, in bytes.
-const SHOWN: usize = 1024;
+const MAX_OUTPUT_BYTES: usize = 1024;
 
 /// Runs a command in the task, which must exit with 0. The error contains the exit code and the output.
 pub(super) async fn succeed(subject: &Subject, command: &[String]) -> Result<(), String> {
@@ -23,7 +23,7 @@ pub(super) async fn succeed(subject: &Subject, command: &[String]) -> Result<(),
                 return Err(failed(&format!("exit code {code}: {}", said.trim())));
             }
             ExecEvent::Stdout(bytes) | ExecEvent::Stderr(bytes) => {
-                let room = SHOWN - said.len();
+                let room = MAX_OUTPUT_BYTES - said.len();
                 said.extend_from_slice(&bytes[..bytes.len().min(room)]);
             }
             _ => {}

@@ -14,7 +14,7 @@ const SERVING: i32 = 1;
 /// Length of the header of a message: a compression flag and the message's length.
 const FRAME: usize = 5;
 /// Largest response that is read.
-const MOST: usize = 4096;
+const MAX_RESPONSE_BYTES: usize = 4096;
 
 #[derive(Clone, PartialEq, Message)]
 struct HealthCheckRequest {
@@ -36,7 +36,7 @@ pub(super) async fn serving(stream: impl Io, authority: &str, service: &str) -> 
     let response = connection.send(request).await.map_err(|error| failed(&error))?;
     // A response without a message carries its status in the headers.
     refusal(response.headers()).map_err(|reason| failed(&reason))?;
-    let body = Limited::new(response.into_body(), MOST).collect().await;
+    let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await;
     let body = body.map_err(|error| failed(&error))?;
     if let Some(trailers) = body.trailers() {
         refusal(trailers).map_err(|reason| failed(&reason))?;

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_probed_is_refused_with_the_field_and_a_way_out() {
+    fn invalid_probes_are_refused_with_the_field_and_a_remedy() {
         for (probe, wanted) in [
             (json!({"exec": {"command": []}}), "exec.command is empty"),
             (json!({"grpc": {"port": 0}}), "port 0 is not between"),

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delayed_probe_and_a_liveness_probe_have_no_early_questions() {
+    fn delayed_and_liveness_probes_have_no_early_attempts() {
         let delayed = Probe { initial_delay: Duration::from_secs(3), ..probe(1, 3) };
         let wait = ProbeState::default().answer(ProbeKind::Readiness, &delayed, false);
         assert_eq!(wait, delayed.period);

@@ -141,8 +141,10 @@ fn state(
             ),
         },
         Some(exit) => terminated(exit, started),
-        None => match (view.history.trouble(name), started) {
-            (Some(trouble), _) => waiting(trouble.reason, Some(trouble.message.clone())),
+        None => match (view.history.start_failure(name), started) {
+            (Some(start_failure), _) => {
+                waiting(start_failure.reason, Some(start_failure.message.clone()))
+            }
             (None, Some(started)) => ContainerState {
                 running: Some(ContainerStateRunning { started_at: Some(time(started.started_ms)) }),
                 ..ContainerState::default()

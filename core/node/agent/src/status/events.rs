@@ -88,7 +88,7 @@ mod tests {
         let creating = status(json!({ "waiting": { "reason": "ContainerCreating" } }), 0);
         let running = |restarts| status(json!({ "running": {} }), restarts);
         let looping = status(json!({ "waiting": { "reason": "CrashLoopBackOff" } }), 0);
-        let trouble =
+        let start_failure =
             |reason: &str| status(json!({ "waiting": { "reason": reason, "message": "none" } }), 0);
         let cases = [
             (PodStatus::default(), creating.clone(), None),
@@ -97,8 +97,8 @@ mod tests {
             (running(0), running(1), Some("Started")),
             (running(0), looping.clone(), Some("BackOff")),
             (looping.clone(), looping, None),
-            (creating, trouble("ErrImagePull"), Some("Failed")),
-            (trouble("ErrImagePull"), trouble("ImagePullBackOff"), Some("BackOff")),
+            (creating, start_failure("ErrImagePull"), Some("Failed")),
+            (start_failure("ErrImagePull"), start_failure("ImagePullBackOff"), Some("BackOff")),
         ];
         for (before, after, expected) in cases {
             let reasons: Vec<&str> =

@@ -1,7 +1,7 @@
 use super::*;
 use crate::machine::{
     ContainerPlan, ContainerRecord, Eviction, PastRun, PodRecord, RestartBackOff, RestartPolicy,
-    Trouble,
+    StartFailure,
 };
 use quorate_executor::{ExitCause, ExitRecord, Observed, Started, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::{ContainerState, PodCondition};
@@ -116,7 +116,7 @@ fn a_pod_goes_from_creating_to_ready() {
 }
 
 #[test]
-fn each_kind_of_end_is_told_apart() {
+fn each_exit_cause_has_its_reason() {
     let out_of_memory = ExitCause::OutOfMemory { limit_bytes: Some(64) };
     let start = ExitCause::StartFailed("no such file".into());
     for (exit, phase_wanted, reason, code) in [
@@ -180,16 +180,17 @@ fn a_second_run_shows_its_number_and_the_end_of_the_first() {
 }
 
 #[test]
-fn what_cannot_come_up_says_why() {
+fn containers_that_cannot_start_have_a_waiting_reason() {
     let mut refused = case(RestartPolicy::Always, false);
     refused.plan.refused = Some("no docker here".into());
     let wanted = ("CreateContainerConfigError".to_owned(), "no docker here".to_owned());
     assert_eq!(waiting(&refused.status()), wanted);
-    let mut troubled = case(RestartPolicy::Always, false).with("main", ContainerRecord::default());
-    let trouble = Trouble { reason: "ErrImagePull", message: "image \"x\": none".into() };
+    let mut failing = case(RestartPolicy::Always, false).with("main", ContainerRecord::default());
+    let start_failure =
+        StartFailure { reason: "ErrImagePull", message: "image \"x\": none".into() };
     let back_off = RestartBackOff::default();
-    troubled.history.note_trouble("main", trouble, &back_off, Monotonic::default());
-    let status = troubled.status();
+    failing.history.note_start_failure("main", start_failure, &back_off, Monotonic::default());
+    let status = failing.status();
     assert_eq!(waiting(&status), ("ErrImagePull".to_owned(), "image \"x\": none".to_owned()));
     assert_eq!(phase(&status), "Pending");
 }
@@ -221,7 +222,7 @@ fn a_pod_that_is_deleted_serves_until_its_end_but_none_that_is_evicted_or_paused
 }
 
 #[test]
-fn an_unreachable_executor_is_told_and_untold_without_touching_the_containers() {
+fn an_unreachable_executor_changes_a_condition_and_no_container() {
     let mut cut = case(RestartPolicy::Always, false).running();
     let task = TaskId { pod: Uid::from_stored("u"), name: "main".into(), attempt: 0 };
     cut.seen.tasks.insert(task, Observed::Unreachable("socket gone".into()));

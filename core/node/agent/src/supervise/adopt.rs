@@ -20,12 +20,12 @@ use tokio::sync::mpsc;
 
 /// The condition of a node that has had to wait for an executor. Until the executor responds, the
 /// state of its pods is unknown.
-const ANSWER: &str = "ExecutorsAnswer";
+const EXECUTORS_CONDITION: &str = "ExecutorsAnswer";
 /// First and longest wait before an executor or the store is asked again.
 const RETRY: Backoff = Backoff { base: Duration::from_millis(100), limit: Duration::from_secs(5) };
 /// Once the wait has reached this length, an event on the executor's pods says that it does not
 /// respond.
-const LASTING: Duration = Duration::from_secs(1);
+const EVENT_THRESHOLD: Duration = Duration::from_secs(1);
 
 /// Lists an executor's tasks, and retries until that succeeds.
 pub(crate) async fn find_tasks(
@@ -41,8 +41,8 @@ pub(crate) async fn find_tasks(
                 tracing::warn!(%error, "cannot list the executor's tasks, trying again");
                 let reason =
                     format!("pods of runtime class {kind} wait for their executor: {error}");
-                node.set_condition(ANSWER, Some(reason));
-                if wait >= LASTING && !std::mem::replace(&mut told, true) {
+                node.set_condition(EXECUTORS_CONDITION, Some(reason));
+                if wait >= EVENT_THRESHOLD && !std::mem::replace(&mut told, true) {
                     let reason = error.to_string();
                     // An error means that the agent has stopped.
                     let _ = to.send(Message::Silent { kind, reason }).await;
@@ -54,7 +54,7 @@ pub(crate) async fn find_tasks(
     };
     if wait > RETRY.base {
         // If another executor does not respond either, it sets the condition again.
-        node.set_condition(ANSWER, None);
+        node.set_condition(EXECUTORS_CONDITION, None);
     }
     let tasks = found.into_iter().map(|Found { task, .. }| task).collect();
     // An error means that the agent has stopped.

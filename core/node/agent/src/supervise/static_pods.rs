@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_in_a_manifest_changes_nothing_and_its_end_ends_its_pods() {
+    fn an_invalid_manifest_changes_nothing_and_a_removed_one_ends_its_pods() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("web.yaml");
         let pod = |name: &str| {

@@ -29,7 +29,7 @@ const SOURCE: &str = "kubernetes.io/config.source";
 /// The ConfigMap with the API's CA certificate.
 const ROOTS: (&str, &str) = ("default", "kube-root-ca.crt");
 /// How long to wait for a service account that does not exist yet.
-const PATIENCE: Duration = Duration::from_secs(1);
+const ACCOUNT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The directory of the volume, if the pod has it. Blocks.
 pub(crate) fn api_access(pod_dir: &Path) -> Option<PathBuf> {
@@ -39,7 +39,7 @@ pub(crate) fn api_access(pod_dir: &Path) -> Option<PathBuf> {
 
 /// The token in the volume.
 pub(super) fn token_request() -> TokenRequest {
-    TokenRequest { place: (VOLUME.to_owned(), TOKEN.into()), audience: None, seconds: None }
+    TokenRequest { path: (VOLUME.to_owned(), TOKEN.into()), audience: None, seconds: None }
 }
 
 /// The current contents of the volume; `None` if the pod should not have it, or has its own volume
@@ -121,7 +121,7 @@ async fn account(node: &NodeContext, key: &ObjectKey) -> Result<ServiceAccount, 
         // A node in a process of its own does not see service accounts in its cache, so it reads
         // again after the timeout.
         if let Some(cache) = node.cache.get() {
-            cache.until(&node.seams.clock, PATIENCE, made).await;
+            cache.until(&node.seams.clock, ACCOUNT_TIMEOUT, made).await;
         }
         found = node.objects.get(&kind, key).await;
     }

@@ -23,14 +23,14 @@ pub(crate) trait Claims {
 /// The volume behind a claim.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClaimedVolume {
-    pub(super) place: Place,
+    pub(super) source: VolumeSource,
     /// Pods that must not use the volume at the same time, with the name of the volume in each.
     pub(super) rivals: Vec<(Uid, String)>,
 }
 
 /// Where the data of a volume is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum VolumeSource {
     /// A path that an administrator has chosen.
     Host(HostPath),
     /// A directory that the agent has created for the volume below its own.
@@ -58,10 +58,14 @@ impl Claims for CachedSources<'_> {
         let found = self.core("PersistentVolume", &ObjectKey::cluster(volume));
         let found = found.ok_or_else(|| format!("PersistentVolume {volume:?} does not exist"))?;
         let here = self.core("Node", &ObjectKey::cluster(node));
-        let place = check_node_affinity(&found, node, here.as_deref()).and_then(|()| place(&found));
-        let place = place.map_err(|reason| format!("PersistentVolume {volume:?}: {reason}"))?;
+        let source =
+            check_node_affinity(&found, node, here.as_deref()).and_then(|()| volume_source(&found));
+        let source = source.map_err(|reason| format!("PersistentVolume {volume:?}: {reason}"))?;
         let alone = text(&claim, "/spec/accessModes/0") == Some("ReadWriteOncePod");
-        Ok(ClaimedVolume { place, rivals: if alone { self.rivals(name, pod) } else { Vec::new() } })
+        Ok(ClaimedVolume {
+            source,
+            rivals: if alone { self.rivals(name, pod) } else { Vec::new() },
+        })
     }
 }
 
@@ -125,19 +129,20 @@ fn check_node_affinity(volume: &Object, name: &str, node: Option<&Object>) -> Re
     ))
 }
 
-fn place(volume: &Object) -> Result<Place, String> {
+fn volume_source(volume: &Object) -> Result<VolumeSource, String> {
     if let Some(path) = text(volume, "/spec/hostPath/path") {
-        return HostPath::of_volume(path, text(volume, "/spec/hostPath/type")).map(Place::Host);
+        return HostPath::of_volume(path, text(volume, "/spec/hostPath/type"))
+            .map(VolumeSource::Host);
     }
     if let Some(source) = volume.pointer("/spec/csi") {
-        return DriverVolume::read(volume, source).map(|it| Place::Driver(Box::new(it)));
+        return DriverVolume::read(volume, source).map(|it| VolumeSource::Driver(Box::new(it)));
     }
     let local = text(volume, "/spec/local/path");
     let path = local.ok_or("this kind is not supported, use hostPath or local")?;
     if is_local(path) {
-        return LocalPath::of(volume).map(Place::Local);
+        return LocalPath::of(volume).map(VolumeSource::Local);
     }
-    HostPath::of_volume(path, Some("Directory")).map(Place::Host)
+    HostPath::of_volume(path, Some("Directory")).map(VolumeSource::Host)
 }
 
 fn text<'a>(object: &'a Object, pointer: &str) -> Option<&'a str> {
@@ -157,13 +162,13 @@ mod tests {
 
     #[test]
     fn a_volume_of_this_node_has_a_path() {
-        let place = |spec: Value| place(&volume(spec));
-        let host = |path, kind| HostPath::of_volume(path, kind).map(Place::Host);
-        assert_eq!(place(json!({"local": {"path": "/srv/a"}})), host("/srv/a", Some("Directory")));
-        assert_eq!(place(json!({"hostPath": {"path": "/srv/b"}})), host("/srv/b", None));
-        let own = LocalPath::new("volumes/pvc-1", Uid::from_stored("1")).map(Place::Local);
-        assert_eq!(place(json!({"local": {"path": "volumes/pvc-1"}})), own);
-        let far = place(json!({"nfs": {"server": "s", "path": "/"}})).unwrap_err();
+        let source = |spec: Value| volume_source(&volume(spec));
+        let host = |path, kind| HostPath::of_volume(path, kind).map(VolumeSource::Host);
+        assert_eq!(source(json!({"local": {"path": "/srv/a"}})), host("/srv/a", Some("Directory")));
+        assert_eq!(source(json!({"hostPath": {"path": "/srv/b"}})), host("/srv/b", None));
+        let own = LocalPath::new("volumes/pvc-1", Uid::from_stored("1")).map(VolumeSource::Local);
+        assert_eq!(source(json!({"local": {"path": "volumes/pvc-1"}})), own);
+        let far = source(json!({"nfs": {"server": "s", "path": "/"}})).unwrap_err();
         assert!(far.contains("use hostPath or local"), "{far}");
     }
 

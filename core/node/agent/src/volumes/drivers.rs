@@ -14,7 +14,7 @@
 mod csi_node;
 mod node_info;
 
-use super::claim::{ClaimedVolume, Place};
+use super::claim::{ClaimedVolume, VolumeSource};
 use super::{Content, Volumes};
 use crate::context::NodeContext;
 use crate::csi::{
@@ -41,7 +41,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 
 /// Timeout of a call to a driver, as with a kubelet.
-const PATIENCE: Duration = Duration::from_secs(120);
+const CALL_TIMEOUT: Duration = Duration::from_secs(120);
 const DATA: &str = "vol_data.json";
 
 /// The drivers of a node by name.
@@ -151,12 +151,12 @@ impl Driver {
         answer: impl Future<Output = Answer<T>> + Send,
     ) -> Result<T, BoxError> {
         let name = self.driver.name();
-        match timeout(&**clock, PATIENCE, self.panics.during(name, call, answer)).await {
+        match timeout(&**clock, CALL_TIMEOUT, self.panics.during(name, call, answer)).await {
             Some(Ok(answer)) => {
                 answer.map_err(|error| about(format!("driver {name}: {call}"), error))
             }
             Some(Err(panicked)) => Err(about(format!("driver {name}"), panicked)),
-            None => Err(format!("driver {name}: {call}: no answer within {PATIENCE:?}").into()),
+            None => Err(format!("driver {name}: {call}: no answer within {CALL_TIMEOUT:?}").into()),
         }
     }
 }
@@ -342,7 +342,7 @@ fn of_drivers(
     let listed: Vec<_> = pod.spec.iter().flat_map(|spec| &spec.volumes).flatten().collect();
     let of_driver = |(name, content): (&String, &Content)| {
         let Content::Claim(claimed) = content else { return None };
-        let Place::Driver(volume) = &claimed.place else { return None };
+        let VolumeSource::Driver(volume) = &claimed.source else { return None };
         let mut volume = DriverVolume::clone(volume);
         let own = listed.iter().find(|volume| volume.name == *name);
         let claim = own.and_then(|volume| volume.persistent_volume_claim.as_ref());

@@ -8,7 +8,7 @@
 //! API belong to the pod's `fsGroup`, which may read them. Persistent volumes and host paths keep
 //! their owners.
 
-use super::claim::{ClaimedVolume, Place};
+use super::claim::{ClaimedVolume, VolumeSource};
 use super::{Content, File, Volumes, memory, path_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -27,8 +27,8 @@ const NEXT: &str = "..next";
 /// respond, for example because it is that of an NFS server that is down.
 pub(super) fn open_paths(volumes: &mut Volumes) -> io::Result<()> {
     for (name, content) in volumes {
-        let (Content::Host(host) | Content::Claim(ClaimedVolume { place: Place::Host(host), .. })) =
-            content
+        let (Content::Host(host)
+        | Content::Claim(ClaimedVolume { source: VolumeSource::Host(host), .. })) = content
         else {
             continue;
         };
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn who_cannot_delete_what_others_have_created_is_told_what_to_do() {
+    fn undeletable_files_are_reported_with_a_remedy() {
         let dir = tempfile::tempdir().unwrap();
         let volume = dir.path().join("volume");
         fs::create_dir(&volume).unwrap();
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn what_containers_write_stays_and_what_outlives_them_is_a_link() {
+    fn empty_dirs_keep_their_contents_and_host_paths_are_links() {
         let dir = tempfile::tempdir().unwrap();
         let outside = dir.path().join("outside");
         let host = HostPath::of_volume(outside.to_str().unwrap(), Some("DirectoryOrCreate"));

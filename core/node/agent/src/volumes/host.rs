@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_the_node_gives_is_had() {
+    fn only_allowed_host_paths_are_mounted() {
         let dir = tempfile::tempdir().unwrap();
         let given = [dir.path().join("given")];
         fs::create_dir_all(&given[0]).unwrap();

@@ -5,7 +5,7 @@
 //! being set up. A directory that has disappeared, for example because its disk is not mounted, is
 //! not created again, because a program would take the empty volume for its first start.
 
-use super::claim::{ClaimedVolume, Place};
+use super::claim::{ClaimedVolume, VolumeSource};
 use super::drivers::DriverVolume;
 use super::fill::{make_empty, remove};
 use super::{path_of, read};
@@ -136,10 +136,10 @@ impl ClaimedVolume {
     ) -> io::Result<PathBuf> {
         let pods = pod_dir.parent().unwrap_or(pod_dir);
         self.check_free(pods)?;
-        match &self.place {
-            Place::Host(host) => host.open(),
-            Place::Local(local) => local.open(pods.parent().unwrap_or(pods), group),
-            Place::Driver(_) => DriverVolume::path(pod_dir, name)
+        match &self.source {
+            VolumeSource::Host(host) => host.open(),
+            VolumeSource::Local(local) => local.open(pods.parent().unwrap_or(pods), group),
+            VolumeSource::Driver(_) => DriverVolume::path(pod_dir, name)
                 .ok_or_else(|| io::Error::other("the pod has no directory of its own")),
         }
     }
@@ -190,9 +190,9 @@ mod tests {
     }
 
     fn volumes(rivals: &[&str]) -> Volumes {
-        let place = Place::Local(local("1"));
+        let source = VolumeSource::Local(local("1"));
         let rivals = rivals.iter().map(|pod| (Uid::from_stored(*pod), "data".to_owned())).collect();
-        Volumes::from([("data".to_owned(), Content::Claim(ClaimedVolume { place, rivals }))])
+        Volumes::from([("data".to_owned(), Content::Claim(ClaimedVolume { source, rivals }))])
     }
 
     #[test]

@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_the_pods_own_can_be_written() {
+    fn projected_volumes_are_mounted_read_only() {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir_all(dir.path().join("volumes/v")).unwrap();
         let read_only = |volume: Value| {

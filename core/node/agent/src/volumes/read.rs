@@ -155,12 +155,13 @@ impl VolumeContext<'_> {
 
     /// The file with a token. If the pod has an `fsGroup`, nobody else can read it.
     fn token(&self, volume: &str, path: &str, mode: u32) -> Result<Files, String> {
-        let place = (volume.to_owned(), relative(path)?);
-        let token = self.tokens.get(&place).ok_or("the service account token is not issued yet")?;
+        let source = (volume.to_owned(), relative(path)?);
+        let token =
+            self.tokens.get(&source).ok_or("the service account token is not issued yet")?;
         let context = self.pod.spec.as_ref().and_then(|spec| spec.security_context.as_ref());
         let grouped = context.is_some_and(|context| context.fs_group.is_some());
         let mode = if grouped { 0o600 } else { mode };
-        Ok(Files::from([(place.1, File { bytes: token.clone(), mode })]))
+        Ok(Files::from([(source.1, File { bytes: token.clone(), mode })]))
     }
 
     /// The files of a ConfigMap or Secret.
@@ -244,7 +245,7 @@ pub(super) fn relative(path: &str) -> Result<PathBuf, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::volumes::claim::{ClaimedVolume, Place};
+    use crate::volumes::claim::{ClaimedVolume, VolumeSource};
     use serde_json::{Value, json};
 
     struct Known;
@@ -263,8 +264,8 @@ mod tests {
 
     impl Claims for Known {
         fn volume(&self, claim: &str, _: &Pod, node: &str) -> Result<ClaimedVolume, String> {
-            let place = HostPath::of_volume(&format!("/claims/{node}/{claim}"), None)?;
-            Ok(ClaimedVolume { place: Place::Host(place), rivals: Vec::new() })
+            let source = HostPath::of_volume(&format!("/claims/{node}/{claim}"), None)?;
+            Ok(ClaimedVolume { source: VolumeSource::Host(source), rivals: Vec::new() })
         }
     }
 
@@ -338,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_a_file_for_whom_the_volume_is() {
+    fn a_projected_token_becomes_a_file() {
         let volume = |path: &str| {
             let token = json!({"serviceAccountToken": {"path": path}});
             json!({"projected": {"sources": [token], "defaultMode": 0o444}})
@@ -362,14 +363,14 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_is_where_its_volume_is() {
+    fn a_claim_resolves_to_its_volume() {
         let claim = content(json!({"persistentVolumeClaim": {"claimName": "data"}}));
-        let place = Place::Host(HostPath::of_volume("/claims/node-1/data", None).unwrap());
-        assert_eq!(claim, Ok(Content::Claim(ClaimedVolume { place, rivals: Vec::new() })));
+        let source = VolumeSource::Host(HostPath::of_volume("/claims/node-1/data", None).unwrap());
+        assert_eq!(claim, Ok(Content::Claim(ClaimedVolume { source, rivals: Vec::new() })));
     }
 
     #[test]
-    fn what_is_missing_or_leaves_the_volume_is_named() {
+    fn missing_sources_and_escaping_paths_are_errors() {
         let error = content(json!({"secret": {"secretName": "other"}})).unwrap_err();
         assert_eq!(
             error,
@@ -385,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn kinds_that_nobody_here_can_mount_are_refused() {
+    fn unsupported_volume_types_are_refused() {
         let refusal = |volume: Value| unsupported(&serde_json::from_value(volume).unwrap());
         let far = refusal(json!({"name": "v", "nfs": {"server": "s", "path": "/"}}));
         assert!(far.unwrap().contains("use emptyDir, configMap"));

@@ -20,18 +20,18 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Maximum time in seconds until a token is renewed.
-const LONGEST: i64 = 24 * 60 * 60;
+const MAX_AGE_SECONDS: i64 = 24 * 60 * 60;
 
 /// The location of a token: the name of its volume, and the path in it.
-pub(super) type Place = (String, PathBuf);
+pub(super) type TokenPath = (String, PathBuf);
 
 /// Tokens by location.
-pub(super) type Tokens = BTreeMap<Place, Vec<u8>>;
+pub(super) type Tokens = BTreeMap<TokenPath, Vec<u8>>;
 
 /// A token that a pod requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct TokenRequest {
-    pub(super) place: Place,
+    pub(super) path: TokenPath,
     /// The audience of the token; `None` for the API itself.
     pub(super) audience: Option<String>,
     pub(super) seconds: Option<i64>,
@@ -50,7 +50,7 @@ pub(super) fn requests(pod: &Pod) -> Vec<TokenRequest> {
             // The volume itself reports an invalid path.
             let path = relative(&token.path).ok()?;
             Some(TokenRequest {
-                place: (volume.clone(), path),
+                path: (volume.clone(), path),
                 audience: token.audience.clone().filter(|audience| !audience.is_empty()),
                 seconds: token.expiration_seconds,
             })
@@ -71,38 +71,38 @@ pub(super) async fn renew(
     if wanted.is_empty() {
         return Ok(Tokens::new());
     }
-    let places: Vec<Place> = wanted.iter().map(|token| token.place.clone()).collect();
-    let mut held = held(pod_dir.to_owned(), places).await;
+    let paths: Vec<TokenPath> = wanted.iter().map(|token| token.path.clone()).collect();
+    let mut held = held(pod_dir.to_owned(), paths).await;
     let now = node.seams.clock.wall().as_secs();
     let mut tokens = Tokens::new();
     for wanted in wanted {
-        let former = held.remove(&wanted.place);
+        let former = held.remove(&wanted.path);
         let token = match former {
             Some(token) if !is_due(&token, now) => token,
             former => match (issue(node, pod, &wanted).await, former) {
                 (Ok(token), _) => token.into_bytes(),
                 (Err(error), Some(token)) => {
-                    tracing::warn!(volume = wanted.place.0, %error, "cannot renew a service account token, trying again");
+                    tracing::warn!(volume = wanted.path.0, %error, "cannot renew a service account token, trying again");
                     token
                 }
                 (Err(error), None) => {
-                    return Err(about(format!("volume {:?}", wanted.place.0), error));
+                    return Err(about(format!("volume {:?}", wanted.path.0), error));
                 }
             },
         };
-        tokens.insert(wanted.place, token);
+        tokens.insert(wanted.path, token);
     }
     Ok(tokens)
 }
 
 /// The tokens that the pod already has at these locations.
-async fn held(pod_dir: PathBuf, places: Vec<Place>) -> Tokens {
+async fn held(pod_dir: PathBuf, paths: Vec<TokenPath>) -> Tokens {
     let read = move || {
-        let read = |place: Place| {
-            let token = fs::read(path_of(&pod_dir, &place.0).join(&place.1)).ok()?;
-            Some((place, token))
+        let read = |path: TokenPath| {
+            let token = fs::read(path_of(&pod_dir, &path.0).join(&path.1)).ok()?;
+            Some((path, token))
         };
-        places.into_iter().filter_map(read).collect()
+        paths.into_iter().filter_map(read).collect()
     };
     spawn_blocking(read).await.unwrap_or_default()
 }
@@ -110,7 +110,7 @@ async fn held(pod_dir: PathBuf, places: Vec<Place>) -> Tokens {
 /// Whether one of these tokens has to be renewed. Blocks.
 pub(super) fn any_due(pod_dir: &Path, wanted: &[TokenRequest], now: i64) -> bool {
     wanted.iter().any(|token| {
-        let (volume, path) = &token.place;
+        let (volume, path) = &token.path;
         fs::read(path_of(pod_dir, volume).join(path)).is_ok_and(|token| is_due(&token, now))
     })
 }
@@ -119,8 +119,8 @@ fn is_due(token: &[u8], now: i64) -> bool {
     let Some((issued, ends)) = life(token) else { return true };
     let fifth = ends.saturating_sub(issued) / 5;
     // A token from the future was issued by a wrong clock, or this one is so slow that it would miss the expiry.
-    now < issued.saturating_sub(fifth.min(LONGEST))
-        || now >= issued.saturating_add((fifth * 4).min(LONGEST))
+    now < issued.saturating_sub(fifth.min(MAX_AGE_SECONDS))
+        || now >= issued.saturating_add((fifth * 4).min(MAX_AGE_SECONDS))
 }
 
 /// When a token was issued and when it expires, in seconds since the Unix epoch.
@@ -171,7 +171,7 @@ mod tests {
         assert_eq!(life(hour), Some((1000, 4600)));
         assert!(!is_due(hour, 3879) && is_due(hour, 3880), "four fifths of an hour");
         assert!(!is_due(hour, 280) && is_due(hour, 279), "it is from the future");
-        assert!(!is_due(year, LONGEST - 1) && is_due(year, LONGEST), "a day");
+        assert!(!is_due(year, MAX_AGE_SECONDS - 1) && is_due(year, MAX_AGE_SECONDS), "a day");
         assert!(is_due(b"", 0) && is_due(b"e30.e30.x", 0) && is_due(&[0xff, b'.', 0xff], 0));
     }
 
@@ -190,7 +190,7 @@ mod tests {
         let pod = json!({"metadata": {"name": "web", "namespace": "shop"}, "spec": spec});
         let pod: Pod = serde_json::from_value(pod).unwrap();
         let vault = TokenRequest {
-            place: ("t".to_owned(), "vault/token".into()),
+            path: ("t".to_owned(), "vault/token".into()),
             audience: Some("vault".to_owned()),
             seconds: Some(600),
         };

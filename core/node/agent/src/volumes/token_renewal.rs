@@ -25,9 +25,9 @@ pub(crate) async fn renew_tokens(node: &NodeContext, workers: &PodManager) {
         let pods = pods.into_iter().filter(|pod| !has_ended(pod));
         let held = |pod: Typed<Pod>| {
             let uid = pod.metadata().uid.clone()?;
-            Some(Held { pod_dir: node.pod_dir(&uid), uid, pod })
+            Some(PodTokens { pod_dir: node.pod_dir(&uid), uid, pod })
         };
-        let held: Vec<Held> = pods.filter_map(held).collect();
+        let held: Vec<PodTokens> = pods.filter_map(held).collect();
         let now = node.seams.clock.wall().as_secs();
         let due = spawn_blocking(move || {
             held.into_iter().filter(|held| held.is_due(now)).map(|held| held.uid).collect()
@@ -38,13 +38,13 @@ pub(crate) async fn renew_tokens(node: &NodeContext, workers: &PodManager) {
 }
 
 /// A pod with the directory that contains its tokens.
-struct Held {
+struct PodTokens {
     uid: Uid,
     pod_dir: PathBuf,
     pod: Typed<Pod>,
 }
 
-impl Held {
+impl PodTokens {
     fn is_due(&self, now: i64) -> bool {
         let mut wanted: Vec<TokenRequest> = token::requests(&self.pod);
         wanted.push(api_access::token_request());

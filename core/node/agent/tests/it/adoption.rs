@@ -5,7 +5,7 @@ use quorate_agent::{PodAddresses, StopMode};
 use quorate_executor::{Executor, Observed, Resources, TaskId, TaskSpec, record};
 use quorate_resources::DeleteOptions;
 use quorate_seams::spawn;
-use quorate_types::{GroupKind, ObjectKey, Uid};
+use quorate_types::{GroupKind, Uid};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -133,7 +133,7 @@ async fn tasks_of_pods_that_are_gone_are_stopped_and_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_pod_that_is_gone_has_left_on_the_disk_is_removed() {
+async fn orphaned_pod_directories_are_removed() {
     let (world, agent) = World::with_agent().await;
     let uid = world.simple_pod("kept").await;
     world.running("kept").await;
@@ -148,7 +148,7 @@ async fn what_a_pod_that_is_gone_has_left_on_the_disk_is_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_touched_before_the_executor_has_said_what_it_holds() {
+async fn no_pod_is_touched_before_the_executor_has_listed_its_tasks() {
     let world = World::new().await;
     world.executor.state().mute = true;
     let agent = world.agent().await;

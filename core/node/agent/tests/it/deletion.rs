@@ -74,7 +74,7 @@ async fn a_pod_whose_executor_is_cut_off_stays_until_its_end_is_proven() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pod_can_be_deleted_although_the_journal_takes_nothing() {
+async fn a_pod_can_be_deleted_although_the_journal_is_unwritable() {
     let (world, _agent) = World::with_agent().await;
     let uid = world.simple_pod("web").await;
     world.running("web").await;
@@ -88,7 +88,7 @@ async fn a_pod_can_be_deleted_although_the_journal_takes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_deleted_pod_that_others_keep_shows_how_it_has_ended() {
+async fn a_deleted_pod_with_a_finalizer_gets_its_final_status() {
     let (world, _agent) = World::with_agent().await;
     let finalizers = ["example.test/count"];
     let metadata = json!({"name": "job", "namespace": "shop", "finalizers": finalizers});
@@ -123,7 +123,7 @@ async fn a_pod_that_has_ended_keeps_its_output_and_no_volume() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_asks_for_a_pod_gets_the_one_that_has_the_name_now() {
+async fn exec_reaches_the_current_pod_of_a_reused_name() {
     let (world, agent) = World::with_agent().await;
     world.executor.state().stubborn = true;
     for name in ["a", "b", "c", "d"] {

@@ -1,11 +1,11 @@
 //! Volumes of a CSI driver: the calls that it receives, and what pods see.
 
 use crate::world::{NODE, World, task};
+use quorate_agent::Agent;
 use quorate_agent::csi::{
     NodeExpandVolumeRequest, NodeGetInfoResponse, NodePublishVolumeRequest, NodeStageVolumeRequest,
     NodeUnpublishVolumeRequest, NodeUnstageVolumeRequest, Result, VolumeDriver,
 };
-use quorate_agent::{Agent, AgentOptions};
 use quorate_reconcile::Snapshot;
 use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey};
@@ -13,7 +13,6 @@ use serde_json::{Value, json};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::symlink;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -138,7 +137,7 @@ async fn agent(world: &World, driver: &Arc<SharedStorage>) -> Agent {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_driver_gives_a_volume_to_pods_and_takes_it_back_from_the_last_one() {
+async fn a_volume_is_staged_once_and_unstaged_after_its_last_pod() {
     let (world, driver) = (World::new().await, SharedStorage::new());
     let root_path = driver.root.path().canonicalize().unwrap();
     let first = agent(&world, &driver).await;
@@ -218,7 +217,7 @@ async fn a_pod_waits_for_a_driver_that_is_not_there() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pod_that_cannot_be_taken_down_says_why_and_is_tried_ever_less() {
+async fn a_failing_unpublish_is_reported_and_backs_off() {
     let (world, driver) = (World::new().await, SharedStorage::new());
     let _agent = agent(&world, &driver).await;
     create_secret(&world).await;
@@ -241,7 +240,7 @@ async fn a_pod_that_cannot_be_taken_down_says_why_and_is_tried_ever_less() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_volume_that_cannot_be_taken_back_keeps_no_other_and_nothing_is_left() {
+async fn a_failing_unpublish_blocks_no_other_volume_and_leaves_nothing() {
     let (world, driver) = (World::new().await, SharedStorage::new());
     let first = agent(&world, &driver).await;
     create_secret(&world).await;
@@ -269,7 +268,7 @@ async fn a_volume_that_cannot_be_taken_back_keeps_no_other_and_nothing_is_left()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_driver_that_works_later_than_its_node_still_says_where_that_is() {
+async fn a_late_driver_still_publishes_its_topology() {
     let (world, driver) = (World::new().await, SharedStorage::new());
     driver.asleep.store(true, Ordering::Relaxed);
     let _agent = world.passing(agent(&world, &driver)).await;

@@ -1,12 +1,10 @@
 //! Pods that the node stops on its own: under resource pressure, and at shutdown.
 
-use crate::world::{NODE, World, condition, key, ready, task};
+use crate::world::{World, condition, task};
 use quorate_agent::StopMode;
 use quorate_executor::{Observed, Stop, Usage};
-use quorate_kinds::{Node, Pod};
 use quorate_seams::spawn;
 use quorate_test_support::{Need, require};
-use quorate_types::ObjectKey;
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 use serde_json::json;
 use std::time::Duration;
@@ -46,7 +44,7 @@ async fn a_node_that_is_low_on_memory_evicts_the_pod_that_exceeds_its_request() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn before_its_machine_goes_ordinary_pods_end_and_then_critical_ones() {
+async fn node_shutdown_ends_ordinary_pods_and_then_critical_ones() {
     let (world, agent) = World::with_agent().await;
     let containers = json!([{"name": "main", "image": "app"}]);
     let web = world.pod("web", json!({"containers": containers})).await;
@@ -81,7 +79,7 @@ async fn before_its_machine_goes_ordinary_pods_end_and_then_critical_ones() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pod_ends_for_good_once_its_time_is_over() {
+async fn a_pod_fails_after_its_active_deadline() {
     let (world, agent) = World::with_agent().await;
     let containers = json!([{"name": "main", "image": "app"}]);
     let spec = json!({"activeDeadlineSeconds": 30, "terminationGracePeriodSeconds": 3, "containers": containers});
@@ -103,7 +101,7 @@ async fn a_pod_ends_for_good_once_its_time_is_over() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pod_that_fills_its_volume_ends_unless_the_cluster_depends_on_it() {
+async fn a_pod_over_its_size_limit_is_evicted_unless_critical() {
     let (world, _agent) = World::with_agent().await;
     let spec = |priority: i32| {
         let volumes = json!([{"name": "cache", "emptyDir": {"sizeLimit": "1Ki"}}]);
@@ -123,7 +121,7 @@ async fn a_pod_that_fills_its_volume_ends_unless_the_cluster_depends_on_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pod_ends_that_has_written_more_than_its_containers_may() {
+async fn a_pod_over_its_ephemeral_storage_limit_is_evicted() {
     let world = World::new().await;
     let mut options = world.options();
     options.measure_every = Duration::from_secs(1);
@@ -174,7 +172,7 @@ impl Drop for SmallDisk {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pod_that_fills_the_disk_ends_before_others_have_to() {
+async fn disk_pressure_evicts_the_largest_writer() {
     let world = World::new().await;
     let Some(disk) = SmallDisk::new() else { return };
     let mut options = world.options();

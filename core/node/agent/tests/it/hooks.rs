@@ -16,7 +16,7 @@ fn exec(command: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_container_runs_once_its_first_hook_has_succeeded() {
+async fn a_container_runs_once_post_start_has_succeeded() {
     let (world, _agent) = World::with_agent().await;
     world.executor.state().codes.insert("/bin/warm".into(), 1);
     let uid = pod(&world, json!({"postStart": exec("/bin/warm")})).await;
@@ -33,7 +33,7 @@ async fn a_container_runs_once_its_first_hook_has_succeeded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_container_is_asked_to_stop_once_its_last_hook_is_over() {
+async fn a_container_is_stopped_after_pre_stop() {
     let (world, _agent) = World::with_agent().await;
     let uid = pod(&world, json!({"preStop": {"sleep": {"seconds": 10}}})).await;
     world.running("web").await;
@@ -48,7 +48,7 @@ async fn a_container_is_asked_to_stop_once_its_last_hook_is_over() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_last_hook_that_fails_holds_nobody_up() {
+async fn a_failed_pre_stop_does_not_block_deletion() {
     let (world, _agent) = World::with_agent().await;
     world.executor.state().codes.insert("/bin/bye".into(), 1);
     let uid = pod(&world, json!({"preStop": exec("/bin/bye")})).await;

@@ -1,8 +1,7 @@
 //! Starts, exits, back-off, failed starts.
 
-use crate::faulty_control_plane::FaultyControlPlane;
-use crate::world::{NODE, World, ready, restarts, task};
-use quorate_agent::{Agent, LeaseState, StopMode};
+use crate::world::{NODE, World, restarts, task};
+use quorate_agent::{LeaseState, StopMode};
 use quorate_executor::{Observed, TaskSpec, Usage};
 use quorate_kinds::NodeUsage;
 use quorate_seams::timeout;
@@ -209,7 +208,7 @@ async fn init_containers_run_to_success_first() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_cannot_run_says_so_while_other_pods_keep_running() {
+async fn pods_that_cannot_start_report_why_while_others_run() {
     let (world, _agent) = World::with_agent().await;
     world.simple_pod("fine").await;
     world.pod("no-image", json!({"containers": [{"name": "main", "image": "missing"}]})).await;

@@ -1,6 +1,6 @@
 //! The output of containers.
 
-use crate::world::{World, key, ready, restarts, task};
+use crate::world::{World, key, task};
 use futures::TryStreamExt;
 use quorate_agent::LogOptions;
 use quorate_executor::LogFile;

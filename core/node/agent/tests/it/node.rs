@@ -2,7 +2,6 @@
 
 mod unsynced;
 
-use crate::faulty_control_plane::FaultyControlPlane;
 use crate::world::{NODE, World};
 use quorate_agent::{Agent, Capacity, Error, LeaseState, NodeResources};
 use quorate_kinds::k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -55,7 +54,7 @@ async fn a_node_registers_itself_and_renews_its_lease_without_touching_its_objec
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_offers_what_the_application_gives_it_less_what_is_kept() {
+async fn a_node_reports_extended_and_reserved_resources() {
     let world = World::new().await;
     let quantity = |text: &str| text.parse::<Quantity>().unwrap();
     let mut options = world.options();
@@ -175,7 +174,7 @@ async fn a_node_names_the_largest_images_that_it_has() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_could_not_be_told_of_a_node_is_told_later() {
+async fn a_failed_update_of_node_conditions_is_retried() {
     let (world, control_plane, _agent) = World::with_faults().await;
     world.node_condition("MemoryPressure", "False").await;
     control_plane.refuse(Some(("Node", NODE)));
@@ -187,7 +186,7 @@ async fn what_could_not_be_told_of_a_node_is_told_later() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_the_nodes_process_has_to_say_of_an_object_is_an_event() {
+async fn warn_records_an_event_with_the_node_as_source() {
     let (world, agent) = World::with_agent().await;
     let metadata = json!({"name": "web", "namespace": "shop"});
     let spec = json!({"ports": [{"port": 80}]});

@@ -3,7 +3,6 @@
 use crate::world::{World, condition, ready, restarts, task};
 use quorate_executor::Stop;
 use quorate_seams::{Task, spawn};
-use quorate_types::GroupKind;
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -124,7 +123,7 @@ async fn a_sidecar_that_is_no_longer_needed_has_failed_no_probe() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_probe_may_leave_a_container_another_time_to_end_than_its_pod_has() {
+async fn a_probes_grace_period_overrides_the_pods() {
     let (world, _agent) = World::with_agent().await;
     let server = Server::start(200).await;
     for (name, seconds) in [("short", 2), ("long", 50)] {
@@ -185,7 +184,7 @@ async fn a_command_in_the_container_decides_whether_it_is_ready() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_probes_command_that_hangs_is_there_only_once() {
+async fn a_hanging_exec_probe_is_not_started_again() {
     let (world, _agent) = World::with_agent().await;
     let probe = json!({"exec": {"command": ["/bin/hang"]}, "periodSeconds": 1});
     let container = json!({"name": "main", "image": "app", "readinessProbe": probe});

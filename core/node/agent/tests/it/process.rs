@@ -169,7 +169,7 @@ fn end(status: &PodStatus) -> Option<(String, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn programs_say_why_they_end_and_find_what_their_pod_names() {
+async fn processes_get_termination_messages_and_host_aliases() {
     let Some(shim) = built("quorate-shim") else { return };
     let machine = Machine::new().await;
     let agent = machine.agent(&shim).await;

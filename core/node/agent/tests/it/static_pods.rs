@@ -24,7 +24,7 @@ fn image(world: &World) -> Option<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_nodes_own_pod_runs_without_a_control_plane_which_can_only_look_at_it() {
+async fn a_static_pod_runs_without_a_control_plane_and_has_a_mirror_pod() {
     let world = World::new().await;
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("dns.yaml");

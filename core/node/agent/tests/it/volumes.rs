@@ -1,6 +1,6 @@
 //! Volumes as containers see them.
 
-use crate::world::{NODE, World, key, ready, restarts, task};
+use crate::world::{NODE, World, key, task};
 use quorate_agent::{Agent, StopMode};
 use quorate_executor::Mount;
 use quorate_reconcile::Snapshot;
@@ -98,7 +98,7 @@ async fn a_claim_is_waited_for_and_a_running_container_sees_a_config_map_change(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_container_sees_what_has_changed_while_no_agent_ran() {
+async fn volumes_are_updated_after_an_agent_restart() {
     let (world, agent) = World::with_agent().await;
     let settings = object("ConfigMap", "settings", json!({"data": {"text": "one"}}));
     let mut settings = world.create(settings).await;
@@ -161,7 +161,7 @@ async fn a_running_container_sees_new_labels_of_its_pod() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pods_have_what_the_node_gives_them_and_nothing_else() {
+async fn pods_mount_only_allowed_host_paths() {
     let (world, given, _agent) = with_host_path().await;
     let host = |path: &Path| json!([{"name": "host", "hostPath": {"path": path, "type": "DirectoryOrCreate"}}]);
     world.pod("other", pod(host(Path::new("/etc")))).await;

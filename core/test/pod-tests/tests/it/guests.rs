@@ -4,10 +4,8 @@ use crate::{CLUSTER_LOCK, TIMEOUT, key, low_ports};
 use quorate::Cluster;
 use quorate::agent::LogOptions;
 use quorate::kinds::{Pod, Service};
-use quorate::types::ObjectKey;
 use quorate_test_support::built;
-use std::io::ErrorKind;
-use std::net::{Ipv4Addr, UdpSocket};
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 /// A component that prints the addresses of the names in its arguments.

@@ -10,10 +10,10 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, s
 use tokio::sync::mpsc;
 
 /// Idle time after which a keepalive is sent.
-const BEAT: Duration = Duration::from_secs(1);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 /// A connection is lost when nothing has arrived for this time. Detection takes at most twice as
 /// long.
-const SILENCE: Duration = Duration::from_secs(4);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Number of bytes that are sent or received at a time.
 const BATCH: usize = 64 << 10;
 
@@ -38,7 +38,7 @@ pub(super) async fn carry(
 
 async fn silence(heard: &AtomicBool, clock: &SharedClock) {
     while heard.swap(false, Ordering::Relaxed) {
-        clock.sleep(SILENCE).await;
+        clock.sleep(IDLE_TIMEOUT).await;
     }
 }
 
@@ -68,7 +68,7 @@ async fn send_all(
     loop {
         match packets.try_recv() {
             Ok(packet) => add(&mut batch, &packet),
-            Err(_) => match timeout(&**clock, BEAT, packets.recv()).await {
+            Err(_) => match timeout(&**clock, KEEPALIVE_INTERVAL, packets.recv()).await {
                 Some(Some(packet)) => add(&mut batch, &packet),
                 Some(None) => return Ok(()),
                 None => add(&mut batch, &[]),
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_on_which_nothing_comes_is_lost() {
+    async fn a_silent_connection_times_out() {
         let (near, _far) = tokio::io::duplex(1 << 20);
         let (_queue, packets) = mpsc::channel(1);
         let clock = ManualClock::new();
@@ -128,7 +128,7 @@ mod tests {
         let carried = spawn(async move { carry(near, packets, &shared, |_| {}).await });
         while !carried.is_finished() {
             if clock.next_deadline().is_some() {
-                clock.advance(BEAT);
+                clock.advance(KEEPALIVE_INTERVAL);
             }
             tokio::task::yield_now().await;
         }

@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_is_known_to_itself_and_aliases_come_last() {
+    fn hosts_has_the_pod_and_then_its_aliases() {
         let plain = text(json!({}), true).unwrap();
         assert!(plain.contains("127.0.0.1\tlocalhost\n") && !plain.contains("machine"), "{plain}");
         assert!(plain.ends_with("\n10.20.1.7\tdb-0\n"), "{plain}");

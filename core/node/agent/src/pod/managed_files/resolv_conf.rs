@@ -6,9 +6,9 @@ use quorate_kinds::k8s_openapi::api::core::v1::{Pod, PodDNSConfig, PodDNSConfigO
 use std::net::IpAddr;
 
 /// Maximum number of servers that resolvers use.
-const MOST_SERVERS: usize = 3;
+const MAX_SERVERS: usize = 3;
 /// Maximum number of search domains that Kubernetes allows.
-const MOST_SEARCHES: usize = 32;
+const MAX_SEARCHES: usize = 32;
 
 /// Where a pod's DNS settings come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,11 +19,11 @@ enum Source {
 }
 
 /// The settings of a pod on a node with this DNS server; `None` if the machine's own file is
-/// sufficient. `apart` means that the pod has its own network.
+/// sufficient.
 pub(super) fn of_pod(
     pod: &Pod,
     server: Option<IpAddr>,
-    apart: bool,
+    has_own_network: bool,
     machine: impl FnOnce() -> ResolvConf,
 ) -> Option<ResolvConf> {
     let spec = pod.spec.as_ref()?;
@@ -37,7 +37,7 @@ pub(super) fn of_pod(
         _ => Source::Machine,
     };
     let more = spec.dns_config.as_ref();
-    let relay = server.filter(|_| apart && spec.host_network != Some(true));
+    let relay = server.filter(|_| has_own_network && spec.host_network != Some(true));
     let mut settings = match source {
         Source::Nothing => ResolvConf::default(),
         Source::Machine => match (within_reach(machine(), relay), more) {
@@ -56,8 +56,8 @@ pub(super) fn of_pod(
     if let Some(more) = more {
         extend(&mut settings, more.clone());
     }
-    settings.nameservers.truncate(MOST_SERVERS);
-    settings.searches.truncate(MOST_SEARCHES);
+    settings.nameservers.truncate(MAX_SERVERS);
+    settings.searches.truncate(MAX_SEARCHES);
     Some(settings)
 }
 
@@ -114,12 +114,12 @@ mod tests {
     }
 
     #[test]
-    fn a_resolver_that_only_the_machine_reaches_is_asked_by_the_nodes_server() {
+    fn a_loopback_resolver_is_relayed_by_the_nodes_server() {
         let machine = || ResolvConf::parse("nameserver 127.0.0.53\nsearch office.test\n");
         let server = Some(IpAddr::from([10, 20, 1, 1]));
-        let of = |spec: Value, apart| {
+        let of = |spec: Value, has_own_network| {
             let pod = serde_json::from_value(json!({ "spec": spec })).unwrap();
-            of_pod(&pod, server, apart, machine).map(|it| it.to_string())
+            of_pod(&pod, server, has_own_network, machine).map(|it| it.to_string())
         };
         let spec = json!({ "dnsPolicy": "Default", "containers": [] });
         let reached = "nameserver 10.20.1.1\nsearch office.test\n";
@@ -132,7 +132,7 @@ mod tests {
                            office.test\noptions ndots:5\n";
 
     #[test]
-    fn the_policy_says_whose_names_a_pod_knows() {
+    fn dns_policy_selects_the_nameservers() {
         let policy = |name: &str| json!({"dnsPolicy": name});
         let cluster = Some(CLUSTER.to_owned());
         assert_eq!(text(true, json!({})), cluster);
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn the_pods_own_settings_are_added_and_count_for_more() {
+    fn dns_config_is_merged_and_takes_precedence() {
         let options = json!([{"name": "ndots", "value": "2"}, {"name": "rotate"}]);
         let own = json!({"nameservers": ["192.0.2.9"], "searches": ["a.test", "office.test"], "options": options});
         let with =

@@ -28,13 +28,13 @@ fn with_run<T>(
         container: &pod.spec.as_ref().unwrap().containers[0],
         host: Some((IpAddr::from([127, 10, 0, 5]), "web-0")),
         nameserver,
-        apart: false,
+        has_own_network: false,
     };
     act(&run)
 }
 
 #[test]
-fn each_run_has_its_files_where_it_looks_for_them() {
+fn each_run_gets_its_managed_files_mounted() {
     let dir = tempfile::tempdir().unwrap();
     let usual = own(dir.path(), json!({}));
     let paths: Vec<&Path> = usual.mounts.iter().map(|mount| &*mount.task_path).collect();
@@ -65,7 +65,7 @@ fn names_that_an_executor_looks_up_follow_the_node() {
 }
 
 #[test]
-fn what_a_container_mounts_itself_is_left_to_it() {
+fn a_containers_own_mounts_override_managed_files() {
     let dir = tempfile::tempdir().unwrap();
     let named = own(dir.path(), json!({"terminationMessagePath": "/srv/last"}));
     assert_eq!(named.mounts[0].task_path, Path::new("/srv/last"));

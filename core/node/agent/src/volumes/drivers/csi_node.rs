@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Timeout of one wait for the Node object, after which it is checked again.
-const LOOK: Duration = Duration::from_secs(3600);
+const NODE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 impl Drivers {
     /// The drivers that have responded. A driver without its own identifier for the node uses the
@@ -44,7 +44,7 @@ impl Drivers {
         let (mut failures, mut written) = (0, None);
         let cache = self.node.cache.wait_for_sync().await;
         loop {
-            let node = cache.until(&clock, LOOK, |known| known.object(&kind, &key)).await;
+            let node = cache.until(&clock, NODE_TIMEOUT, |known| known.object(&kind, &key)).await;
             let Some(node) = node else { continue };
             // The owner reference deletes the object together with the node.
             let wanted = (node.owner_reference(), self.listed(&key.name));
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_others_have_set_stays_unless_a_driver_knows_better() {
+    fn foreign_drivers_and_limits_stay_unless_overridden() {
         let driver = |name: &str, id: &str, most: Option<i32>| CSINodeDriver {
             name: name.to_owned(),
             node_id: id.to_owned(),

@@ -18,7 +18,7 @@ use std::time::Duration;
 const NODE_IDS: &str = "csi.volume.kubernetes.io/nodeid";
 /// How long the agent waits for the drivers when it starts, so that the Node object has their
 /// labels from the beginning.
-const FIRST: Duration = Duration::from_secs(2);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The wait before a driver is asked again.
 pub(super) const RETRY: Backoff =
     Backoff { base: Duration::from_secs(1), limit: Duration::from_secs(60) };
@@ -46,7 +46,7 @@ impl Driver {
 impl Drivers {
     /// Waits briefly for the drivers' information about the node.
     pub(crate) async fn await_node_info(self: &Arc<Self>) {
-        timeout(&*self.node.seams.clock, FIRST, self.clone().fetch_node_info()).await;
+        timeout(&*self.node.seams.clock, STARTUP_TIMEOUT, self.clone().fetch_node_info()).await;
     }
 
     /// Asks the drivers until all have responded. The next heartbeat publishes the result.

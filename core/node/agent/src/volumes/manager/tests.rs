@@ -160,7 +160,7 @@ fn with_token(account: &str) -> Value {
 }
 
 #[tokio::test]
-async fn tokens_are_exchanged_before_they_end_and_kept_while_nobody_answers() {
+async fn tokens_are_renewed_before_expiry_and_kept_while_the_api_is_down() {
     let world = World::new().await;
     world.sync(with_token("default")).await.unwrap();
     let (vault, api) = (world.read("t/token"), world.read("kube-api-access/token"));
@@ -189,7 +189,7 @@ async fn tokens_are_exchanged_before_they_end_and_kept_while_nobody_answers() {
 }
 
 #[tokio::test]
-async fn access_to_the_api_is_for_those_who_want_it() {
+async fn the_token_is_mounted_as_automount_says() {
     let world = World::new().await;
     let has_access = || world.path("kube-api-access/token").exists();
     world.sync_from("file", json!({})).await.unwrap();

@@ -6,11 +6,9 @@ use quorate::agent::{Agent, AgentOptions, LogOptions, PodAddresses, StopMode};
 use quorate::kinds::{Pod, Service, ServiceAccount};
 use quorate::process::{ProcessExecutor, ProcessOptions, ShimCommand};
 use quorate::resources::Object;
-use quorate::types::ObjectKey;
 use quorate_test_support::{Need, built, require};
 use serde_json::{Value, json};
-use std::io::ErrorKind;
-use std::net::{Ipv4Addr, UdpSocket};
+use std::net::Ipv4Addr;
 use std::time::Duration;
 use tokio::sync::MutexGuard;
 

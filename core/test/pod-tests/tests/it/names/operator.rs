@@ -6,7 +6,6 @@ use crate::{TIMEOUT, key};
 use quorate::kinds::{ConfigMap, Pod};
 use quorate_test_support::built;
 use serde_json::json;
-use std::time::Duration;
 
 const MANIFEST: &str = include_str!("../../../../../../examples/operator/operator.yaml");
 

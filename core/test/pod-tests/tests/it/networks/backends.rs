@@ -10,19 +10,16 @@ use super::shim::with_shim;
 use super::two_machines::{QUICK, link};
 use crate::{TIMEOUT, key};
 use quorate::client::JoinToken;
-use quorate::kinds::{Node, Pod, Service};
-use quorate::types::{GroupKind, ObjectKey};
-use quorate::{Backend, Cluster, NodeTiming, ServeOptions, Worker};
-use quorate_pod_network::{PodNetwork, Subnet, Tunnel, Way, WireGuard, WireGuardPeer};
+use quorate::kinds::Pod;
+use quorate::{Backend, Cluster, ServeOptions, Worker};
+use quorate_pod_network::{NextHop, PodNetwork, Subnet, Tunnel, WireGuard, WireGuardPeer};
 use quorate_test_support::{Need, require};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
-use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::Duration;
 use tokio::runtime::Runtime;
 
 fn range(node: u8) -> Subnet {
@@ -30,17 +27,17 @@ fn range(node: u8) -> Subnet {
 }
 
 #[test]
-fn what_has_no_way_is_refused_and_what_has_an_interface_goes_there() {
+fn packets_follow_their_next_hop_or_are_unreachable() {
     on_machine(|| {
         let network = PodNetwork::open(range(1)).unwrap();
         let tunnel = Tunnel::open(range(1)).unwrap();
-        let into = Way::Interface(tunnel.name().to_owned());
+        let into = NextHop::Interface(tunnel.name().to_owned());
         // Another node of the machine gets the same interface.
         assert_eq!(Tunnel::open(range(2)).unwrap().name(), tunnel.name());
         let all = Subnet::new([10, 77, 0, 0].into(), 17);
-        let ways = BTreeMap::from([(all, Way::Nowhere), (range(3), into)]);
+        let ways = BTreeMap::from([(all, NextHop::Nowhere), (range(3), into)]);
         for _ in 0..2 {
-            network.reach_by(&ways).unwrap();
+            network.set_routes(&ways).unwrap();
         }
         // The network can be opened although the tunnel has routes into the cluster's range.
         PodNetwork::open(range(2)).unwrap();
@@ -51,7 +48,7 @@ fn what_has_no_way_is_refused_and_what_has_an_interface_goes_there() {
                 run(&format!("ip link delete {name}"));
             }
             Tunnel::keep(&packets, range(1)).unwrap();
-            network.reach_by(&ways).unwrap();
+            network.set_routes(&ways).unwrap();
         }
         let socket = UdpSocket::bind("0.0.0.0:0").unwrap();
         socket.send_to(b"hello", "10.77.3.9:7").unwrap();
@@ -70,13 +67,13 @@ fn what_has_no_way_is_refused_and_what_has_an_interface_goes_there() {
         run("ip link add lan type bridge");
         run("ip address add 192.168.9.1/24 dev lan");
         run("ip link set lan up");
-        let by = BTreeMap::from([(range(3), Way::Gateway([192, 168, 9, 2].into()))]);
-        network.reach_by(&by).unwrap();
+        let by = BTreeMap::from([(range(3), NextHop::Gateway([192, 168, 9, 2].into()))]);
+        network.set_routes(&by).unwrap();
         let routes = run("ip route");
         assert!(routes.contains("10.77.3.0/24 via 192.168.9.2"), "{routes}");
         assert!(!routes.contains("unreachable"), "{routes}");
-        let lost = BTreeMap::from([(range(3), Way::Interface("none".to_owned()))]);
-        let error = network.reach_by(&lost).unwrap_err().to_string();
+        let lost = BTreeMap::from([(range(3), NextHop::Interface("none".to_owned()))]);
+        let error = network.set_routes(&lost).unwrap_err().to_string();
         assert!(error.contains("10.77.3.0/24 via none"), "{error}");
         assert!(!run("ip route").contains("10.77.3.0"), "a way that is wrong is worse than none");
         network.close().unwrap();
@@ -108,7 +105,7 @@ fn sender(orders: &Receiver<Ipv4Addr>, done: &Sender<()>) {
 }
 
 #[test]
-fn nobody_in_the_network_is_taken_for_a_pod_where_packets_are_encrypted() {
+fn spoofed_pod_addresses_are_dropped_with_an_encrypted_backend() {
     on_machine(|| {
         let ((orders, ordered), (done, is_done)) = (channel(), channel());
         let far = Host::run(move || sender(&ordered, &done)).unwrap();
@@ -130,10 +127,10 @@ fn nobody_in_the_network_is_taken_for_a_pod_where_packets_are_encrypted() {
             String::from_utf8_lossy(&text[..length]).into_owned()
         };
         send([0; 4]);
-        let closed = BTreeMap::from([(Subnet::new([10, 77, 0, 0].into(), 17), Way::Nowhere)]);
+        let closed = BTreeMap::from([(Subnet::new([10, 77, 0, 0].into(), 17), NextHop::Nowhere)]);
         for (ways, believed) in [(BTreeMap::new(), true), (closed, false), (BTreeMap::new(), true)]
         {
-            network.reach_by(&ways).unwrap();
+            network.set_routes(&ways).unwrap();
             send([10, 77, 3, 9]);
             send([192, 168, 79, 2]);
             if believed {
@@ -157,11 +154,11 @@ fn an_interface_of_wireguard_keeps_its_key_and_knows_its_peers_also_after_it_was
         let allowed_ips = BTreeSet::from([range(3), range(4)]);
         let peer = WireGuardPeer::new("192.0.2.1:51820".parse().unwrap(), allowed_ips);
         let network = PodNetwork::open(range(1)).unwrap();
-        let ways = BTreeMap::from([(range(3), Way::Interface(first.name().to_owned()))]);
+        let ways = BTreeMap::from([(range(3), NextHop::Interface(first.name().to_owned()))]);
         for peers in [BTreeMap::from([([9; 32], peer)]), BTreeMap::new()] {
             for _ in 0..2 {
                 first.set_peers(&peers).unwrap();
-                network.reach_by(&ways).unwrap();
+                network.set_routes(&ways).unwrap();
                 assert!(run("ip route").contains(&format!("10.77.3.0/24 dev {}", first.name())));
                 run(&format!("ip link delete {}", first.name()));
             }
@@ -368,7 +365,7 @@ fn agents_carry_packets_where_one_of_two_machines_has_no_wireguard() {
 }
 
 #[test]
-fn wireguard_is_used_where_the_kernel_has_it_and_named_where_not() {
+fn wireguard_connects_nodes_or_is_reported_as_missing() {
     let (asked, told) = channel();
     with_shim(&[], move |shim| {
         let (dir, runtime) = (tempfile::tempdir().unwrap(), runtime());

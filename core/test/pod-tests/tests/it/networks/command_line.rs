@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::net::Ipv4Addr;
-use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -83,7 +82,7 @@ fn kubectl(dir: &Path, line: &str) -> Result<String, String> {
 }
 
 #[test]
-fn a_second_machine_takes_a_token_a_name_and_its_address() {
+fn a_second_machine_joins_with_a_token_a_name_and_an_address() {
     let Some(program) = built("mini-kube") else { return };
     with_shim(&[PYTHON, KUBECTL], move |_| {
         let temporary = tempfile::tempdir().unwrap();

@@ -185,7 +185,7 @@ fn a_range_that_something_else_routes_is_not_taken() {
 }
 
 #[test]
-fn what_a_killed_agent_has_left_goes_once_nobody_has_its_range() {
+fn an_abandoned_network_is_removed_once_its_range_is_free() {
     on_machine(|| {
         run("ip link add lan type bridge");
         run("ip address add 192.168.9.1/24 dev lan");

@@ -5,8 +5,8 @@ use super::programs::ends_well;
 use super::shim::with_shim;
 use crate::{TIMEOUT, key};
 use quorate::Cluster;
-use quorate::kinds::{Pod, Service};
-use quorate::types::{GroupKind, ObjectKey};
+use quorate::kinds::Pod;
+use quorate::types::GroupKind;
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 

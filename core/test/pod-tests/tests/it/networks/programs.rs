@@ -5,7 +5,7 @@ use super::shim::with_shim;
 use crate::{TIMEOUT, key};
 use quorate::kinds::{Ingress, Pod, Service};
 use quorate::resources::DeleteOptions;
-use quorate::types::{GroupKind, ObjectKey};
+use quorate::types::GroupKind;
 use quorate::{Cluster, ClusterBuilder};
 use std::collections::BTreeSet;
 use std::fs;

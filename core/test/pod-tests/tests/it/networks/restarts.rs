@@ -5,7 +5,7 @@ use super::machine::{run, until};
 use super::shim::with_shim;
 use super::two_machines::{FAR, NEAR, Order, TwoMachines};
 use crate::TIMEOUT;
-use quorate::kinds::{Node, Service};
+use quorate::kinds::Node;
 use quorate::types::{GroupKind, ObjectKey};
 use std::collections::BTreeSet;
 use std::fs;

@@ -7,11 +7,10 @@ use super::shim::with_shim;
 use super::two_machines::{Order, TwoMachines};
 use crate::TIMEOUT;
 use quorate::Cluster;
-use quorate::kinds::{Pod, Service};
+use quorate::kinds::Pod;
 use quorate::reconcile::Snapshot;
-use quorate::types::ObjectKey;
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::runtime::Runtime;
@@ -80,7 +79,7 @@ fn follow(cluster: &Cluster, address: SocketAddr, release: &str, count: usize) -
 }
 
 #[test]
-fn every_connection_is_answered_while_other_pods_take_their_place() {
+fn a_rolling_update_loses_no_connection() {
     with_shim(&[PYTHON], |shim| {
         let runtime = runtime();
         on_cluster(

@@ -4,8 +4,6 @@ use super::cluster::{answers, ask, delete_workloads, pause, runtime};
 use super::machine::{Host, run};
 use quorate::client::JoinToken;
 use quorate::ingress_proxy::IngressOptions;
-use quorate::kinds::Pod;
-use quorate::types::GroupKind;
 use quorate::{Cluster, NodeTiming, ServeOptions, Worker, WorkerBuilder};
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};

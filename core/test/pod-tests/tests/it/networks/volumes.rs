@@ -125,7 +125,7 @@ fn pods_of_two_nodes_share_a_directory_that_both_see() {
 }
 
 #[test]
-fn a_directory_in_memory_has_its_limit_and_a_mount_the_path_that_variables_name() {
+fn memory_volumes_have_a_size_limit_and_sub_path_expr_is_expanded() {
     const SCRIPT: &str = "if head -c 2000000 /dev/zero >/memory/file; then exit 1; fi
         head -c 500000 /dev/zero >/memory/file
         echo mine >/log/file

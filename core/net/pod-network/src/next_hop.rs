@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 /// How packets reach the pods of another machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Way {
+pub enum NextHop {
     /// Through that machine as a gateway. The address has to be in a network of this machine.
     Gateway(Ipv4Addr),
     /// Through an interface of this machine, for example one that encrypts.
@@ -15,7 +15,7 @@ pub enum Way {
     Nowhere,
 }
 
-impl fmt::Display for Way {
+impl fmt::Display for NextHop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Gateway(address) => address.fmt(f),
@@ -24,3 +24,7 @@ impl fmt::Display for Way {
         }
     }
 }
+
+/// The former name of [`NextHop`].
+#[deprecated(note = "renamed to `NextHop`")]
+pub type Way = NextHop;
