@@ -95,7 +95,7 @@ mod tests {
         let answers = Answers::default();
         for name in 0..100_000 {
             answers.keep(0, &request(1, name), &answer(0));
-            assert!(answers.lock().bytes <= MAX_CACHE_BYTES);
+            assert!(answers.0.lock().bytes <= MAX_CACHE_BYTES);
         }
         assert!(answers.find(0, &request(1, 99_999), &mut Vec::new()));
         assert!(!answers.find(0, &request(1, 0), &mut Vec::new()));
