@@ -6,11 +6,11 @@ use crate::table::Backing;
 use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a backend that refused a connection is skipped while others are available.
-const EJECTED: Duration = Duration::from_secs(1);
+const EJECTION_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug)]
 struct Backend {
@@ -102,7 +102,7 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        if let Some(pod) = self.backends.lock().pod_mut(self.address) {
+        if let Some(pod) = self.backends.state.lock().pod_mut(self.address) {
             pod.connections = pod.connections.saturating_sub(1);
         }
     }
@@ -111,7 +111,7 @@ impl Drop for Connection {
 impl Backends {
     /// Replaces the backends. Connections to removed backends stay open until they end.
     pub fn replace(&self, wanted: &Backing) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let known = |address: &SocketAddr| {
             let new = Backend { address: *address, connections: 0, ejected_until: None };
             state.pod(*address).copied().unwrap_or(new)
@@ -126,7 +126,7 @@ impl Backends {
 
     /// Whether an address is still one of the backends.
     pub(crate) fn has(&self, address: SocketAddr) -> bool {
-        self.lock().pod(address).is_some()
+        self.state.lock().pod(address).is_some()
     }
 
     /// Chooses a backend for a client. With client affinity this is the client's last backend.
@@ -141,19 +141,15 @@ impl Backends {
         tried: &[SocketAddr],
         client: IpAddr,
     ) -> Option<Connection> {
-        let address = self.lock().choose(random, now, tried, client)?;
+        let address = self.state.lock().choose(random, now, tried, client)?;
         Some(Connection { backends: self.clone(), address })
     }
 
     /// Records that a backend refused a connection.
     pub fn eject(&self, address: SocketAddr, now: Monotonic) {
-        if let Some(pod) = self.lock().pod_mut(address) {
-            pod.ejected_until = Some(now + EJECTED);
+        if let Some(pod) = self.state.lock().pod_mut(address) {
+            pod.ejected_until = Some(now + EJECTION_TIME);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
     }
 }
 
@@ -205,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn only_clients_of_the_given_ranges_and_this_machine_are_let_in() {
+    fn source_ranges_admit_only_listed_and_local_clients() {
         let backends = backends(1);
         let range = Ranges::parse("10.1.0.0/16");
         let sources = Some(Ranges::of(range));
@@ -234,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusing_backend_is_passed_over_until_its_time_is_up_or_nobody_else_is_left() {
+    fn an_ejected_backend_is_skipped_until_it_expires_or_is_the_last() {
         let backends = backends(2);
         let start = Monotonic::default();
         backends.eject(address(1), start);
@@ -242,7 +238,7 @@ mod tests {
             assert_eq!(backends.choose(random, start, &[], CLIENT).unwrap().address, address(2));
         }
         assert_eq!(backends.choose(0, start, &[address(2)], CLIENT).unwrap().address, address(1));
-        let later = start + EJECTED;
+        let later = start + EJECTION_TIME;
         assert_eq!(backends.choose(0, later, &[], CLIENT).unwrap().address, address(1));
         assert!(backends.choose(0, start, &[address(1), address(2)], CLIENT).is_none());
     }
@@ -263,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_comes_back_to_its_pod_as_long_as_that_is_there() {
+    fn session_affinity_lasts_as_long_as_the_pod() {
         let (backends, now) = (backends(0), Monotonic::default());
         let affinity = Some(Duration::from_secs(60));
         let replace = |pods: &[u8]| {

@@ -2,30 +2,23 @@
 //! Only the output of the latest two runs is available through the API.
 
 use super::managed_files::termination_log;
-use crate::node::Node;
+use crate::context::NodeContext;
+use crate::error::ignore_not_found;
 use quorate_executor::{LogFile, TaskId};
 use quorate_seams::spawn_blocking;
 use std::fs;
-use std::io::{self, ErrorKind};
-use std::path::PathBuf;
 
 /// Removes the files of the run before the previous one, when a new run begins.
-pub(super) async fn remove_former_run(node: &Node, task: &TaskId) {
+pub(super) async fn remove_former_run(node: &NodeContext, task: &TaskId) {
     let Some(attempt) = task.attempt.checked_sub(2) else { return };
     let former = TaskId { attempt, ..task.clone() };
     let message = termination_log(&node.pod_dir(&former.pod), &former);
     let log = node.log_path(&former);
     let removed = spawn_blocking(move || {
-        LogFile::parts(&log).into_iter().chain([message]).try_for_each(remove)
+        let mut files = LogFile::parts(&log).into_iter().chain([message]);
+        files.try_for_each(|file| ignore_not_found(fs::remove_file(file)))
     });
     if let Some(Err(error)) = removed.await {
         tracing::warn!(task = %former, %error, "cannot remove the log of an earlier run");
-    }
-}
-
-fn remove(file: PathBuf) -> io::Result<()> {
-    match fs::remove_file(file) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
     }
 }

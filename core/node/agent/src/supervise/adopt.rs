@@ -1,12 +1,13 @@
 //! Adopts what the previous agent has left: the executors' tasks, and the records of their pods.
 
 use super::Message;
+use crate::context::NodeContext;
 use crate::machine::{ContainerRecord, Eviction, PastRun, PodRecord};
-use crate::node::Node;
-use quorate_executor::{ExitCause, ExitRecord, Found, SharedExecutor, Started, TaskId};
+use quorate_executor::{ExitCause, ExitRecord, Found, SharedExecutor, Started};
 use quorate_kinds::k8s_openapi::api::core::v1::{
     ContainerState, ContainerStateTerminated, ContainerStatus, Pod, PodStatus,
 };
+use quorate_kinds::k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_resources::Object;
 use quorate_seams::Backoff;
 use quorate_seams::bug;
@@ -19,16 +20,16 @@ use tokio::sync::mpsc;
 
 /// The condition of a node that has had to wait for an executor. Until the executor responds, the
 /// state of its pods is unknown.
-const ANSWER: &str = "ExecutorsAnswer";
+const EXECUTORS_CONDITION: &str = "ExecutorsAnswer";
 /// First and longest wait before an executor or the store is asked again.
 const RETRY: Backoff = Backoff { base: Duration::from_millis(100), limit: Duration::from_secs(5) };
 /// Once the wait has reached this length, an event on the executor's pods says that it does not
 /// respond.
-const LASTING: Duration = Duration::from_secs(1);
+const EVENT_THRESHOLD: Duration = Duration::from_secs(1);
 
 /// Lists an executor's tasks, and retries until that succeeds.
 pub(crate) async fn find_tasks(
-    node: Arc<Node>,
+    node: Arc<NodeContext>,
     executor: SharedExecutor,
     to: mpsc::Sender<Message>,
 ) {
@@ -40,8 +41,8 @@ pub(crate) async fn find_tasks(
                 tracing::warn!(%error, "cannot list the executor's tasks, trying again");
                 let reason =
                     format!("pods of runtime class {kind} wait for their executor: {error}");
-                node.set_condition(ANSWER, Some(reason));
-                if wait >= LASTING && !std::mem::replace(&mut told, true) {
+                node.set_condition(EXECUTORS_CONDITION, Some(reason));
+                if wait >= EVENT_THRESHOLD && !std::mem::replace(&mut told, true) {
                     let reason = error.to_string();
                     // An error means that the agent has stopped.
                     let _ = to.send(Message::Silent { kind, reason }).await;
@@ -53,7 +54,7 @@ pub(crate) async fn find_tasks(
     };
     if wait > RETRY.base {
         // If another executor does not respond either, it sets the condition again.
-        node.set_condition(ANSWER, None);
+        node.set_condition(EXECUTORS_CONDITION, None);
     }
     let tasks = found.into_iter().map(|Found { task, .. }| task).collect();
     // An error means that the agent has stopped.
@@ -64,7 +65,11 @@ pub(crate) async fn find_tasks(
 }
 
 /// Lists the pods of this node in the store, and retries until that succeeds.
-pub(crate) async fn find_pods(node: Arc<Node>, kind: &'static str, to: mpsc::Sender<Message>) {
+pub(crate) async fn find_pods(
+    node: Arc<NodeContext>,
+    kind: &'static str,
+    to: mpsc::Sender<Message>,
+) {
     if bug("agent-keeps-orphans") {
         return;
     }
@@ -79,17 +84,6 @@ pub(crate) async fn find_pods(node: Arc<Node>, kind: &'static str, to: mpsc::Sen
     };
     // An error means that the agent has stopped.
     let _ = to.send(Message::Existing { kind, existing }).await;
-}
-
-/// Raises the attempt numbers in a record to those of the tasks that the executor holds.
-pub(crate) fn raise_attempts(record: &mut PodRecord, found: &[TaskId]) {
-    for task in found {
-        let known = record.containers.get(&task.name).map(|container| container.attempt);
-        if known.is_none_or(|attempt| attempt < task.attempt) {
-            let container = ContainerRecord { attempt: task.attempt, ..ContainerRecord::default() };
-            record.containers.insert(task.name.clone(), container);
-        }
-    }
 }
 
 /// Adds the starts and ends that a pod's status reports and its record lacks. The journal is not
@@ -172,9 +166,7 @@ fn past_run(terminated: &ContainerStateTerminated) -> PastRun {
 }
 
 fn exit(terminated: &ContainerStateTerminated) -> ExitRecord {
-    let ms = |time: &Option<
-        quorate_kinds::k8s_openapi::apimachinery::pkg::apis::meta::v1::Time,
-    >| { time.as_ref().map_or(0, |time| time.0.as_millisecond()) };
+    let ms = |time: &Option<Time>| time.as_ref().map_or(0, |time| time.0.as_millisecond());
     let message = || terminated.message.clone().unwrap_or_default();
     let cause = match terminated.reason.as_deref() {
         Some("OOMKilled") => ExitCause::OutOfMemory { limit_bytes: None },

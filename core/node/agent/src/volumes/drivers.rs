@@ -14,15 +14,16 @@
 mod csi_node;
 mod node_info;
 
-use super::claim::{ClaimedVolume, Place};
+use super::claim::{ClaimedVolume, VolumeSource};
 use super::{Content, Volumes};
+use crate::context::NodeContext;
 use crate::csi::{
     NodeExpandVolumeRequest, NodeGetInfoResponse, NodePublishVolumeRequest, NodeStageVolumeRequest,
     NodeUnpublishVolumeRequest, NodeUnstageVolumeRequest, Result as Answer, VolumeCapability,
     VolumeDriver,
 };
+use crate::error::{BoxError, about, ignore_not_found};
 use crate::guard::Panics;
-use crate::node::Node;
 use quorate_executor::record;
 use quorate_kinds::Secret;
 use quorate_kinds::k8s_openapi::api::core::v1::{CSIPersistentVolumeSource, Pod, SecretReference};
@@ -40,12 +41,13 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 
 /// Timeout of a call to a driver, as with a kubelet.
-const PATIENCE: Duration = Duration::from_secs(120);
+const CALL_TIMEOUT: Duration = Duration::from_secs(120);
 const DATA: &str = "vol_data.json";
 
 /// The drivers of a node by name.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Drivers {
+    node: Arc<NodeContext>,
     all: BTreeMap<String, Driver>,
     /// The volumes that this agent has staged and published: by directory, with the capacity at
     /// that time.
@@ -147,23 +149,26 @@ impl Driver {
         clock: &SharedClock,
         call: &'static str,
         answer: impl Future<Output = Answer<T>> + Send,
-    ) -> Result<T, String> {
+    ) -> Result<T, BoxError> {
         let name = self.driver.name();
-        match timeout(&**clock, PATIENCE, self.panics.during(name, call, answer)).await {
-            Some(Ok(answer)) => answer.map_err(|error| format!("driver {name}: {call}: {error}")),
-            Some(Err(panicked)) => Err(format!("driver {name}: {panicked}")),
-            None => Err(format!("driver {name}: {call}: no answer within {PATIENCE:?}")),
+        match timeout(&**clock, CALL_TIMEOUT, self.panics.during(name, call, answer)).await {
+            Some(Ok(answer)) => {
+                answer.map_err(|error| about(format!("driver {name}: {call}"), error))
+            }
+            Some(Err(panicked)) => Err(about(format!("driver {name}"), panicked)),
+            None => Err(format!("driver {name}: {call}: no answer within {CALL_TIMEOUT:?}").into()),
         }
     }
 }
 
 impl Drivers {
-    fn new(all: Vec<Arc<dyn VolumeDriver>>, panics: &Panics) -> Self {
+    pub(crate) fn new(node: Arc<NodeContext>, all: Vec<Arc<dyn VolumeDriver>>) -> Self {
         let entry = |driver: Arc<dyn VolumeDriver>| {
-            let (name, panics) = (driver.name().to_owned(), panics.clone());
+            let (name, panics) = (driver.name().to_owned(), node.panics.clone());
             (name, Driver { driver, panics, turn: Mutex::default(), info: OnceLock::new() })
         };
-        Self { all: all.into_iter().map(entry).collect(), ..Self::default() }
+        let all = all.into_iter().map(entry).collect();
+        Self { node, all, published: Default::default() }
     }
 
     fn get(&self, name: &str) -> Result<&Driver, String> {
@@ -175,9 +180,7 @@ impl Drivers {
             )
         })
     }
-}
 
-impl Node {
     /// Publishes those of a pod's volumes that belong to drivers.
     pub(super) async fn publish(
         &self,
@@ -185,30 +188,38 @@ impl Node {
         pod: &Pod,
         volumes: &Volumes,
         group: Option<u32>,
-    ) -> Result<(), String> {
+    ) -> Result<(), BoxError> {
         for (name, claimed, volume) in of_drivers(pod, volumes, group) {
-            let pods = self.options.dir.join("pods");
+            let pods = self.node.options.dir.join("pods");
             let mut published = blocking(move || claimed.check_free(&pods)).await;
             if published.is_ok() {
                 published = self.publish_one(uid, &name, volume).await;
             }
-            published.map_err(|reason| format!("volume {name:?}: {reason}"))?;
+            published.map_err(|reason| about(format!("volume {name:?}"), reason))?;
         }
         Ok(())
     }
 
-    async fn publish_one(&self, uid: &Uid, name: &str, volume: DriverVolume) -> Result<(), String> {
-        let driver = self.drivers.get(&volume.data.driver_name)?;
-        let (clock, dir, data) = (&self.seams.clock, &self.options.dir, &volume.data);
-        let paths = Paths::new(of_volume(dir, &data.volume), of_pod(dir, uid.as_str()).join(name));
+    async fn publish_one(
+        &self,
+        uid: &Uid,
+        name: &str,
+        volume: DriverVolume,
+    ) -> Result<(), BoxError> {
+        let driver = self.get(&volume.data.driver_name)?;
+        let (clock, dir, data) = (&self.node.seams.clock, &self.node.options.dir, &volume.data);
+        let paths = Paths {
+            volume: of_volume(dir, &data.volume),
+            pod: of_pod(dir, uid.as_str()).join(name),
+        };
         let _turn = driver.turn.lock().await;
-        let before = self.drivers.published.lock().get(&paths.pod).copied();
+        let before = self.published.lock().get(&paths.pod).copied();
         if before == Some(data.capacity) {
             return Ok(());
         }
         let (noting, noted) = (paths.clone(), data.clone());
         let known = blocking(move || noting.note(&noted)).await?;
-        if !self.drivers.published.lock().contains_key(&paths.volume) {
+        if !self.published.lock().contains_key(&paths.volume) {
             let request = NodeStageVolumeRequest {
                 volume_id: data.volume_handle.clone(),
                 staging_target_path: paths.staging(),
@@ -218,7 +229,7 @@ impl Node {
             };
             let staged = driver.driver.node_stage_volume(request);
             driver.answer(clock, "NodeStageVolume", staged).await?;
-            self.drivers.published.lock().insert(paths.volume.clone(), data.capacity);
+            self.published.lock().insert(paths.volume.clone(), data.capacity);
         }
         if before.is_none() {
             let request = NodePublishVolumeRequest {
@@ -247,25 +258,25 @@ impl Node {
             let (common, grown) = (paths.volume.clone(), data.clone());
             blocking(move || write(&common, &grown)).await?;
         }
-        self.drivers.published.lock().insert(paths.pod, data.capacity);
+        self.published.lock().insert(paths.pod, data.capacity);
         Ok(())
     }
 
-    async fn secrets(&self, key: Option<&ObjectKey>) -> Result<BTreeMap<String, String>, String> {
+    async fn secrets(&self, key: Option<&ObjectKey>) -> Result<BTreeMap<String, String>, BoxError> {
         let Some(key) = key else { return Ok(BTreeMap::new()) };
-        let secret = self.objects.get(&GroupKind::new("", "Secret"), key).await;
+        let secret = self.node.objects.get(&GroupKind::new("", "Secret"), key).await;
         let secret = secret.and_then(|secret| secret.decode::<Secret>());
-        let secret = secret.map_err(|error| format!("Secret {key}: {error}"))?;
+        let secret = secret.map_err(|error| about(format!("Secret {key}"), error))?;
         let data = secret.data.unwrap_or_default().into_iter();
         Ok(data.map(|(name, text)| (name, String::from_utf8_lossy(&text.0).into_owned())).collect())
     }
 
     /// Unpublishes all volumes of a pod that belong to drivers.
-    pub(crate) async fn unpublish(&self, pod: &Uid) -> Result<(), String> {
-        let dir = of_pod(&self.options.dir, pod.as_str());
+    pub(super) async fn unpublish(&self, pod: &Uid) -> Result<(), BoxError> {
+        let dir = of_pod(&self.node.options.dir, pod.as_str());
         let listed = dir.clone();
         let all = blocking(move || match entries(&listed)? {
-            none if none.is_empty() => gone(fs::remove_dir(listed)).map(|()| none),
+            none if none.is_empty() => ignore_not_found(fs::remove_dir(listed)).map(|()| none),
             all => Ok(all),
         });
         let all = all.await?;
@@ -274,37 +285,37 @@ impl Node {
         }
         let mut outcome = Ok(());
         for held in all {
-            self.drivers.published.lock().remove(&held);
+            self.published.lock().remove(&held);
             // A volume that cannot be unpublished now does not prevent the others from being
             // unpublished.
             outcome = outcome.and(self.unpublish_one(held).await);
         }
         outcome?;
-        blocking(move || gone(fs::remove_dir(dir))).await
+        blocking(move || ignore_not_found(fs::remove_dir(dir))).await
     }
 
-    async fn unpublish_one(&self, held: PathBuf) -> Result<(), String> {
+    async fn unpublish_one(&self, held: PathBuf) -> Result<(), BoxError> {
         let noted = held.clone();
         let Some(data) = blocking(move || read(&noted)).await? else {
             // The driver was never called for this volume.
             return blocking(move || forget(&held)).await;
         };
-        let driver = self.drivers.get(&data.driver_name)?;
-        let paths = Paths::new(of_volume(&self.options.dir, &data.volume), held);
-        let (clock, _turn) = (&self.seams.clock, driver.turn.lock().await);
+        let driver = self.get(&data.driver_name)?;
+        let paths = Paths { volume: of_volume(&self.node.options.dir, &data.volume), pod: held };
+        let (clock, _turn) = (&self.node.seams.clock, driver.turn.lock().await);
         let request = NodeUnpublishVolumeRequest {
             volume_id: data.volume_handle.clone(),
             target_path: paths.target(),
         };
         let unpublished = driver.driver.node_unpublish_volume(request);
         driver.answer(clock, "NodeUnpublishVolume", unpublished).await?;
-        let (dir, volume, own) = (self.options.dir.clone(), data.volume, paths.clone());
+        let (dir, volume, own) = (self.node.options.dir.clone(), data.volume, paths.clone());
         let is_used = blocking(move || {
             clear(&own.target())?;
             is_used(&dir, &volume, &own.pod)
         });
         if !is_used.await? {
-            self.drivers.published.lock().remove(&paths.volume);
+            self.published.lock().remove(&paths.volume);
             let request = NodeUnstageVolumeRequest {
                 volume_id: data.volume_handle,
                 staging_target_path: paths.staging(),
@@ -331,7 +342,7 @@ fn of_drivers(
     let listed: Vec<_> = pod.spec.iter().flat_map(|spec| &spec.volumes).flatten().collect();
     let of_driver = |(name, content): (&String, &Content)| {
         let Content::Claim(claimed) = content else { return None };
-        let Place::Driver(volume) = &claimed.place else { return None };
+        let VolumeSource::Driver(volume) = &claimed.source else { return None };
         let mut volume = DriverVolume::clone(volume);
         let own = listed.iter().find(|volume| volume.name == *name);
         let claim = own.and_then(|volume| volume.persistent_volume_claim.as_ref());
@@ -350,10 +361,6 @@ struct Paths {
 }
 
 impl Paths {
-    fn new(volume: PathBuf, pod: PathBuf) -> Self {
-        Self { volume, pod }
-    }
-
     fn staging(&self) -> PathBuf {
         self.volume.join("globalmount")
     }
@@ -378,9 +385,8 @@ impl Paths {
 /// Runs file operations on a blocking thread.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> Result<T, String> {
-    let done = spawn_blocking(work).await.ok_or("a file operation failed, see the agent's log")?;
-    done.map_err(|error| error.to_string())
+) -> Result<T, BoxError> {
+    Ok(spawn_blocking(work).await.ok_or("a file operation failed, see the agent's log")??)
 }
 
 fn write(dir: &Path, data: &Data) -> io::Result<()> {
@@ -409,7 +415,7 @@ fn read(dir: &Path) -> io::Result<Option<Data>> {
 /// Removes the mount point of a volume after the driver has unmounted it. Never removes contents,
 /// because they may belong to the volume.
 fn clear(mount: &Path) -> io::Result<()> {
-    gone(fs::remove_dir(mount)).map_err(|error| {
+    ignore_not_found(fs::remove_dir(mount)).map_err(|error| {
         let reason = format!("cannot remove the mount point {}: {error}", mount.display());
         io::Error::new(error.kind(), reason)
     })
@@ -417,9 +423,9 @@ fn clear(mount: &Path) -> io::Result<()> {
 
 /// Removes a directory that only contains the agent's own records.
 fn forget(dir: &Path) -> io::Result<()> {
-    gone(fs::remove_file(dir.join(".next")))?;
+    ignore_not_found(fs::remove_file(dir.join(".next")))?;
     record::remove(&dir.join(DATA))?;
-    gone(fs::remove_dir(dir))
+    ignore_not_found(fs::remove_dir(dir))
 }
 
 /// Whether another pod on the node uses the volume, or may do so.
@@ -443,14 +449,6 @@ fn entries(dir: &Path) -> io::Result<Vec<PathBuf>> {
     }
 }
 
-/// Treats a missing file or directory as removed.
-fn gone(removed: io::Result<()>) -> io::Result<()> {
-    match removed {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -458,7 +456,10 @@ mod tests {
     #[test]
     fn a_damaged_record_names_no_other_volume_and_keeps_its_own_staged() {
         let node = tempfile::tempdir().unwrap();
-        let paths = Paths::new(of_volume(node.path(), "pv"), of_pod(node.path(), "a").join("data"));
+        let paths = Paths {
+            volume: of_volume(node.path(), "pv"),
+            pod: of_pod(node.path(), "a").join("data"),
+        };
         let file = paths.pod.join(DATA);
         fs::create_dir_all(&paths.pod).unwrap();
         let old = r#"{"driverName":"nfs","volumeHandle":"disk-2","specVolID":"pv","capacity":1}"#;

@@ -5,10 +5,11 @@
 //! being set up. A directory that has disappeared, for example because its disk is not mounted, is
 //! not created again, because a program would take the empty volume for its first start.
 
-use super::claim::{ClaimedVolume, Place};
+use super::claim::{ClaimedVolume, VolumeSource};
 use super::drivers::DriverVolume;
 use super::fill::{make_empty, remove};
 use super::{path_of, read};
+use crate::error::ignore_not_found;
 use quorate_resources::Object;
 use quorate_types::Uid;
 use serde_json::Value;
@@ -115,10 +116,7 @@ impl LocalPath {
     /// Removes the contents of a retired volume.
     pub(super) fn clear(&self, node_dir: &Path) -> io::Result<()> {
         remove(&self.retired(node_dir))?;
-        match fs::remove_file(self.made(node_dir)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
+        ignore_not_found(fs::remove_file(self.made(node_dir)))
     }
 
     fn retired(&self, node_dir: &Path) -> PathBuf {
@@ -138,10 +136,10 @@ impl ClaimedVolume {
     ) -> io::Result<PathBuf> {
         let pods = pod_dir.parent().unwrap_or(pod_dir);
         self.check_free(pods)?;
-        match &self.place {
-            Place::Host(host) => host.open(),
-            Place::Local(local) => local.open(pods.parent().unwrap_or(pods), group),
-            Place::Driver(_) => DriverVolume::path(pod_dir, name)
+        match &self.source {
+            VolumeSource::Host(host) => host.open(),
+            VolumeSource::Local(local) => local.open(pods.parent().unwrap_or(pods), group),
+            VolumeSource::Driver(_) => DriverVolume::path(pod_dir, name)
                 .ok_or_else(|| io::Error::other("the pod has no directory of its own")),
         }
     }
@@ -192,9 +190,9 @@ mod tests {
     }
 
     fn volumes(rivals: &[&str]) -> Volumes {
-        let place = Place::Local(local("1"));
+        let source = VolumeSource::Local(local("1"));
         let rivals = rivals.iter().map(|pod| (Uid::from_stored(*pod), "data".to_owned())).collect();
-        Volumes::from([("data".to_owned(), Content::Claim(ClaimedVolume { place, rivals }))])
+        Volumes::from([("data".to_owned(), Content::Claim(ClaimedVolume { source, rivals }))])
     }
 
     #[test]

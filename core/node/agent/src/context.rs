@@ -1,0 +1,119 @@
+//! What every part of the agent needs: the options, the API, the clock, and where to report.
+
+use crate::capacity::{Amounts, disk_bytes};
+use crate::env::Facts;
+use crate::events::EventQueue;
+use crate::guard::Panics;
+use crate::{AgentOptions, AgentStatus, ControlPlane, NodeResources};
+use quorate_executor::{SharedExecutor, TaskId};
+use quorate_reconcile::SyncingCache;
+use quorate_seams::Seams;
+use quorate_seams::sync::Mutex;
+use quorate_types::{GroupKind, ObjectKey, Quantity, Uid};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// The context in which the parts of the agent run. It knows none of them.
+#[derive(Debug)]
+pub(crate) struct NodeContext {
+    pub(crate) options: AgentOptions,
+    pub(crate) objects: Arc<dyn ControlPlane>,
+    pub(crate) cache: SyncingCache,
+    pub(crate) seams: Seams,
+    pub(crate) events: EventQueue,
+    /// Panics of executors, volume drivers and network backends.
+    pub(crate) panics: Panics,
+    pub(crate) status: watch::Sender<AgentStatus>,
+    /// Conditions for tasks that the node performs besides running pods: the reason why such a task
+    /// fails, or `None`.
+    pub(crate) conditions: Mutex<BTreeMap<&'static str, Option<String>>>,
+    pub(crate) capacity: Amounts,
+    pub(crate) allocatable: Amounts,
+}
+
+impl NodeContext {
+    pub(crate) fn new(
+        options: AgentOptions,
+        resources: &NodeResources,
+        objects: Arc<dyn ControlPlane>,
+        cache: SyncingCache,
+        events: EventQueue,
+    ) -> Arc<Self> {
+        let panics = Panics::default();
+        let executors = options.executors.iter().map(|executor| panics.guard(executor)).collect();
+        let (capacity, allocatable) = amounts(&options, resources);
+        Arc::new(Self {
+            options: AgentOptions { executors, ..options },
+            seams: objects.seams().clone(),
+            status: watch::Sender::default(),
+            conditions: Mutex::default(),
+            objects,
+            cache,
+            events,
+            panics,
+            capacity,
+            allocatable,
+        })
+    }
+
+    /// The kind and the key of the Node object.
+    pub(crate) fn identity(&self) -> (GroupKind, ObjectKey) {
+        (GroupKind::new("", "Node"), ObjectKey::cluster(&self.options.node_name))
+    }
+
+    /// Sets the condition for a task that the node performs. `fault` says why it fails.
+    pub(crate) fn set_condition(&self, type_: &'static str, fault: Option<String>) {
+        self.conditions.lock().insert(type_, fault);
+    }
+
+    /// The node's values for the downward API.
+    pub(crate) fn facts(&self, pod_ip: IpAddr) -> Facts {
+        let (node, host_ip) = (self.options.node_name.clone(), self.options.host_ip());
+        let (cpu, memory) = (self.allocatable("cpu"), self.allocatable("memory"));
+        Facts { node, host_ip, pod_ip, cpu, memory }
+    }
+
+    /// The amount of a resource that is available to pods.
+    pub(crate) fn allocatable(&self, resource: &str) -> Quantity {
+        self.allocatable.get(resource).copied().unwrap_or(Quantity::ZERO)
+    }
+
+    /// The executor of this kind.
+    pub(crate) fn executor(&self, kind: &str) -> Option<&SharedExecutor> {
+        self.options.executors.iter().find(|executor| executor.kind() == kind)
+    }
+
+    /// The reason why pods with this runtime class cannot run here.
+    pub(crate) fn no_executor(&self, kind: &str) -> String {
+        let here: Vec<&str> =
+            self.options.executors.iter().map(|executor| executor.kind()).collect();
+        let node = &self.options.node_name;
+        format!("runtimeClassName {kind:?} is not offered by node {node}, which offers {here:?}")
+    }
+
+    /// The directory of a pod.
+    pub(crate) fn pod_dir(&self, pod: &Uid) -> PathBuf {
+        self.options.dir.join("pods").join(pod.as_str())
+    }
+
+    /// The log file of one run.
+    pub(crate) fn log_path(&self, task: &TaskId) -> PathBuf {
+        let name = format!("{}-{}.log", task.name, task.attempt);
+        self.pod_dir(&task.pod).join("logs").join(name)
+    }
+}
+
+/// The capacity and the allocatable amounts of a node.
+fn amounts(options: &AgentOptions, resources: &NodeResources) -> (Amounts, Amounts) {
+    let kept_free = options.memory_pressure.as_ref().map(|limits| limits.least_available_bytes);
+    let (mut all, mut left) = resources.amounts(&options.capacity, kept_free.unwrap_or_default());
+    let (disk, free) = disk_bytes(&options.dir);
+    for (amounts, bytes) in [(&mut all, disk), (&mut left, free)] {
+        let bytes = Quantity::from_units(i64::try_from(bytes).unwrap_or(i64::MAX));
+        amounts.entry("ephemeral-storage".to_owned()).or_insert(bytes);
+    }
+    (all, left)
+}

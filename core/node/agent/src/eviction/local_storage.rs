@@ -1,0 +1,207 @@
+//! Evicts pods that exceed a limit for disk space: of a volume (`emptyDir.sizeLimit`), of a
+//! container, for its log and its own file system, or of the pod as a whole
+//! (`limits.ephemeral-storage`). As with a kubelet, static pods and critical pods are exempt.
+
+use super::CRITICAL;
+use crate::context::NodeContext;
+use crate::machine::Eviction;
+use crate::pod_manager::{PodManager, Runs};
+use crate::status::{LOG_TOO_LARGE, POD_TOO_LARGE, VOLUME_TOO_LARGE};
+use crate::status_manager::MIRROR;
+use quorate_executor::{LogFile, TaskId, disk_usage};
+use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodSpec, Volume};
+use quorate_resources::{Object, Typed, pod};
+use quorate_seams::spawn_blocking;
+use quorate_types::{Quantity, Uid};
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Disk usage is measured once per this many measurements of CPU and memory, because it takes
+/// longer.
+const PERIOD_FACTOR: u32 = 4;
+/// Minimum pause after a round, as a multiple of its duration. A round may have to read all files
+/// of the pods.
+const PAUSE_FACTOR: u32 = 10;
+
+/// A place where a pod writes data, with its limit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct StorageLimit {
+    pod: Uid,
+    storage: Storage,
+    /// Tasks whose own file systems count as well, and the kind of their executor.
+    tasks: Vec<TaskId>,
+    executor: String,
+    limit: Quantity,
+    /// The eviction message if the limit is exceeded.
+    message: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Storage {
+    Directory(PathBuf),
+    Log(PathBuf),
+}
+
+impl Storage {
+    /// The disk usage in bytes. Blocks.
+    fn bytes(&self) -> u64 {
+        match self {
+            Self::Directory(directory) => disk_usage(directory).unwrap_or_default(),
+            Self::Log(log) => {
+                let length = |part: PathBuf| fs::metadata(part).map_or(0, |found| found.len());
+                LogFile::parts(log).into_iter().map(length).sum()
+            }
+        }
+    }
+}
+
+/// Enforces the limits of pods for disk space.
+pub(crate) struct LocalStorageLimits {
+    pub(crate) node: Arc<NodeContext>,
+    pub(crate) pods: Arc<PodManager>,
+}
+
+impl LocalStorageLimits {
+    /// Measures everything that has a limit until the future is dropped.
+    pub(crate) async fn run(self) {
+        let (clock, pause) =
+            (self.node.seams.clock.clone(), self.node.options.measure_every * PERIOD_FACTOR);
+        let mut took = Duration::ZERO;
+        loop {
+            clock.sleep(pause.max(took * PAUSE_FACTOR)).await;
+            let began = clock.now();
+            self.evict_writers().await;
+            took = clock.now() - began;
+        }
+    }
+
+    async fn evict_writers(&self) {
+        // By task, because a file system may count towards two limits: that of its container and
+        // that of the pod.
+        let mut known: BTreeMap<TaskId, u64> = BTreeMap::new();
+        for StorageLimit { pod, storage, tasks, executor, limit, message } in self.limited() {
+            let mut written = spawn_blocking(move || storage.bytes()).await.unwrap_or_default();
+            for task in tasks {
+                let own = match known.get(&task) {
+                    Some(own) => *own,
+                    None => self.written(&executor, &task).await,
+                };
+                known.insert(task, own);
+                written = written.saturating_add(own);
+            }
+            if i128::from(written) > limit.units() {
+                tracing::warn!(%pod, message, "evicting pod");
+                let reason = "Evicted".to_owned();
+                self.pods.evict(&pod, Eviction { reason, message, grace_seconds: 0 });
+            }
+        }
+    }
+
+    /// The bytes that a task has written to its own file system; zero if unknown.
+    async fn written(&self, executor: &str, task: &TaskId) -> u64 {
+        match self.node.executor(executor) {
+            Some(executor) => executor.written(task).await.unwrap_or_default(),
+            None => 0,
+        }
+    }
+
+    /// All limits of the pods that may still be running.
+    fn limited(&self) -> Vec<StorageLimit> {
+        let Some(snapshot) = self.node.cache.snapshot() else { return Vec::new() };
+        let pods = self.pods.active();
+        let pods = pods
+            .iter()
+            .filter_map(|(uid, runs)| Some((uid, runs, snapshot.get::<Pod>(&runs.key)?)));
+        let pods = pods.filter(|(_, _, pod)| !is_critical(pod));
+        let limited = pods.filter_map(|(uid, runs, pod)| {
+            let spec = pod.value.spec.as_ref()?;
+            Some(self.limited_of(uid, runs, spec, whole_limit(&pod.object)))
+        });
+        limited.flatten().collect()
+    }
+
+    /// The limits of one pod; `whole` is that of the pod itself. Volumes in memory are left out,
+    /// because they cannot exceed their size.
+    fn limited_of(
+        &self,
+        pod: &Uid,
+        runs: &Runs,
+        spec: &PodSpec,
+        whole: Option<Quantity>,
+    ) -> Vec<StorageLimit> {
+        let dir = self.node.pod_dir(pod);
+        let limited = |storage, tasks, limit, message| {
+            let (pod, executor) = (pod.clone(), runs.executor.clone());
+            StorageLimit { pod, storage, tasks, executor, limit, message }
+        };
+        let task = |(name, attempt): (&String, &u32)| TaskId {
+            pod: pod.clone(),
+            name: name.clone(),
+            attempt: *attempt,
+        };
+        let volumes = spec.volumes.iter().flatten().filter_map(|volume| {
+            let (name, limit) = (&volume.name, limit(volume)?);
+            let message = format!("{VOLUME_TOO_LARGE} {name:?} exceeds the limit \"{limit}\".");
+            let storage = Storage::Directory(dir.join("volumes").join(name));
+            Some(limited(storage, Vec::new(), limit, message))
+        });
+        let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
+        let logs = containers.filter_map(|container| {
+            let (name, limit) = (&container.name, storage_limit(container)?);
+            let message = format!(
+                "{LOG_TOO_LARGE} {name} exceeded its local ephemeral storage limit \"{limit}\"."
+            );
+            let task = task(runs.attempts.get_key_value(name)?);
+            Some(limited(Storage::Log(self.node.log_path(&task)), vec![task], limit, message))
+        });
+        let whole = whole.map(|limit| {
+            let message = format!("{POD_TOO_LARGE} exceeds the total limit of containers {limit}.");
+            let tasks = runs.attempts.iter().map(task).collect();
+            limited(Storage::Directory(dir.clone()), tasks, limit, message)
+        });
+        volumes.chain(logs).chain(whole).collect()
+    }
+}
+
+fn is_critical(pod: &Typed<Pod>) -> bool {
+    let priority = pod.value.spec.as_ref().and_then(|spec| spec.priority).unwrap_or_default();
+    pod.object.metadata.annotations.contains_key(MIRROR) || priority >= CRITICAL
+}
+
+fn limit(volume: &Volume) -> Option<Quantity> {
+    let empty = volume.empty_dir.as_ref().filter(|it| it.medium.as_deref() != Some("Memory"))?;
+    let limit: Quantity = empty.size_limit.as_ref()?.0.parse().ok()?;
+    (limit > Quantity::ZERO).then_some(limit)
+}
+
+/// The ephemeral storage limit of a container.
+fn storage_limit(container: &Container) -> Option<Quantity> {
+    let limits = container.resources.as_ref()?.limits.as_ref()?;
+    let limit: Quantity = limits.get("ephemeral-storage")?.0.parse().ok()?;
+    (limit > Quantity::ZERO).then_some(limit)
+}
+
+/// The ephemeral storage limit of the pod as a whole, if one of its containers has a limit.
+fn whole_limit(pod: &Object) -> Option<Quantity> {
+    let limits = pod::limits(pod.body.get("spec")?, |name| name == "ephemeral-storage");
+    limits.into_values().find(|limit| *limit > Quantity::ZERO)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    #[test]
+    fn only_volumes_on_disk_have_a_limit_that_they_can_exceed() {
+        let of = |source: Value| {
+            limit(&serde_json::from_value(json!({"name": "v", "emptyDir": source})).unwrap())
+        };
+        assert_eq!(of(json!({"sizeLimit": "5Mi"})), Some("5Mi".parse().unwrap()));
+        assert_eq!((of(json!({"sizeLimit": "0"})), of(json!({}))), (None, None));
+        assert_eq!(of(json!({"sizeLimit": "5Mi", "medium": "Memory"})), None);
+    }
+}

@@ -1,0 +1,313 @@
+//! Selects the network backend for each of the other nodes, and publishes the backends of this
+//! node.
+//!
+//! Invariants: two nodes choose the same backend for each other. If a node only has encrypted
+//! backends, no packet for a pod leaves it unencrypted, even while the pod's node is still unknown.
+
+use super::mode::is_here;
+use crate::PodAddresses;
+use crate::backend::{HostGateway, NetworkBackend, PeerNode};
+use crate::guard::Panics;
+use quorate_pod_network::{NextHop, Subnet};
+use quorate_reconcile::Snapshot;
+use quorate_resources::Object;
+use quorate_seams::spawn_blocking;
+use quorate_seams::sync::Mutex;
+use quorate_types::GroupKind;
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+
+/// Prefix of the Node annotations that publish a node's backends. A node without such annotations
+/// uses plain routes.
+const BACKEND_DATA: &str = "quorate.dev/network-backend-";
+
+/// The backends that this node may use, in order of preference.
+#[derive(Debug)]
+pub(crate) struct Backends {
+    all: Vec<Arc<dyn NetworkBackend>>,
+    open: Mutex<Option<Open>>,
+    /// Counts panics, because backends may be third-party code.
+    panics: Panics,
+}
+
+/// The backends that work on this machine.
+#[derive(Clone, Debug)]
+struct Open {
+    pods: PodAddresses,
+    /// What other nodes have to know, by backend name.
+    backend_data: BTreeMap<&'static str, String>,
+}
+
+impl Backends {
+    /// Uses plain routes if there are no backends.
+    pub(super) fn new(mut all: Vec<Arc<dyn NetworkBackend>>, panics: Panics) -> Self {
+        if all.is_empty() {
+            all.push(Arc::new(HostGateway));
+        }
+        Self { all, open: Mutex::default(), panics }
+    }
+
+    fn data(&self) -> BTreeMap<&'static str, String> {
+        self.open.lock().as_ref().map(|open| open.backend_data.clone()).unwrap_or_default()
+    }
+
+    /// Opens the backends for a node, unless they are open already.
+    pub(super) async fn open(&self, own: &PeerNode) -> Result<(), String> {
+        if self.open.lock().as_ref().is_some_and(|open| open.pods == own.pods) {
+            return Ok(());
+        }
+        let (mut backend_data, mut missing) = (BTreeMap::new(), Vec::new());
+        for backend in &self.all {
+            let opened = self.panics.during(backend.name(), "open", backend.open(own)).await;
+            match opened.unwrap_or_else(Err) {
+                Ok(text) => drop(backend_data.insert(backend.name(), text)),
+                Err(reason) => missing.push(format!("{}: {reason}", backend.name())),
+            }
+        }
+        let missing = missing.join("; ");
+        if backend_data.is_empty() {
+            return Err(missing);
+        }
+        if !missing.is_empty() {
+            tracing::info!(missing, "some network backends are not available, using the others");
+        }
+        *self.open.lock() = Some(Open { pods: own.pods, backend_data });
+        Ok(())
+    }
+
+    /// The routes that do not depend on other nodes. Without plain routes, packets for pods of
+    /// unknown nodes must not follow the machine's default route.
+    pub(super) fn default_routes(&self, pods: PodAddresses) -> BTreeMap<Subnet, NextHop> {
+        let plain = self.data().contains_key(HostGateway::NAME);
+        let every = Subnet::new(pods.subnet().first(), 17);
+        (!plain).then_some((every, NextHop::Nowhere)).into_iter().collect()
+    }
+
+    /// Connects to these nodes. Returns the routes to their pods, and the first problem.
+    async fn reach(
+        &self,
+        pods: PodAddresses,
+        others: Vec<RemoteNode>,
+    ) -> (BTreeMap<Subnet, NextHop>, Result<(), String>) {
+        let (backend_data, mut outcome) = (self.data(), Ok(()));
+        let usable = self.all.iter().filter(|backend| backend_data.contains_key(backend.name()));
+        let mut usable: Vec<_> = usable.map(|backend| (backend, Vec::new())).collect();
+        let mut ways = self.default_routes(pods);
+        for RemoteNode { node, mut backend_data } in others {
+            let common = usable.iter_mut().find(|(it, _)| backend_data.contains_key(it.name()));
+            if let Some((backend, nodes)) = common {
+                let backend_data = backend_data.remove(backend.name()).unwrap_or_default();
+                nodes.push(PeerNode { backend_data, ..node });
+                continue;
+            }
+            ways.insert(node.pods.subnet(), NextHop::Nowhere);
+            let has: Vec<String> = backend_data.into_keys().collect();
+            let own: Vec<&str> = self.all.iter().map(|backend| backend.name()).collect();
+            outcome = outcome.and(Err(format!(
+                "node {} uses the network backend {}, and this node {}: use the same one on both",
+                node.name,
+                has.join(" and "),
+                own.join(" and ")
+            )));
+        }
+        for (backend, nodes) in usable {
+            let reached = self.panics.during(backend.name(), "reach", backend.reach(&nodes)).await;
+            let reached = reached.unwrap_or_else(Err);
+            for node in nodes {
+                let way = match &reached {
+                    Ok(Some(interface)) => NextHop::Interface(interface.clone()),
+                    Ok(None) => NextHop::Gateway(node.address),
+                    Err(_) => NextHop::Nowhere,
+                };
+                ways.insert(node.pods.subnet(), way);
+            }
+            let reached = reached.map(drop);
+            outcome = outcome.and(reached.map_err(|it| format!("{}: {it}", backend.name())));
+        }
+        (ways, outcome)
+    }
+
+    /// Closes the backends of this process.
+    pub(crate) fn close(&self) {
+        self.all.iter().for_each(|backend| backend.close());
+    }
+
+    /// The routes to the pods of these nodes, and the first problem.
+    pub(super) async fn routes(
+        &self,
+        range: PodAddresses,
+        nodes: &Snapshot,
+    ) -> (BTreeMap<Subnet, NextHop>, Result<(), String>) {
+        let nodes: Vec<Arc<Object>> = nodes.objects(&GroupKind::new("", "Node")).collect();
+        let others = spawn_blocking(move || others(&nodes, range, is_here)).await;
+        self.reach(range, others.unwrap_or_default()).await
+    }
+
+    /// The annotations that tell other nodes how to reach this one.
+    pub(crate) fn annotations(&self) -> BTreeMap<String, String> {
+        let all = self.data().into_iter();
+        let published = all.filter(|(name, _)| *name != HostGateway::NAME);
+        published.map(|(name, text)| (format!("{BACKEND_DATA}{name}"), text)).collect()
+    }
+}
+
+/// The annotations of a Node object that publish its backends.
+pub(crate) fn backend_data_of(node: &Object) -> BTreeMap<String, String> {
+    let all = node.metadata.annotations.iter().filter(|(key, _)| key.starts_with(BACKEND_DATA));
+    all.map(|(key, text)| (key.clone(), text.clone())).collect()
+}
+
+/// A node on another machine, with what it publishes about each of its backends.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct RemoteNode {
+    node: PeerNode,
+    backend_data: BTreeMap<String, String>,
+}
+
+/// The nodes on other machines whose pod addresses belong to the same cluster as `range`.
+fn others(
+    nodes: &[Arc<Object>],
+    range: PodAddresses,
+    is_here: impl Fn(Ipv4Addr) -> bool,
+) -> Vec<RemoteNode> {
+    let cluster = Subnet::new(range.subnet().first(), 16);
+    let other = |node: &Arc<Object>| {
+        let pods = node.pointer("/spec/podCIDR")?.as_str()?.parse::<PodAddresses>().ok()?;
+        let addresses = node.pointer("/status/addresses")?.as_array()?;
+        let internal = addresses.iter().find(|address| address["type"] == "InternalIP")?;
+        let address = internal["address"].as_str()?.parse::<Ipv4Addr>().ok()?;
+        // A node that has published no real address of its machine can only be reached locally.
+        let elsewhere = !address.is_loopback() && !cluster.contains(address) && !is_here(address);
+        // An object may be out of date: it shows a former address of this machine or that of a
+        // clone, or it has got this node's former range. A route would cut off the pods here.
+        let is_local = pods.subnet().overlaps(range.subnet()) || is_here(pods.host());
+        if !elsewhere || is_local || !cluster.overlaps(pods.subnet()) {
+            return None;
+        }
+        let published = backend_data_of(node).into_iter();
+        let mut backend_data: BTreeMap<String, String> =
+            published.map(|(key, text)| (key[BACKEND_DATA.len()..].to_owned(), text)).collect();
+        if backend_data.is_empty() {
+            backend_data.insert(HostGateway::NAME.to_owned(), String::new());
+        }
+        let name = node.metadata.name.clone();
+        Some(RemoteNode {
+            node: PeerNode { name, address, pods, backend_data: String::new() },
+            backend_data,
+        })
+    };
+    nodes.iter().filter_map(other).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use async_trait::async_trait;
+    use serde_json::{Value, json};
+
+    fn node(name: &str, range: Value, address: &str, ways: &[&str]) -> Arc<Object> {
+        let addresses = json!([{ "type": "Hostname", "address": name },
+            { "type": "InternalIP", "address": address }]);
+        let annotations: BTreeMap<String, &str> =
+            ways.iter().map(|way| (format!("{BACKEND_DATA}{way}"), "key")).collect();
+        let metadata = json!({ "name": name, "annotations": annotations });
+        let node = json!({ "apiVersion": "v1", "kind": "Node", "metadata": metadata,
+            "spec": { "podCIDR": range }, "status": { "addresses": addresses } });
+        Arc::new(Object::from_value(node).unwrap())
+    }
+
+    fn own() -> PodAddresses {
+        "10.20.1.0/24".parse().unwrap()
+    }
+
+    fn found(nodes: &[Arc<Object>]) -> Vec<RemoteNode> {
+        let here = [Ipv4Addr::new(192, 168, 7, 1), Ipv4Addr::new(10, 20, 6, 1)];
+        others(nodes, own(), |address| here.contains(&address))
+    }
+
+    #[test]
+    fn only_nodes_of_other_machines_get_routes() {
+        let nodes = [
+            node("this", json!("10.20.1.0/24"), "192.168.7.1", &[]),
+            node("same-machine", json!("10.20.2.0/24"), "192.168.7.1", &[]),
+            node("without-address", json!("10.20.3.0/24"), "10.20.3.1", &[]),
+            node("unprivileged", json!("10.20.4.0/24"), "127.20.4.1", &[]),
+            node("this-before-a-move", json!("10.20.1.0/24"), "192.168.7.9", &[]),
+            node("same-machine-before-a-move", json!("10.20.6.0/24"), "192.168.7.9", &[]),
+            node("far", json!("10.20.5.0/24"), "192.168.7.2", &[]),
+            node("simulated", json!("240.0.1.0/24"), "240.0.1.1", &[]),
+            node("new", Value::Null, "192.168.7.3", &[]),
+        ];
+        let names: Vec<String> = found(&nodes).into_iter().map(|other| other.node.name).collect();
+        assert_eq!(names, ["far"]);
+    }
+
+    /// A fake backend. It does not open if its name begins with a dash, and cannot reach anything
+    /// if the name begins with an exclamation mark.
+    #[derive(Debug)]
+    struct Fake(&'static str);
+
+    #[async_trait]
+    impl NetworkBackend for Fake {
+        fn name(&self) -> &'static str {
+            self.0
+        }
+
+        async fn open(&self, own: &PeerNode) -> Result<String, String> {
+            match self.0.starts_with('-') {
+                true => Err("not here".to_owned()),
+                false => Ok(own.name.clone()),
+            }
+        }
+
+        async fn reach(&self, peers: &[PeerNode]) -> Result<Option<String>, String> {
+            assert!(!self.0.starts_with('!'), "it has a bug");
+            assert!(peers.iter().all(|peer| peer.backend_data == "key"), "{peers:?}");
+            Ok(Some(self.0.to_owned()))
+        }
+    }
+
+    /// The routes from a node with these backends to the others, by the third byte of their ranges.
+    async fn ways(all: &[&'static str], nodes: &[Arc<Object>]) -> (Vec<(u8, NextHop)>, String) {
+        let all = all.iter().map(|&name| Arc::new(Fake(name)) as Arc<dyn NetworkBackend>);
+        let backends = Backends::new(all.collect(), Panics::default());
+        let (name, address) = ("this".to_owned(), [192, 168, 7, 1].into());
+        let this = PeerNode { name, address, pods: own(), backend_data: String::new() };
+        if let Err(reason) = backends.open(&this).await {
+            return (Vec::new(), reason);
+        }
+        let (ways, outcome) = backends.reach(own(), found(nodes)).await;
+        let ways = ways.into_iter().map(|(to, way)| (to.first().octets()[2], way));
+        (ways.collect(), outcome.err().unwrap_or_default())
+    }
+
+    #[tokio::test]
+    async fn nodes_use_the_best_common_backend_and_never_fall_back_to_plaintext() {
+        let nodes = [
+            node("old", json!("10.20.2.0/24"), "192.168.7.2", &[]),
+            node("both", json!("10.20.3.0/24"), "192.168.7.3", &["slow", "fast"]),
+            node("slow", json!("10.20.4.0/24"), "192.168.7.4", &["slow"]),
+        ];
+        let by = |name: &str| NextHop::Interface(name.to_owned());
+        let (found, error) = ways(&["fast", "slow"], &nodes).await;
+        let wanted =
+            [(0, NextHop::Nowhere), (2, NextHop::Nowhere), (3, by("fast")), (4, by("slow"))];
+        assert_eq!(found, wanted);
+        assert!(
+            error.contains("node old uses the network backend host-gw, and this node fast"),
+            "{error}"
+        );
+        let (found, _) = ways(&["-fast", "slow"], &nodes[1..]).await;
+        assert_eq!(found, [(0, NextHop::Nowhere), (3, by("slow")), (4, by("slow"))]);
+        let (found, error) = ways(&[], &nodes).await;
+        let gateway = NextHop::Gateway([192, 168, 7, 2].into());
+        assert_eq!(found, [(2, gateway), (3, NextHop::Nowhere), (4, NextHop::Nowhere)]);
+        assert!(error.contains("use the same one"), "{error}");
+        assert_eq!(ways(&["-fast"], &nodes).await.1, "-fast: not here");
+        let odd = [node("odd", json!("10.20.3.0/24"), "192.168.7.3", &["!odd"])];
+        let (found, error) = ways(&["!odd"], &odd).await;
+        assert_eq!(found, [(0, NextHop::Nowhere), (3, NextHop::Nowhere)]);
+        assert_eq!(error, "!odd: reach has panicked: it has a bug");
+    }
+}

@@ -1,0 +1,214 @@
+//! Enforces NetworkPolicies for this node's pods by rules in their own networks.
+//!
+//! Invariants: a pod has its rules before its first container starts, and does not start if they
+//! cannot be set. Until the cache of policies has synced, no rules change, and only static pods
+//! start. If pods share the node's network, policies are not enforced, and a condition of the
+//! node says so.
+
+use super::NetworkMode;
+use crate::context::NodeContext;
+use crate::error::BoxError;
+use crate::pod_manager::PodManager;
+use crate::pod_spec::host_name;
+use quorate_kinds::NetworkPolicy;
+use quorate_kinds::k8s_openapi::api::core::v1::Pod;
+use quorate_network::policy::{Allowed, Direction, PolicyTable, PolicyWatch, Ranges, is_complete};
+use quorate_pod_network::{Exception, Restrictions};
+use quorate_reconcile::{Snapshot, SyncingCache};
+use quorate_seams::sync::Mutex;
+use quorate_seams::{spawn_blocking, timeout};
+use quorate_types::{ObjectKey, Uid};
+use std::collections::BTreeMap;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// Wait before a failed update of rules is repeated.
+const RETRY: Duration = Duration::from_secs(1);
+/// How long a starting pod waits until the policies that select it are known.
+const POLICY_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout of one wait for the first policies, which is then repeated.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// Keeps the rules in the networks of pods in line with the policies.
+#[derive(Debug)]
+pub(crate) struct PolicyEnforcer {
+    node: Arc<NodeContext>,
+    mode: watch::Receiver<NetworkMode>,
+    policies: Option<SyncingCache>,
+    /// The rules of connected pods; `None` while they are unknown.
+    rules: Mutex<BTreeMap<Uid, Option<Restrictions>>>,
+}
+
+impl PolicyEnforcer {
+    pub(super) fn new(
+        node: Arc<NodeContext>,
+        mode: watch::Receiver<NetworkMode>,
+        policies: Option<SyncingCache>,
+        connected: Vec<Uid>,
+    ) -> Self {
+        let rules = Mutex::new(connected.into_iter().map(|pod| (pod, None)).collect());
+        Self { node, mode, policies, rules }
+    }
+
+    /// Whether a pod is connected and has rules other than these.
+    fn differs(&self, pod: &Uid, wanted: &Restrictions) -> bool {
+        self.rules.lock().get(pod).is_some_and(|known| known.as_ref() != Some(wanted))
+    }
+
+    /// Status, reason and message of the condition that says whether policies are enforced for pods
+    /// of this node; `None` as long as that is unknown.
+    pub(crate) fn condition(&self) -> Option<(&'static str, &'static str, &'static str)> {
+        let mode = self.mode.borrow().clone();
+        Some(match (mode, &self.policies) {
+            (NetworkMode::Own(_), Some(policies))
+                if policies.snapshot().is_some_and(|it| is_complete(&it)) =>
+            {
+                ("True", "PodsHaveNetworks", "network policies are enforced")
+            }
+            (NetworkMode::Own(_), Some(_)) => return None,
+            (NetworkMode::Own(_), None) => {
+                ("False", "PoliciesNotSeen", "the agent does not receive network policies")
+            }
+            _ => ("False", "SharedNetwork", "pods share the network of their node"),
+        })
+    }
+
+    /// Stops updating the rules of a pod that has terminated, because its network is about to be
+    /// removed.
+    pub(crate) fn forget(&self, pod: &Uid) {
+        self.rules.lock().remove(pod);
+    }
+
+    /// Sets the rules of a pod that has just been connected.
+    pub(super) async fn restrict_new(&self, pod: &Uid, namespace: OwnedFd) -> Result<(), BoxError> {
+        let key = self.node.cache.snapshot().and_then(|all| all.by_uid(pod)).map(|pod| pod.key());
+        let Some(policies) = self.policies_for(key.as_ref()).await? else {
+            self.rules.lock().entry(pod.clone()).or_default();
+            return Ok(());
+        };
+        let table = PolicyTable::read(&policies);
+        let wanted = key.map(|key| restrictions(&key, &table)).unwrap_or_default();
+        // A new network has no rules, so there is nothing to do unless the pod needs some or had
+        // others before.
+        if wanted != Restrictions::default() || self.differs(pod, &wanted) {
+            self.restrict(namespace, wanted.clone()).await?;
+        }
+        self.rules.lock().insert(pod.clone(), Some(wanted));
+        Ok(())
+    }
+
+    /// The policies, once they are known to cover this pod; `None` if the servers do not send any.
+    /// A static pod has no key, and does not wait for them.
+    async fn policies_for(&self, pod: Option<&ObjectKey>) -> Result<Option<Snapshot>, String> {
+        let Some(policies) = &self.policies else { return Ok(None) };
+        let Some(pod) = pod else { return Ok(policies.snapshot().filter(is_complete)) };
+        let unknown = || "the network policies for the pod are not known yet".to_owned();
+        let synced =
+            timeout(&*self.node.seams.clock, POLICY_TIMEOUT, policies.wait_for_sync()).await;
+        let policies = synced.ok_or_else(unknown)?;
+        if !is_complete(&policies.snapshot()) {
+            return Ok(None);
+        }
+        // The pod arrives through another cache, which may be ahead of this one.
+        let found = policies.until(&self.node.seams.clock, POLICY_TIMEOUT, |snapshot| {
+            let none = snapshot.list::<NetworkPolicy>().next().is_none();
+            (none || snapshot.get::<Pod>(pod).is_some()).then(|| snapshot.clone())
+        });
+        found.await.map(Some).ok_or_else(unknown)
+    }
+
+    async fn restrict(&self, namespace: OwnedFd, rules: Restrictions) -> Result<(), BoxError> {
+        let NetworkMode::Own(network) = self.mode.borrow().clone() else { return Ok(()) };
+        let set = spawn_blocking(move || network.restrict(namespace, &rules)).await;
+        Ok(set.ok_or("setting the pod's network policies failed, see the agent's log")??)
+    }
+
+    /// Follows the policies and the objects that they select until the future is dropped.
+    pub(crate) async fn run(self: Arc<Self>, pods: Arc<PodManager>) {
+        let clock = Arc::clone(&self.node.seams.clock);
+        let Some(cache) = &self.policies else { return };
+        let cache = cache.wait_for_sync().await;
+        while cache
+            .until(&clock, SYNC_TIMEOUT, |known| is_complete(known).then_some(()))
+            .await
+            .is_none()
+        {}
+        let mut policies = PolicyWatch::new(cache, Arc::clone(&clock));
+        loop {
+            let settled = self.update_rules(&pods, policies.table()).await;
+            tokio::select! {
+                biased;
+                () = policies.changed() => {}
+                () = clock.sleep(RETRY), if !settled => {}
+            }
+        }
+    }
+
+    /// Updates the rules of all connected pods. Returns whether all are up to date.
+    async fn update_rules(&self, pods: &PodManager, table: &PolicyTable) -> bool {
+        let mut settled = true;
+        for (pod, runs) in pods.active() {
+            let wanted = restrictions(&runs.key, table);
+            let executor =
+                self.node.executor(&runs.executor).filter(|it| it.capabilities().sandboxes);
+            let Some(executor) = executor.filter(|_| self.differs(&pod, &wanted)) else {
+                continue;
+            };
+            // The first call creates the sandbox, so it needs the host name. This may be a pod of
+            // an earlier agent that is about to start again.
+            let Some(name) = self.host_name(&runs.key) else {
+                settled = false;
+                continue;
+            };
+            let updated = match executor.open_sandbox(&pod, name.as_deref()).await {
+                Ok(namespace) => self.restrict(namespace, wanted.clone()).await,
+                Err(error) => Err(error.into()),
+            };
+            if !self.rules.lock().contains_key(&pod) {
+                // The pod has terminated meanwhile. If that was before the call above, the call has
+                // created a new sandbox.
+                if let Err(error) = executor.remove_pod(&pod).await {
+                    tracing::warn!(pod = %runs.key, %error, "cannot remove the sandbox of a terminated pod");
+                }
+                continue;
+            }
+            match updated {
+                Ok(()) => drop(self.rules.lock().insert(pod, Some(wanted))),
+                Err(error) => {
+                    tracing::warn!(pod = %runs.key, %error, "cannot enforce network policies, trying again");
+                    settled = false;
+                }
+            }
+        }
+        settled
+    }
+
+    /// The pod's host name, if it has one. The outer option is `None` while the cache does not
+    /// contain the pod.
+    fn host_name(&self, pod: &ObjectKey) -> Option<Option<String>> {
+        let pod = self.node.cache.snapshot()?.get::<Pod>(pod)?;
+        Some(host_name(&pod).unwrap_or_default())
+    }
+}
+
+/// The rules that follow from the policies for a pod. Nodes are always allowed: those of other
+/// machines check the policies themselves before they connect.
+fn restrictions(pod: &ObjectKey, table: &PolicyTable) -> Restrictions {
+    let Some(policy) = table.of(pod) else { return Restrictions::default() };
+    let ranges = |ranges: &Ranges| ranges.iter().collect();
+    let nodes: Ranges = table.nodes().iter().copied().collect();
+    let nodes = Exception { peers: Some(ranges(&nodes)), ports: None };
+    let exception = |allowed: &Allowed| Exception {
+        peers: allowed.peers.as_deref().map(ranges),
+        ports: allowed.ports.as_ref().map(|ports| {
+            ports.iter().map(|(protocol, first, last)| (protocol.number(), *first, *last)).collect()
+        }),
+    };
+    let side = |direction: &Direction| {
+        let all = direction.as_ref()?.iter().map(exception);
+        Some([nodes.clone()].into_iter().chain(all).collect())
+    };
+    Restrictions { ingress: side(&policy.ingress), egress: side(&policy.egress) }
+}

@@ -1,0 +1,124 @@
+//! The volumes of a pod: set up before its containers start, updated when their sources change.
+//!
+//! Invariant: the volumes of a pod are written by one caller at a time, who reads the sources only
+//! when it is its turn. Outdated contents therefore never replace newer ones.
+
+use super::Managers;
+use super::managed_files::{ManagedFiles, Run};
+use super::start::cancelled;
+use crate::context::NodeContext;
+use crate::error::{BoxError, about};
+use crate::network::{NetworkMode, dns};
+use crate::volumes;
+use quorate_executor::{Mount, TaskId};
+use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod};
+use quorate_seams::{Monotonic, spawn_blocking};
+use quorate_types::Uid;
+use std::net::IpAddr;
+use std::sync::Arc;
+use tokio::sync::{Mutex, watch};
+
+/// Writes the volumes of one pod below the pod's directory. Clones share a lock.
+#[derive(Clone, Debug)]
+pub(super) struct PodVolumes {
+    node: Arc<NodeContext>,
+    managers: Arc<Managers>,
+    uid: Uid,
+    turn: Arc<Mutex<()>>,
+}
+
+impl PodVolumes {
+    pub(super) fn new(node: Arc<NodeContext>, managers: Arc<Managers>, uid: Uid) -> Self {
+        Self { node, managers, uid, turn: Arc::default() }
+    }
+
+    pub(super) fn pod(&self) -> &Uid {
+        &self.uid
+    }
+
+    pub(super) fn now(&self) -> Monotonic {
+        self.node.seams.clock.now()
+    }
+
+    /// Updates the contents of all volumes from their sources. It can be cancelled until it begins
+    /// to write, so that an NFS server that is down keeps no pod from being deleted, and no agent
+    /// from stopping.
+    ///
+    /// # Errors
+    /// A source does not exist, the disk cannot be written, or the update was cancelled.
+    pub(super) async fn sync(
+        &self,
+        pod: &Pod,
+        pod_ip: IpAddr,
+        mut cancel: watch::Receiver<bool>,
+    ) -> Result<(), BoxError> {
+        let resolved = async {
+            let turn = self.turn.lock().await;
+            (turn, self.managers.volumes.resolve(&self.uid, pod, pod_ip).await)
+        };
+        let (_turn, contents) = tokio::select! {
+            biased;
+            () = cancelled(&mut cancel) => return Err("cancelled".into()),
+            resolved = resolved => resolved,
+        };
+        self.managers.volumes.sync(&self.uid, pod, contents?).await
+    }
+
+    /// Creates the agent's own files for a run; `host` is the pod's address and host name. If the
+    /// executor cannot mount them (`mounted` is false), only the files for resolving names are
+    /// created.
+    ///
+    /// # Errors
+    /// The disk cannot be written.
+    pub(super) async fn managed_files(
+        &self,
+        task: &TaskId,
+        pod: &Arc<Pod>,
+        container: &Container,
+        host: Option<(IpAddr, String)>,
+        mounted: bool,
+    ) -> Result<ManagedFiles, BoxError> {
+        let (node, uid, task) = (Arc::clone(&self.node), self.uid.clone(), task.clone());
+        let (pod, container, name) = (Arc::clone(pod), container.clone(), &container.name);
+        let network = self.managers.network.clone();
+        let has_own_network = matches!(network.mode(), NetworkMode::Own(_));
+        let made = spawn_blocking(move || {
+            let run = Run {
+                pod_dir: &node.pod_dir(&uid),
+                task: &task,
+                pod: &pod,
+                container: &container,
+                host: host.as_ref().map(|(ip, name)| (*ip, name.as_str())),
+                nameserver: dns::nameserver(&node, &network),
+                has_own_network,
+            };
+            match mounted {
+                true => run.managed_files(),
+                false => run.name_files().map(|()| ManagedFiles::default()),
+            }
+        });
+        let made = made
+            .await
+            .ok_or("creating /etc/hosts and similar files failed, see the agent's log")?;
+        made.map_err(|error| {
+            about(format!("container {name:?}: /etc/hosts and similar files"), error)
+        })
+    }
+
+    /// The mounts of a container. `env` is used to expand `subPathExpr`.
+    ///
+    /// # Errors
+    /// A mount refers to an unknown volume, or to a path outside its volume.
+    pub(super) async fn mounts(
+        &self,
+        pod: &Pod,
+        container: &Container,
+        env: &[(String, String)],
+    ) -> Result<Vec<Mount>, String> {
+        let (pod_dir, container) = (self.node.pod_dir(&self.uid), container.clone());
+        let (spec, env) = (pod.spec.clone().unwrap_or_default(), env.to_vec());
+        let mounts =
+            spawn_blocking(move || volumes::mounts(&pod_dir, &spec, &container, &env)).await;
+        mounts.unwrap_or_else(|| Err("reading the volumes failed, see the agent's log".into()))
+    }
+}

@@ -1,0 +1,195 @@
+//! Pods that the node stops on its own: under resource pressure, and at shutdown.
+
+use crate::world::{World, condition, task};
+use quorate_agent::StopMode;
+use quorate_executor::{Observed, Stop, Usage};
+use quorate_seams::spawn;
+use quorate_test_support::{Need, require};
+use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
+use serde_json::json;
+use std::time::Duration;
+
+fn runs(world: &World, pod: &str) -> bool {
+    let state = world.executor.state();
+    let mut tasks = state.tasks.iter();
+    tasks.any(|(task, observed)| {
+        state.specs[task].pod_name == pod && matches!(observed, Observed::Running(_))
+    })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_is_low_on_memory_evicts_the_pod_that_exceeds_its_request() {
+    let (world, _agent) = World::with_agent().await;
+    let container = |memory: &str| json!({"containers": [{"name": "main", "image": "app", "resources": {"requests": {"memory": memory}}}]});
+    let (modest, greedy) =
+        (world.pod("modest", container("1Gi")).await, world.pod("greedy", container("1Mi")).await);
+    world.running("modest").await;
+    world.running("greedy").await;
+    for pod in [&modest, &greedy] {
+        let used = Usage { cpu_us: 1, memory_bytes: 100 << 20, pids: 1 };
+        world.executor.state().usage.insert(pod.clone(), used);
+    }
+    world.pass(Duration::from_secs(30)).await;
+    assert!(runs(&world, "greedy"), "there is enough");
+    world.available(50_000);
+    let status = world.passing(world.in_phase("greedy", "Failed")).await;
+    assert_eq!(status.reason.as_deref(), Some("Evicted"));
+    assert!(status.message.unwrap().contains("available: 50000Ki"));
+    assert_eq!(condition(&world.running("modest").await, "Ready").as_deref(), Some("True"));
+    world.passing(world.node_condition("MemoryPressure", "True")).await;
+    world.available(4_000_000);
+    world.pass(Duration::from_secs(400)).await;
+    world.passing(world.node_condition("MemoryPressure", "False")).await;
+    assert!(runs(&world, "modest"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_shutdown_ends_ordinary_pods_and_then_critical_ones() {
+    let (world, agent) = World::with_agent().await;
+    let containers = json!([{"name": "main", "image": "app"}]);
+    let web = world.pod("web", json!({"containers": containers})).await;
+    let vital = json!({"containers": containers, "priority": 2_000_000_000});
+    let dns = world.pod("dns", vital).await;
+    world.running("web").await;
+    world.running("dns").await;
+    // The tasks do not end immediately.
+    world.executor.state().stubborn = true;
+    let (grace, critical_grace) = (Duration::from_secs(20), Duration::from_secs(10));
+    let mode = StopMode::ShutDown { grace, critical_grace };
+    let stopping = spawn(async move { agent.stop(mode).await });
+    let asked = |pod| world.executor.state().stops.get(&task(pod, 0)).copied();
+    world.eventually("the ordinary one is asked", || asked(&web).is_some()).await;
+    let withdrawn = |status: &_| (condition(status, "Ready")? == "False").then_some(());
+    world.status("web", "no longer sent requests", withdrawn).await;
+    world.pass(Duration::from_secs(1)).await;
+    assert_eq!(asked(&dns), None, "it still has work to do");
+    world.executor.exit(&task(&web, 0), Some(0), None);
+    let critical = world.eventually("the critical one is asked", || asked(&dns).is_some());
+    world.passing(critical).await;
+    assert_eq!(asked(&dns), Some(Stop::Graceful { grace: critical_grace }));
+    world.executor.exit(&task(&dns, 0), Some(0), None);
+    world.passing(stopping.join()).await.unwrap().unwrap();
+    for pod in ["web", "dns"] {
+        let ended = |status: &quorate_kinds::PodStatus| {
+            let told = (status.phase.as_deref()?, status.reason.as_deref()?);
+            (told == ("Failed", "Terminated")).then_some(())
+        };
+        world.status(pod, "ended for good", ended).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pod_fails_after_its_active_deadline() {
+    let (world, agent) = World::with_agent().await;
+    let containers = json!([{"name": "main", "image": "app"}]);
+    let spec = json!({"activeDeadlineSeconds": 30, "terminationGracePeriodSeconds": 3, "containers": containers});
+    let pod = world.pod("web", spec).await;
+    world.running("web").await;
+    world.pass(Duration::from_secs(20)).await;
+    assert!(runs(&world, "web"), "it has ten more seconds");
+    let status = world.passing(world.in_phase("web", "Failed")).await;
+    assert_eq!(status.reason.as_deref(), Some("DeadlineExceeded"));
+    let stop = world.executor.state().stops[&task(&pod, 0)];
+    assert_eq!(stop, Stop::Graceful { grace: Duration::from_secs(3) });
+    world.pass(Duration::from_secs(60)).await;
+    assert_eq!(world.executor.state().starts.len(), 1, "whatever its restart policy says");
+    agent.stop(StopMode::LeaveTasks).await.unwrap();
+    std::fs::remove_dir_all(world.dir.path().join("journal")).unwrap();
+    let _agent = world.agent().await;
+    world.pass(Duration::from_secs(60)).await;
+    assert_eq!(world.executor.state().starts.len(), 1, "whatever its node has forgotten");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pod_over_its_size_limit_is_evicted_unless_critical() {
+    let (world, _agent) = World::with_agent().await;
+    let spec = |priority: i32| {
+        let volumes = json!([{"name": "cache", "emptyDir": {"sizeLimit": "1Ki"}}]);
+        let containers = json!([{"name": "main", "image": "app"}]);
+        json!({"containers": containers, "volumes": volumes, "priority": priority})
+    };
+    let pods = [world.pod("web", spec(0)).await, world.pod("dns", spec(2_000_000_000)).await];
+    for (pod, name) in pods.iter().zip(["web", "dns"]) {
+        world.running(name).await;
+        let pod_dir = world.executor.state().specs[&task(pod, 0)].pod_dir.clone();
+        std::fs::write(pod_dir.join("volumes/cache/file"), vec![1; 100_000]).unwrap();
+    }
+    world.passing(world.evicted("web")).await;
+    // This is long enough to measure both pods again.
+    world.pass(Duration::from_secs(70)).await;
+    assert!(runs(&world, "dns"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pod_over_its_ephemeral_storage_limit_is_evicted() {
+    let world = World::new().await;
+    let mut options = world.options();
+    options.measure_every = Duration::from_secs(1);
+    let _agent = world.agent_with(options).await;
+    let may_write = |name: &str, bytes: &str| json!({"name": name, "image": "app", "resources": {"limits": {"ephemeral-storage": bytes}}});
+    let containers = json!([may_write("main", "64Ki"), may_write("other", "1Mi")]);
+    let spec = json!({"containers": containers, "volumes": [{"name": "data", "emptyDir": {}}]});
+    let cases = [
+        ("builder", "", 100_000, "Container main exceeded its"),
+        ("talker", "logs/main-0.log", 100_000, "Container main exceeded its"),
+        ("writer", "volumes/data/file", 2 << 20, "Pod ephemeral local storage usage exceeds"),
+    ];
+    for (name, file, bytes, wanted) in cases {
+        let uid = world.pod(name, spec.clone()).await;
+        world.running(name).await;
+        if file.is_empty() {
+            // It writes to its own file system.
+            let written = u64::try_from(bytes).unwrap();
+            world.executor.state().written.insert(task(&uid, 0), written);
+        } else {
+            let file = world.executor.state().specs[&task(&uid, 0)].pod_dir.join(file);
+            std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+            std::fs::write(file, vec![1; bytes]).unwrap();
+        }
+        let status = world.passing(world.evicted(name)).await;
+        assert_eq!(condition(&status, "DisruptionTarget"), None, "it is its own fault");
+        let why = status.message.unwrap();
+        assert!(why.contains(wanted), "{why}");
+    }
+}
+
+/// A small disk for a node, mounted as long as this value exists; `None` without the privilege to
+/// mount.
+struct SmallDisk(tempfile::TempDir);
+
+impl SmallDisk {
+    fn new() -> Option<Self> {
+        let dir = tempfile::tempdir().unwrap();
+        let mounted = mount("it", dir.path(), "tmpfs", MountFlags::empty(), c"size=64m");
+        require(Need::Privilege("CAP_SYS_ADMIN, for mounts"), mounted).map(|()| Self(dir))
+    }
+}
+
+impl Drop for SmallDisk {
+    fn drop(&mut self) {
+        let _ = unmount(self.0.path(), UnmountFlags::DETACH);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn disk_pressure_evicts_the_largest_writer() {
+    let world = World::new().await;
+    let Some(disk) = SmallDisk::new() else { return };
+    let mut options = world.options();
+    options.dir = disk.0.path().to_owned();
+    let _agent = world.agent_with(options).await;
+    let spec = || {
+        let containers = json!([{"name": "main", "image": "app"}]);
+        json!({"containers": containers, "volumes": [{"name": "data", "emptyDir": {}}]})
+    };
+    let (greedy, modest) = (world.pod("greedy", spec()).await, world.pod("modest", spec()).await);
+    for (name, pod, bytes) in [("greedy", greedy, 60 << 20), ("modest", modest, 1000)] {
+        world.running(name).await;
+        let pod_dir = world.executor.state().specs[&task(&pod, 0)].pod_dir.clone();
+        std::fs::write(pod_dir.join("volumes/data/file"), vec![1; bytes]).unwrap();
+    }
+    let why = world.passing(world.evicted("greedy")).await.message.unwrap();
+    assert!(why.contains("low on resource: ephemeral-storage"), "{why}");
+    world.pass(Duration::from_secs(60)).await;
+    assert!(runs(&world, "modest"));
+}

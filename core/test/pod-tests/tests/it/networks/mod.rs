@@ -1,0 +1,18 @@
+//! Connectivity and volumes of pods with network namespaces of their own, on one machine and on
+//! two. Each machine is a network namespace too, so this machine's network is not touched.
+
+mod backends;
+mod cluster;
+mod command_line;
+mod containers;
+mod pods;
+mod policies;
+mod ports;
+mod programs;
+mod restarts;
+mod rolling;
+mod shim;
+mod two_machines;
+mod volumes;
+
+use quorate_test_support::netns as machine;
