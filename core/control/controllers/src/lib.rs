@@ -2,8 +2,10 @@
 //!
 //! Place: reconcilers in a `quorate_reconcile::Runtime`; they run on the Raft leader.
 //!
-//! Every folder has the same structure: `mod.rs` states the controller's guarantees and connects it
-//! to the runtime, the other files are pure. Invariants: a controller keeps only state that it can
+//! Each controller has a folder: `mod.rs` states its guarantees and connects it to the runtime, the
+//! other files are pure. What several share is in `objects`, `workload` and `admission`.
+//!
+//! Invariants: a controller keeps only state that it can
 //! afford to lose; each reconcile makes its writes in as few transactions as possible, and a
 //! rejected write does not block the others; deadlines run on the monotonic clock, except those
 //! that an object counts from a timestamp of its own (jobs) or that depend on the time of day (cron
@@ -15,55 +17,32 @@
 //! assert!(names.contains(&"deployment") && names.contains(&"garbage"));
 //! ```
 
+mod admission;
 mod autoscaler;
 mod budget;
-mod canonical;
-mod claim;
 mod clusterrole;
-mod condition;
 mod cronjob;
 mod daemonset;
-mod default_class;
 mod definition;
 mod deployment;
-mod edit;
 mod endpointslice;
 mod event;
 mod garbage;
-mod indexes;
 mod ingress;
 mod job;
 mod limits;
-mod local_read;
 mod namespace;
-mod namespaces;
 mod node;
-mod nodes;
-mod outdated;
-mod owned;
-mod placement;
-mod pod_view;
-mod pod_writes;
+mod objects;
 mod podgc;
-mod pods;
 mod priority;
 mod quota;
-mod references;
 mod replicaset;
 mod replicationcontroller;
-mod revision;
-mod seconds;
-mod select;
-mod separate_commits;
 mod serviceaccount;
-mod share;
-mod slow_start;
 mod statefulset;
-mod template;
-mod totals;
 mod volume;
-mod workload_cache;
-mod workload_events;
+mod workload;
 
 pub use autoscaler::{AgentMetrics, Metrics, MetricsError, PodSample};
 pub use ingress::DefaultIngressClass;
@@ -151,7 +130,7 @@ pub fn all(options: ControllerOptions) -> Vec<Arc<dyn Reconciler>> {
 #[must_use]
 pub fn admission() -> Vec<Arc<dyn Admission>> {
     vec![
-        Arc::new(references::References),
+        Arc::new(admission::references::References),
         Arc::new(Priorities),
         Arc::new(DefaultStorageClass),
         Arc::new(DefaultIngressClass),

@@ -231,7 +231,7 @@ impl World {
             "coordination.k8s.io/Lease",
             ObjectKey::namespaced("kube-node-lease", name),
             |lease| {
-                crate::edit::set_field(lease, &["spec", "renewTime"], json!(time));
+                crate::objects::edit::set_field(lease, &["spec", "renewTime"], json!(time));
             },
         )
         .await;
@@ -279,7 +279,7 @@ impl Worker {
         let Some(node) = pod.pointer("/spec/nodeName").and_then(Value::as_str) else {
             let mut bound = (**pod).clone();
             let Some(node) = self.emptiest(snapshot) else { return };
-            crate::edit::set_field(&mut bound, &["spec", "nodeName"], json!(node));
+            crate::objects::edit::set_field(&mut bound, &["spec", "nodeName"], json!(node));
             drop(self.objects.update(bound).await);
             return;
         };
@@ -318,7 +318,7 @@ impl Worker {
 
 /// The status of a ready pod.
 pub(crate) fn running_status(seed: &str) -> Value {
-    let last = crate::canonical::hash(&json!(seed)) % 250 + 2;
+    let last = crate::objects::canonical::hash(&json!(seed)) % 250 + 2;
     json!({
         "phase": "Running",
         "podIP": format!("10.0.0.{last}"),
@@ -392,7 +392,8 @@ pub(crate) fn pods(snapshot: &Snapshot) -> Vec<Arc<Object>> {
 pub(crate) fn serving(snapshot: &Snapshot) -> usize {
     let pods = snapshot.list_in::<Pod>(SHOP);
     pods.filter(|pod| {
-        crate::pods::is_active(&pod.object) && crate::pods::is_ready(snapshot, &pod.object)
+        crate::objects::pods::is_active(&pod.object)
+            && crate::objects::pods::is_ready(snapshot, &pod.object)
     })
     .count()
 }
@@ -450,7 +451,7 @@ pub(crate) fn deployment(name: &str, replicas: i32) -> Object {
     let mut deployment = workload("Deployment", name, replicas);
     let limits = json!({ "maxSurge": 1, "maxUnavailable": 1 });
     let strategy = json!({ "type": "RollingUpdate", "rollingUpdate": limits });
-    crate::edit::set_field(&mut deployment, &["spec", "strategy"], strategy);
+    crate::objects::edit::set_field(&mut deployment, &["spec", "strategy"], strategy);
     deployment
 }
 

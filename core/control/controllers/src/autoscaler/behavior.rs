@@ -5,7 +5,7 @@
 //! or a percentage of pods per period.
 
 use super::replicas::rounded;
-use crate::seconds::seconds;
+use crate::objects::seconds::seconds;
 use quorate_kinds::{HPAScalingPolicy, HPAScalingRules, HorizontalPodAutoscalerBehavior};
 use quorate_seams::Monotonic;
 use std::time::Duration;

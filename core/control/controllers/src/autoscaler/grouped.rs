@@ -5,7 +5,7 @@
 
 use super::metrics::PodSample;
 use super::replicas::{Groups, Load};
-use crate::pods;
+use crate::objects::pods;
 use quorate_kinds::Pod;
 use quorate_resources::{Typed, timestamp};
 use quorate_types::Quantity;

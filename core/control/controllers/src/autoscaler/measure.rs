@@ -171,7 +171,8 @@ impl Subject<'_> {
             });
         }
         let wanted = float(parsed(target.value.as_ref())?);
-        let ready = self.pods.iter().filter(|pod| crate::pods::says_ready(&pod.object)).count();
+        let ready =
+            self.pods.iter().filter(|pod| crate::objects::pods::says_ready(&pod.object)).count();
         let value_float = float(value);
         let proposal = replicas::by_value(self.current, ready, value_float, wanted, self.tolerance);
         Ok(Figures { proposal, current: json!({ "value": value.to_string() }) })

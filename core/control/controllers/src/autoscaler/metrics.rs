@@ -1,6 +1,6 @@
 //! Sources of metrics for autoscalers.
 
-use crate::pods;
+use crate::objects::pods;
 use async_trait::async_trait;
 use quorate_kinds::{ContainerUsage, LabelSelector, NodeUsage, Pod};
 use quorate_reconcile::Snapshot;

@@ -15,7 +15,8 @@ mod status;
 
 pub use metrics::{AgentMetrics, Metrics, MetricsError, PodSample};
 
-use crate::{budget, edit};
+use crate::budget;
+use crate::objects::edit;
 use async_trait::async_trait;
 use behavior::{Memory, Paced, limit};
 use measure::{Measured, Subject, Unmeasured, measure};

@@ -1,7 +1,7 @@
 //! The status of an autoscaler.
 
-use crate::condition::{self, Condition};
-use crate::edit;
+use crate::objects::condition::{self, Condition};
+use crate::objects::edit;
 use quorate_resources::{Change, Object, timestamp};
 use quorate_seams::WallTime;
 use serde_json::{Value, json};

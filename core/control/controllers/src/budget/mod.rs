@@ -8,10 +8,10 @@
 mod plan;
 mod selected_pods;
 
-use crate::condition::Condition;
-use crate::pod_view::{PodView, Seen};
-use crate::workload_cache::WorkloadCache;
-use crate::{condition, edit, select};
+use crate::objects::condition::Condition;
+use crate::objects::{condition, edit, select};
+use crate::workload::cache::WorkloadCache;
+use crate::workload::pod_view::{PodView, Seen};
 use async_trait::async_trait;
 use plan::Counts;
 use quorate_kinds::{LabelSelector, PodDisruptionBudget, label_selector};

@@ -1,6 +1,6 @@
 //! Calculates how many pods may be evicted. Pure.
 
-use crate::share::{Round, resolve};
+use crate::workload::share::{Round, resolve};
 use quorate_kinds::PodDisruptionBudgetSpec;
 
 /// The numbers of a budget.

@@ -1,8 +1,8 @@
 //! The pods that a budget selects, and totals over them.
 
-use crate::pod_view::PodView;
-use crate::pods;
-use crate::totals::{self, Totals};
+use crate::objects::pods;
+use crate::workload::pod_view::PodView;
+use crate::workload::totals::{self, Totals};
 use quorate_kinds::{Pod, PodDisruptionBudget};
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Kind, Object, Registry, Typed};

@@ -1,6 +1,6 @@
 //! The rules of an aggregated ClusterRole.
 
-use crate::select;
+use crate::objects::select;
 use quorate_kinds::{ClusterRole, LabelSelector, PolicyRule};
 use quorate_reconcile::Error;
 use quorate_types::Selector;

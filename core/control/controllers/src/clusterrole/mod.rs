@@ -42,7 +42,7 @@ impl Reconciler for ClusterRoles {
         };
         let mut new = (*old).clone();
         new.body.insert("rules".to_owned(), json!(rules));
-        cx.commit(crate::edit::update(&old, new).into_iter().collect()).await?;
+        cx.commit(crate::objects::edit::update(&old, new).into_iter().collect()).await?;
         Ok(Next::Done)
     }
 }

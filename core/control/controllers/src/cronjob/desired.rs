@@ -1,6 +1,7 @@
 //! The jobs and the status of a cron job.
 
-use crate::{condition, job};
+use crate::job;
+use crate::objects::condition;
 use quorate_kinds::cron::Schedule;
 use quorate_resources::{Metadata, Object, timestamp};
 use serde_json::{Value, json};
@@ -38,7 +39,7 @@ pub(super) fn job(cron: &Object, schedule: &Schedule, time: i64) -> Object {
             owner_references: vec![cron.owner_reference()],
             ..Metadata::default()
         },
-        body: crate::edit::fields(json!({ "spec": spec })),
+        body: crate::objects::edit::fields(json!({ "spec": spec })),
     }
 }
 

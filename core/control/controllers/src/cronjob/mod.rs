@@ -10,8 +10,9 @@ mod desired;
 mod events;
 mod times;
 
-use crate::separate_commits::commit_separately;
-use crate::{edit, job, namespaces};
+use crate::job;
+use crate::objects::separate_commits::commit_separately;
+use crate::objects::{edit, namespaces};
 use async_trait::async_trait;
 use desired::Jobs;
 use events::Event;

@@ -3,10 +3,11 @@
 use super::desired::{self, ShouldRun};
 use super::plan::{Daemon, NodePlan, NodePods, Turn, Update};
 use super::status::Counts;
-use crate::seconds::seconds;
-use crate::slow_start::BATCH;
-use crate::totals::{self, Totals};
-use crate::{nodes, owned, pods, revision};
+use crate::objects::seconds::seconds;
+use crate::objects::{nodes, pods};
+use crate::workload::slow_start::BATCH;
+use crate::workload::totals::{self, Totals};
+use crate::workload::{owned, revision};
 use quorate_kinds::{DaemonSet, Node, Pod};
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Change, Typed};

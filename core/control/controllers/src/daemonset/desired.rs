@@ -1,6 +1,8 @@
 //! On which nodes a daemon set runs, and its pods.
 
-use crate::{edit, placement, revision, template};
+use crate::daemonset::placement;
+use crate::objects::edit;
+use crate::workload::{revision, template};
 use quorate_kinds::{DaemonSet, Node, PodSpec, Toleration};
 use quorate_resources::{Object, Typed};
 use serde_json::{Value, json};

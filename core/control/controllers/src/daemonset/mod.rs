@@ -9,16 +9,18 @@
 
 mod daemon_nodes;
 mod desired;
+mod placement;
 mod plan;
 mod status;
 
-use crate::pod_writes::{self, Written};
-use crate::revision::{self, History};
-use crate::separate_commits::commit_separately;
-use crate::share::{Round, resolve};
-use crate::slow_start::BATCH;
-use crate::workload_cache::WorkloadCache;
-use crate::{edit, namespaces, nodes, owned, select};
+use crate::objects::separate_commits::commit_separately;
+use crate::objects::{edit, namespaces, nodes, select};
+use crate::workload::cache::WorkloadCache;
+use crate::workload::owned;
+use crate::workload::pod_writes::{self, Written};
+use crate::workload::revision::{self, History};
+use crate::workload::share::{Round, resolve};
+use crate::workload::slow_start::BATCH;
 use async_trait::async_trait;
 use daemon_nodes::{DaemonNodes, Plan, View};
 use plan::Update;

@@ -1,8 +1,8 @@
 //! The limits of a deployment's rollout, and the replica set of its template.
 
 use super::rollout::Limits;
-use crate::canonical;
-use crate::share::{Round, resolve};
+use crate::objects::canonical;
+use crate::workload::share::{Round, resolve};
 use quorate_kinds::k8s_openapi::api::apps::v1::DeploymentSpec;
 use quorate_kinds::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_resources::{Metadata, Object};
@@ -63,9 +63,9 @@ pub(super) fn template_hash(deployment: &Object, collisions: i64) -> String {
 pub(super) fn replica_set(deployment: &Object, hash: &str, revision: i64, replicas: i64) -> Object {
     let spec = |field: &str| deployment.pointer(&format!("/spec/{field}")).cloned();
     let mut template = spec("template").unwrap_or_else(|| json!({}));
-    crate::edit::set(&mut template, &["metadata", "labels", TEMPLATE_HASH], json!(hash));
+    crate::objects::edit::set(&mut template, &["metadata", "labels", TEMPLATE_HASH], json!(hash));
     let mut selector = spec("selector").unwrap_or_else(|| json!({}));
-    crate::edit::set(&mut selector, &["matchLabels", TEMPLATE_HASH], json!(hash));
+    crate::objects::edit::set(&mut selector, &["matchLabels", TEMPLATE_HASH], json!(hash));
     let labels = template.pointer("/metadata/labels").cloned().unwrap_or_else(|| json!({}));
     let labels: BTreeMap<String, String> = serde_json::from_value(labels).unwrap_or_default();
     let body = json!({
@@ -86,7 +86,7 @@ pub(super) fn replica_set(deployment: &Object, hash: &str, revision: i64, replic
             owner_references: vec![deployment.owner_reference()],
             ..Metadata::default()
         },
-        body: crate::edit::fields(body),
+        body: crate::objects::edit::fields(body),
     };
     annotate(&mut set, deployment, revision);
     set

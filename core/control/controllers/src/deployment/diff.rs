@@ -2,7 +2,7 @@
 
 use super::desired::{REVISION, annotate, annotate_replicas, former_replicas, revision_of};
 use super::rollout::{Size, Sizes};
-use crate::edit;
+use crate::objects::edit;
 use quorate_kinds::{Deployment, ReplicaSet};
 use quorate_resources::{Change, Object, Typed};
 use serde_json::json;

@@ -11,8 +11,9 @@ mod diff;
 mod rollout;
 mod status;
 
-use crate::seconds::seconds;
-use crate::{condition, edit, namespaces, owned, select, workload_events};
+use crate::objects::seconds::seconds;
+use crate::objects::{condition, edit, namespaces, select};
+use crate::workload::{events, owned};
 use async_trait::async_trait;
 use diff::Sets;
 use quorate_kinds::{Deployment, ReplicaSet};
@@ -93,7 +94,7 @@ impl Deployments {
     async fn step(&self, cx: &Context, key: &ObjectKey, rollout: &Rollout) -> Result<Next, Error> {
         let changes = rollout.changes();
         if !changes.is_empty() {
-            let scalings = workload_events::scalings(&changes);
+            let scalings = events::scalings(&changes);
             if let Err(error) = cx.commit(changes).await {
                 tell_of_refusal(cx, rollout, &error).await?;
                 return Err(error);

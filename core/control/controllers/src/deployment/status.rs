@@ -1,7 +1,7 @@
 //! The status of a deployment.
 
 use super::rollout::{Limits, Size};
-use crate::condition;
+use crate::objects::condition;
 use serde_json::{Value, json};
 use std::borrow::Cow;
 
@@ -81,7 +81,8 @@ impl StatusInput {
 /// The status as JSON. Conditions that have not changed keep their times.
 pub(super) fn status(facts: &StatusInput, before: Option<&Value>, now: &str) -> Value {
     let mut status = json!({});
-    let mut put = |field: &str, value: Value| crate::edit::set(&mut status, &[field], value);
+    let mut put =
+        |field: &str, value: Value| crate::objects::edit::set(&mut status, &[field], value);
     let wanted = facts.sum(|set| set.wanted);
     let available = facts.sum(|set| set.available);
     let counts = [
@@ -124,7 +125,7 @@ pub(super) fn not_created(before: Option<&Value>, message: &str, now: &str) -> O
     let said = said.stamped(Some(&old), now);
     let others = old.into_iter().filter(|one| one["type"] != kind);
     let mut status = before.cloned().unwrap_or_else(|| json!({}));
-    crate::edit::set(&mut status, &["conditions"], others.chain([said]).collect());
+    crate::objects::edit::set(&mut status, &["conditions"], others.chain([said]).collect());
     Some(status)
 }
 

@@ -1,7 +1,7 @@
 //! Derives endpoints, and the slices that they are in, from a service and its pods.
 
 use super::slice::Group;
-use crate::{canonical, edit, nodes, pods};
+use crate::objects::{canonical, edit, nodes, pods};
 use quorate_kinds::Service;
 use quorate_kinds::k8s_openapi::api::core::v1::ServicePort;
 use quorate_kinds::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;

@@ -30,7 +30,7 @@ fn updated(slice: &Arc<Object>, wanted: Object) -> Option<Change> {
     }
     object.metadata.labels = wanted.metadata.labels;
     object.metadata.owner_references = wanted.metadata.owner_references;
-    crate::edit::update(slice, object)
+    crate::objects::edit::update(slice, object)
 }
 
 fn deletion(slice: &Arc<Object>) -> Change {

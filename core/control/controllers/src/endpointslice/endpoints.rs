@@ -2,7 +2,7 @@
 //! without a selector it is the other way round: slices are derived from `Endpoints`.
 
 use super::{desired, layout};
-use crate::edit;
+use crate::objects::edit;
 use quorate_resources::{Change, Metadata, Object};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;

@@ -15,10 +15,11 @@ mod endpoints;
 mod layout;
 mod slice;
 
-use crate::outdated::Outdated;
-use crate::separate_commits::{commit_separately, committed_objects};
-use crate::workload_cache::WorkloadCache;
-use crate::{namespaces, owned, select};
+use crate::objects::separate_commits::{commit_separately, committed_objects};
+use crate::objects::{namespaces, select};
+use crate::workload::cache::WorkloadCache;
+use crate::workload::outdated::Outdated;
+use crate::workload::owned;
 use async_trait::async_trait;
 use desired::{Backend, MANAGED_BY, MANAGER, SERVICE_NAME};
 use layout::{Layout, Older, Revised};

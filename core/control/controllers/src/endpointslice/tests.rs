@@ -1,6 +1,6 @@
 use super::diff::diff;
 use super::*;
-use crate::nodes;
+use crate::objects::nodes;
 use crate::testing::{World, pod, report_changes, running_status, service};
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -75,7 +75,7 @@ fn an_endpoint_has_the_host_name_that_its_pod_has_below_the_service() {
 #[test]
 fn a_service_may_publish_pods_that_are_not_ready() {
     let mut early = service("web");
-    crate::edit::set_field(&mut early, &["spec", "publishNotReadyAddresses"], json!(true));
+    crate::objects::edit::set_field(&mut early, &["spec", "publishNotReadyAddresses"], json!(true));
     let backend = Backend { serving: false, ..backend("a", 8080) };
     assert_eq!(conditions(&slices(&typed(early), &[backend])[0], 0), (true, false, false));
 }
@@ -100,7 +100,7 @@ async fn a_named_port_may_be_that_of_a_sidecar() {
     let mut pod = pod("a", "web");
     let sidecar = json!({ "name": "proxy", "image": "proxy:1", "restartPolicy": "Always",
         "ports": [{ "name": "http", "containerPort": 8080 }] });
-    crate::edit::set_field(&mut pod, &["spec", "initContainers"], json!([sidecar]));
+    crate::objects::edit::set_field(&mut pod, &["spec", "initContainers"], json!([sidecar]));
     pod.body.insert("status".to_owned(), running_status("a"));
     let backend = desired::backend(&World::new().await.settled().await, &pod).unwrap();
     let slice = slices(&typed(service("web")), &[backend]).remove(0);
@@ -284,8 +284,8 @@ fn serving_pod(name: &str, address: &str, node: &str) -> Object {
     let container = json!([{
         "name": "main", "image": "web:1", "ports": [{ "name": "http", "containerPort": 8080 }],
     }]);
-    crate::edit::set_field(&mut pod, &["spec", "containers"], container);
-    crate::edit::set_field(&mut pod, &["spec", "nodeName"], json!(node));
+    crate::objects::edit::set_field(&mut pod, &["spec", "containers"], container);
+    crate::objects::edit::set_field(&mut pod, &["spec", "nodeName"], json!(node));
     let status = json!({
         "phase": "Running", "podIP": address,
         "conditions": [{ "type": "Ready", "status": "True" }],
@@ -303,7 +303,7 @@ fn an_endpoint_names_its_zone_and_a_slice_says_whether_its_service_has_an_addres
     let backend = desired::backend(&cache.snapshot(), &pod).unwrap();
     for (address, is_headless) in [("None", true), ("10.96.0.7", false)] {
         let mut service = service("web");
-        crate::edit::set_field(&mut service, &["spec", "clusterIP"], json!(address));
+        crate::objects::edit::set_field(&mut service, &["spec", "clusterIP"], json!(address));
         let slice = slices(&typed(service), std::slice::from_ref(&backend)).remove(0);
         assert_eq!(slice.pointer("/endpoints/0/zone"), Some(&json!("north")));
         let labels = &slice.metadata.labels;
@@ -430,7 +430,11 @@ async fn a_service_that_gets_a_selector_takes_over_the_slices_that_mirrored_its_
     world.set_pod_status("a", status).await;
     world
         .edit("/Service", ObjectKey::namespaced("shop", "web"), |service| {
-            crate::edit::set_field(service, &["spec", "selector"], json!({ "app": "web" }));
+            crate::objects::edit::set_field(
+                service,
+                &["spec", "selector"],
+                json!({ "app": "web" }),
+            );
         })
         .await;
     let expected = BTreeMap::from([("10.0.0.1".to_owned(), true)]);

@@ -5,8 +5,8 @@
 
 mod ages;
 
-use crate::edit;
-use crate::separate_commits::commit_separately;
+use crate::objects::edit;
+use crate::objects::separate_commits::commit_separately;
 use ages::Ages;
 use async_trait::async_trait;
 use quorate_kinds::Event;

@@ -10,7 +10,7 @@
 
 mod plan;
 
-use crate::separate_commits::commit_separately;
+use crate::objects::separate_commits::commit_separately;
 use async_trait::async_trait;
 use plan::Owner;
 use quorate_reconcile::{

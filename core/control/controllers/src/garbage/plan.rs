@@ -45,7 +45,7 @@ pub(super) fn plan(
     dependents: &[Arc<Object>],
     has_other: impl Fn(&Object) -> bool,
 ) -> Vec<Change> {
-    let forget = |dependent: &Arc<Object>| crate::claim::release(uid, dependent);
+    let forget = |dependent: &Arc<Object>| crate::workload::claim::release(uid, dependent);
     let drop = |propagation: Propagation| {
         dependents.iter().filter_map(move |dependent| {
             if has_other(dependent) {

@@ -84,7 +84,7 @@ async fn a_foreground_deletion_ends_with_the_owner() {
     for name in ["a", "b"] {
         let mut pod = pod(name, "web");
         pod.metadata.owner_references.push(set.owner_reference());
-        crate::edit::set_field(&mut pod, &["spec", "nodeName"], json!("n1"));
+        crate::objects::edit::set_field(&mut pod, &["spec", "nodeName"], json!("n1"));
         world.create(pod).await;
     }
     let _running = world.start(vec![Arc::new(Garbage)]);

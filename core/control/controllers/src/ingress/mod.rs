@@ -2,7 +2,8 @@
 //!
 //! Guarantees: a new Ingress that names no class gets the default one, if there is any.
 
-use crate::{default_class, edit, local_read};
+use crate::admission::{default_class, local_read};
+use crate::objects::edit;
 use async_trait::async_trait;
 use quorate_kinds::{Ingress, IngressClass};
 use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};

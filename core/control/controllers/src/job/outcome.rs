@@ -3,8 +3,8 @@
 use super::owned_pods::OwnedPods;
 use super::plan::ObservedJob;
 use super::pod_counts::{PodCounts, is_indexed};
-use crate::condition;
-use crate::indexes::Indexes;
+use crate::objects::condition;
+use crate::workload::indexes::Indexes;
 use quorate_kinds::{JobSpec, SuccessPolicyRule};
 use serde_json::Value;
 

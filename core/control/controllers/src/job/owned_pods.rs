@@ -4,12 +4,12 @@
 use super::pod_counts::PodCounts;
 use super::pods::{self, JobPod, PodState};
 use super::{NAME_LABEL, release};
-use crate::claim::{self, Claim};
-use crate::indexes::Indexes;
-use crate::owned;
-use crate::pod_view::PodView;
-use crate::pods::says_ready;
-use crate::totals::{self, Totals};
+use crate::objects::pods::says_ready;
+use crate::workload::claim::{self, Claim};
+use crate::workload::indexes::Indexes;
+use crate::workload::owned;
+use crate::workload::pod_view::PodView;
+use crate::workload::totals::{self, Totals};
 use quorate_kinds::{Job, JobSpec};
 use quorate_reconcile::{Snapshot, index};
 use quorate_resources::{Change, Object, Typed};

@@ -6,9 +6,9 @@
 use super::owned_pods::{Held, OwnedPods, View};
 use super::pods::{self, JobPod, PodState};
 use super::policy::{self, FailureAction};
-use crate::edit;
-use crate::indexes::Indexes;
-use crate::pod_view::PodView;
+use crate::objects::edit;
+use crate::workload::indexes::Indexes;
+use crate::workload::pod_view::PodView;
 use quorate_kinds::{Job, JobSpec};
 use quorate_resources::Object;
 use quorate_seams::bug;

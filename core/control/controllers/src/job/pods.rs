@@ -1,7 +1,8 @@
 //! The pods of a job and their states.
 
 use super::policy::{self, FailureAction};
-use crate::{edit, pods, template};
+use crate::objects::{edit, pods};
+use crate::workload::template;
 use quorate_kinds::Job;
 use quorate_resources::Object;
 use serde_json::{Value, json};

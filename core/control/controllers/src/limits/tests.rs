@@ -65,7 +65,11 @@ async fn a_claim_cannot_grow_beyond_the_maximum() {
     let objects = world.objects.clone().with_admission(Arc::new(Limits));
     claim.metadata.labels.insert("tier".to_owned(), "db".to_owned());
     let mut claim = objects.update(claim).await.unwrap();
-    crate::edit::set_field(&mut claim, &["spec", "resources", "requests", "storage"], json!("4Gi"));
+    crate::objects::edit::set_field(
+        &mut claim,
+        &["spec", "resources", "requests", "storage"],
+        json!("4Gi"),
+    );
     let error = objects.update(claim).await.unwrap_err().to_string();
     assert!(error.contains("maximum storage usage per PersistentVolumeClaim is 2Gi"), "{error}");
 }

@@ -1,7 +1,7 @@
 //! The conditions of a terminating namespace, which say what it waits for, in Kubernetes' words.
 //! Pure.
 
-use crate::condition::{self, Condition};
+use crate::objects::condition::{self, Condition};
 use quorate_reconcile::Error;
 use quorate_resources::{Object, Registry};
 use serde_json::{Value, json};
@@ -44,7 +44,7 @@ impl Remaining {
         for condition in [self.failure(), self.content(), self.finalizers()] {
             condition.set(&mut conditions, now);
         }
-        crate::edit::set(&mut status, &["conditions"], Value::Array(conditions));
+        crate::objects::edit::set(&mut status, &["conditions"], Value::Array(conditions));
         status
     }
 

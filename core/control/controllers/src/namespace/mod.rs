@@ -8,7 +8,7 @@
 mod conditions;
 mod plan;
 
-use crate::{edit, namespaces};
+use crate::objects::{edit, namespaces};
 use async_trait::async_trait;
 use conditions::Remaining;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};

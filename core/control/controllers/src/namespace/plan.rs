@@ -21,6 +21,6 @@ fn finalizers(namespace: &Object) -> impl Iterator<Item = &str> {
 pub(super) fn remove_finalizer(namespace: &Arc<Object>) -> Change {
     let mut object = (**namespace).clone();
     let rest: Vec<&str> = finalizers(namespace).filter(|own| *own != FINALIZER).collect();
-    crate::edit::set_field(&mut object, &["spec", "finalizers"], json!(rest));
+    crate::objects::edit::set_field(&mut object, &["spec", "finalizers"], json!(rest));
     Change::Update { object, old: Some(Arc::clone(namespace)) }
 }

@@ -80,7 +80,7 @@ async fn a_namespace_with_an_unreadable_object_is_not_let_go() {
 
 fn condition(snapshot: &Snapshot, kind: &str) -> Option<(String, String)> {
     let namespace = snapshot.object(&namespaces::kind(), &ObjectKey::cluster("shop"))?;
-    let found = crate::condition::holding(namespace.body.get("status")?, kind)?.clone();
+    let found = crate::objects::condition::holding(namespace.body.get("status")?, kind)?.clone();
     let text = |field: &str| found[field].as_str().unwrap().to_owned();
     Some((text("reason"), text("message")))
 }

@@ -2,7 +2,7 @@
 
 use super::NodeLifecycleOptions;
 use super::taints::{NOT_READY, UNREACHABLE};
-use crate::edit;
+use crate::objects::edit;
 use async_trait::async_trait;
 use quorate_resources::{Admission, Claims, Error, Object, Objects, Operation};
 use serde_json::{Value, json};

@@ -1,6 +1,6 @@
 //! The part of a node's condition `Ready` that this controller sets. Pure.
 
-use crate::edit;
+use crate::objects::edit;
 use quorate_resources::Object;
 use serde_json::{Value, json};
 

@@ -4,8 +4,8 @@
 //! pod failure policy of a Job distinguishes a disruption from a failure of the program. An event
 //! reports the eviction too.
 
-use crate::condition::{self, Condition};
-use crate::edit;
+use crate::objects::condition::{self, Condition};
+use crate::objects::edit;
 use quorate_reconcile::{Context, Error, EventType};
 use quorate_resources::{Change, Object, timestamp};
 use serde_json::{Value, json};

@@ -2,8 +2,8 @@
 
 use super::lost_pod::{self, Loss, Step};
 use super::{Nodes, disruption, health, lease_key, lease_kind, renewal, stored_lease, taints};
-use crate::separate_commits::commit_separately;
-use crate::{edit, nodes, pods};
+use crate::objects::separate_commits::commit_separately;
+use crate::objects::{edit, nodes, pods};
 use quorate_kinds::failover;
 use quorate_reconcile::{Context, Error, Next};
 use quorate_resources::{Change, Object};

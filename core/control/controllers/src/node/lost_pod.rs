@@ -4,7 +4,7 @@
 //! ended.
 
 use super::taints;
-use crate::{condition, pods};
+use crate::objects::{condition, pods};
 use quorate_kinds::{Toleration, failover};
 use quorate_resources::Object;
 use quorate_seams::bug;

@@ -27,7 +27,7 @@ pub use default_tolerations::DefaultTolerationSeconds;
 pub(crate) use stale_disruption::StaleDisruptions;
 pub(crate) use taint_eviction::TaintEvictions;
 
-use crate::{edit, nodes, pods};
+use crate::objects::{edit, nodes, pods};
 use async_trait::async_trait;
 use health::{Health, NodeHealth};
 use quorate_reconcile::{

@@ -7,8 +7,8 @@
 //! monotonic clock.
 
 use super::disruption::TYPE;
-use crate::condition::{self, Condition};
-use crate::edit;
+use crate::objects::condition::{self, Condition};
+use crate::objects::edit;
 use async_trait::async_trait;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Watch};
 use quorate_resources::{Change, Object, timestamp};

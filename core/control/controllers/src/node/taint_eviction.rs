@@ -8,7 +8,7 @@
 //! do not trigger this controller.
 
 use super::{NodeLifecycleOptions, disruption, taints};
-use crate::{nodes, pods};
+use crate::objects::{nodes, pods};
 use async_trait::async_trait;
 use quorate_kinds::Pod;
 use quorate_reconcile::{

@@ -1,7 +1,7 @@
 //! The taints that follow from a node's conditions, and how long pods tolerate taints. Pure.
 
-use crate::seconds::seconds;
-use crate::{edit, nodes};
+use crate::objects::seconds::seconds;
+use crate::objects::{edit, nodes};
 use quorate_kinds::{Taint, Toleration, tolerates};
 use quorate_resources::Object;
 use quorate_seams::bug;

@@ -1,6 +1,6 @@
 //! The ended pods, in the order in which they are deleted. Pure.
 
-use crate::pods;
+use crate::objects::pods;
 use quorate_resources::Object;
 use quorate_types::ObjectKey;
 use std::collections::{BTreeMap, BTreeSet};

@@ -9,8 +9,8 @@
 
 mod ended_pods;
 
-use crate::edit;
-use crate::separate_commits::commit_separately;
+use crate::objects::edit;
+use crate::objects::separate_commits::commit_separately;
 use async_trait::async_trait;
 use ended_pods::{EndedPods, has_ended};
 use quorate_kinds::Pod;

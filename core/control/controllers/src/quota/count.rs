@@ -3,7 +3,7 @@
 //! The names of resources are those of "Resource Quotas" in the Kubernetes documentation.
 
 use crate::limits::amounts::{self, Amounts, add, read};
-use crate::pods;
+use crate::objects::pods;
 use quorate_resources::{KindInfo, Object};
 use quorate_types::Quantity;
 use serde_json::Value;

@@ -9,9 +9,10 @@
 mod count;
 mod usage;
 
+use crate::admission::local_read;
 use crate::limits::amounts::{Amounts, add, read};
-use crate::workload_cache::WorkloadCache;
-use crate::{edit, local_read, namespaces, pods};
+use crate::objects::{edit, namespaces, pods};
+use crate::workload::cache::WorkloadCache;
 use async_trait::async_trait;
 use count::Bounds;
 use quorate_kinds::ResourceQuota;

@@ -2,8 +2,8 @@
 
 use super::count::Bounds;
 use crate::limits::amounts::Amounts;
-use crate::totals::Totals;
-use crate::workload_cache::Version;
+use crate::workload::cache::Version;
+use crate::workload::totals::Totals;
 use quorate_reconcile::Snapshot;
 use quorate_resources::{KindInfo, Object, Registry};
 use quorate_types::{GroupKind, ObjectKey, Quantity};

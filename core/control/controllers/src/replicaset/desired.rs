@@ -1,7 +1,7 @@
 //! Reads from a pod what determines its place in the deletion order.
 
 use super::plan::{Candidate, Phase};
-use crate::pods;
+use crate::objects::pods;
 use quorate_reconcile::Snapshot;
 use quorate_resources::Object;
 use serde_json::Value;

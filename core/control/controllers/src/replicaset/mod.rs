@@ -15,11 +15,12 @@ mod plan;
 mod status;
 mod timing;
 
-use crate::pod_view::{PodView, Seen};
-use crate::pod_writes::{self, Written};
-use crate::slow_start::{BATCH, SlowStart};
-use crate::workload_cache::WorkloadCache;
-use crate::{edit, namespaces, owned, select, template};
+use crate::objects::{edit, namespaces, select};
+use crate::workload::cache::WorkloadCache;
+use crate::workload::pod_view::{PodView, Seen};
+use crate::workload::pod_writes::{self, Written};
+use crate::workload::slow_start::{BATCH, SlowStart};
+use crate::workload::{owned, template};
 use async_trait::async_trait;
 use owned_pods::{OwnedPods, View};
 use plan::Scale;

@@ -1,10 +1,11 @@
 //! The pods of a replica set, and totals over them.
 
-use crate::claim::{self, Claim};
-use crate::pod_view::PodView;
-use crate::seconds::seconds;
-use crate::totals::{self, Totals};
-use crate::{owned, pods};
+use crate::objects::pods;
+use crate::objects::seconds::seconds;
+use crate::workload::claim::{self, Claim};
+use crate::workload::owned;
+use crate::workload::pod_view::PodView;
+use crate::workload::totals::{self, Totals};
 use quorate_kinds::ReplicaSet;
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Change, Object, Typed};

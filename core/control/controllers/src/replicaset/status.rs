@@ -1,7 +1,7 @@
 //! The status of a replica set.
 
-use crate::condition::{self, Condition};
-use crate::pod_writes::Written;
+use crate::objects::condition::{self, Condition};
+use crate::workload::pod_writes::Written;
 use serde_json::{Value, json};
 
 /// The type of the condition that pods could not be created or deleted.
@@ -27,10 +27,10 @@ pub(super) fn status(counts: Counts, generation: Option<i64>) -> Value {
         ("terminatingReplicas", counts.terminating),
     ];
     for (field, count) in optional.into_iter().filter(|(_, count)| *count > 0) {
-        crate::edit::set(&mut status, &[field], json!(count));
+        crate::objects::edit::set(&mut status, &[field], json!(count));
     }
     if let Some(generation) = generation {
-        crate::edit::set(&mut status, &["observedGeneration"], json!(generation));
+        crate::objects::edit::set(&mut status, &["observedGeneration"], json!(generation));
     }
     status
 }
@@ -50,6 +50,6 @@ pub(super) fn failure(status: &mut Value, before: Option<&Value>, written: &Writ
         _ => {}
     }
     if !conditions.is_empty() {
-        crate::edit::set(status, &["conditions"], Value::Array(conditions));
+        crate::objects::edit::set(status, &["conditions"], Value::Array(conditions));
     }
 }

@@ -228,7 +228,7 @@ async fn a_large_set_grows_and_shrinks_in_few_calls() {
 
 /// The message of the condition with which sets and deployments report rejected pods.
 fn failure(status: &serde_json::Value) -> Option<String> {
-    let condition = crate::condition::holding(status, "ReplicaFailure")?;
+    let condition = crate::objects::condition::holding(status, "ReplicaFailure")?;
     assert_eq!(condition["reason"], "FailedCreate");
     Some(condition["message"].as_str()?.to_owned())
 }

@@ -1,6 +1,6 @@
 //! Admission that assigns a service account to every pod.
 
-use crate::references::{account, check_account};
+use crate::admission::references::{account, check_account};
 use async_trait::async_trait;
 use quorate_kinds::Pod;
 use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};
@@ -30,7 +30,7 @@ impl Admission for PodAccounts {
         let name = account(object).to_owned();
         check_account(objects, object, &name).await?;
         for field in ["serviceAccountName", "serviceAccount"] {
-            crate::edit::set_field(object, &["spec", field], json!(name));
+            crate::objects::edit::set_field(object, &["spec", field], json!(name));
         }
         Ok(Claims::default())
     }
@@ -58,11 +58,15 @@ mod tests {
         let own = objects.create(pod("own", "web")).await.unwrap();
         assert_eq!(own.pointer("/spec/serviceAccountName"), Some(&json!("default")));
         let mut other = pod("other", "web");
-        crate::edit::set_field(&mut other, &["spec", "serviceAccount"], json!("robot"));
+        crate::objects::edit::set_field(&mut other, &["spec", "serviceAccount"], json!("robot"));
         let other = objects.create(other).await.unwrap();
         assert_eq!(other.pointer("/spec/serviceAccountName"), Some(&json!("robot")));
         let mut none = pod("none", "web");
-        crate::edit::set_field(&mut none, &["spec", "serviceAccountName"], json!("nobody"));
+        crate::objects::edit::set_field(
+            &mut none,
+            &["spec", "serviceAccountName"],
+            json!("nobody"),
+        );
         assert!(objects.create(none).await.is_err());
     }
 }

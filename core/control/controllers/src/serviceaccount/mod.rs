@@ -7,7 +7,7 @@ mod admission;
 
 pub use admission::PodAccounts;
 
-use crate::namespaces;
+use crate::objects::namespaces;
 use async_trait::async_trait;
 use quorate_kinds::ServiceAccount;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Snapshot, Watch};

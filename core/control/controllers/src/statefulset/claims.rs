@@ -3,7 +3,7 @@
 //! is scaled down, or never.
 
 use super::desired::{claim_name, claim_templates, name_of, pod_name};
-use crate::edit;
+use crate::objects::edit;
 use quorate_kinds::StatefulSet;
 use quorate_reconcile::{CacheChange, Snapshot};
 use quorate_resources::{Change, Metadata, Object, OwnerReference, Typed};

@@ -1,6 +1,7 @@
 //! The pods of a stateful set, with the names, labels and volumes that depend on their ordinal.
 
-use crate::{edit, revision, template};
+use crate::objects::edit;
+use crate::workload::{revision, template};
 use quorate_kinds::StatefulSet;
 use quorate_resources::{Object, Typed};
 use serde_json::{Value, json};

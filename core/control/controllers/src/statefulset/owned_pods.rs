@@ -1,12 +1,13 @@
 //! The pods of a stateful set, and totals over them.
 
 use super::{claims, desired};
-use crate::claim::{self, Claim};
-use crate::indexes::Indexes;
-use crate::pod_view::PodView;
-use crate::seconds::seconds;
-use crate::totals::{self, Totals};
-use crate::{owned, pods, revision};
+use crate::objects::pods;
+use crate::objects::seconds::seconds;
+use crate::workload::claim::{self, Claim};
+use crate::workload::indexes::Indexes;
+use crate::workload::pod_view::PodView;
+use crate::workload::totals::{self, Totals};
+use crate::workload::{owned, revision};
 use quorate_kinds::StatefulSet;
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Change, Object, Typed};

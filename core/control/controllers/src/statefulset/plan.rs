@@ -5,8 +5,8 @@
 //! `Parallel`, only updates wait.
 
 use super::owned_pods::OwnedPods;
-use crate::indexes::Indexes;
-use crate::slow_start::BATCH;
+use crate::workload::indexes::Indexes;
+use crate::workload::slow_start::BATCH;
 
 /// The desired state of the set.
 #[derive(Clone, Debug, PartialEq, Eq)]

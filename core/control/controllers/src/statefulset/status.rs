@@ -1,7 +1,7 @@
 //! The status of a stateful set.
 
 use super::owned_pods::OwnedPods;
-use crate::indexes::Indexes;
+use crate::workload::indexes::Indexes;
 use serde_json::{Value, json};
 
 /// The input for calculating the status.

@@ -2,7 +2,7 @@ use super::owned_pods::OwnedPod;
 use super::*;
 use crate::garbage::Garbage;
 use crate::testing::{World, object, pod, pods as all_pods, report_changes, running_status};
-use crate::totals::Totals;
+use crate::workload::totals::Totals;
 use proptest::prelude::*;
 use quorate_resources::Propagation;
 use serde_json::json;

@@ -1,8 +1,9 @@
 //! Events that users see: they have the reasons that Kubernetes uses, and belong to the object that
 //! the user looks at.
 
+use crate::objects::edit;
 use crate::testing::{Refusing, World, deployment, kind, object, pod, service};
-use crate::{ControllerOptions, all, edit};
+use crate::{ControllerOptions, all};
 use async_trait::async_trait;
 use quorate_resources::{Admission, Claims, Error, Object, Objects, Operation};
 use serde_json::{Value, json};

@@ -2,7 +2,8 @@
 
 use super::class;
 use super::names::{CLAIM_IN_USE, VOLUME_IN_USE};
-use crate::{edit, local_read};
+use crate::admission::local_read;
+use crate::objects::edit;
 use async_trait::async_trait;
 use quorate_kinds::{PersistentVolume, PersistentVolumeClaim, StorageClass, storage_class};
 use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};

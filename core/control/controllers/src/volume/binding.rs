@@ -2,7 +2,7 @@
 
 use super::names::{BETA_PROVISIONER, BIND_COMPLETED, PROVISIONER, SELECTED_NODE};
 use super::{class, fit, users};
-use crate::{edit, pods};
+use crate::objects::{edit, pods};
 use quorate_kinds::{
     Node, PersistentVolume, PersistentVolumeClaim, StorageClass, is_volume_free_for,
     is_volume_reserved, storage_class, volume_mismatch,

@@ -1,6 +1,6 @@
 //! Storage classes of claims and volumes.
 
-use crate::default_class;
+use crate::admission::default_class;
 use quorate_kinds::{StorageClass, storage_class};
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Object, Typed};

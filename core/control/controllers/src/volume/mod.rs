@@ -27,7 +27,7 @@ pub use admission::{
 pub(crate) use local::{LocalClass, LocalProvisioner};
 pub(crate) use protection::Protection;
 
-use crate::edit;
+use crate::objects::edit;
 use async_trait::async_trait;
 use binding::{Notice, Step};
 use names::{BIND_COMPLETED, BOUND_BY_CONTROLLER};

@@ -6,7 +6,7 @@
 
 use super::names::{CLAIM_IN_USE, VOLUME_IN_USE};
 use super::users;
-use crate::{edit, pods};
+use crate::objects::{edit, pods};
 use async_trait::async_trait;
 use quorate_kinds::{PersistentVolume, PersistentVolumeClaim};
 use quorate_reconcile::{Context, Error, Next, Reconciler, Snapshot, Watch};

@@ -1,6 +1,6 @@
 //! Which pods use a claim.
 
-use crate::pods;
+use crate::objects::pods;
 use quorate_reconcile::{CacheChange, Snapshot, index};
 use quorate_resources::Object;
 use quorate_types::ObjectKey;

@@ -171,7 +171,7 @@ fn happen(
             pod.metadata.owner_references.push(set.object.owner_reference());
             let hash = if current { "new" } else { "old" };
             pod.metadata.labels.insert(revision::HASH.to_owned(), hash.to_owned());
-            crate::edit::set_field(&mut pod, &["spec", "nodeName"], json!(node));
+            crate::objects::edit::set_field(&mut pod, &["spec", "nodeName"], json!(node));
             if ready {
                 pod.body.insert("status".to_owned(), running_status(&name));
             }
@@ -201,7 +201,7 @@ proptest! {
         let mut set = daemon_set(&json!({ "minReadySeconds": 3 }));
         set.metadata.uid = Some(Uid::from_stored("set"));
         let set = Typed::<DaemonSet>::decode(set).unwrap();
-        let selector = crate::select::from_spec(&set.spec.selector).unwrap();
+        let selector = crate::objects::select::from_spec(&set.spec.selector).unwrap();
         let update = if surges { Update::Surge } else { Update::Exchange };
         let mut daemon_nodes = DaemonNodes::default();
         for (second, event) in (0u64..).zip(events) {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::edit;
+use crate::objects::edit;
 use crate::testing::{World, pod, pods};
 use serde_json::{Value, json};
 
@@ -51,7 +51,7 @@ async fn a_no_execute_taint_evicts_pods_after_their_toleration_seconds() {
     taint(&world, "n1", json!([{ "key": "gone", "effect": "NoExecute" }])).await;
     let all = world.pods_when("one leaves", |pods| leaving(pods) == ["at-once"]).await;
     let status = all[0].body["status"].clone();
-    let target = crate::condition::holding(&status, "DisruptionTarget").unwrap();
+    let target = crate::objects::condition::holding(&status, "DisruptionTarget").unwrap();
     assert_eq!(target["reason"], "DeletionByTaintManager");
     assert_eq!(all[0].metadata.deletion_grace_period_seconds, Some(30), "it may end in peace");
     world.pass(20 * SECOND).await;

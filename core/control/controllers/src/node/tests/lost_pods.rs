@@ -2,8 +2,9 @@
 
 use super::{bound, options, pass, staying};
 use crate::node::{Nodes, lease_key, lease_kind, taints};
+use crate::objects::edit;
 use crate::testing::{World, deployment, object, pods, replica_set};
-use crate::{ControllerOptions, Quotas, all, edit};
+use crate::{ControllerOptions, Quotas, all};
 use quorate_kinds::failover;
 use quorate_reconcile::{Context, Reconciler, Running};
 use quorate_resources::Object;
@@ -38,7 +39,8 @@ async fn with_database(annotations: Value, grace: u32) -> (World, Running, Arc<O
 }
 
 async fn stranded(world: &World) -> Arc<Object> {
-    let is_stranded = |pods: &[Arc<Object>]| pods.len() == 1 && crate::pods::is_stranded(&pods[0]);
+    let is_stranded =
+        |pods: &[Arc<Object>]| pods.len() == 1 && crate::objects::pods::is_stranded(&pods[0]);
     world.pods_when("it is terminating", is_stranded).await.remove(0)
 }
 

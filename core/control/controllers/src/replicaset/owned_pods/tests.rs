@@ -1,8 +1,8 @@
 use super::*;
-use crate::edit;
-use crate::pod_view::Seen;
+use crate::objects::edit;
 use crate::testing::{pod, replica_set, running_status};
-use crate::workload_cache::WorkloadCache;
+use crate::workload::cache::WorkloadCache;
+use crate::workload::pod_view::Seen;
 use proptest::prelude::*;
 use quorate_kinds::Pod;
 use quorate_reconcile::{Cache, Feeder};
@@ -73,7 +73,7 @@ proptest! {
         set.metadata.uid = Some(Uid::from_stored("set"));
         edit::set_field(&mut set, &["spec", "minReadySeconds"], json!(minimum));
         let set = Typed::<ReplicaSet>::decode(set).unwrap();
-        let selector = crate::select::from_spec(&set.spec.selector).unwrap();
+        let selector = crate::objects::select::from_spec(&set.spec.selector).unwrap();
         let mut owned = OwnedPods::default();
         for (second, event) in (0u64..).zip(events) {
             let name = happen(&feeder, &set.object, event);
@@ -118,7 +118,7 @@ fn after_a_write_that_failed_it_is_still_known_since_when_pods_are_ready() {
     set.metadata.uid = Some(Uid::from_stored("set"));
     edit::set_field(&mut set, &["spec", "minReadySeconds"], json!(10));
     let set = Typed::<ReplicaSet>::decode(set).unwrap();
-    let selector = crate::select::from_spec(&set.spec.selector).unwrap();
+    let selector = crate::objects::select::from_spec(&set.spec.selector).unwrap();
     let (known, key) = (WorkloadCache::<Seen<OwnedPods>>::default(), set.object.key());
     let look = |now| {
         let snapshot = cache.snapshot();

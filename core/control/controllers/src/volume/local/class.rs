@@ -4,8 +4,8 @@
 //! default class, unless there is another one when it is created.
 
 use super::PROVISIONER_NAME;
+use crate::objects::{edit, namespaces};
 use crate::volume::class::{IS_DEFAULT, is_default};
-use crate::{edit, namespaces};
 use async_trait::async_trait;
 use quorate_kinds::StorageClass;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};

@@ -15,7 +15,7 @@ pub(super) use volume::PROVISIONER_NAME;
 use super::binding::Notice;
 use super::names::{ON_NODE, PROVISIONED_BY, PROVISIONER, SELECTED_NODE};
 use super::{class as classes, fit, phase};
-use crate::{edit, nodes};
+use crate::objects::{edit, nodes};
 use async_trait::async_trait;
 use quorate_kinds::{
     Node, PersistentVolume, PersistentVolumeClaim, claimed_storage, is_volume_free_for,

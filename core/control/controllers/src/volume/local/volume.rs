@@ -1,6 +1,6 @@
 //! The volumes of the local provisioner. Pure.
 
-use crate::edit;
+use crate::objects::edit;
 use crate::volume::names::{ON_NODE, PROVISIONED_BY, VOLUME_IN_USE};
 use crate::volume::reference;
 use quorate_kinds::{

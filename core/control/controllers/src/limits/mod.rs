@@ -4,7 +4,7 @@
 pub(crate) mod amounts;
 mod check;
 
-use crate::local_read;
+use crate::admission::local_read;
 use amounts::{Amounts, read};
 use async_trait::async_trait;
 use quorate_kinds::LimitRange;
@@ -110,7 +110,7 @@ fn fill(pod: &mut Object, limit: &Limit) {
                     if container.pointer(&format!("/resources/{field}/{}", escaped(name))).is_none()
                     {
                         let path = ["resources", field, name.as_str()];
-                        crate::edit::set(container, &path, json!(amount.to_string()));
+                        crate::objects::edit::set(container, &path, json!(amount.to_string()));
                     }
                 }
             }

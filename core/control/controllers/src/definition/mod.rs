@@ -3,8 +3,8 @@
 //! Guarantees: the definition exists until the store has no more objects of its kind, so that their finalizers can
 //! still be removed; one that cannot be deleted does not block the others.
 
-use crate::edit::deletion_of_any_version;
-use crate::separate_commits::{commit_separately, committed_objects};
+use crate::objects::edit::deletion_of_any_version;
+use crate::objects::separate_commits::{commit_separately, committed_objects};
 use async_trait::async_trait;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
 use quorate_resources::custom::{CLEANUP, definition_kind, served_kind};

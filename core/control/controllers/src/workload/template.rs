@@ -1,6 +1,6 @@
 //! Creates pods from templates.
 
-use crate::edit;
+use crate::objects::edit;
 use quorate_resources::{Metadata, Object};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

@@ -60,7 +60,7 @@ async fn scaling_changes_the_number_of_pods_and_keeps_the_others() {
     for replicas in [10, 4] {
         world
             .edit("apps/Deployment", key("web"), |object| {
-                crate::edit::set_field(object, &["spec", "replicas"], json!(replicas));
+                crate::objects::edit::set_field(object, &["spec", "replicas"], json!(replicas));
             })
             .await;
         world.status_when("apps/Deployment", "web", |status| complete(status, replicas)).await;
@@ -86,7 +86,7 @@ async fn a_rollout_never_has_too_few_serving_or_too_many_pods() {
             .edit("apps/Deployment", key("web"), |object| {
                 let container = json!([{ "name": "main", "image": image }]);
                 let path = ["spec", "template", "spec", "containers"];
-                crate::edit::set_field(object, &path, container);
+                crate::objects::edit::set_field(object, &path, container);
             })
             .await;
     };
@@ -131,7 +131,7 @@ async fn another_time_that_pods_have_to_be_ready_is_no_rollout_and_counts_at_onc
     world.status_when("apps/Deployment", "web", |status| complete(status, 2)).await;
     world
         .edit("apps/Deployment", key("web"), |object| {
-            crate::edit::set_field(object, &["spec", "minReadySeconds"], json!(30));
+            crate::objects::edit::set_field(object, &["spec", "minReadySeconds"], json!(30));
         })
         .await;
     let number = world
@@ -153,7 +153,7 @@ async fn a_deployment_grows_although_its_rollout_is_stuck() {
     let fleet = world.fleet(&["n1"]);
     let mut web = deployment("web", 10);
     let limits = json!({ "maxSurge": 3, "maxUnavailable": 2 });
-    crate::edit::set_field(&mut web, &["spec", "strategy", "rollingUpdate"], limits);
+    crate::objects::edit::set_field(&mut web, &["spec", "strategy", "rollingUpdate"], limits);
     world.create(web).await;
     world.status_when("apps/Deployment", "web", |status| complete(status, 10)).await;
     // From now on no pod becomes ready.
@@ -161,7 +161,11 @@ async fn a_deployment_grows_although_its_rollout_is_stuck() {
     world
         .edit("apps/Deployment", key("web"), |object| {
             let container = json!([{ "name": "main", "image": "web:2" }]);
-            crate::edit::set_field(object, &["spec", "template", "spec", "containers"], container);
+            crate::objects::edit::set_field(
+                object,
+                &["spec", "template", "spec", "containers"],
+                container,
+            );
         })
         .await;
     let are = |status: &Value, all: i32, new: i32| {
@@ -170,7 +174,7 @@ async fn a_deployment_grows_although_its_rollout_is_stuck() {
     world.status_when("apps/Deployment", "web", |status| are(status, 13, 5)).await;
     world
         .edit("apps/Deployment", key("web"), |object| {
-            crate::edit::set_field(object, &["spec", "replicas"], json!(15));
+            crate::objects::edit::set_field(object, &["spec", "replicas"], json!(15));
         })
         .await;
     world.status_when("apps/Deployment", "web", |status| are(status, 18, 7)).await;
@@ -182,7 +186,11 @@ async fn recreate_lets_everything_end_before_it_starts_anew() {
     let _running = world.start(all(ControllerOptions::default()));
     let fleet = world.fleet(&["n1", "n2"]);
     let mut recreate = deployment("web", 3);
-    crate::edit::set_field(&mut recreate, &["spec", "strategy"], json!({ "type": "Recreate" }));
+    crate::objects::edit::set_field(
+        &mut recreate,
+        &["spec", "strategy"],
+        json!({ "type": "Recreate" }),
+    );
     world.create(recreate).await;
     world.status_when("apps/Deployment", "web", |status| complete(status, 3)).await;
     // The node agents stop, so the old pods keep terminating.
@@ -191,7 +199,11 @@ async fn recreate_lets_everything_end_before_it_starts_anew() {
     world
         .edit("apps/Deployment", key("web"), |object| {
             let container = json!([{ "name": "main", "image": "web:2" }]);
-            crate::edit::set_field(object, &["spec", "template", "spec", "containers"], container);
+            crate::objects::edit::set_field(
+                object,
+                &["spec", "template", "spec", "containers"],
+                container,
+            );
         })
         .await;
     world
@@ -219,7 +231,7 @@ async fn old_replica_sets_are_kept_up_to_the_limit() {
     let _running = world.start(all(ControllerOptions::default()));
     let _fleet = world.fleet(&["n1"]);
     let mut limited = deployment("web", 2);
-    crate::edit::set_field(&mut limited, &["spec", "revisionHistoryLimit"], json!(1));
+    crate::objects::edit::set_field(&mut limited, &["spec", "revisionHistoryLimit"], json!(1));
     world.create(limited).await;
     world.status_when("apps/Deployment", "web", |status| complete(status, 2)).await;
     for version in 2..5 {
@@ -227,7 +239,7 @@ async fn old_replica_sets_are_kept_up_to_the_limit() {
             .edit("apps/Deployment", key("web"), |object| {
                 let container = json!([{ "name": "main", "image": format!("web:{version}") }]);
                 let path = ["spec", "template", "spec", "containers"];
-                crate::edit::set_field(object, &path, container);
+                crate::objects::edit::set_field(object, &path, container);
             })
             .await;
         world
@@ -348,7 +360,9 @@ async fn the_pods_of_a_lost_node_are_replaced_elsewhere() {
     world.status_when("apps/Deployment", "web", |status| complete(status, 6)).await;
     fleet.kill("n1");
     let on = |snapshot: &Snapshot, node: &str| {
-        crate::nodes::pods_on(snapshot, node).filter(|pod| !pod.metadata.is_deleting()).count()
+        crate::objects::nodes::pods_on(snapshot, node)
+            .filter(|pod| !pod.metadata.is_deleting())
+            .count()
     };
     assert!(on(&world.settled().await, "n1") > 0);
     for _ in 0..10 {
@@ -396,7 +410,7 @@ async fn controllers_go_on_where_the_new_leader_is() {
         let replicas = i32::try_from(term).unwrap() + 2;
         world
             .edit("apps/Deployment", key("web"), |object| {
-                crate::edit::set_field(object, &["spec", "replicas"], json!(replicas));
+                crate::objects::edit::set_field(object, &["spec", "replicas"], json!(replicas));
             })
             .await;
         world.store.set_leadership(Some(MemoryStore::MEMBER), Term(term * 2 + 1));

@@ -3,7 +3,8 @@
 //! Admission sets the priority of new pods from their priority class or from the default class. The
 //! reconciler creates the two classes of the system.
 
-use crate::{edit, local_read};
+use crate::admission::local_read;
+use crate::objects::edit;
 use async_trait::async_trait;
 use quorate_kinds::PriorityClass;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};

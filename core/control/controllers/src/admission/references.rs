@@ -2,7 +2,8 @@
 //! run: to a service account, or to a runtime class that neither a RuntimeClass object nor a node
 //! provides.
 
-use crate::{local_read, serviceaccount};
+use crate::admission::local_read;
+use crate::serviceaccount;
 use async_trait::async_trait;
 use quorate_kinds::{Pod, RuntimeClass, ServiceAccount};
 use quorate_resources::{
@@ -123,7 +124,7 @@ mod tests {
         let objects = world.objects.clone().with_admission(Arc::new(References));
         let with = |name: &str, field: &str, value: &str| {
             let mut pod = pod(name, "web");
-            crate::edit::set_field(&mut pod, &["spec", field], json!(value));
+            crate::objects::edit::set_field(&mut pod, &["spec", field], json!(value));
             pod
         };
         objects.create(with("early", "serviceAccountName", "default")).await.unwrap();

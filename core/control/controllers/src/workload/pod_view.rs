@@ -1,9 +1,9 @@
 //! The pods of a workload, with totals over them. All pods are evaluated once, and after that only
 //! changed ones.
 
-use crate::pods;
-use crate::totals::Totals;
-use crate::workload_cache::{Version, WorkloadCache};
+use crate::objects::pods;
+use crate::workload::cache::{Version, WorkloadCache};
+use crate::workload::totals::Totals;
 use quorate_reconcile::Snapshot;
 use quorate_resources::Object;
 use quorate_types::ObjectKey;

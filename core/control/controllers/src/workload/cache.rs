@@ -3,7 +3,7 @@
 //!
 //! If an entry is lost, all pods of its workload are evaluated again.
 
-use crate::outdated::Outdated;
+use crate::workload::outdated::Outdated;
 use quorate_resources::Object;
 use quorate_seams::sync::Mutex;
 use quorate_types::{ObjectKey, Uid};

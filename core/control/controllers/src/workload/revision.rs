@@ -5,7 +5,8 @@
 //!
 //! Invariant: equal templates share a revision, and the current one has the highest number.
 
-use crate::{canonical, claim, edit};
+use crate::objects::{canonical, edit};
+use crate::workload::claim;
 use quorate_kinds::ControllerRevision;
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Change, Kind, Metadata, Object, Typed};

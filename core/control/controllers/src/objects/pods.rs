@@ -1,7 +1,7 @@
 //! Helpers for pods that several controllers use.
 
 use crate::limits::amounts::containers;
-use crate::nodes;
+use crate::objects::nodes;
 use quorate_kinds::Pod;
 use quorate_reconcile::{CacheChange, Snapshot};
 use quorate_resources::{Kind, Object};

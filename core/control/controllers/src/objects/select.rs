@@ -1,7 +1,7 @@
 //! Selectors in specs: parses them, and finds the objects whose selector matches.
 
-use crate::outdated::Outdated;
-use crate::{nodes, pods};
+use crate::objects::{nodes, pods};
+use crate::workload::outdated::Outdated;
 use quorate_kinds::{LabelSelector, label_selector};
 use quorate_reconcile::{CacheChange, Error, Snapshot, Watch, index};
 use quorate_resources::{Kind, Object, Typed};

@@ -1,8 +1,8 @@
 //! The objects that a workload owns, with adoption and release.
 
-use crate::claim::{self, Claim};
-use crate::outdated::Outdated;
-use crate::{nodes, select};
+use crate::objects::{nodes, select};
+use crate::workload::claim::{self, Claim};
+use crate::workload::outdated::Outdated;
 use quorate_kinds::{LabelSelector, Pod};
 use quorate_reconcile::{CacheChange, Snapshot, Watch, index};
 use quorate_resources::{Change, Kind, Object, Typed};
@@ -68,7 +68,7 @@ pub(crate) fn pods_on(
 ) -> (Vec<Typed<Pod>>, Vec<Change>) {
     if node.is_empty() {
         let (mut pods, changes) = claimed::<Pod>(snapshot, owner, selector);
-        pods.retain(|pod| crate::pods::node(&pod.object).is_none());
+        pods.retain(|pod| crate::objects::pods::node(&pod.object).is_none());
         return (pods, changes);
     }
     let Some(uid) = &owner.metadata.uid else { return Default::default() };

@@ -2,8 +2,8 @@
 //! write does not block the others; as many as fit share a transaction. Successes and rejections
 //! are recorded as events of the workload, with the reasons that Kubernetes uses.
 
-use crate::separate_commits::is_not_found;
-use crate::workload_events::{self, PodChange};
+use crate::objects::separate_commits::is_not_found;
+use crate::workload::events::{self, PodChange};
 use quorate_reconcile::{Context, Error, EventType};
 use quorate_resources::{Change, Committed, Object};
 use quorate_types::ObjectKey;
@@ -61,7 +61,7 @@ pub(crate) async fn write(
         [("SuccessfulCreate", "Created", &created), ("SuccessfulDelete", "Deleted", &deleted)]
     {
         if !names.is_empty() {
-            let message = workload_events::pods(verb, names);
+            let message = events::pods(verb, names);
             written.events.push(cx.event_change(owner, EventType::Normal, reason, message));
         }
     }
