@@ -7,12 +7,16 @@ use crate::options::DockerOptions;
 use crate::{blueprint, names};
 use quorate_executor::{Error, Executor, Login, Observed, Pull, PullPolicy, TaskExtras};
 
+fn login(registry: &str, user: &str) -> Login {
+    Login { registry: registry.to_owned(), user: user.to_owned(), password: "secret".to_owned() }
+}
+
 #[tokio::test]
 async fn an_answer_that_is_lost_after_the_creation_is_found_out() {
     let node = Node::new().await;
     node.engine.trick("create", Trick::LostAfter);
     node.executor.create(&node.spec).await.unwrap();
-    assert_eq!(node.executor.observe(&node.spec.id).await, Observed::Created);
+    assert_eq!(node.observe().await, Observed::Created);
     assert_eq!(node.engine.count("create"), 1);
 }
 
@@ -43,7 +47,7 @@ async fn a_name_that_is_taken_by_the_task_itself_is_as_good_as_created() {
     // yet visible.
     node.engine.world().reserved.insert(node.name.clone(), (4, blueprint));
     node.executor.create(&node.spec).await.unwrap();
-    assert_eq!(node.executor.observe(&node.spec.id).await, Observed::Created);
+    assert_eq!(node.observe().await, Observed::Created);
 }
 
 #[tokio::test]
@@ -55,7 +59,7 @@ async fn a_name_that_is_taken_by_another_container_is_an_error_that_names_it() {
     assert!(matches!(error, Error::Invalid { field: "name", .. }), "{error}");
     assert!(error.to_string().contains(&format!("{} (foreign)", node.name)), "{error}");
     // It belongs to somebody else: the executor must not observe, stop or remove it.
-    assert_eq!(node.executor.observe(&node.spec.id).await, Observed::Absent);
+    assert_eq!(node.observe().await, Observed::Absent);
     node.executor.stop(&node.spec.id, quorate_executor::Stop::Kill).await.unwrap();
     node.executor.remove(&node.spec.id).await.unwrap();
     assert_eq!(node.engine.world().containers.get(&node.name), Some(&foreign));
@@ -111,11 +115,7 @@ async fn policies_say_when_an_image_is_pulled() {
 async fn a_pods_policy_and_login_count() {
     let node = Node::with(|options| options.pull = PullPolicy::IfMissing).await;
     node.engine.world().registry.insert("host:5000/web:1".to_owned());
-    let login = |registry: &str, user: &str| Login {
-        registry: registry.to_owned(),
-        user: user.to_owned(),
-        password: "secret".to_owned(),
-    };
+
     let logins = vec![login("docker.io", "one"), login("host:5000", "two")];
     let always = Pull { policy: PullPolicy::Always, logins };
     for _ in 0..2 {
@@ -134,11 +134,7 @@ async fn a_pods_policy_and_login_count() {
 async fn of_several_logins_for_a_registry_each_is_tried() {
     let node = Node::new().await;
     node.engine.world().registry.insert("host:5000/b/web:1".to_owned());
-    let login = |place: &str, user: &str| Login {
-        registry: place.to_owned(),
-        user: user.to_owned(),
-        password: "secret".to_owned(),
-    };
+
     let logins = vec![login("host:5000/a", "one"), login("host:5000/b", "two")];
     node.engine.trick("pull", Trick::Answers(Fault::Missing("access denied".to_owned())));
     let how = Pull { logins, ..Pull::default() };

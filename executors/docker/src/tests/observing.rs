@@ -14,10 +14,10 @@ async fn a_silent_engine_makes_a_task_unreachable_and_only_for_so_long() {
     let failed = || Fault::Failed("500".to_owned());
     for trick in [Trick::Hangs, Trick::LostBefore, Trick::LostAfter, Trick::Answers(failed())] {
         node.engine.trick("inspect", trick.clone());
-        let observed = node.executor.observe(&node.spec.id).await;
+        let observed = node.observe().await;
         assert!(matches!(observed, Observed::Unreachable(_)), "{trick:?}: {observed:?}");
     }
-    assert_eq!(node.executor.observe(&node.spec.id).await, Observed::Running(started));
+    assert_eq!(node.observe().await, Observed::Running(started));
 }
 
 #[tokio::test]
@@ -27,10 +27,10 @@ async fn an_engine_that_restarts_without_its_containers_touches_no_task() {
     node.engine.world().down = true;
     assert!(matches!(node.executor.health().await, Health::Unhealthy(_)));
     assert!(matches!(node.executor.adopt().await, Err(Error::Unreachable { .. })));
-    assert!(matches!(node.executor.observe(&node.spec.id).await, Observed::Unreachable(_)));
+    assert!(matches!(node.observe().await, Observed::Unreachable(_)));
     // An agent that starts meanwhile does not know more.
     node.restart().await;
-    assert!(matches!(node.executor.observe(&node.spec.id).await, Observed::Unreachable(_)));
+    assert!(matches!(node.observe().await, Observed::Unreachable(_)));
     assert!(node.executor.capabilities().limits_memory, "pods would get false warnings for good");
     node.engine.world().down = false;
     assert_eq!(node.executor.health().await, Health::Healthy);
@@ -41,22 +41,19 @@ async fn an_engine_that_restarts_without_its_containers_touches_no_task() {
 
 #[tokio::test]
 async fn an_engine_that_takes_its_containers_with_it_says_how_they_ended() {
-    let node = Node::new().await;
-    node.run().await;
+    let node = Node::running().await;
     node.engine.world().down = true;
-    assert!(matches!(node.executor.observe(&node.spec.id).await, Observed::Unreachable(_)));
+    assert!(matches!(node.observe().await, Observed::Unreachable(_)));
     node.engine.world().down = false;
     node.engine.exit(&node.name, 255);
-    let Observed::Exited(record) = node.executor.observe(&node.spec.id).await else { panic!() };
-    assert_eq!((record.code, record.signal), (Some(255), None));
+    assert_eq!(node.exit_status().await, (Some(255), None));
 }
 
 #[tokio::test]
 async fn a_container_that_somebody_removed_is_absent_and_needs_nothing() {
-    let node = Node::new().await;
-    node.run().await;
+    let node = Node::running().await;
     node.engine.world().containers.clear();
-    assert_eq!(node.executor.observe(&node.spec.id).await, Observed::Absent);
+    assert_eq!(node.observe().await, Observed::Absent);
     node.executor.remove(&node.spec.id).await.unwrap();
     assert!(node.executor.adopt().await.unwrap().is_empty());
     assert!(matches!(node.executor.usage(&node.spec.id).await, Err(Error::Absent(_))));
@@ -64,8 +61,7 @@ async fn a_container_that_somebody_removed_is_absent_and_needs_nothing() {
 
 #[tokio::test]
 async fn containers_of_other_nodes_and_of_nobody_are_not_adopted() {
-    let node = Node::new().await;
-    node.run().await;
+    let node = Node::running().await;
     let mut theirs = node.engine.world().containers[&node.name].clone();
     theirs.labels.insert(crate::names::NODE.to_owned(), "node-2".to_owned());
     let mut nonsense = node.engine.world().containers[&node.name].clone();
@@ -89,7 +85,7 @@ async fn hints_go_on_after_the_engines_stream_broke() {
     node.engine.exit(&node.name, 0);
     until("a hint comes after the end", async || {
         events.next().await == Some(hint.clone())
-            && matches!(node.executor.observe(&node.spec.id).await, Observed::Exited(_))
+            && matches!(node.observe().await, Observed::Exited(_))
     })
     .await;
 }

@@ -44,29 +44,26 @@ async fn a_new_agent_goes_on_where_the_old_one_ended() {
     node.engine.world().messages.insert(node.name.clone(), messages(60));
     node.executor.adopt().await.unwrap();
     node.engine.exit(&node.name, 0);
-    assert!(matches!(node.executor.observe(&node.spec.id).await, Observed::Exited(_)));
+    assert!(matches!(node.observe().await, Observed::Exited(_)));
     assert_eq!(texts(&node), expected(60));
 }
 
 #[tokio::test]
 async fn an_end_is_not_told_before_the_output_is_whole() {
-    let node = Node::new().await;
-    node.run().await;
+    let node = Node::running().await;
     node.engine.world().messages.insert(node.name.clone(), messages(50));
     node.engine.exit(&node.name, 4);
     // The first stream breaks in the middle.
     node.engine.world().break_logs_after = vec![20];
-    let observed = node.executor.observe(&node.spec.id).await;
+    let observed = node.observe().await;
     assert!(matches!(observed, Observed::Unreachable(_)), "{observed:?}");
-    let Observed::Exited(record) = node.executor.observe(&node.spec.id).await else { panic!() };
-    assert_eq!(record.code, Some(4));
+    assert_eq!(node.exit_record().await.code, Some(4));
     assert_eq!(texts(&node), expected(50));
 }
 
 #[tokio::test]
 async fn an_end_that_nobody_saw_is_removed_with_its_output_kept() {
-    let node = Node::new().await;
-    node.run().await;
+    let node = Node::running().await;
     node.engine.world().messages.insert(node.name.clone(), messages(10));
     node.engine.exit(&node.name, 0);
     node.executor.remove(&node.spec.id).await.unwrap();

@@ -12,20 +12,19 @@ async fn an_answer_that_is_lost_after_the_start_is_found_out() {
     let node = Node::new().await;
     node.engine.trick("start", Trick::LostAfter);
     let started = node.run().await;
-    assert_eq!(node.executor.observe(&node.spec.id).await, Observed::Running(started.clone()));
+    assert_eq!(node.observe().await, Observed::Running(started.clone()));
     assert_eq!(node.executor.start(&node.spec.id).await.unwrap(), started);
     assert_eq!(node.engine.count("start"), 1);
 }
 
 #[tokio::test]
 async fn a_request_that_is_lost_leaves_a_task_that_can_be_started() {
-    let node = Node::new().await;
-    node.executor.create(&node.spec).await.unwrap();
+    let node = Node::created().await;
     for trick in [Trick::LostBefore, Trick::Hangs, Trick::Answers(Fault::Failed("500".into()))] {
         node.engine.trick("start", trick);
         let error = node.executor.start(&node.spec.id).await.unwrap_err();
         assert!(error.is_transient(), "{error}");
-        assert_eq!(node.executor.observe(&node.spec.id).await, Observed::Created);
+        assert_eq!(node.observe().await, Observed::Created);
     }
     node.executor.start(&node.spec.id).await.unwrap();
     assert_eq!(node.engine.count("start"), 1);
@@ -33,8 +32,7 @@ async fn a_request_that_is_lost_leaves_a_task_that_can_be_started() {
 
 #[tokio::test]
 async fn a_task_that_has_ended_before_its_starts_answer_is_not_started_again() {
-    let node = Node::new().await;
-    node.executor.create(&node.spec).await.unwrap();
+    let node = Node::created().await;
     node.engine.trick("start", Trick::LostAfter);
     // It exits as soon as it runs: right after the start, the engine already reports it as exited.
     let engine = node.engine.clone();
@@ -50,14 +48,12 @@ async fn a_task_that_has_ended_before_its_starts_answer_is_not_started_again() {
     let error = node.executor.start(&node.spec.id).await.unwrap_err();
     assert!(matches!(error, Error::Invalid { .. }), "{error}");
     assert_eq!(node.engine.count("start"), 1);
-    let Observed::Exited(record) = node.executor.observe(&node.spec.id).await else { panic!() };
-    assert_eq!(record.code, Some(3));
+    assert_eq!(node.exit_record().await.code, Some(3));
 }
 
 #[tokio::test]
 async fn two_starts_at_once_are_one() {
-    let node = Node::new().await;
-    node.executor.create(&node.spec).await.unwrap();
+    let node = Node::created().await;
     let starts =
         tokio::join!(node.executor.start(&node.spec.id), node.executor.start(&node.spec.id));
     assert_eq!(starts.0.unwrap(), starts.1.unwrap());
@@ -76,8 +72,7 @@ fn who_takes_long_holds_up_nobody_else() {
 
 #[tokio::test]
 async fn a_start_that_was_given_up_goes_on_and_the_next_one_waits_for_it() {
-    let node = Node::new().await;
-    node.executor.create(&node.spec).await.unwrap();
+    let node = Node::created().await;
     drop(futures::poll!(node.executor.start(&node.spec.id)));
     node.executor.start(&node.spec.id).await.unwrap();
     assert_eq!(node.engine.count("start"), 1);
@@ -85,8 +80,7 @@ async fn a_start_that_was_given_up_goes_on_and_the_next_one_waits_for_it() {
 
 #[tokio::test]
 async fn a_program_that_cannot_run_fails_the_same_way_without_being_tried_again() {
-    let node = Node::new().await;
-    node.executor.create(&node.spec).await.unwrap();
+    let node = Node::created().await;
     let reason = "exec: \"/none\": no such file or directory";
     node.engine.trick("start", Trick::Answers(Fault::Refused(reason.to_owned())));
     node.engine.world().containers.get_mut(&node.name).unwrap().error = reason.to_owned();
@@ -94,15 +88,13 @@ async fn a_program_that_cannot_run_fails_the_same_way_without_being_tried_again(
         let error = node.executor.start(&node.spec.id).await.unwrap_err();
         assert!(matches!(error, Error::Start { .. }) && !error.is_transient(), "{error}");
     }
-    let Observed::Exited(record) = node.executor.observe(&node.spec.id).await else { panic!() };
-    assert_eq!(record.cause, ExitCause::StartFailed(reason.to_owned()));
+    assert_eq!(node.exit_record().await.cause, ExitCause::StartFailed(reason.to_owned()));
     assert_eq!(node.engine.count("start"), 0);
 }
 
 #[tokio::test]
 async fn a_container_that_vanishes_before_its_start_is_absent() {
-    let node = Node::new().await;
-    node.executor.create(&node.spec).await.unwrap();
+    let node = Node::created().await;
     node.engine.trick("start", Trick::Answers(Fault::Missing("no such container".to_owned())));
     node.engine.world().containers.clear();
     let error = node.executor.start(&node.spec.id).await.unwrap_err();
@@ -111,8 +103,7 @@ async fn a_container_that_vanishes_before_its_start_is_absent() {
 
 #[tokio::test]
 async fn a_container_that_is_being_removed_is_not_started() {
-    let node = Node::new().await;
-    node.run().await;
+    let node = Node::running().await;
     node.engine.world().containers.get_mut(&node.name).unwrap().phase = Phase::Dying;
     assert!(node.executor.start(&node.spec.id).await.is_err());
     assert_eq!(node.engine.count("start"), 1);

@@ -10,19 +10,16 @@ const LONG: Stop = Stop::Graceful { grace: Duration::from_secs(3600) };
 
 #[tokio::test]
 async fn a_kill_whose_answer_is_lost_is_an_error_and_its_end_a_signal() {
-    let node = Node::new().await;
-    node.run().await;
+    let node = Node::running().await;
     node.engine.trick("kill", Trick::LostAfter);
     let error = node.executor.stop(&node.spec.id, Stop::Kill).await.unwrap_err();
     assert!(error.is_transient(), "{error}");
-    let Observed::Exited(record) = node.executor.observe(&node.spec.id).await else { panic!() };
-    assert_eq!((record.code, record.signal), (None, Some(9)));
+    assert_eq!(node.exit_status().await, (None, Some(9)));
 }
 
 #[tokio::test]
 async fn a_task_that_ends_while_it_is_being_killed_needs_no_kill() {
-    let node = Node::new().await;
-    node.run().await;
+    let node = Node::running().await;
     node.engine.trick("kill", Trick::Answers(Fault::Conflict("is not running".to_owned())));
     node.executor.stop(&node.spec.id, Stop::Kill).await.unwrap();
     node.engine.trick("kill", Trick::Answers(Fault::Missing("no such container".to_owned())));
@@ -31,26 +28,20 @@ async fn a_task_that_ends_while_it_is_being_killed_needs_no_kill() {
 
 #[tokio::test]
 async fn an_exit_with_137_that_nobody_caused_is_a_code() {
-    let node = Node::new().await;
-    node.run().await;
+    let node = Node::running().await;
     node.engine.exit(&node.name, 137);
-    let Observed::Exited(record) = node.executor.observe(&node.spec.id).await else { panic!() };
-    assert_eq!((record.code, record.signal), (Some(137), None));
+    assert_eq!(node.exit_status().await, (Some(137), None));
 }
 
 #[tokio::test]
 async fn term_is_sent_once_and_the_nearer_grace_counts() {
-    let node = Node::new().await;
-    node.run().await;
+    let node = Node::running().await;
     node.executor.stop(&node.spec.id, LONG).await.unwrap();
     node.executor.stop(&node.spec.id, LONG).await.unwrap();
     assert_eq!(node.engine.count("kill"), 1);
     let soon = Stop::Graceful { grace: Duration::from_millis(10) };
     node.executor.stop(&node.spec.id, soon).await.unwrap();
-    until("it is killed", async || {
-        matches!(node.executor.observe(&node.spec.id).await, Observed::Exited(_))
-    })
-    .await;
+    node.until_exited().await;
     let kills = node.engine.world().done.clone();
     let kills: Vec<_> = kills.iter().filter(|done| done.starts_with("kill ")).collect();
     assert_eq!(kills, [&format!("kill {} 15", node.name), &format!("kill {} 9", node.name)]);
@@ -58,8 +49,7 @@ async fn term_is_sent_once_and_the_nearer_grace_counts() {
 
 #[tokio::test]
 async fn a_signal_that_the_engine_did_not_get_is_sent_again() {
-    let mut node = Node::new().await;
-    node.run().await;
+    let mut node = Node::running().await;
     node.engine.trick("kill", Trick::LostBefore);
     node.executor.stop(&node.spec.id, LONG).await.unwrap_err();
     assert_eq!(node.engine.count("kill"), 0);
@@ -72,31 +62,25 @@ async fn a_signal_that_the_engine_did_not_get_is_sent_again() {
 
 #[tokio::test]
 async fn a_full_disk_keeps_no_container_running() {
-    let node = Node::new().await;
-    node.run().await;
+    let node = Node::running().await;
     // A record is written to this file first. With a directory in its place, that fails.
     let taken = node.dir.path().join("notes").join(format!("{}.stop.new", node.name));
     std::fs::create_dir(taken).unwrap();
     let soon = Stop::Graceful { grace: Duration::from_millis(10) };
     node.executor.stop(&node.spec.id, soon).await.unwrap();
-    until("it is killed", async || {
-        matches!(node.executor.observe(&node.spec.id).await, Observed::Exited(_))
-    })
-    .await;
+    node.until_exited().await;
     assert!(node.engine.world().done.contains(&format!("kill {} 15", node.name)));
 }
 
 #[tokio::test]
 async fn the_image_says_by_which_signal_it_is_stopped() {
-    let node = Node::new().await;
-    node.run().await;
+    let node = Node::running().await;
     let signal = Some("SIGQUIT".to_owned());
     node.engine.world().containers.get_mut(&node.name).unwrap().stop_signal = signal;
     node.executor.stop(&node.spec.id, LONG).await.unwrap();
     assert!(node.engine.world().done.contains(&format!("kill {} 3", node.name)));
     node.engine.exit(&node.name, 131);
-    let Observed::Exited(record) = node.executor.observe(&node.spec.id).await else { panic!() };
-    assert_eq!((record.code, record.signal), (None, Some(3)));
+    assert_eq!(node.exit_status().await, (None, Some(3)));
 }
 
 #[tokio::test]
@@ -110,39 +94,32 @@ async fn a_container_may_name_the_signal_itself() {
         node.executor.stop(&node.spec.id, LONG).await.unwrap();
         assert!(node.engine.world().done.contains(&format!("kill {} {signal}", node.name)));
         node.engine.exit(&node.name, code);
-        let Observed::Exited(record) = node.executor.observe(&node.spec.id).await else { panic!() };
-        assert_eq!((record.code, record.signal), (None, Some(signal)));
+        assert_eq!(node.exit_status().await, (None, Some(signal)));
     }
 }
 
 #[tokio::test]
 async fn a_grace_outlives_its_agent_and_a_silent_engine() {
-    let mut node = Node::new().await;
-    node.run().await;
+    let mut node = Node::running().await;
     let soon = Stop::Graceful { grace: Duration::from_millis(50) };
     node.executor.stop(&node.spec.id, soon).await.unwrap();
     node.restart().await;
     // The first SIGKILL is lost: it is sent again.
     node.engine.trick("kill", Trick::LostBefore);
     node.executor.adopt().await.unwrap();
-    until("it is killed", async || {
-        matches!(node.executor.observe(&node.spec.id).await, Observed::Exited(_))
-    })
-    .await;
+    node.until_exited().await;
 }
 
 #[tokio::test]
 async fn a_removal_whose_answer_is_lost_or_that_is_under_way_is_one() {
     for trick in [Trick::LostAfter, Trick::Twice] {
-        let node = Node::new().await;
-        node.run().await;
+        let node = Node::running().await;
         node.engine.exit(&node.name, 0);
         node.engine.trick("remove", trick);
         node.executor.remove(&node.spec.id).await.unwrap();
-        assert_eq!(node.executor.observe(&node.spec.id).await, Observed::Absent);
+        assert_eq!(node.observe().await, Observed::Absent);
     }
-    let node = Node::new().await;
-    node.run().await;
+    let node = Node::running().await;
     node.engine.exit(&node.name, 0);
     let conflict = Fault::Conflict("removal is already in progress".to_owned());
     node.engine.trick("remove", Trick::Answers(conflict));
@@ -159,19 +136,17 @@ async fn a_removal_whose_answer_is_lost_or_that_is_under_way_is_one() {
 
 #[tokio::test]
 async fn a_removal_that_does_not_happen_is_an_error() {
-    let node = Node::new().await;
-    node.executor.create(&node.spec).await.unwrap();
+    let node = Node::created().await;
     node.engine.trick("remove", Trick::Answers(Fault::Failed("device or resource busy".into())));
     let error = node.executor.remove(&node.spec.id).await.unwrap_err();
     assert!(matches!(error, Error::Unreachable { .. }), "{error}");
     assert!(error.to_string().contains("device or resource busy"), "{error}");
-    assert_eq!(node.executor.observe(&node.spec.id).await, Observed::Created);
+    assert_eq!(node.observe().await, Observed::Created);
 }
 
 #[tokio::test]
 async fn notes_go_with_their_task() {
-    let node = Node::new().await;
-    node.run().await;
+    let node = Node::running().await;
     node.executor.stop(&node.spec.id, Stop::Kill).await.unwrap();
     let notes = || std::fs::read_dir(node.dir.path().join("notes")).unwrap().count();
     assert_eq!(notes(), 1);

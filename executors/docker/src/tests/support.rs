@@ -3,7 +3,7 @@
 use super::fake::FakeEngine;
 use crate::options::DockerOptions;
 use crate::{DockerExecutor, names};
-use quorate_executor::{Executor, PullPolicy, Started, TaskId, TaskSpec};
+use quorate_executor::{Executor, ExitRecord, Observed, PullPolicy, Started, TaskId, TaskSpec};
 use quorate_seams::{Seams, SystemClock};
 use quorate_types::Uid;
 use std::sync::Arc;
@@ -46,6 +46,40 @@ impl Node {
         let executor = open(&engine, options).await;
         let name = names::container(&spec.id);
         Self { dir, engine, executor, spec, name }
+    }
+
+    /// A node whose task is created.
+    pub(crate) async fn created() -> Self {
+        let node = Self::new().await;
+        node.executor.create(&node.spec).await.unwrap();
+        node
+    }
+
+    /// A node whose task runs.
+    pub(crate) async fn running() -> Self {
+        let node = Self::new().await;
+        node.run().await;
+        node
+    }
+
+    pub(crate) async fn observe(&self) -> Observed {
+        self.executor.observe(&self.spec.id).await
+    }
+
+    pub(crate) async fn until_exited(&self) {
+        until("it has exited", async || matches!(self.observe().await, Observed::Exited(_))).await;
+    }
+
+    /// The record of the task, which must have exited already.
+    pub(crate) async fn exit_record(&self) -> ExitRecord {
+        let Observed::Exited(record) = self.observe().await else { panic!("it has not exited") };
+        record
+    }
+
+    /// Its exit code and signal.
+    pub(crate) async fn exit_status(&self) -> (Option<i32>, Option<i32>) {
+        let record = self.exit_record().await;
+        (record.code, record.signal)
     }
 
     /// Creates a new executor over the same engine and records, like a restart of the agent.

@@ -109,13 +109,7 @@ fn is_ready(status: &PodStatus) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_run_as_containers_outlive_the_agent_and_leave_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let bench = match Bench::open(dir.path()).await {
-        Ok(bench) => bench,
-        Err(reason) => {
-            println!("SKIP: no usable Docker Engine here: {reason}");
-            return;
-        }
-    };
+    let Some(bench) = Bench::open(dir.path()).await else { return };
     let machine = Machine::new(dir, bench).await;
     let metadata = json!({"name": "settings", "namespace": "shop"});
     let data = json!({"greeting": "hello from the store"});

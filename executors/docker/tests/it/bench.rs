@@ -5,6 +5,8 @@ use quorate_conformance::{Cut, Probe};
 use quorate_docker::{DockerExecutor, DockerOptions, PullPolicy};
 use quorate_executor::{Executor, Health, Observed, Stop};
 use quorate_seams::{OsRandom, Random, Seams};
+use quorate_test_support::{Need, require};
+use std::error::Error;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -39,15 +41,15 @@ pub(crate) struct Bench {
 }
 
 impl Bench {
-    /// Fails with the reason why this machine cannot run the tests.
-    pub(crate) async fn open(dir: &Path) -> Result<Self, String> {
+    /// Requires this machine's engine.
+    pub(crate) async fn open(dir: &Path) -> Option<Self> {
         let socket = dir.join("engine.sock");
         Link(socket.clone()).restore();
-        Self::on(dir, socket).await
+        require(Need::Peer("a Docker Engine"), Self::on(dir, socket).await)
     }
 
-    /// The same for the engine behind a socket.
-    pub(crate) async fn on(dir: &Path, socket: PathBuf) -> Result<Self, String> {
+    /// Connects to the engine behind a socket.
+    pub(crate) async fn on(dir: &Path, socket: PathBuf) -> Result<Self, Box<dyn Error>> {
         let unique = format!("{:016x}", OsRandom.next_u128() >> 64);
         let mut options = DockerOptions::new(format!("test-{unique}"), dir.join("notes"));
         options.pull = PullPolicy::Never;
@@ -55,16 +57,14 @@ impl Bench {
         if let Ok(driver) = std::env::var("DOCKER_LOG_DRIVER") {
             options.log_driver = driver;
         }
-        let connected = DockerExecutor::connect(options.clone(), Seams::system()).await;
-        let executor = connected.map_err(|error| error.to_string())?;
+        let executor = DockerExecutor::connect(options.clone(), Seams::system()).await?;
         if let Health::Unhealthy(reason) = executor.health().await {
-            return Err(reason);
+            return Err(reason.into());
         }
-        let probe = Probe::build(dir).map_err(|error| error.to_string())?;
-        let rootfs = Bytes::from(probe.rootfs().map_err(|error| error.to_string())?);
+        let probe = Probe::build(dir)?;
+        let rootfs = Bytes::from(probe.rootfs()?);
         let image = format!("quorate-conformance-{unique}:1");
-        let imported = executor.import(rootfs, &image, &[Probe::IN_IMAGE.to_owned()]).await;
-        imported.map_err(|error| error.to_string())?;
+        executor.import(rootfs, &image, &[Probe::IN_IMAGE.to_owned()]).await?;
         Ok(Self { executor, options, image })
     }
 

@@ -21,13 +21,7 @@ async fn archive(image: &str) -> Bytes {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_image_comes_back_from_its_archive() {
     let dir = tempfile::tempdir().unwrap();
-    let bench = match Bench::open(dir.path()).await {
-        Ok(bench) => bench,
-        Err(reason) => {
-            println!("SKIP: no usable Docker Engine here: {reason}");
-            return;
-        }
-    };
+    let Some(bench) = Bench::open(dir.path()).await else { return };
     let (executor, image) = (&bench.executor, &bench.image);
     let archive = archive(image).await;
     executor.remove_image(image).await.unwrap();
@@ -64,13 +58,7 @@ fn subject(bench: &Bench, dir: &Path) -> Subject {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_docker_executor_holds_to_the_contract() {
     let dir = tempfile::tempdir().unwrap();
-    let bench = match Bench::open(dir.path()).await {
-        Ok(bench) => bench,
-        Err(reason) => {
-            println!("SKIP: no usable Docker Engine here: {reason}");
-            return;
-        }
-    };
+    let Some(bench) = Bench::open(dir.path()).await else { return };
     let subjects = (0..AT_ONCE).map(|at| subject(&bench, &dir.path().join(at.to_string())));
     let subjects: Vec<Subject> = subjects.collect();
     let report = run_side_by_side(&subjects, &cases()).await;

@@ -1,11 +1,7 @@
-//! Tests with this machine's Docker Engine; skipped with the reason if there is none. Whatever a
-//! test creates has its own label or name and is removed at the end.
+//! Tests with this machine's Docker Engine. Whatever a test creates has its own label or name and
+//! is removed at the end.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "a test fails by panicking and says what it skips"
-)]
+#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests panic and print reports")]
 
 mod agent;
 mod bench;

@@ -27,13 +27,7 @@ async fn run_out(bench: &Bench, spec: &TaskSpec) -> ExitRecord {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_container_reaches_its_image_its_volumes_and_the_machines_network() {
     let dir = tempfile::tempdir().unwrap();
-    let bench = match Bench::open(dir.path()).await {
-        Ok(bench) => bench,
-        Err(reason) => {
-            println!("SKIP: no usable Docker Engine here: {reason}");
-            return;
-        }
-    };
+    let Some(bench) = Bench::open(dir.path()).await else { return };
     let (volume, secret) = (dir.path().join("volume"), dir.path().join("secret"));
     std::fs::create_dir(&volume).unwrap();
     std::fs::write(volume.join("given"), "from the machine").unwrap();

@@ -9,7 +9,9 @@ use quorate_agent::StopMode;
 use quorate_executor::Executor;
 use quorate_kinds::PodStatus;
 use quorate_seams::Seams;
+use quorate_test_support::{Need, require};
 use serde_json::{Value, json};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -40,9 +42,8 @@ impl Drop for Engine {
 }
 
 impl Engine {
-    async fn start(dir: &Path) -> Result<Self, String> {
-        let text = |error: std::io::Error| error.to_string();
-        std::fs::create_dir_all(dir).map_err(text)?;
+    async fn start(dir: &Path) -> io::Result<Self> {
+        std::fs::create_dir_all(dir)?;
         let path = |name: &str| dir.join(name).display().to_string();
         let containers = format!(
             "version = 2\nroot = {:?}\nstate = {:?}\n[grpc]\naddress = {:?}\n",
@@ -50,14 +51,13 @@ impl Engine {
             path("containerd/state"),
             path("containerd.sock")
         );
-        std::fs::write(dir.join("containerd.toml"), containers).map_err(text)?;
+        std::fs::write(dir.join("containerd.toml"), containers)?;
         // Of this machine's settings, copy only the storage driver: containers may not work without
         // it.
         let settings = std::fs::read("/etc/docker/daemon.json").unwrap_or_default();
         let settings: Value = serde_json::from_slice(&settings).unwrap_or_default();
         let own = settings.get("storage-driver").map(|driver| json!({ "storage-driver": driver }));
-        std::fs::write(dir.join("docker.json"), own.unwrap_or(json!({})).to_string())
-            .map_err(text)?;
+        std::fs::write(dir.join("docker.json"), own.unwrap_or(json!({})).to_string())?;
         let containerd = spawn(dir, "containerd", &["--config", &path("containerd.toml")])?;
         let process = Self::spawn(dir)?;
         let mut engine = Self { dir: dir.to_owned(), containerd, process };
@@ -65,7 +65,7 @@ impl Engine {
         Ok(engine)
     }
 
-    fn spawn(dir: &Path) -> Result<Child, String> {
+    fn spawn(dir: &Path) -> io::Result<Child> {
         let path = |name: &str| dir.join(name).display().to_string();
         let (data, run, pid) = (path("data"), path("run"), path("pid"));
         let host = format!("unix://{}", path("docker.sock"));
@@ -81,7 +81,7 @@ impl Engine {
     }
 
     /// Waits until it listens. Fails with its output if it exits instead.
-    async fn answers(&mut self) -> Result<(), String> {
+    async fn answers(&mut self) -> io::Result<()> {
         for _ in 0..LOOKS {
             if std::os::unix::net::UnixStream::connect(self.socket()).is_ok() {
                 return Ok(());
@@ -92,7 +92,8 @@ impl Engine {
             pause().await;
         }
         let log = std::fs::read_to_string(self.dir.join("dockerd.log")).unwrap_or_default();
-        Err(format!("dockerd does not run: {}", log.lines().last().unwrap_or("it says nothing")))
+        let last = log.lines().last().unwrap_or("it says nothing");
+        Err(io::Error::other(format!("dockerd does not run: {last}")))
     }
 
     async fn restart(&mut self) {
@@ -103,16 +104,16 @@ impl Engine {
     }
 }
 
-fn spawn(dir: &Path, program: &str, arguments: &[&str]) -> Result<Child, String> {
+fn spawn(dir: &Path, program: &str, arguments: &[&str]) -> io::Result<Child> {
     let log = dir.join(format!("{program}.log"));
     let log = std::fs::File::options().create(true).append(true).open(log);
     Command::new(program)
         .args(arguments)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
-        .stderr(log.map_err(|error| error.to_string())?)
+        .stderr(log?)
         .spawn()
-        .map_err(|error| format!("{program} does not start: {error}"))
+        .map_err(|error| io::Error::other(format!("{program} does not start: {error}")))
 }
 
 fn end(process: &mut Child, signal: &str) {
@@ -177,13 +178,8 @@ async fn an_engine_that_restarts_takes_no_container_with_it() {
     let restarts = std::env::var("QUORATE_ENGINE_RESTARTS");
     let restarts: i32 = restarts.map_or(2, |text| text.parse().expect("a number"));
     let dir = tempfile::tempdir().unwrap();
-    let mut engine = match Engine::start(&dir.path().join("engine")).await {
-        Ok(engine) => engine,
-        Err(reason) => {
-            println!("SKIP: no Docker Engine of its own: {reason}");
-            return;
-        }
-    };
+    let engine = Engine::start(&dir.path().join("engine")).await;
+    let Some(mut engine) = require(Need::Peer("dockerd and containerd"), engine) else { return };
     let bench = Bench::on(dir.path(), engine.socket()).await.unwrap();
     let machine = Machine::new(dir, bench).await;
     let agent = machine.agent().await;

@@ -41,14 +41,12 @@ fn rules() -> Result<RulesetCreated, RulesetError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_test_support::{Need, require};
     use std::fs;
 
     #[test]
     fn only_what_is_named_can_be_written_to() {
-        if !is_possible() {
-            println!("SKIP: this kernel has no Landlock of Linux 6.2 or later");
-            return;
-        }
+        let Some(()) = require(Need::Platform("Landlock ABI 3"), is_possible()) else { return };
         let dir = tempfile::tempdir().unwrap();
         let (open, closed) = (dir.path().join("open"), dir.path().join("closed"));
         fs::create_dir(&open).unwrap();

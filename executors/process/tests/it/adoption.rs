@@ -32,8 +32,7 @@ async fn a_new_agent_finds_running_created_and_ended_tasks() {
     assert_eq!(found[2].observed, Observed::Running(started.clone()));
 
     assert_eq!(node.executor.start(&running.id).await.unwrap(), started, "it is not started again");
-    node.executor.stop(&running.id, Stop::Kill).await.unwrap();
-    assert_eq!(node.exit(&running.id).await.signal, Some(9));
+    assert_eq!(node.kill(&running.id).await.signal, Some(9));
 }
 
 /// The agent of the next test, which runs this function in a separate process.
@@ -63,8 +62,7 @@ async fn agent_process() {
 #[tokio::test]
 async fn tasks_survive_the_sigkill_of_their_agent_and_their_exit_codes_are_kept() {
     let node = Node::new();
-    let fifo = node.dir.path().join("go");
-    assert!(Command::new("mkfifo").arg(&fifo).status().unwrap().success());
+    let fifo = node.fifo();
     let mut agent = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "adoption::agent_process", "--ignored"])
         .env(AGENT_DIR, node.dir.path())
@@ -84,8 +82,7 @@ async fn tasks_survive_the_sigkill_of_their_agent_and_their_exit_codes_are_kept(
     let log = std::fs::read_to_string(node.dir.path().join("ending.log")).unwrap();
     assert_eq!(log.lines().count(), 2, "its output goes on: {log}");
     assert!(matches!(node.executor.observe(&running).await, Observed::Running(_)));
-    node.executor.stop(&running, Stop::Kill).await.unwrap();
-    node.exit(&running).await;
+    node.kill(&running).await;
     for task in [ending, running] {
         node.executor.remove(&task).await.unwrap();
     }

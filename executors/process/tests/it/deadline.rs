@@ -1,6 +1,6 @@
 //! A task with a deadline ends then, whichever of the processes above it is dead or stopped.
 
-use crate::support::{Node, parent_of, pod, processes, token, until};
+use crate::support::{Node, parent_of, pod, processes, signal, token, until};
 use quorate_executor::{Executor, Started, TaskSpec};
 use quorate_seams::SystemClock;
 use rustix::process::{Pid, Signal, kill_process};
@@ -19,10 +19,6 @@ async fn run_until(node: &Node, spec: &TaskSpec, time: Duration) -> (Started, Du
     node.executor.create(spec).await.unwrap();
     let deadline = after(time);
     (node.executor.start_until(&spec.id, deadline).await.unwrap(), deadline)
-}
-
-fn signal(pid: i32, signal: Signal) {
-    kill_process(Pid::from_raw(pid).unwrap(), signal).unwrap();
 }
 
 #[tokio::test]

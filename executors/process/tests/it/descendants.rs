@@ -41,8 +41,7 @@ async fn no_descendant_survives_the_task_that_ends_by_itself() {
     let token = token();
     let script = format!("{SPAWN} read go < \"$1\"; exit 5");
     let mut spec = node.marked(&pod(), "main", &script, &token);
-    let fifo = node.dir.path().join("go");
-    assert!(std::process::Command::new("mkfifo").arg(&fifo).status().unwrap().success());
+    let fifo = node.fifo();
     spec.args = vec![fifo.to_str().unwrap().to_owned()];
     node.run(&spec).await;
     spawned(&token).await;
@@ -60,8 +59,7 @@ async fn a_task_that_never_stops_forking_is_stopped() {
     let spec = node.marked(&pod(), "main", script, &token);
     node.run(&spec).await;
     until("it forks", || processes(&token).len() > 2).await;
-    node.executor.stop(&spec.id, Stop::Kill).await.unwrap();
-    node.exit(&spec.id).await;
+    node.kill(&spec.id).await;
     assert_eq!(processes(&token), [0; 0]);
 }
 
@@ -77,12 +75,10 @@ async fn stopping_one_task_leaves_the_daemons_of_its_neighbour_alone() {
     }
     spawned(&left).await;
     spawned(&right).await;
-    node.executor.stop(&specs[0].id, Stop::Kill).await.unwrap();
-    node.exit(&specs[0].id).await;
+    node.kill(&specs[0].id).await;
     assert_eq!(processes(&left), [0; 0]);
     assert!(processes(&right).len() >= 4);
-    node.executor.stop(&specs[1].id, Stop::Kill).await.unwrap();
-    node.exit(&specs[1].id).await;
+    node.kill(&specs[1].id).await;
     assert_eq!(processes(&right), [0; 0]);
 }
 

@@ -4,6 +4,7 @@ use crate::support::{Node, pod, processes, said, shims_below, token, until};
 use quorate_executor::{
     Error, Executor, ExitCause, Health, Observed, Stop, TaskExtras, signal_number,
 };
+use quorate_test_support::{Need, require};
 use std::time::Duration;
 
 #[tokio::test]
@@ -20,8 +21,7 @@ async fn a_task_goes_through_its_states_and_leaves_nothing_behind() {
     said(&spec, "up").await;
     assert!(processes(&token).contains(&i32::try_from(started.pid.unwrap()).unwrap()));
 
-    node.executor.stop(&spec.id, Stop::Kill).await.unwrap();
-    let record = node.exit(&spec.id).await;
+    let record = node.kill(&spec.id).await;
     assert_eq!((record.code, record.signal), (None, Some(9)));
     assert_eq!(record.cause, ExitCause::Normal);
     assert_eq!(record.started_ms, started.started_ms);
@@ -174,17 +174,16 @@ async fn pods_do_not_share_anything() {
     crate::support::kill(node.shim(&one));
     assert_eq!(node.exit(&specs[0].id).await.cause, ExitCause::ExecutorLost);
     assert!(matches!(node.executor.observe(&specs[1].id).await, Observed::Running(_)));
-    node.executor.stop(&specs[1].id, Stop::Kill).await.unwrap();
-    assert_eq!(node.exit(&specs[1].id).await.signal, Some(9));
+    assert_eq!(node.kill(&specs[1].id).await.signal, Some(9));
 }
 
 #[tokio::test]
 async fn a_program_that_outlives_a_child_without_memory_ends_as_it_says() {
     let node = Node::new();
-    if !node.executor.capabilities().limits_memory {
-        println!("SKIP: this user may not make control groups");
+    let limits_memory = node.executor.capabilities().limits_memory;
+    let Some(()) = require(Need::Platform("writable memory cgroups"), limits_memory) else {
         return;
-    }
+    };
     let mut spec = node.shell(&pod(), "main", "tail /dev/zero; exit 3");
     spec.resources.memory_bytes = Some(32 << 20);
     let record = node.run_out(&spec).await;

@@ -2,6 +2,7 @@
 
 use crate::support::{Node, lines, log, pod, until};
 use quorate_executor::Executor;
+use quorate_test_support::{Need, require};
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 use std::fs::{self, File};
 use std::io::Write;
@@ -31,8 +32,7 @@ async fn no_byte_of_much_output_is_lost() {
     let script = "i=0; while [ $i -lt 20000 ]; do echo \"line $i of many that fill the pipe again and \
                   again\"; i=$((i+1)); done; head -c 300000 /dev/zero | tr '\\0' x";
     let spec = node.shell(&pod(), "main", script);
-    assert!(node.run_out(&spec).await.succeeded());
-    let lines = lines(&spec);
+    let lines = node.output(&spec).await;
     for (i, line) in lines.iter().take(20_000).enumerate() {
         assert_eq!(*line, format!("stdout F line {i} of many that fill the pipe again and again"));
     }
@@ -58,8 +58,7 @@ async fn a_log_file_that_cannot_be_opened_fails_the_start() {
     let node = Node::new();
     let mut spec = node.shell(&pod(), "main", "echo again");
     spec.log_path = "/proc/none/log".into();
-    node.executor.create(&spec).await.unwrap();
-    let error = node.executor.start(&spec.id).await.unwrap_err();
+    let error = node.start_error(&spec).await;
     assert!(error.to_string().contains("log file /proc/none/log"), "{error}");
 }
 
@@ -77,14 +76,11 @@ async fn a_full_disk_costs_whole_lines() {
     let node = Node::new();
     let disk = SmallDisk(node.dir.path().join("disk"));
     fs::create_dir(&disk.0).unwrap();
-    if mount("it", &disk.0, "tmpfs", MountFlags::empty(), c"size=64k").is_err() {
-        println!("SKIP: without CAP_SYS_ADMIN there is no disk to fill");
-        return;
-    }
+    let mounted = mount("it", &disk.0, "tmpfs", MountFlags::empty(), c"size=64k");
+    let Some(()) = require(Need::Privilege("CAP_SYS_ADMIN"), mounted) else { return };
     let others = disk.0.join("others");
     fs::write(&others, vec![0; 60 << 10]).unwrap();
-    let go = node.dir.path().join("go");
-    assert!(Command::new("mkfifo").arg(&go).status().unwrap().success());
+    let go = node.fifo();
     let script = "i=0; while [ $i -lt 200 ]; do echo \"line $i\"; i=$((i+1)); done; read go < \"$0\"; \
                   echo after";
     let pod = pod();

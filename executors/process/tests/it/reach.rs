@@ -3,6 +3,8 @@
 
 use crate::support::{Node, lines, pod};
 use quorate_executor::{Error, Executor, Security, TaskSpec};
+use quorate_test_support::{Need, require};
+use rustix::process::geteuid;
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::PermissionsExt;
 
@@ -31,13 +33,9 @@ impl Note {
 async fn said(security: Security, script: &str) -> Option<Vec<String>> {
     let node = Node::new();
     let spec = TaskSpec { security, ..node.shell(&pod(), "main", script) };
-    match node.executor.create(&spec).await {
-        Err(Error::Unsupported { what, .. }) => {
-            println!("SKIP: {what}");
-            return None;
-        }
-        created => created.unwrap(),
-    }
+    let created = node.executor.create(&spec).await;
+    assert!(matches!(created, Ok(()) | Err(Error::Unsupported { .. })), "{created:?}");
+    require(Need::Platform("support for this securityContext"), created)?;
     let record = node.run_out(&spec).await;
     assert!(record.succeeded(), "{record:?}: {:?}", lines(&spec));
     Some(lines(&spec).iter().map(|line| line.replacen("stdout F ", "", 1)).collect())
@@ -62,7 +60,7 @@ async fn a_process_reaches_what_its_user_reaches() {
         note = note.path()
     );
     let said = said(Security::default(), &script).await.unwrap();
-    let user = rustix::process::geteuid().as_raw().to_string();
+    let user = geteuid().as_raw().to_string();
     let calls = own_status("Seccomp:");
     assert_eq!(said, [user.as_str(), "written", "may end it", "1", calls.as_str()]);
     assert_eq!(std::fs::read_to_string(note.path()).unwrap(), "changed\n");
@@ -70,10 +68,7 @@ async fn a_process_reaches_what_its_user_reaches() {
 
 #[tokio::test]
 async fn as_another_user_it_reaches_what_that_one_does() {
-    if !rustix::process::geteuid().is_root() {
-        println!("SKIP: only root can give tasks another user");
-        return;
-    }
+    let Some(()) = require(Need::Privilege("root"), geteuid().is_root()) else { return };
     let (open, closed, own) = (Note::new(0o644), Note::new(0o600), std::process::id());
     let script = format!(
         "id -u; id -g; cat {}; cat {} 2>/dev/null || echo closed; kill -0 {own} 2>/dev/null || echo may not end it",

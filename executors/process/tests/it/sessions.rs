@@ -53,10 +53,16 @@ async fn running(node: &Node, console: Console, script: &str) -> TaskSpec {
     spec
 }
 
-#[tokio::test]
-async fn a_terminal_controls_its_command_and_has_a_size() {
+/// A node with a task that only sleeps.
+async fn sleeping() -> (Node, TaskSpec) {
     let node = Node::new();
     let spec = running(&node, Console::default(), "exec sleep 1000").await;
+    (node, spec)
+}
+
+#[tokio::test]
+async fn a_terminal_controls_its_command_and_has_a_size() {
+    let (node, spec) = sleeping().await;
     let exec = ExecSpec { tty: true, stdin: true, ..shell("exec sh") };
     let mut session = node.executor.exec(&spec.id, &exec).await.unwrap();
     session.resize.send(TerminalSize { columns: 91, rows: 17 }).await.unwrap();
@@ -74,8 +80,7 @@ async fn a_terminal_controls_its_command_and_has_a_size() {
 
 #[tokio::test]
 async fn a_signal_is_told_as_a_shell_would() {
-    let node = Node::new();
-    let spec = running(&node, Console::default(), "exec sleep 1000").await;
+    let (node, spec) = sleeping().await;
     let mut session =
         node.executor.exec(&spec.id, &shell("echo last; kill -TERM $$")).await.unwrap();
     let (heard, end) = rest(&mut session).await;
@@ -84,23 +89,20 @@ async fn a_signal_is_told_as_a_shell_would() {
 
 #[tokio::test]
 async fn what_a_command_leaves_running_belongs_to_the_task() {
-    let node = Node::new();
-    let spec = running(&node, Console::default(), "exec sleep 1000").await;
+    let (node, spec) = sleeping().await;
     let token = token();
     let script = format!("sh -c 'while :; do sleep 1; done' {token} & echo begun");
     let mut session = node.executor.exec(&spec.id, &shell(&script)).await.unwrap();
     let (heard, end) = rest(&mut session).await;
     assert!(heard == "begun\n" && matches!(end, Some(Ok(0))), "{heard:?} {end:?}");
     assert!(!processes(&token).is_empty(), "it goes on although its command has ended");
-    node.executor.stop(&spec.id, Stop::Kill).await.unwrap();
-    node.exit(&spec.id).await;
+    node.kill(&spec.id).await;
     assert!(processes(&token).is_empty(), "and ends with the task");
 }
 
 #[tokio::test]
 async fn a_terminal_that_is_left_hangs_up() {
-    let node = Node::new();
-    let spec = running(&node, Console::default(), "exec sleep 1000").await;
+    let (node, spec) = sleeping().await;
     let token = token();
     let exec = ExecSpec { tty: true, stdin: true, ..shell(&format!("echo up; cat; : {token}")) };
     let mut session = node.executor.exec(&spec.id, &exec).await.unwrap();
@@ -111,8 +113,7 @@ async fn a_terminal_that_is_left_hangs_up() {
 
 #[tokio::test]
 async fn a_program_that_is_not_there_is_named() {
-    let node = Node::new();
-    let spec = running(&node, Console::default(), "exec sleep 1000").await;
+    let (node, spec) = sleeping().await;
     for program in ["no-such-program", "/no/such/program"] {
         let exec = ExecSpec { command: vec![program.to_owned()], ..ExecSpec::default() };
         match node.executor.exec(&spec.id, &exec).await {
@@ -147,8 +148,7 @@ async fn the_first_who_attaches_brings_the_input_and_its_end() {
 
 #[tokio::test]
 async fn however_many_listen_the_agent_is_heard() {
-    let node = Node::new();
-    let spec = running(&node, Console::default(), "exec sleep 1000").await;
+    let (node, spec) = sleeping().await;
     let mut listening = Vec::new();
     let refused = loop {
         match node.executor.attach(&spec.id, false).await {
@@ -157,8 +157,7 @@ async fn however_many_listen_the_agent_is_heard() {
         }
     };
     assert!(refused.contains("sessions are attached to the pod already"), "{refused}");
-    node.executor.stop(&spec.id, Stop::Kill).await.unwrap();
-    assert_eq!(node.exit(&spec.id).await.signal, Some(9));
+    assert_eq!(node.kill(&spec.id).await.signal, Some(9));
 }
 
 #[tokio::test]

@@ -1,9 +1,10 @@
 //! The shim is killed: none of its processes survives, and the executor does not report states that
 //! it cannot know.
 
-use crate::support::{Node, kill, pod, processes, token, until};
+use crate::support::{Node, kill, parent_of, pod, processes, signal, token, until};
 use futures::StreamExt;
 use quorate_executor::{ExecSpec, Executor, ExitCause, Observed};
+use rustix::process::Signal;
 
 const DAEMON: &str =
     r#"(setsid sh -c 'while :; do sleep 0.01; done' "$0" &); while :; do sleep 0.01; done"#;
@@ -60,12 +61,11 @@ async fn while_the_tasks_of_a_dead_shim_may_live_they_are_unreachable() {
     let started = node.run(&spec).await;
     // A stopped reaper cannot kill its task, which therefore outlives the shim.
     let main = i32::try_from(started.pid.unwrap()).unwrap();
-    let reaper = rustix::process::Pid::from_raw(crate::support::parent_of(main).unwrap()).unwrap();
-    rustix::process::kill_process(reaper, rustix::process::Signal::STOP).unwrap();
+    let reaper = parent_of(main).unwrap();
+    signal(reaper, Signal::STOP);
     let shim = node.shim(&pod);
     kill(shim);
-    let parent = || crate::support::parent_of(reaper.as_raw_nonzero().get());
-    until("the shim is gone", || parent() != Some(shim)).await;
+    until("the shim is gone", || parent_of(reaper) != Some(shim)).await;
     let observed = node.executor.observe(&spec.id).await;
     assert!(matches!(observed, Observed::Unreachable(_)), "{observed:?}");
     let found = node.executor.adopt().await.unwrap();
@@ -73,7 +73,7 @@ async fn while_the_tasks_of_a_dead_shim_may_live_they_are_unreachable() {
     assert!(node.executor.remove(&spec.id).await.unwrap_err().is_transient());
     assert!(node.executor.remove_pod(&pod).await.unwrap_err().is_transient());
 
-    rustix::process::kill_process(reaper, rustix::process::Signal::CONT).unwrap();
+    signal(reaper, Signal::CONT);
     assert_eq!(node.exit(&spec.id).await.cause, ExitCause::ExecutorLost);
 }
 

@@ -4,8 +4,14 @@ use crate::support::{Node, lines, open, open_with, pod, processes, until};
 use quorate_executor::{Error, Executor, ExitCause, Mount, Observed, Seccomp, Stop, TaskExtras};
 use quorate_process::{ProcessExecutor, ProcessOptions, ShimCommand, testing};
 use quorate_seams::Seams;
+use quorate_test_support::{Need, require};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+
+fn write_script(path: &Path, text: &str) {
+    std::fs::write(path, text).unwrap();
+    std::fs::set_permissions(path, PermissionsExt::from_mode(0o755)).unwrap();
+}
 
 #[tokio::test]
 async fn a_program_that_cannot_run_is_a_failed_start_with_the_reason() {
@@ -42,8 +48,7 @@ async fn a_task_has_exactly_its_environment_and_arguments() {
     spec.env = [("Z", "last first"), ("A", "ü=1"), ("Z", "again"), ("EMPTY", "")]
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .to_vec();
-    assert!(node.run_out(&spec).await.succeeded());
-    let mut given = lines(&spec);
+    let mut given = node.output(&spec).await;
     // The default variables follow. None comes from the agent.
     let usual: Vec<String> = given.split_off(4);
     let names = usual.iter().map(|line| line.split('=').next().unwrap()).collect::<Vec<_>>();
@@ -54,8 +59,10 @@ async fn a_task_has_exactly_its_environment_and_arguments() {
     let mut spec = node.shell(&pod(), "main", "pwd; for x in \"$@\"; do echo \"<$x>\"; done");
     spec.args = ["zero", "a b", "", "*"].map(str::to_owned).to_vec();
     spec.working_dir = Some("/usr".into());
-    assert!(node.run_out(&spec).await.succeeded());
-    assert_eq!(lines(&spec), ["/usr", "<a b>", "<>", "<*>"].map(|line| format!("stdout F {line}")));
+    assert_eq!(
+        node.output(&spec).await,
+        ["/usr", "<a b>", "<>", "<*>"].map(|line| format!("stdout F {line}"))
+    );
 }
 
 #[tokio::test]
@@ -92,21 +99,17 @@ async fn images_come_from_the_artefact_directory_and_missing_ones_are_an_answer(
         assert!(error.to_string().contains(path.to_str().unwrap()), "{error}");
     }
     std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-    std::fs::write(&path, "#!/bin/sh\necho hello $1\n").unwrap();
-    std::fs::set_permissions(&path, PermissionsExt::from_mode(0o755)).unwrap();
+    write_script(&path, "#!/bin/sh\necho hello $1\n");
     node.executor.prepare("hello:1").await.unwrap();
-    assert!(node.run_out(&spec).await.succeeded());
-    assert_eq!(lines(&spec), ["stdout F hello world"]);
+    assert_eq!(node.output(&spec).await, ["stdout F hello world"]);
 
     // If there is an image, the command replaces it and is looked up in the task's own `PATH`.
     spec.id.attempt = 1;
     spec.command = vec!["echo".into(), "other".into()];
-    assert!(node.run_out(&spec).await.succeeded());
-    assert_eq!(lines(&spec)[1..], ["stdout F other world"]);
+    assert_eq!(node.output(&spec).await[1..], ["stdout F other world"]);
     spec.id.attempt = 2;
     spec.env = vec![("PATH".into(), "/nowhere".into())];
-    node.executor.create(&spec).await.unwrap();
-    let error = node.executor.start(&spec.id).await.unwrap_err();
+    let error = node.start_error(&spec).await;
     assert!(error.to_string().contains("PATH=/nowhere"), "{error}");
 }
 
@@ -118,28 +121,23 @@ async fn a_program_finds_what_it_takes_for_granted_whatever_the_agent_has() {
         (Path::new(env!("CARGO_BIN_EXE_quorate-shim")), node.dir.path().join("strict"));
     let path = shim.parent().unwrap().display();
     let script = format!("#!/bin/sh\numask 077\nPATH='{path}'\nexec quorate-shim \"$@\"\n");
-    std::fs::write(&strict, script).unwrap();
-    std::fs::set_permissions(&strict, PermissionsExt::from_mode(0o755)).unwrap();
+    write_script(&strict, &script);
     node.executor =
         open_with(node.dir.path(), |options| options.shim = ShimCommand::Program(strict));
     let spec = node.shell(&pod(), "main", "umask; nice; test $(ulimit -Sn) -ge 1024 && echo files");
-    assert!(node.run_out(&spec).await.succeeded());
-    assert_eq!(lines(&spec), ["stdout F 0022", "stdout F 0", "stdout F files"]);
+    assert_eq!(node.output(&spec).await, ["stdout F 0022", "stdout F 0", "stdout F files"]);
 }
 
 #[tokio::test]
 async fn a_task_has_the_name_of_its_pod_as_a_host() {
     let node = Node::new();
-    if !node.executor.capabilities().file_mounts {
-        println!("SKIP: without CAP_SYS_ADMIN only tasks with mounts have names");
-        return;
-    }
+    let privileged = node.executor.capabilities().file_mounts;
+    let Some(()) = require(Need::Privilege("CAP_SYS_ADMIN"), privileged) else { return };
     let spec = node.shell(&pod(), "main", "cat /proc/sys/kernel/hostname; echo $HOSTNAME");
     let mut extras = TaskExtras::default();
     extras.host_name = Some("web-0".to_owned());
     node.executor.create_with(&spec, &extras).await.unwrap();
-    assert!(node.run_out(&spec).await.succeeded());
-    assert_eq!(lines(&spec), ["stdout F web-0", "stdout F web-0"]);
+    assert_eq!(node.output(&spec).await, ["stdout F web-0", "stdout F web-0"]);
 }
 
 #[tokio::test]
@@ -149,8 +147,7 @@ async fn a_task_ends_for_want_of_memory_as_readily_as_it_is_asked_for() {
     let mut extras = TaskExtras::default();
     extras.oom_score = Some(987);
     node.executor.create_with(&spec, &extras).await.unwrap();
-    assert!(node.run_out(&spec).await.succeeded());
-    assert_eq!(lines(&spec), ["stdout F 987"]);
+    assert_eq!(node.output(&spec).await, ["stdout F 987"]);
 }
 
 #[tokio::test]
@@ -158,8 +155,7 @@ async fn a_script_in_place_of_a_program_is_a_failed_start_however_long_it_is() {
     let node = Node::new();
     let script = "/bin/echo hello\n".repeat(1000);
     let spec = node.task(&pod(), "main", &[&script]);
-    node.executor.create(&spec).await.unwrap();
-    let error = node.executor.start(&spec.id).await.unwrap_err();
+    let error = node.start_error(&spec).await;
     assert!(matches!(&error, Error::Start { reason, .. } if reason.len() < 1000), "{error}");
     assert!(error.to_string().ends_with("…: File name too long"), "{error}");
 }
@@ -168,25 +164,21 @@ async fn a_script_in_place_of_a_program_is_a_failed_start_however_long_it_is() {
 async fn a_process_that_the_machine_refuses_is_a_failed_start() {
     let (node, pod) = (Node::new(), pod());
     let groups = ["/sys/fs/cgroup/pids", "/sys/fs/cgroup"].map(Path::new);
-    let Some(root) = groups.into_iter().find(|group| group.join("cgroup.procs").exists()) else {
-        println!("SKIP: this machine has no control groups");
-        return;
-    };
+    let root = groups.into_iter().find(|group| group.join("cgroup.procs").exists());
+    let Some(root) = require(Need::Platform("cgroups"), root) else { return };
     assert!(node.run_out(&node.shell(&pod, "first", "true")).await.succeeded());
     let (group, shim) = (root.join(format!("quorate-test-{pod}")), node.shim(&pod).to_string());
     // This is enough for the shim and a reaper, but not for the task.
     let confined = std::fs::create_dir(&group)
         .and_then(|()| std::fs::write(group.join("pids.max"), "2"))
         .and_then(|()| std::fs::write(group.join("cgroup.procs"), &shim));
-    if let Err(error) = confined {
-        println!("SKIP: processes cannot be counted here: {error}");
+    if require(Need::Platform("a writable pids cgroup"), confined).is_none() {
         // The group exists if only setting the limit has failed.
         let _ = std::fs::remove_dir(&group);
         return;
     }
     let spec = node.shell(&pod, "second", "true");
-    node.executor.create(&spec).await.unwrap();
-    let error = node.executor.start(&spec.id).await.unwrap_err();
+    let error = node.start_error(&spec).await;
     std::fs::write(root.join("cgroup.procs"), &shim).unwrap();
     until("nobody is left in the group", || std::fs::remove_dir(&group).is_ok()).await;
     assert!(
@@ -199,11 +191,9 @@ async fn a_process_that_the_machine_refuses_is_a_failed_start() {
 async fn a_script_that_cannot_run_names_what_it_lacks() {
     let node = Node::new();
     let script = node.dir.path().join("script");
-    std::fs::write(&script, "#!/opt/none/python\n").unwrap();
-    std::fs::set_permissions(&script, PermissionsExt::from_mode(0o755)).unwrap();
+    write_script(&script, "#!/opt/none/python\n");
     let spec = node.task(&pod(), "main", &[script.to_str().unwrap()]);
-    node.executor.create(&spec).await.unwrap();
-    let error = node.executor.start(&spec.id).await.unwrap_err().to_string();
+    let error = node.start_error(&spec).await.to_string();
     assert!(error.contains("script needs /opt/none/python, which does not exist"), "{error}");
 }
 
@@ -211,8 +201,7 @@ async fn a_script_that_cannot_run_names_what_it_lacks() {
 async fn a_program_that_is_open_for_writing_a_moment_longer_runs() {
     let node = Node::new();
     let script = node.dir.path().join("script");
-    std::fs::write(&script, "#!/bin/sh\nwhile :; do sleep 1; done\n").unwrap();
-    std::fs::set_permissions(&script, PermissionsExt::from_mode(0o755)).unwrap();
+    write_script(&script, "#!/bin/sh\nwhile :; do sleep 1; done\n");
     let writing = std::fs::File::options().append(true).open(&script).unwrap();
     let (pod, path) = (pod(), script.to_str().unwrap());
     let spec = node.task(&pod, "main", &[path]);
@@ -226,46 +215,38 @@ async fn a_program_that_is_open_for_writing_a_moment_longer_runs() {
     };
     let (started, ()) = tokio::join!(node.executor.start(&spec.id), tried);
     started.unwrap();
-    node.executor.stop(&spec.id, Stop::Kill).await.unwrap();
-    assert_eq!(node.exit(&spec.id).await.signal, Some(9));
+    assert_eq!(node.kill(&spec.id).await.signal, Some(9));
 }
 
 #[tokio::test]
 async fn a_script_runs_as_another_user_where_only_root_may_go() {
     let node = Node::new();
-    if !rustix::process::geteuid().is_root() || !node.executor.capabilities().file_mounts {
-        println!("SKIP: this user cannot give tasks another one");
-        return;
-    }
+    let privileged =
+        rustix::process::geteuid().is_root() && node.executor.capabilities().file_mounts;
+    let Some(()) = require(Need::Privilege("root with CAP_SYS_ADMIN"), privileged) else { return };
     let script = node.dir.path().join("closed/script");
     std::fs::create_dir(script.parent().unwrap()).unwrap();
-    std::fs::write(&script, "#!/bin/sh\nid -u\n").unwrap();
-    std::fs::set_permissions(&script, PermissionsExt::from_mode(0o755)).unwrap();
+    write_script(&script, "#!/bin/sh\nid -u\n");
     std::fs::set_permissions(script.parent().unwrap(), PermissionsExt::from_mode(0o700)).unwrap();
     let mut spec = node.task(&pod(), "main", &[script.to_str().unwrap()]);
     spec.security.user = Some(1000);
-    assert!(node.run_out(&spec).await.succeeded());
-    assert_eq!(lines(&spec), ["stdout F 1000"]);
+    assert_eq!(node.output(&spec).await, ["stdout F 1000"]);
 }
 
 #[tokio::test]
 async fn a_program_is_found_in_what_the_task_sees() {
     let node = Node::new();
-    if !node.executor.capabilities().mounts {
-        println!("SKIP: neither CAP_SYS_ADMIN nor user namespaces: there are no mounts");
-        return;
-    }
+    let mounts = node.executor.capabilities().mounts;
+    let Some(()) = require(Need::Privilege("mount namespaces"), mounts) else { return };
     let tools = node.dir.path().join("tools");
     std::fs::create_dir(&tools).unwrap();
-    std::fs::write(tools.join("greet"), "#!/bin/sh\necho hello\n").unwrap();
-    std::fs::set_permissions(tools.join("greet"), PermissionsExt::from_mode(0o755)).unwrap();
+    write_script(&tools.join("greet"), "#!/bin/sh\necho hello\n");
     let mut spec = node.task(&pod(), "main", &["greet"]);
     spec.image = "file:///bin/sh".into();
     spec.env = vec![("PATH".into(), "/srv/none:/srv/tools:/bin".into())];
     let task_path = "/srv/tools".into();
     spec.mounts = vec![Mount { host_path: tools, task_path, read_only: true }];
-    assert!(node.run_out(&spec).await.succeeded());
-    assert_eq!(lines(&spec), ["stdout F hello"]);
+    assert_eq!(node.output(&spec).await, ["stdout F hello"]);
 }
 
 #[tokio::test]

@@ -1,11 +1,13 @@
 //! A node's directory with an executor, and access to the processes of this machine.
 
-use quorate_executor::{Executor, ExitRecord, Observed, Started, TaskId, TaskSpec};
+use quorate_executor::{Error, Executor, ExitRecord, Observed, Started, Stop, TaskId, TaskSpec};
 use quorate_process::{ProcessExecutor, ProcessOptions, ShimCommand};
 use quorate_seams::{OsRandom, Random, Seams, SystemClock};
 use quorate_types::Uid;
+use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -57,6 +59,31 @@ impl Node {
     pub(crate) async fn run_out(&self, spec: &TaskSpec) -> ExitRecord {
         self.run(spec).await;
         self.exit(&spec.id).await
+    }
+
+    /// Runs a task that must succeed. Returns the lines of its log.
+    pub(crate) async fn output(&self, spec: &TaskSpec) -> Vec<String> {
+        assert!(self.run_out(spec).await.succeeded(), "{:?}", lines(spec));
+        lines(spec)
+    }
+
+    /// Creates a task that must fail to start.
+    pub(crate) async fn start_error(&self, spec: &TaskSpec) -> Error {
+        self.executor.create(spec).await.unwrap();
+        self.executor.start(&spec.id).await.unwrap_err()
+    }
+
+    /// Kills a task and waits for its exit.
+    pub(crate) async fn kill(&self, task: &TaskId) -> ExitRecord {
+        self.executor.stop(task, Stop::Kill).await.unwrap();
+        self.exit(task).await
+    }
+
+    /// Creates the named pipe `go`, on which a task can wait.
+    pub(crate) fn fifo(&self) -> PathBuf {
+        let fifo = self.dir.path().join("go");
+        assert!(Command::new("mkfifo").arg(&fifo).status().unwrap().success());
+        fifo
     }
 
     /// Waits for a task's exit.
@@ -171,10 +198,13 @@ pub(crate) fn shims_below(dir: &Path) -> Vec<i32> {
     alike.iter().copied().filter(|pid| !is_child(pid)).collect()
 }
 
+pub(crate) fn signal(pid: i32, signal: Signal) {
+    kill_process(Pid::from_raw(pid).unwrap(), signal).unwrap();
+}
+
 pub(crate) fn kill(pid: i32) {
-    let pid = rustix::process::Pid::from_raw(pid).unwrap();
     // The process may be gone already.
-    let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
+    let _ = kill_process(Pid::from_raw(pid).unwrap(), Signal::KILL);
 }
 
 pub(crate) fn log(spec: &TaskSpec) -> String {

@@ -4,6 +4,7 @@ use crate::sessions::{rest, shell};
 use crate::support::{Node, lines, open_with, pod, said};
 use quorate_executor::{Executor, Mount, Security, TaskExtras};
 use quorate_process::ShimCommand;
+use quorate_test_support::{Need, require};
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 use std::fs;
@@ -38,10 +39,7 @@ fn as_user(shim: &Path) {
         set_thread_res_gid(group, group, group).unwrap();
         set_thread_res_uid(user, user, user).unwrap();
     }
-    if !may_mount() {
-        println!("SKIP: users have no namespaces here");
-        return;
-    }
+    let Some(()) = require(Need::Platform("user namespaces"), may_mount()) else { return };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(a_task_with_a_volume(shim));
 }

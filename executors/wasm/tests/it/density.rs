@@ -2,6 +2,7 @@
 
 use crate::support::{Bench, SLEEPER, start, until};
 use quorate_executor::{Executor, Stop};
+use quorate_test_support::{Need, require};
 
 const GUESTS: usize = 1000;
 
@@ -14,10 +15,10 @@ fn resident() -> usize {
 
 async fn many_are_cheap(module: &[u8]) {
     let bench = Bench::with(|options| options.pool = 1100);
-    if !bench.executor.is_pooled() {
-        println!("SKIP: no address space here for a pool of 1100 instances");
+    let pooled = bench.executor.is_pooled();
+    let Some(()) = require(Need::Platform("address space for 1100 instances"), pooled) else {
         return;
-    }
+    };
     let image = bench.module("idle.wasm", module);
     let specs: Vec<_> = (0..GUESTS).map(|_| bench.task(&image)).collect();
     bench.run(&specs[0]).await;
@@ -26,14 +27,12 @@ async fn many_are_cheap(module: &[u8]) {
         bench.run(spec).await;
     }
     for spec in &specs {
-        until(|| async { bench.executor.usage(&spec.id).await.ok()?.memory_bytes.checked_sub(1) })
-            .await;
+        bench.until_usage(spec, |usage| usage.memory_bytes > 0).await;
     }
     let each = resident().saturating_sub(before) / GUESTS;
     println!("{GUESTS} idle guests take {each} bytes each");
     assert!(each < 250 << 10, "{each} bytes each");
-    let ok = bench.wat("ok.wasm", &start(""));
-    assert!(bench.run_out(&bench.task(&ok)).await.succeeded(), "there is room for work");
+    bench.assert_runs_a_module().await;
     for spec in &specs {
         bench.executor.stop(&spec.id, Stop::Kill).await.unwrap();
     }

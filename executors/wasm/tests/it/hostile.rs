@@ -24,8 +24,6 @@ fn sections(sections: &[(u8, &[u8])]) -> Vec<u8> {
     bytes
 }
 
-const NONE: &str = r#"(module (func (export "_start")))"#;
-
 fn no_webassembly() -> Vec<Bad> {
     let why = "is not WebAssembly";
     vec![
@@ -208,8 +206,7 @@ async fn no_beginning_of_a_module_runs_and_no_flipped_bit_harms() {
         if bench.executor.create(&spec).await.is_ok()
             && bench.executor.start(&spec.id).await.is_ok()
         {
-            bench.executor.stop(&spec.id, Stop::Kill).await.unwrap();
-            bench.exit(&spec.id).await;
+            bench.kill(&spec.id).await;
         }
     }
     unharmed(&bench).await;
@@ -450,13 +447,9 @@ async fn what_never_ends_is_ended() {
         let spec = bench.task(&bench.wat("endless.wasm", &text));
         bench.run(&spec).await;
         if name != "sleep" {
-            until(|| async {
-                bench.executor.usage(&spec.id).await.ok()?.cpu_us.checked_sub(20_000)
-            })
-            .await;
+            bench.until_usage(&spec, |usage| usage.cpu_us >= 20_000).await;
         }
-        bench.executor.stop(&spec.id, Stop::Kill).await.unwrap();
-        assert_eq!(bench.exit(&spec.id).await.signal, Some(9), "{name}");
+        assert_eq!(bench.kill(&spec.id).await.signal, Some(9), "{name}");
     }
     unharmed(&bench).await;
 }
@@ -464,5 +457,5 @@ async fn what_never_ends_is_ended() {
 /// The executor is healthy and runs valid modules.
 async fn unharmed(bench: &Bench) {
     assert_eq!(bench.executor.health().await, Health::Healthy);
-    assert!(bench.run_out(&bench.task(&bench.wat("sound.wasm", NONE))).await.succeeded());
+    bench.assert_runs_a_module().await;
 }

@@ -128,8 +128,7 @@ async fn a_service_leaves_by_itself_and_gives_its_port_back() {
     let (spec, address) = serving(&bench, |spec| spec.serves = vec![address]).await;
     let client = spawn_blocking(move || request(address, "/spin")).await.unwrap();
     until(async || bench.executor.usage(&spec.id).await.unwrap().cpu_us.checked_sub(1)).await;
-    bench.executor.stop(&spec.id, Stop::Kill).await.unwrap();
-    assert_eq!(bench.exit(&spec.id).await.signal, Some(9));
+    assert_eq!(bench.kill(&spec.id).await.signal, Some(9));
     drop((client, TcpListener::bind(address).unwrap()));
 }
 

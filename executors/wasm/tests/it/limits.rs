@@ -86,8 +86,7 @@ async fn computing_guests_get_no_more_than_their_share() {
     for (spec, _) in &specs {
         let before = used(spec).await;
         until(async || (used(spec).await > before).then_some(())).await;
-        bench.executor.stop(&spec.id, Stop::Kill).await.unwrap();
-        bench.exit(&spec.id).await;
+        bench.kill(&spec.id).await;
     }
 }
 
@@ -99,11 +98,9 @@ async fn guests_that_compute_do_not_keep_others_from_starting() {
     for spec in &spinners {
         bench.run(spec).await;
     }
-    let image = bench.wat("ok.wasm", &start(""));
-    assert!(bench.run_out(&bench.task(&image)).await.succeeded());
+    bench.assert_runs_a_module().await;
     for spec in &spinners {
-        bench.executor.stop(&spec.id, Stop::Kill).await.unwrap();
-        assert_eq!(bench.exit(&spec.id).await.signal, Some(9));
+        assert_eq!(bench.kill(&spec.id).await.signal, Some(9));
     }
 }
 
@@ -115,16 +112,12 @@ async fn a_full_pool_is_a_failed_start_and_room_is_given_back() {
     bench.run(&specs[0]).await;
     bench.run(&specs[1]).await;
     for spec in &specs[..2] {
-        let held =
-            || async { bench.executor.usage(&spec.id).await.ok()?.memory_bytes.checked_sub(1) };
-        until(held).await;
+        bench.until_usage(spec, |usage| usage.memory_bytes > 0).await;
     }
     let record = bench.run_out(&specs[2]).await;
     let told =
         matches!(&record.cause, ExitCause::StartFailed(why) if why.contains("run fewer pods"));
     assert!(told, "{record:?}");
-    bench.executor.stop(&specs[0].id, Stop::Kill).await.unwrap();
-    bench.exit(&specs[0].id).await;
-    let ok = bench.wat("ok.wasm", &start(""));
-    assert!(bench.run_out(&bench.task(&ok)).await.succeeded());
+    bench.kill(&specs[0].id).await;
+    bench.assert_runs_a_module().await;
 }

@@ -1,10 +1,6 @@
 //! Integration tests of the WASM executor.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "a test fails by panicking and says what it skips"
-)]
+#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests panic and print reports")]
 
 mod cache;
 mod conformance;

@@ -5,6 +5,7 @@ use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::rdata::A;
 use hickory_proto::rr::{RData, Record, RecordType};
 use quorate_seams::{TaskSet, unused_loopback};
+use quorate_test_support::{Need, require};
 use quorate_wasm::Network;
 use std::io::{self, ErrorKind};
 use std::net::IpAddr;
@@ -63,12 +64,8 @@ async fn server() -> io::Result<(IpAddr, TaskSet)> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_guest_finds_whom_a_process_of_its_pod_would_find() {
-    let (server, _answering) = match server().await {
-        Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-            println!("SKIP: a name server takes the right to use port 53");
-            return;
-        }
-        server => server.unwrap(),
+    let Some((server, _answering)) = require(Need::Privilege("port 53"), server().await) else {
+        return;
     };
     let bench = Bench::with(|options| {
         let outbound = vec!["10.0.0.0/8:80".parse().unwrap()];

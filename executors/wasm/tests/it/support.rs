@@ -1,8 +1,9 @@
 //! An executor in a temporary directory, and tasks from WebAssembly text.
 
 use quorate_conformance::{Probe, ProbeError, Wasi, read_log};
-use quorate_executor::{Executor, ExitRecord, Observed, Started, TaskId, TaskSpec};
+use quorate_executor::{Executor, ExitRecord, Observed, Started, Stop, TaskId, TaskSpec, Usage};
 use quorate_seams::{OsRandom, Random, Seams, SystemClock};
+use quorate_test_support::{Need, require};
 use quorate_types::Uid;
 use quorate_wasm::{WasmExecutor, WasmOptions};
 use std::fs::File;
@@ -68,6 +69,21 @@ impl Bench {
         exit(&*self.executor, task).await
     }
 
+    /// Kills a task and waits for its exit.
+    pub(crate) async fn kill(&self, task: &TaskId) -> ExitRecord {
+        self.executor.stop(task, Stop::Kill).await.unwrap();
+        self.exit(task).await
+    }
+
+    /// Checks that the executor is able to run another module.
+    pub(crate) async fn assert_runs_a_module(&self) {
+        assert!(self.run_out(&self.task(&self.wat("ok.wasm", &start("")))).await.succeeded());
+    }
+
+    pub(crate) async fn until_usage(&self, spec: &TaskSpec, is_so: impl Fn(&Usage) -> bool) {
+        until(async || self.executor.usage(&spec.id).await.ok().filter(&is_so)).await;
+    }
+
     /// Waits until a task has printed a line.
     pub(crate) async fn said(&self, spec: &TaskSpec, text: &str) {
         until(|| async { lines(spec).iter().any(|line| line == text).then_some(()) }).await;
@@ -117,20 +133,13 @@ pub(crate) async fn until<T>(mut look: impl AsyncFnMut() -> Option<T>) -> T {
     }
 }
 
-/// The conformance probe as WebAssembly. If it cannot be built, prints the reason and returns
-/// `None`.
+/// Requires the conformance probe as WebAssembly.
 pub(crate) fn probe(form: Wasi) -> Option<&'static Probe> {
-    static P1: OnceLock<Option<Probe>> = OnceLock::new();
-    static P2: OnceLock<Option<Probe>> = OnceLock::new();
+    static P1: OnceLock<Result<Probe, ProbeError>> = OnceLock::new();
+    static P2: OnceLock<Result<Probe, ProbeError>> = OnceLock::new();
     let slot = if form == Wasi::P1 { &P1 } else { &P2 };
-    let built = slot.get_or_init(|| match build(form) {
-        Ok(probe) => Some(probe),
-        Err(error) => {
-            println!("SKIP: {error}");
-            None
-        }
-    });
-    built.as_ref()
+    let need = format!("the Rust target {}", form.target());
+    require(Need::Platform(&need), slot.get_or_init(|| build(form)).as_ref())
 }
 
 /// Builds the probe once for all test processes: the first one builds, the others wait.
