@@ -1,5 +1,6 @@
 //! An in-memory control plane for tests, with a simple replacement for scheduler and node agents.
 
+use crate::objects::edit;
 use quorate_kinds::Pod;
 use quorate_reconcile::{Cache, Reconciler, Running, Runtime, Snapshot, Watch};
 use quorate_resources::{
@@ -7,7 +8,8 @@ use quorate_resources::{
 };
 use quorate_seams::sync::Mutex;
 use quorate_seams::{
-    Clock, ManualClock, OsDisk, Seams, SeededRandom, SharedClock, SystemClock, Task, spawn,
+    Clock, ManualClock, Monotonic, OsDisk, Seams, SeededRandom, SharedClock, SystemClock, Task,
+    spawn,
 };
 use quorate_store::{MemoryStore, Store};
 use quorate_types::{GroupKind, ObjectKey, Revision};
@@ -39,6 +41,15 @@ pub(crate) fn kind(text: &str) -> GroupKind {
     GroupKind::new(group, kind)
 }
 
+/// The key of an object of the namespace.
+pub(crate) fn key(name: &str) -> ObjectKey {
+    ObjectKey::namespaced(SHOP, name)
+}
+
+pub(crate) fn at(seconds: u64) -> Monotonic {
+    Monotonic(Duration::from_secs(seconds))
+}
+
 impl World {
     /// A control plane with the namespaces `shop` and `kube-node-lease`.
     pub(crate) async fn new() -> Self {
@@ -60,6 +71,19 @@ impl World {
         world
     }
 
+    /// The same with these nodes.
+    pub(crate) async fn with_nodes(names: &[&str]) -> Self {
+        let world = Self::new().await;
+        for name in names {
+            world.node(name).await;
+        }
+        world
+    }
+
+    pub(crate) fn with_admission(self, plugin: Arc<dyn Admission>) -> Self {
+        Self { objects: self.objects.with_admission(plugin), ..self }
+    }
+
     pub(crate) fn start(&self, reconcilers: Vec<Arc<dyn Reconciler>>) -> Running {
         Runtime::builder(self.objects.clone(), Arc::clone(&self.cache))
             .reconcilers(reconcilers)
@@ -69,6 +93,15 @@ impl World {
     pub(crate) async fn create(&self, object: Object) -> Object {
         let what = format!("{} {}", object.kind, object.key());
         self.objects.create(object).await.unwrap_or_else(|error| panic!("{what}: {error}"))
+    }
+
+    /// Creates an object, and then writes the status that creation has dropped.
+    pub(crate) async fn create_with_status(&self, object: Object) {
+        let status = object.body["status"].clone();
+        let mut created = self.create(object).await;
+        created.metadata.resource_version = None;
+        created.body.insert("status".into(), status);
+        self.objects.update_status(created).await.unwrap();
     }
 
     pub(crate) fn revision(&self) -> Revision {
@@ -92,6 +125,22 @@ impl World {
         }
     }
 
+    /// Waits until a snapshot fulfils a condition.
+    pub(crate) async fn wait(&self, what: &str, mut f: impl FnMut(&Snapshot) -> bool) {
+        self.until(what, |snapshot| f(snapshot).then_some(())).await;
+    }
+
+    /// Waits for an event with this reason.
+    pub(crate) async fn event(&self, reason: &str) {
+        let is_it = |event: Arc<Object>| event.pointer("/reason") == Some(&json!(reason));
+        self.wait(reason, |snapshot| snapshot.objects_in(&kind("/Event"), SHOP).any(is_it)).await;
+    }
+
+    /// The pods of the namespace after everything written so far.
+    pub(crate) async fn pods(&self) -> Vec<Arc<Object>> {
+        pods(&self.settled().await)
+    }
+
     /// Waits until the pods of the namespace fulfil a condition.
     pub(crate) async fn pods_when(
         &self,
@@ -112,7 +161,7 @@ impl World {
         name: &str,
         mut f: impl FnMut(&Value) -> bool,
     ) -> Value {
-        let (kind, key) = (kind(of), ObjectKey::namespaced(SHOP, name));
+        let (kind, key) = (kind(of), key(name));
         self.until(&format!("status of {of} {name}"), |snapshot| {
             let status = snapshot.object(&kind, &key)?.body.get("status")?.clone();
             f(&status).then_some(status)
@@ -132,13 +181,24 @@ impl World {
         }
     }
 
+    /// Sets a field below the `spec` of an object of the namespace.
+    pub(crate) async fn set_spec(&self, of: &str, name: &str, path: &[&str], value: Value) {
+        let path = [&["spec"], path].concat();
+        self.edit(of, key(name), |object| edit::set_field(object, &path, value.clone())).await;
+    }
+
+    /// Replaces the containers of a workload's template by one with this image.
+    pub(crate) async fn set_image(&self, of: &str, name: &str, image: &str) {
+        let containers = json!([{ "name": "main", "image": image }]);
+        self.set_spec(of, name, &["template", "spec", "containers"], containers).await;
+    }
+
     pub(crate) async fn edit_pod(&self, name: &str, f: impl Fn(&mut Object)) {
-        self.edit("/Pod", ObjectKey::namespaced(SHOP, name), f).await;
+        self.edit("/Pod", key(name), f).await;
     }
 
     pub(crate) async fn set_pod_status(&self, name: &str, status: Value) {
-        let mut pod =
-            self.objects.get(&kind("/Pod"), &ObjectKey::namespaced(SHOP, name)).await.unwrap();
+        let mut pod = self.objects.get(&kind("/Pod"), &key(name)).await.unwrap();
         pod.metadata.resource_version = None;
         pod.body.insert("status".into(), status);
         self.objects.update_status(pod).await.unwrap();
@@ -147,8 +207,7 @@ impl World {
     /// Confirms that a deleted pod has ended, as a node agent does.
     pub(crate) async fn confirm_end(&self, pod: &str) {
         let options = DeleteOptions { grace_seconds: Some(0), ..DeleteOptions::default() };
-        let key = ObjectKey::namespaced(SHOP, pod);
-        drop(self.objects.delete(&kind("/Pod"), &key, options).await.unwrap());
+        drop(self.objects.delete(&kind("/Pod"), &key(pod), options).await.unwrap());
     }
 
     pub(crate) async fn delete(&self, of: &str, namespace: Option<&str>, name: &str) {
@@ -231,7 +290,7 @@ impl World {
             "coordination.k8s.io/Lease",
             ObjectKey::namespaced("kube-node-lease", name),
             |lease| {
-                crate::objects::edit::set_field(lease, &["spec", "renewTime"], json!(time));
+                edit::set_field(lease, &["spec", "renewTime"], json!(time));
             },
         )
         .await;
@@ -279,7 +338,7 @@ impl Worker {
         let Some(node) = pod.pointer("/spec/nodeName").and_then(Value::as_str) else {
             let mut bound = (**pod).clone();
             let Some(node) = self.emptiest(snapshot) else { return };
-            crate::objects::edit::set_field(&mut bound, &["spec", "nodeName"], json!(node));
+            edit::set_field(&mut bound, &["spec", "nodeName"], json!(node));
             drop(self.objects.update(bound).await);
             return;
         };
@@ -411,6 +470,41 @@ pub(crate) fn object(value: Value) -> Object {
     Object::from_value(value).unwrap()
 }
 
+/// An object of the namespace.
+pub(crate) fn manifest(api_version: &str, kind: &str, name: &str, spec: Value) -> Object {
+    let metadata = json!({ "name": name, "namespace": SHOP });
+    object(json!({ "apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec }))
+}
+
+/// The object, with these fields of its `spec` added or replaced.
+pub(crate) fn with_spec(mut object: Object, fields: &Value) -> Object {
+    for (name, value) in fields.as_object().unwrap() {
+        edit::set_field(&mut object, &["spec", name.as_str()], value.clone());
+    }
+    object
+}
+
+pub(crate) fn config_map(name: &str) -> Object {
+    let metadata = json!({ "name": name, "namespace": SHOP });
+    object(json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata }))
+}
+
+/// A claim without a storage class.
+pub(crate) fn volume_claim(name: &str, size: &str) -> Object {
+    let resources = json!({ "requests": { "storage": size } });
+    let spec = json!({ "accessModes": ["ReadWriteOnce"], "resources": resources });
+    manifest("v1", "PersistentVolumeClaim", name, spec)
+}
+
+pub(crate) fn pod_on(name: &str, node: &str) -> Object {
+    with_spec(pod(name, "web"), &json!({ "nodeName": node }))
+}
+
+pub(crate) fn pod_with_claim(name: &str, claim: &str) -> Object {
+    let volume = json!({ "name": "v", "persistentVolumeClaim": { "claimName": claim } });
+    with_spec(pod(name, "web"), &json!({ "volumes": [volume] }))
+}
+
 /// A pod with the label `app` in the namespace.
 pub(crate) fn pod(name: &str, app: &str) -> Object {
     object(json!({
@@ -451,7 +545,7 @@ pub(crate) fn deployment(name: &str, replicas: i32) -> Object {
     let mut deployment = workload("Deployment", name, replicas);
     let limits = json!({ "maxSurge": 1, "maxUnavailable": 1 });
     let strategy = json!({ "type": "RollingUpdate", "rollingUpdate": limits });
-    crate::objects::edit::set_field(&mut deployment, &["spec", "strategy"], strategy);
+    edit::set_field(&mut deployment, &["spec", "strategy"], strategy);
     deployment
 }
 

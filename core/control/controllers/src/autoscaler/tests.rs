@@ -1,6 +1,6 @@
 use super::replicas::{Groups, Load, by_pods, by_share, by_value};
 use super::*;
-use crate::testing::{World, deployment, kind, object, pods};
+use crate::testing::{World, at, deployment, kind, object, pods, with_spec};
 use quorate_kinds::HorizontalPodAutoscalerBehavior;
 use quorate_reconcile::Snapshot;
 use quorate_resources::timestamp;
@@ -113,10 +113,6 @@ fn the_requests_of_sidecars_count_and_those_of_other_init_containers_do_not() {
     }
 }
 
-fn at(seconds: u64) -> Monotonic {
-    Monotonic(Duration::from_secs(seconds))
-}
-
 fn behaviour(value: Value) -> HorizontalPodAutoscalerBehavior {
     serde_json::from_value(value).unwrap()
 }
@@ -212,17 +208,14 @@ impl Table {
 }
 
 fn scaler(spec: Value) -> Object {
-    let mut scaler = object(json!({
+    let scaler = object(json!({
         "apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler",
         "metadata": { "name": "web", "namespace": "shop" },
         "spec": { "maxReplicas": 8, "scaleTargetRef": {
             "apiVersion": "apps/v1", "kind": "Deployment", "name": "web",
         } },
     }));
-    for (name, value) in spec.as_object().unwrap() {
-        edit::set_field(&mut scaler, &["spec", name.as_str()], value.clone());
-    }
-    scaler
+    with_spec(scaler, &spec)
 }
 
 #[test]
@@ -281,13 +274,12 @@ fn replicas(snapshot: &Snapshot) -> Option<i64> {
 async fn settle(world: &World) {
     let _fleet = world.fleet(&["n1"]);
     world
-        .until("all serve", |s| {
-            (crate::testing::serving(s) == pods(s).len()
-                && Some(i64::try_from(pods(s).len()).unwrap()) == replicas(s))
-            .then_some(())
+        .wait("all serve", |s| {
+            crate::testing::serving(s) == pods(s).len()
+                && Some(i64::try_from(pods(s).len()).unwrap()) == replicas(s)
         })
         .await;
-    for pod in pods(&world.settled().await) {
+    for pod in world.pods().await {
         let mut status = pod.body["status"].clone();
         status["startTime"] = json!(timestamp::from_unix(1_760_000_000));
         world.set_pod_status(&pod.metadata.name, status).await;
@@ -303,7 +295,7 @@ async fn a_deployment_grows_with_its_load_and_shrinks_after_it() {
     settle(&world).await;
     table.all_use(&world.settled().await, 800);
     world.create(scaler(json!({}))).await;
-    world.until("four for 800m of 400m", |s| (replicas(s) == Some(4)).then_some(())).await;
+    world.wait("four for 800m of 400m", |s| replicas(s) == Some(4)).await;
     let status = world
         .status_when("autoscaling/HorizontalPodAutoscaler", "web", |s| s["desiredReplicas"] == 4)
         .await;
@@ -313,7 +305,7 @@ async fn a_deployment_grows_with_its_load_and_shrinks_after_it() {
     world.pass(Duration::from_secs(120)).await;
     assert_eq!(replicas(&world.settled().await), Some(4), "it waits");
     world.pass(Duration::from_secs(240)).await;
-    world.until("one is enough", |s| (replicas(s) == Some(1)).then_some(())).await;
+    world.wait("one is enough", |s| replicas(s) == Some(1)).await;
 }
 
 #[tokio::test]
@@ -333,10 +325,6 @@ async fn without_figures_nothing_is_done_and_it_says_so() {
     };
     world.status_when("autoscaling/HorizontalPodAutoscaler", "web", inactive).await;
     assert_eq!(replicas(&world.settled().await), Some(2));
-    world
-        .edit("autoscaling/HorizontalPodAutoscaler", ObjectKey::namespaced("shop", "web"), |one| {
-            edit::set_field(one, &["spec", "minReplicas"], json!(3));
-        })
-        .await;
-    world.until("but the bounds hold", |s| (replicas(s) == Some(3)).then_some(())).await;
+    world.set_spec("autoscaling/HorizontalPodAutoscaler", "web", &["minReplicas"], json!(3)).await;
+    world.wait("but the bounds hold", |s| replicas(s) == Some(3)).await;
 }

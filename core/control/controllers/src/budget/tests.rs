@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::{World, deployment, object, pod, running_status};
+use crate::testing::{World, deployment, object, pod, running_status, with_spec};
 use crate::{ControllerOptions, all};
 use proptest::prelude::*;
 use quorate_kinds::Pod;
@@ -33,15 +33,12 @@ fn a_budget_comes_to_what_the_table_says() {
 }
 
 fn budget(spec: &Value) -> Object {
-    let mut budget = object(json!({
+    let budget = object(json!({
         "apiVersion": "policy/v1", "kind": "PodDisruptionBudget",
         "metadata": { "name": "web", "namespace": "shop" },
         "spec": { "selector": { "matchLabels": { "app": "web" } } },
     }));
-    for (name, value) in spec.as_object().unwrap() {
-        edit::set_field(&mut budget, &["spec", name.as_str()], value.clone());
-    }
-    budget
+    with_spec(budget, spec)
 }
 
 #[tokio::test]
@@ -57,11 +54,7 @@ async fn a_budget_follows_its_pods_and_their_owner() {
     let _fleet = world.fleet(&["n1"]);
     let one = world.status_when(of, "web", |status| status["disruptionsAllowed"] == 1).await;
     assert_eq!((&one["currentHealthy"], &one["desiredHealthy"]), (&json!(3), &json!(2)));
-    world
-        .edit("apps/Deployment", ObjectKey::namespaced("shop", "web"), |deployment| {
-            edit::set_field(deployment, &["spec", "replicas"], json!(5));
-        })
-        .await;
+    world.set_spec("apps/Deployment", "web", &["replicas"], json!(5)).await;
     let grown = |status: &Value| status["desiredHealthy"] == 4 && status["disruptionsAllowed"] == 1;
     world.status_when(of, "web", grown).await;
 }

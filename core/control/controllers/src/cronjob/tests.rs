@@ -1,6 +1,6 @@
 use super::times::Due;
 use super::*;
-use crate::testing::{World, kind, object};
+use crate::testing::{World, kind, object, with_spec};
 use serde_json::json;
 
 fn at(text: &str) -> i64 {
@@ -47,15 +47,20 @@ fn cron(spec: Value) -> Object {
     let template = json!({ "spec": {
         "restartPolicy": "Never", "containers": [{ "name": "main", "image": "web:1" }],
     } });
-    let mut cron = object(json!({
+    let cron = object(json!({
         "apiVersion": "batch/v1", "kind": "CronJob",
         "metadata": { "name": "tick", "namespace": "shop" },
         "spec": { "schedule": "*/10 * * * *", "jobTemplate": { "spec": { "template": template } } },
     }));
-    for (name, value) in spec.as_object().unwrap() {
-        edit::set_field(&mut cron, &["spec", name.as_str()], value.clone());
-    }
-    cron
+    with_spec(cron, &spec)
+}
+
+/// The controller with the cron job `tick`.
+async fn start(spec: Value) -> (World, quorate_reconcile::Running) {
+    let world = World::new().await;
+    world.create(cron(spec)).await;
+    let running = world.start(vec![Arc::new(CronJobs)]);
+    (world, running)
 }
 
 fn jobs(snapshot: &Snapshot) -> Vec<Arc<Object>> {
@@ -81,9 +86,7 @@ async fn end(world: &World, name: &str, how: &str) {
 
 #[tokio::test]
 async fn jobs_are_made_when_they_are_due_and_old_ones_go() {
-    let world = World::new().await;
-    world.create(cron(json!({ "successfulJobsHistoryLimit": 1 }))).await;
-    let _running = world.start(vec![Arc::new(CronJobs)]);
+    let (world, _running) = start(json!({ "successfulJobsHistoryLimit": 1 })).await;
     world.pass(9 * MINUTE + Duration::from_secs(59)).await;
     assert!(jobs(&world.settled().await).is_empty(), "nothing is due yet");
     world.pass(Duration::from_secs(2)).await;
@@ -105,7 +108,7 @@ async fn jobs_are_made_when_they_are_due_and_old_ones_go() {
         for job in all.iter().filter(|job| job.pointer("/status/completionTime").is_none()) {
             end(&world, &job.metadata.name, "Complete").await;
         }
-        world.until("one is kept", |s| (jobs(s).len() == 1).then_some(())).await;
+        world.wait("one is kept", |s| jobs(s).len() == 1).await;
     }
 }
 
@@ -125,16 +128,15 @@ async fn what_was_missed_is_made_up_for_once_and_not_too_late() {
     late.pass(Duration::from_secs(5)).await;
     assert!(jobs(&late.settled().await).is_empty(), "it was due five minutes ago");
     late.pass(6 * MINUTE).await;
-    late.until("the next time", |s| (jobs(s).len() == 1).then_some(())).await;
+    late.wait("the next time", |s| jobs(s).len() == 1).await;
 }
 
 #[tokio::test]
 async fn an_interval_may_be_longer_than_the_starting_deadline() {
-    let world = World::new().await;
-    world.create(cron(json!({ "schedule": "@every 10m", "startingDeadlineSeconds": 60 }))).await;
-    let _running = world.start(vec![Arc::new(CronJobs)]);
+    let (world, _running) =
+        start(json!({ "schedule": "@every 10m", "startingDeadlineSeconds": 60 })).await;
     world.pass(11 * MINUTE).await;
-    world.until("the first job", |s| (jobs(s).len() == 1).then_some(())).await;
+    world.wait("the first job", |s| jobs(s).len() == 1).await;
 }
 
 #[test]
@@ -157,23 +159,19 @@ async fn old_jobs_go_even_if_no_new_one_can_be_created() {
     world.objects = world.objects.clone().with_admission(Arc::new(refusing));
     world.clock.advance(11 * MINUTE);
     let _running = world.start(vec![Arc::new(CronJobs)]);
-    world.until("the old job is gone", |s| jobs(s).is_empty().then_some(())).await;
+    world.wait("the old job is gone", |s| jobs(s).is_empty()).await;
 }
 
 #[tokio::test]
 async fn two_at_once_are_forbidden_or_replaced_as_it_says() {
-    let world = World::new().await;
-    world.create(cron(json!({ "concurrencyPolicy": "Forbid" }))).await;
-    let _running = world.start(vec![Arc::new(CronJobs)]);
+    let (world, _running) = start(json!({ "concurrencyPolicy": "Forbid" })).await;
     world.pass(21 * MINUTE).await;
     let all = jobs(&world.settled().await);
     assert_eq!(all.len(), 1, "the first still runs");
     end(&world, &all[0].metadata.name, "Failed").await;
-    world.until("the second follows at once", |s| (jobs(s).len() == 2).then_some(())).await;
+    world.wait("the second follows at once", |s| jobs(s).len() == 2).await;
 
-    let other = World::new().await;
-    other.create(cron(json!({ "concurrencyPolicy": "Replace" }))).await;
-    let _running = other.start(vec![Arc::new(CronJobs)]);
+    let (other, _running) = start(json!({ "concurrencyPolicy": "Replace" })).await;
     other.pass(11 * MINUTE).await;
     let first = other.until("one", |s| jobs(s).pop()).await;
     other.pass(10 * MINUTE).await;
@@ -187,15 +185,9 @@ async fn two_at_once_are_forbidden_or_replaced_as_it_says() {
 
 #[tokio::test]
 async fn a_suspended_schedule_makes_nothing() {
-    let world = World::new().await;
-    world.create(cron(json!({ "suspend": true }))).await;
-    let _running = world.start(vec![Arc::new(CronJobs)]);
+    let (world, _running) = start(json!({ "suspend": true })).await;
     world.pass(25 * MINUTE).await;
     assert!(jobs(&world.settled().await).is_empty());
-    world
-        .edit("batch/CronJob", ObjectKey::namespaced("shop", "tick"), |cron| {
-            edit::set_field(cron, &["spec", "suspend"], json!(false));
-        })
-        .await;
-    world.until("the latest", |s| (jobs(s).len() == 1).then_some(())).await;
+    world.set_spec("batch/CronJob", "tick", &["suspend"], json!(false)).await;
+    world.wait("the latest", |s| jobs(s).len() == 1).await;
 }

@@ -1,10 +1,10 @@
 use super::*;
-use crate::testing::{World, kind, object, pods};
+use crate::testing::{World, kind, object, pods, with_spec};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
 pub(super) fn daemon_set(spec: &Value) -> Object {
-    let mut set = object(json!({
+    let set = object(json!({
         "apiVersion": "apps/v1", "kind": "DaemonSet",
         "metadata": { "name": "log", "namespace": "shop" },
         "spec": {
@@ -15,10 +15,7 @@ pub(super) fn daemon_set(spec: &Value) -> Object {
             },
         },
     }));
-    for (name, value) in spec.as_object().unwrap() {
-        edit::set_field(&mut set, &["spec", name.as_str()], value.clone());
-    }
-    set
+    with_spec(set, spec)
 }
 
 fn nodes_of(pods: &[Arc<Object>]) -> Vec<String> {
@@ -30,12 +27,12 @@ fn nodes_of(pods: &[Arc<Object>]) -> Vec<String> {
     nodes
 }
 
-async fn cluster(names: &[&str]) -> World {
-    let world = World::new().await;
-    for name in names {
-        world.node(name).await;
-    }
-    world
+/// The controller with these nodes and the set `log`.
+async fn start(nodes: &[&str], spec: &Value) -> (World, quorate_reconcile::Running) {
+    let world = World::with_nodes(nodes).await;
+    world.create(daemon_set(spec)).await;
+    let running = world.start(vec![Arc::new(DaemonSets::default())]);
+    (world, running)
 }
 
 fn complete(status: &Value, count: i64) -> bool {
@@ -43,19 +40,9 @@ fn complete(status: &Value, count: i64) -> bool {
     is("desiredNumberScheduled") && is("updatedNumberScheduled") && is("numberAvailable")
 }
 
-async fn set_image(world: &World, image: &str) {
-    let container = json!([{ "name": "main", "image": image }]);
-    world
-        .edit("apps/DaemonSet", ObjectKey::namespaced("shop", "log"), |set| {
-            let path = ["spec", "template", "spec", "containers"];
-            edit::set_field(set, &path, container.clone());
-        })
-        .await;
-}
-
 #[tokio::test]
 async fn a_pod_that_is_refused_holds_up_no_other() {
-    let mut world = cluster(&["n1", "n2", "n3"]).await;
+    let mut world = World::with_nodes(&["n1", "n2", "n3"]).await;
     let on_n1 = |pod: &Object, _| pod.pointer("/spec/nodeName") == Some(&json!("n1"));
     let refusing = crate::testing::Refusing(on_n1, true.into());
     world.objects = world.objects.clone().with_admission(Arc::new(refusing));
@@ -69,7 +56,7 @@ async fn a_pod_that_is_refused_holds_up_no_other() {
 
 #[tokio::test]
 async fn every_node_that_fits_has_one_pod() {
-    let world = cluster(&["n1", "n2", "n3"]).await;
+    let world = World::with_nodes(&["n1", "n2", "n3"]).await;
     let label = |value: &'static str| {
         move |node: &mut Object| drop(node.metadata.labels.insert("disk".into(), value.into()))
     };
@@ -99,14 +86,14 @@ async fn every_node_that_fits_has_one_pod() {
     world.edit("/Node", ObjectKey::cluster("n2"), taint("NoSchedule")).await;
     let status = |status: &Value| status["numberMisscheduled"] == 1;
     world.status_when("apps/DaemonSet", "log", status).await;
-    assert_eq!(nodes_of(&pods(&world.settled().await)), ["n2", "n3"], "it may stay");
+    assert_eq!(nodes_of(&world.pods().await), ["n2", "n3"], "it may stay");
     world.edit("/Node", ObjectKey::cluster("n2"), taint("NoExecute")).await;
     world.pods_when("it is driven out", |pods| nodes_of(pods) == ["n3"]).await;
 }
 
 #[tokio::test]
 async fn a_cordoned_node_keeps_its_daemon_and_gets_one() {
-    let world = cluster(&["n1"]).await;
+    let world = World::with_nodes(&["n1"]).await;
     let cordon = |node: &mut Object| {
         edit::set_field(node, &["spec", "unschedulable"], json!(true));
         let taint = json!([{ "key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule" }]);
@@ -122,13 +109,11 @@ async fn a_cordoned_node_keeps_its_daemon_and_gets_one() {
 
 #[tokio::test]
 async fn an_update_leaves_one_node_at_a_time_without_a_pod() {
-    let world = cluster(&["n1", "n2", "n3"]).await;
-    world.create(daemon_set(&json!({}))).await;
-    let _running = world.start(vec![Arc::new(DaemonSets::default())]);
+    let (world, _running) = start(&["n1", "n2", "n3"], &json!({})).await;
     let _fleet = world.fleet(&["n1", "n2", "n3"]);
     world.status_when("apps/DaemonSet", "log", |status| complete(status, 3)).await;
     let (_, mut changes) = world.cache.subscribe();
-    set_image(&world, "log:2").await;
+    world.set_image("apps/DaemonSet", "log", "log:2").await;
     let done = |snapshot: &Snapshot| {
         let all = pods(snapshot);
         let new =
@@ -153,8 +138,8 @@ async fn an_update_leaves_one_node_at_a_time_without_a_pod() {
         numbers
     };
     assert_eq!(revisions(&world.settled().await), [1, 2]);
-    set_image(&world, "log:1").await;
-    world.until("the first is the third", |s| (revisions(s) == [2, 3]).then_some(())).await;
+    world.set_image("apps/DaemonSet", "log", "log:1").await;
+    world.wait("the first is the third", |s| revisions(s) == [2, 3]).await;
     let because = |set: &mut Object| {
         let cause = ("kubernetes.io/change-cause".to_owned(), "it leaked".to_owned());
         set.metadata.annotations.extend([cause]);
@@ -175,15 +160,13 @@ async fn an_update_leaves_one_node_at_a_time_without_a_pod() {
 
 #[tokio::test]
 async fn a_surge_has_the_new_pod_serve_before_the_old_one_goes() {
-    let world = cluster(&["n1", "n2"]).await;
     let strategy = json!({ "updateStrategy": { "type": "RollingUpdate",
         "rollingUpdate": { "maxSurge": 1, "maxUnavailable": 0 } } });
-    world.create(daemon_set(&strategy)).await;
-    let _running = world.start(vec![Arc::new(DaemonSets::default())]);
+    let (world, _running) = start(&["n1", "n2"], &strategy).await;
     let _fleet = world.fleet(&["n1", "n2"]);
     world.status_when("apps/DaemonSet", "log", |status| complete(status, 2)).await;
     let (_, mut changes) = world.cache.subscribe();
-    set_image(&world, "log:2").await;
+    world.set_image("apps/DaemonSet", "log", "log:2").await;
     loop {
         let snapshot = changes.next().await.unwrap().snapshot;
         let all = pods(&snapshot);
@@ -200,14 +183,13 @@ async fn a_surge_has_the_new_pod_serve_before_the_old_one_goes() {
 
 #[tokio::test]
 async fn what_is_updated_on_deletion_waits_for_it() {
-    let world = cluster(&["n1"]).await;
-    world.create(daemon_set(&json!({ "updateStrategy": { "type": "OnDelete" } }))).await;
-    let _running = world.start(vec![Arc::new(DaemonSets::default())]);
+    let (world, _running) =
+        start(&["n1"], &json!({ "updateStrategy": { "type": "OnDelete" } })).await;
     let _fleet = world.fleet(&["n1"]);
     world.status_when("apps/DaemonSet", "log", |status| complete(status, 1)).await;
-    set_image(&world, "log:2").await;
+    world.set_image("apps/DaemonSet", "log", "log:2").await;
     world.status_when("apps/DaemonSet", "log", |status| status["observedGeneration"] == 2).await;
-    let old = pods(&world.settled().await);
+    let old = world.pods().await;
     assert_eq!(old[0].pointer("/spec/containers/0/image"), Some(&json!("log:1")));
     world.delete("/Pod", Some("shop"), &old[0].metadata.name).await;
     world.status_when("apps/DaemonSet", "log", |status| complete(status, 1)).await;
@@ -215,9 +197,7 @@ async fn what_is_updated_on_deletion_waits_for_it() {
 
 #[tokio::test]
 async fn a_pod_that_ended_is_replaced_ever_more_slowly() {
-    let world = cluster(&["n1", "n2"]).await;
-    world.create(daemon_set(&json!({}))).await;
-    let _running = world.start(vec![Arc::new(DaemonSets::default())]);
+    let (world, _running) = start(&["n1", "n2"], &json!({})).await;
     let first = world.pods_when("on both", |pods| nodes_of(pods) == ["n1", "n2"]).await;
     // That the others are ready does not shorten the wait.
     let other = first[0].metadata.name.clone();
@@ -229,7 +209,7 @@ async fn a_pod_that_ended_is_replaced_ever_more_slowly() {
         let fresh = |pods: &[Arc<Object>]| pods.len() == 2 && pods.iter().any(|pod| is_new(&pod));
         if round == 2 {
             world.pass(Duration::from_millis(500)).await;
-            assert!(!fresh(&pods(&world.settled().await)), "it waits a second");
+            assert!(!fresh(&world.pods().await), "it waits a second");
             world.pass(Duration::from_secs(1)).await;
         }
         let pods = world.pods_when("a new one", fresh).await;
@@ -241,9 +221,7 @@ async fn a_pod_that_ended_is_replaced_ever_more_slowly() {
 
 #[tokio::test]
 async fn a_change_of_one_node_leaves_the_others_alone() {
-    let world = cluster(&["n1", "n2", "n3"]).await;
-    world.create(daemon_set(&json!({ "minReadySeconds": 20 }))).await;
-    let _running = world.start(vec![Arc::new(DaemonSets::default())]);
+    let (world, _running) = start(&["n1", "n2", "n3"], &json!({ "minReadySeconds": 20 })).await;
     let _fleet = world.fleet(&["n1", "n2", "n3", "n4"]);
     let ready = |count: i64| move |status: &Value| status["numberReady"] == count;
     let early = world.status_when("apps/DaemonSet", "log", ready(3)).await;

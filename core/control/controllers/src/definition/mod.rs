@@ -87,9 +87,9 @@ mod tests {
             ("apiextensions.k8s.io/CustomResourceDefinition", "example.com/Site");
         world.delete(definition, None, "sites.example.com").await;
         world
-            .until("only the one with a finalizer is left", |snapshot| {
+            .wait("only the one with a finalizer is left", |snapshot| {
                 let left: Vec<_> = snapshot.objects(&kind(site)).collect();
-                (left.len() == 1 && left[0].metadata.is_deleting()).then_some(())
+                left.len() == 1 && left[0].metadata.is_deleting()
             })
             .await;
         let held = ObjectKey::cluster("held");

@@ -2,6 +2,7 @@ use super::desired;
 use super::diff::{Sets, resize};
 use super::rollout::{Limits, Size, Sizes, grown, paused, recreate, rolling};
 use super::status::{Failure, StatusInput, status, was_completed};
+use crate::objects::edit;
 use proptest::prelude::*;
 use quorate_kinds::{Deployment, DeploymentSpec, ReplicaSet};
 use quorate_resources::{Change, Object, Typed};
@@ -377,7 +378,7 @@ fn annotations_reach_an_existing_replica_set() {
 fn a_rollback_after_scaling_does_not_count_as_scaling() {
     let mut web = deployment("web:1");
     let first = desired::replica_set(&web, "first", 1, 2);
-    crate::objects::edit::set_field(&mut web, &["spec", "replicas"], json!(6));
+    edit::set_field(&mut web, &["spec", "replicas"], json!(6));
     let second = desired::replica_set(&web, "second", 2, 4);
     let sets = |first: &Object, hash| {
         let all = [first, &second].map(|set| Typed::<ReplicaSet>::decode(set.clone()).unwrap());

@@ -1,5 +1,6 @@
 use super::diff::diff;
 use super::*;
+use crate::objects::edit;
 use crate::objects::nodes;
 use crate::testing::{World, pod, report_changes, running_status, service};
 use proptest::prelude::*;
@@ -75,7 +76,7 @@ fn an_endpoint_has_the_host_name_that_its_pod_has_below_the_service() {
 #[test]
 fn a_service_may_publish_pods_that_are_not_ready() {
     let mut early = service("web");
-    crate::objects::edit::set_field(&mut early, &["spec", "publishNotReadyAddresses"], json!(true));
+    edit::set_field(&mut early, &["spec", "publishNotReadyAddresses"], json!(true));
     let backend = Backend { serving: false, ..backend("a", 8080) };
     assert_eq!(conditions(&slices(&typed(early), &[backend])[0], 0), (true, false, false));
 }
@@ -100,7 +101,7 @@ async fn a_named_port_may_be_that_of_a_sidecar() {
     let mut pod = pod("a", "web");
     let sidecar = json!({ "name": "proxy", "image": "proxy:1", "restartPolicy": "Always",
         "ports": [{ "name": "http", "containerPort": 8080 }] });
-    crate::objects::edit::set_field(&mut pod, &["spec", "initContainers"], json!([sidecar]));
+    edit::set_field(&mut pod, &["spec", "initContainers"], json!([sidecar]));
     pod.body.insert("status".to_owned(), running_status("a"));
     let backend = desired::backend(&World::new().await.settled().await, &pod).unwrap();
     let slice = slices(&typed(service("web")), &[backend]).remove(0);
@@ -219,10 +220,9 @@ async fn only_the_slice_of_a_pod_that_has_changed_is_looked_at_until_somebody_ch
     let watches = slices.watches();
     world.create(service("web")).await;
     for at in 0..120 {
-        let pod = serving_pod(&format!("p{at}"), &format!("10.0.0.{at}"), "n1");
-        let status = pod.body["status"].clone();
-        world.create(pod).await;
-        world.set_pod_status(&format!("p{at}"), status).await;
+        world
+            .create_with_status(serving_pod(&format!("p{at}"), &format!("10.0.0.{at}"), "n1"))
+            .await;
     }
     let key = ObjectKey::namespaced("shop", "web");
     let first = world.settled().await;
@@ -279,13 +279,19 @@ fn only_what_differs_is_written() {
     assert!(matches!(moved[..], [Change::Create(_), Change::Delete { .. }]), "{moved:?}");
 }
 
+fn without_selector(name: &str) -> Object {
+    let mut service = service(name);
+    service.body["spec"].as_object_mut().unwrap().remove("selector");
+    service
+}
+
 fn serving_pod(name: &str, address: &str, node: &str) -> Object {
     let mut pod = pod(name, "web");
     let container = json!([{
         "name": "main", "image": "web:1", "ports": [{ "name": "http", "containerPort": 8080 }],
     }]);
-    crate::objects::edit::set_field(&mut pod, &["spec", "containers"], container);
-    crate::objects::edit::set_field(&mut pod, &["spec", "nodeName"], json!(node));
+    edit::set_field(&mut pod, &["spec", "containers"], container);
+    edit::set_field(&mut pod, &["spec", "nodeName"], json!(node));
     let status = json!({
         "phase": "Running", "podIP": address,
         "conditions": [{ "type": "Ready", "status": "True" }],
@@ -303,7 +309,7 @@ fn an_endpoint_names_its_zone_and_a_slice_says_whether_its_service_has_an_addres
     let backend = desired::backend(&cache.snapshot(), &pod).unwrap();
     for (address, is_headless) in [("None", true), ("10.96.0.7", false)] {
         let mut service = service("web");
-        crate::objects::edit::set_field(&mut service, &["spec", "clusterIP"], json!(address));
+        edit::set_field(&mut service, &["spec", "clusterIP"], json!(address));
         let slice = slices(&typed(service), std::slice::from_ref(&backend)).remove(0);
         assert_eq!(slice.pointer("/endpoints/0/zone"), Some(&json!("north")));
         let labels = &slice.metadata.labels;
@@ -324,15 +330,11 @@ fn ready(snapshot: &Snapshot) -> BTreeMap<String, bool> {
 
 #[tokio::test]
 async fn endpoints_follow_pods_and_nodes() {
-    let world = World::new().await;
-    world.node("n1").await;
+    let world = World::with_nodes(&["n1"]).await;
     world.create(service("web")).await;
     let _running = world.start(vec![Arc::new(EndpointSlices::default())]);
     for (name, address) in [("a", "10.0.0.1"), ("b", "10.0.0.2")] {
-        let pod = serving_pod(name, address, "n1");
-        let status = pod.body["status"].clone();
-        world.create(pod).await;
-        world.set_pod_status(name, status).await;
+        world.create_with_status(serving_pod(name, address, "n1")).await;
     }
     let (one, two) = ("10.0.0.1".to_owned(), "10.0.0.2".to_owned());
     let when = async |what: &str, expected: &[(&String, bool)]| {
@@ -358,14 +360,10 @@ async fn endpoints_follow_pods_and_nodes() {
 #[tokio::test]
 async fn a_service_without_a_selector_is_left_alone() {
     let world = World::new().await;
-    let mut manual = service("manual");
-    manual.body.get_mut("spec").and_then(Value::as_object_mut).unwrap().remove("selector");
-    world.create(manual).await;
+    world.create(without_selector("manual")).await;
     world.create(service("web")).await;
     let _running = world.start(vec![Arc::new(EndpointSlices::default())]);
-    world
-        .until("the other has a slice", |s| (existing(s, "shop", "web").len() == 1).then_some(()))
-        .await;
+    world.wait("the other has a slice", |s| existing(s, "shop", "web").len() == 1).await;
     assert!(existing(&world.settled().await, "shop", "manual").is_empty());
 }
 
@@ -391,9 +389,7 @@ fn the_older_form_has_the_same_endpoints() {
 async fn endpoints_that_somebody_has_written_become_slices() {
     let world = World::new().await;
     let _running = world.start(vec![Arc::new(EndpointSlices::default())]);
-    let mut manual = service("db");
-    manual.body.get_mut("spec").and_then(Value::as_object_mut).unwrap().remove("selector");
-    world.create(manual).await;
+    world.create(without_selector("db")).await;
     let endpoints = json!({
         "apiVersion": "v1", "kind": "Endpoints", "metadata": { "name": "db", "namespace": "shop" },
         "subsets": [{ "addresses": [{ "ip": "10.9.0.1" }], "ports": [{ "port": 5432 }] }],
@@ -406,16 +402,14 @@ async fn endpoints_that_somebody_has_written_become_slices() {
     assert_eq!(slices[0].pointer("/endpoints/0/addresses"), Some(&json!(["10.9.0.1"])));
     assert_eq!(slices[0].pointer("/ports/0/port"), Some(&json!(5432)));
     world.delete("/Endpoints", Some("shop"), "db").await;
-    world.until("none", |snapshot| mirrored(snapshot).is_empty().then_some(())).await;
+    world.wait("none", |snapshot| mirrored(snapshot).is_empty()).await;
 }
 
 #[tokio::test]
 async fn a_service_that_gets_a_selector_takes_over_the_slices_that_mirrored_its_endpoints() {
     let world = World::new().await;
     let _running = world.start(vec![Arc::new(EndpointSlices::default())]);
-    let mut manual = service("web");
-    manual.body.get_mut("spec").and_then(Value::as_object_mut).unwrap().remove("selector");
-    world.create(manual).await;
+    world.create(without_selector("web")).await;
     let ports = json!([{ "name": "web", "port": 8080, "protocol": "TCP" }]);
     let endpoints = json!({
         "apiVersion": "v1", "kind": "Endpoints", "metadata": { "name": "web", "namespace": "shop" },
@@ -423,20 +417,9 @@ async fn a_service_that_gets_a_selector_takes_over_the_slices_that_mirrored_its_
     });
     world.create(crate::testing::object(endpoints)).await;
     let mirrored = |snapshot: &Snapshot| managed(snapshot, "shop", "web", endpoints::MIRROR).len();
-    world.until("a mirrored slice", |s| (mirrored(s) == 1).then_some(())).await;
-    let pod = serving_pod("a", "10.0.0.1", "n1");
-    let status = pod.body["status"].clone();
-    world.create(pod).await;
-    world.set_pod_status("a", status).await;
-    world
-        .edit("/Service", ObjectKey::namespaced("shop", "web"), |service| {
-            crate::objects::edit::set_field(
-                service,
-                &["spec", "selector"],
-                json!({ "app": "web" }),
-            );
-        })
-        .await;
+    world.wait("a mirrored slice", |s| mirrored(s) == 1).await;
+    world.create_with_status(serving_pod("a", "10.0.0.1", "n1")).await;
+    world.set_spec("/Service", "web", &["selector"], json!({ "app": "web" })).await;
     let expected = BTreeMap::from([("10.0.0.1".to_owned(), true)]);
-    world.until("the pod", |s| (ready(s) == expected && mirrored(s) == 0).then_some(())).await;
+    world.wait("the pod", |s| ready(s) == expected && mirrored(s) == 0).await;
 }

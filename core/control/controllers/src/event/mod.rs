@@ -103,7 +103,7 @@ mod tests {
         world.settled().await;
         assert_eq!(left(&world.cache.snapshot()).len(), 2);
         world.pass(Duration::from_secs(20)).await;
-        world.until("the old one is gone", |it| (left(it) == ["new"]).then_some(())).await;
+        world.wait("the old one is gone", |it| left(it) == ["new"]).await;
     }
 
     #[tokio::test]
@@ -114,7 +114,7 @@ mod tests {
         }
         let running = world.start(vec![Arc::new(Events::default())]);
         world.pass(Duration::from_secs(20)).await;
-        world.until("all are gone", |it| left(it).is_empty().then_some(())).await;
+        world.wait("all are gone", |it| left(it).is_empty()).await;
         let calls = calls(&running)["event"];
         assert!(calls < 10, "{calls} calls for 100 events");
     }

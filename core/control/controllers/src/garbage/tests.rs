@@ -1,14 +1,14 @@
 use super::*;
-use crate::testing::{World, deployment, kind, object, pod, replica_set};
+use crate::objects::edit;
+use crate::testing::{
+    World, config_map, deployment, key, kind, object, pod, pod_on, pods, replica_set,
+};
 use quorate_resources::Propagation;
 use serde_json::json;
 
 /// A ConfigMap with owners.
 fn owned(name: &str, owners: &[&Object]) -> Object {
-    let mut map = object(json!({
-        "apiVersion": "v1", "kind": "ConfigMap",
-        "metadata": { "name": name, "namespace": "shop" },
-    }));
+    let mut map = config_map(name);
     for owner in owners {
         let mut reference = owner.owner_reference();
         reference.controller = false;
@@ -29,25 +29,20 @@ async fn dependents_go_when_their_last_owner_is_gone() {
     world.create(owned("of-one", &[&one])).await;
     world.create(owned("of-both", &[&one, &two])).await;
     world.create(owned("of-none", &[])).await;
-    let of_one = world
-        .objects
-        .get(&kind("/ConfigMap"), &ObjectKey::namespaced("shop", "of-one"))
-        .await
-        .unwrap();
+    let of_one = world.objects.get(&kind("/ConfigMap"), &key("of-one")).await.unwrap();
     world.create(owned("grandchild", &[&of_one])).await;
     let _running = world.start(vec![Arc::new(Garbage)]);
     world.delete("/ConfigMap", Some("shop"), "one").await;
     let expected = ["of-both", "of-none", "two"];
-    world.until("dependents of one are gone", |s| (maps(s) == expected).then_some(())).await;
+    world.wait("dependents of one are gone", |s| maps(s) == expected).await;
     world
         .until("the reference to one is gone", |snapshot| {
-            let key = ObjectKey::namespaced("shop", "of-both");
-            let both = snapshot.object(&kind("/ConfigMap"), &key)?;
+            let both = snapshot.object(&kind("/ConfigMap"), &key("of-both"))?;
             (both.metadata.owner_references.len() == 1).then_some(())
         })
         .await;
     world.delete("/ConfigMap", Some("shop"), "two").await;
-    world.until("only the free one is left", |s| (maps(s) == ["of-none"]).then_some(())).await;
+    world.wait("only the free one is left", |s| maps(s) == ["of-none"]).await;
 }
 
 #[tokio::test]
@@ -58,7 +53,7 @@ async fn an_owner_of_the_same_name_is_not_the_same_owner() {
     world.create(owned("one", &[])).await;
     world.create(owned("child", &[&first])).await;
     let _running = world.start(vec![Arc::new(Garbage)]);
-    world.until("the child of the first is gone", |s| (maps(s) == ["one"]).then_some(())).await;
+    world.wait("the child of the first is gone", |s| maps(s) == ["one"]).await;
 }
 
 #[tokio::test]
@@ -73,7 +68,7 @@ async fn an_owner_of_an_unknown_kind_counts_as_being_there() {
     world.create(owned("of-stranger", &[&stranger])).await;
     world.create(owned("of-gone", &[&gone])).await;
     let _running = world.start(vec![Arc::new(Garbage)]);
-    world.until("one is collected", |s| (maps(s) == ["of-stranger"]).then_some(())).await;
+    world.wait("one is collected", |s| maps(s) == ["of-stranger"]).await;
     assert_eq!(maps(&world.settled().await), ["of-stranger"]);
 }
 
@@ -82,28 +77,26 @@ async fn a_foreground_deletion_ends_with_the_owner() {
     let world = World::new().await;
     let set = world.create(replica_set("web", 0)).await;
     for name in ["a", "b"] {
-        let mut pod = pod(name, "web");
+        let mut pod = pod_on(name, "n1");
         pod.metadata.owner_references.push(set.owner_reference());
-        crate::objects::edit::set_field(&mut pod, &["spec", "nodeName"], json!("n1"));
+
         world.create(pod).await;
     }
     let _running = world.start(vec![Arc::new(Garbage)]);
     world.delete_as("apps/ReplicaSet", Some("shop"), "web", Propagation::Foreground).await;
-    let pods = |snapshot: &Snapshot| crate::testing::pods(snapshot);
+
     world
-        .until("its pods are told to end", |snapshot| {
-            pods(snapshot).iter().all(|pod| pod.metadata.is_deleting()).then_some(())
+        .wait("its pods are told to end", |snapshot| {
+            pods(snapshot).iter().all(|pod| pod.metadata.is_deleting())
         })
         .await;
-    let set_of = |snapshot: &Snapshot| {
-        snapshot.object(&kind("apps/ReplicaSet"), &ObjectKey::namespaced("shop", "web"))
-    };
+    let set_of = |snapshot: &Snapshot| snapshot.object(&kind("apps/ReplicaSet"), &key("web"));
     assert!(set_of(&world.settled().await).is_some(), "it waits for them");
     // The node agent confirms.
     for name in ["a", "b"] {
         world.confirm_end(name).await;
     }
-    world.until("the owner is gone", |s| set_of(s).is_none().then_some(())).await;
+    world.wait("the owner is gone", |s| set_of(s).is_none()).await;
 }
 
 #[tokio::test]
@@ -115,7 +108,7 @@ async fn objects_that_own_each_other_do_not_wait_for_each_other() {
     world.edit("/ConfigMap", one.key(), refer).await;
     let _running = world.start(vec![Arc::new(Garbage)]);
     world.delete_as("/ConfigMap", Some("shop"), "one", Propagation::Foreground).await;
-    world.until("both are gone", |s| maps(s).is_empty().then_some(())).await;
+    world.wait("both are gone", |s| maps(s).is_empty()).await;
 }
 
 #[tokio::test]
@@ -127,10 +120,8 @@ async fn orphans_are_left_behind_and_forget_their_owner() {
     world.delete_as("apps/Deployment", Some("shop"), "web", Propagation::Orphan).await;
     world
         .until("the owner is gone and the child is free", |snapshot| {
-            let key = ObjectKey::namespaced("shop", "child");
-            let child = snapshot.object(&kind("/ConfigMap"), &key)?;
-            let owner =
-                snapshot.object(&kind("apps/Deployment"), &ObjectKey::namespaced("shop", "web"));
+            let child = snapshot.object(&kind("/ConfigMap"), &key("child"))?;
+            let owner = snapshot.object(&kind("apps/Deployment"), &key("web"));
             (owner.is_none() && child.metadata.owner_references.is_empty()).then_some(())
         })
         .await;
@@ -151,11 +142,11 @@ async fn a_reference_means_an_owner_by_kind_name_and_namespace_too() {
         world.create(object).await;
     }
     let _running = world.start(vec![Arc::new(Garbage)]);
-    world.until("only the right one stays", |s| (maps(s) == ["one", "right"]).then_some(())).await;
+    world.wait("only the right one stays", |s| maps(s) == ["one", "right"]).await;
     let there = |snapshot: &Snapshot| {
         snapshot.object(&kind("/ConfigMap"), &ObjectKey::namespaced("default", "elsewhere"))
     };
-    world.until("its owner is elsewhere", |s| there(s).is_none().then_some(())).await;
+    world.wait("its owner is elsewhere", |s| there(s).is_none()).await;
 }
 
 #[tokio::test]

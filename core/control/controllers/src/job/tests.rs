@@ -1,22 +1,19 @@
 use super::*;
 use crate::garbage::Garbage;
-use crate::testing::{World, kind, object, pod, pods as all_pods, report_changes};
+use crate::testing::{World, kind, object, pod, pods as all_pods, report_changes, with_spec};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 fn job(spec: &Value) -> Object {
-    let mut job = object(json!({
+    let job = object(json!({
         "apiVersion": "batch/v1", "kind": "Job",
         "metadata": { "name": "work", "namespace": "shop" },
         "spec": { "template": { "spec": {
             "restartPolicy": "Never", "containers": [{ "name": "main", "image": "work:1" }],
         } } },
     }));
-    for (name, value) in spec.as_object().unwrap() {
-        edit::set_field(&mut job, &["spec", name.as_str()], value.clone());
-    }
-    job
+    with_spec(job, spec)
 }
 
 fn key() -> ObjectKey {
@@ -67,16 +64,16 @@ async fn a_job_runs_so_many_pods_and_counts_each_once() {
     assert_eq!(two[0].metadata.labels["batch.kubernetes.io/job-name"], "work");
     end(&world, &two[0], "Succeeded").await;
     world.status_when("batch/Job", "work", |s| s["succeeded"] == 1 && s["active"] == 2).await;
-    let rest = active(&all_pods(&world.settled().await));
+    let rest = active(&world.pods().await);
     end(&world, &rest[0], "Succeeded").await;
     world.status_when("batch/Job", "work", |s| s["succeeded"] == 2 && s["active"] == 1).await;
-    assert_eq!(active(&all_pods(&world.settled().await)).len(), 1, "no more than there is to do");
+    assert_eq!(active(&world.pods().await).len(), 1, "no more than there is to do");
     end(&world, &rest[1], "Succeeded").await;
     let done = |s: &Value| holds(s, "Complete", "CompletionsReached");
     let status = world.status_when("batch/Job", "work", done).await;
     assert!(status["completionTime"].is_string() && status["startTime"].is_string(), "{status}");
     assert_eq!((&status["succeeded"], status.get("failed")), (&json!(3), None));
-    let left = all_pods(&world.settled().await);
+    let left = world.pods().await;
     assert_eq!((left.len(), tracked(&left)), (3, 0), "they stay, and nothing keeps them");
 }
 
@@ -148,15 +145,15 @@ async fn after_failures_it_waits_and_at_the_limit_it_gives_up() {
     end(&world, &first[0], "Failed").await;
     world.status_when("batch/Job", "work", |s| s["failed"] == 1).await;
     world.pass(Duration::from_secs(9)).await;
-    assert_eq!(active(&all_pods(&world.settled().await)).len(), 1, "it waits for ten seconds");
+    assert_eq!(active(&world.pods().await).len(), 1, "it waits for ten seconds");
     world.pass(Duration::from_secs(2)).await;
     let again = world.pods_when("then it tries again", |pods| active(pods).len() == 2).await;
     end(&world, &active(&again)[0], "Failed").await;
     let failed = |s: &Value| holds(s, "Failed", "BackoffLimitExceeded");
     let status = world.status_when("batch/Job", "work", failed).await;
     assert_eq!(status["failed"], 3, "the one that ran on was ended and counts");
-    assert!(active(&all_pods(&world.settled().await)).is_empty());
-    assert_eq!(tracked(&all_pods(&world.settled().await)), 0);
+    assert!(active(&world.pods().await).is_empty());
+    assert_eq!(tracked(&world.pods().await), 0);
 }
 
 #[tokio::test]
@@ -220,7 +217,7 @@ async fn an_index_that_fails_too_often_is_given_up_and_the_others_go_on() {
     end(&world, &pods[0], "Failed").await;
     world.status_when("batch/Job", "work", |s| s["failedIndexes"].is_string()).await;
     world.pass(Duration::from_secs(30)).await;
-    assert_eq!(active(&all_pods(&world.settled().await)).len(), 1, "it is not tried again");
+    assert_eq!(active(&world.pods().await).len(), 1, "it is not tried again");
     end(&world, &pods[1], "Succeeded").await;
     let failed = |s: &Value| holds(s, "Failed", "FailedIndexes") && s["succeeded"] == 1;
     world.status_when("batch/Job", "work", failed).await;
@@ -243,7 +240,7 @@ async fn with_a_limit_for_each_index_one_that_fails_holds_up_no_other() {
     run("1", "Succeeded").await;
     run("2", "Succeeded").await;
     world.status_when("batch/Job", "work", |s| s["completedIndexes"] == "1,2").await;
-    assert!(active(&all_pods(&world.settled().await)).is_empty(), "it waits for ten seconds");
+    assert!(active(&world.pods().await).is_empty(), "it waits for ten seconds");
     world.pass(Duration::from_secs(11)).await;
     run("0", "Succeeded").await;
     let done = |s: &Value| holds(s, "Complete", "CompletionsReached");
@@ -273,7 +270,7 @@ async fn an_index_has_failed_as_often_if_somebody_deletes_the_pod() {
         "backoffLimitPerIndex": 1 }))
     .await;
     world.status_when("batch/Job", "work", |s| s["active"] == 1).await;
-    let first = all_pods(&world.settled().await).remove(0);
+    let first = world.pods().await.remove(0);
     end(&world, &first, "Failed").await;
     world.status_when("batch/Job", "work", |s| s.get("active").is_none()).await;
     world.delete("/Pod", Some("shop"), &first.metadata.name).await;
@@ -341,11 +338,9 @@ async fn a_suspended_job_has_no_pods_and_those_it_gives_up_do_not_count() {
         start(json!({ "suspend": true, "parallelism": 2, "completions": 2 })).await;
     let status =
         world.status_when("batch/Job", "work", |s| holds(s, "Suspended", "JobSuspended")).await;
-    assert!(status.get("startTime").is_none() && all_pods(&world.settled().await).is_empty());
-    let suspend = async |suspend: bool| {
-        let set = |job: &mut Object| edit::set_field(job, &["spec", "suspend"], json!(suspend));
-        world.edit("batch/Job", key(), set).await;
-    };
+    assert!(status.get("startTime").is_none() && world.pods().await.is_empty());
+    let suspend =
+        async |to: bool| world.set_spec("batch/Job", "work", &["suspend"], json!(to)).await;
     suspend(false).await;
     world.pods_when("two", |pods| active(pods).len() == 2).await;
     world.status_when("batch/Job", "work", |s| s["startTime"].is_string()).await;
@@ -369,7 +364,7 @@ async fn a_job_that_takes_too_long_fails_and_goes_after_its_time() {
     let _fleet = world.fleet(&["n1"]);
     world.status_when("batch/Job", "work", |s| s["ready"] == 1).await;
     world.pass(Duration::from_secs(55)).await;
-    assert_eq!(active(&all_pods(&world.settled().await)).len(), 1);
+    assert_eq!(active(&world.pods().await).len(), 1);
     world.pass(Duration::from_secs(10)).await;
     let failed = |s: &Value| holds(s, "Failed", "DeadlineExceeded");
     world.status_when("batch/Job", "work", failed).await;
@@ -377,8 +372,8 @@ async fn a_job_that_takes_too_long_fails_and_goes_after_its_time() {
     assert!(world.settled().await.object(&kind("batch/Job"), &key()).is_some(), "still there");
     world.pass(Duration::from_secs(20)).await;
     world
-        .until("job and pods are gone", |s| {
-            (s.object(&kind("batch/Job"), &key()).is_none() && all_pods(s).is_empty()).then_some(())
+        .wait("job and pods are gone", |s| {
+            s.object(&kind("batch/Job"), &key()).is_none() && all_pods(s).is_empty()
         })
         .await;
 }
@@ -390,7 +385,7 @@ async fn a_queue_of_work_is_done_when_one_finds_it_empty() {
     end(&world, &pods[0], "Succeeded").await;
     let status = world.status_when("batch/Job", "work", |s| s["succeeded"] == 1).await;
     assert!(condition::holding(&status, "Complete").is_none(), "the other still works");
-    assert_eq!(active(&all_pods(&world.settled().await)).len(), 1, "nobody new begins");
+    assert_eq!(active(&world.pods().await).len(), 1, "nobody new begins");
     end(&world, &pods[1], "Succeeded").await;
     let done = |s: &Value| holds(s, "Complete", "CompletionsReached") && s["succeeded"] == 2;
     world.status_when("batch/Job", "work", done).await;
@@ -424,7 +419,7 @@ async fn each_end_is_counted_once_across_changes_of_leader() {
     let (world, _running) = start(json!({ "completions": 12, "parallelism": 4 })).await;
     let mut ended = BTreeSet::new();
     for round in 2..60 {
-        let pods = active(&all_pods(&world.settled().await));
+        let pods = active(&world.pods().await);
         for pod in pods.iter().filter(|pod| ended.insert(pod.metadata.name.clone())) {
             end(&world, pod, "Succeeded").await;
         }

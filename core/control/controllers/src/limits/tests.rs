@@ -1,10 +1,10 @@
 use super::*;
-use crate::testing::{World, object, pod};
+use crate::objects::edit;
+use crate::testing::{World, manifest, object, pod, volume_claim};
 use std::sync::Arc;
 
 fn range(limits: Value) -> Object {
-    object(json!({ "apiVersion": "v1", "kind": "LimitRange",
-        "metadata": { "name": "bounds", "namespace": "shop" }, "spec": { "limits": limits } }))
+    manifest("v1", "LimitRange", "bounds", json!({ "limits": limits }))
 }
 
 async fn made(limits: Value, resources: Value) -> Result<Object, String> {
@@ -53,23 +53,13 @@ async fn what_is_out_of_bounds_is_refused() {
 #[tokio::test]
 async fn a_claim_cannot_grow_beyond_the_maximum() {
     let world = World::new().await;
-    let claim = object(json!({
-        "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-        "metadata": { "name": "data", "namespace": "shop" },
-        "spec": { "accessModes": ["ReadWriteOnce"],
-            "resources": { "requests": { "storage": "3Gi" } } },
-    }));
-    let mut claim = world.create(claim).await;
+    let mut claim = world.create(volume_claim("data", "3Gi")).await;
     let most = json!([{ "type": "PersistentVolumeClaim", "max": { "storage": "2Gi" } }]);
     world.create(range(most)).await;
     let objects = world.objects.clone().with_admission(Arc::new(Limits));
     claim.metadata.labels.insert("tier".to_owned(), "db".to_owned());
     let mut claim = objects.update(claim).await.unwrap();
-    crate::objects::edit::set_field(
-        &mut claim,
-        &["spec", "resources", "requests", "storage"],
-        json!("4Gi"),
-    );
+    edit::set_field(&mut claim, &["spec", "resources", "requests", "storage"], json!("4Gi"));
     let error = objects.update(claim).await.unwrap_err().to_string();
     assert!(error.contains("maximum storage usage per PersistentVolumeClaim is 2Gi"), "{error}");
 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::{World, deployment, pod, service};
+use crate::testing::{World, config_map, deployment, key, pod, pod_on, service};
 use quorate_store::Store;
 use serde_json::json;
 
@@ -10,6 +10,10 @@ fn namespace(finalizers: &serde_json::Value, deleting: bool) -> Arc<Object> {
     }));
     object.metadata.deletion_timestamp = deleting.then(|| "2026-01-01T00:00:00Z".to_owned());
     Arc::new(object)
+}
+
+fn shop(snapshot: &Snapshot) -> Option<Arc<Object>> {
+    snapshot.object(&namespaces::kind(), &ObjectKey::cluster("shop"))
 }
 
 /// All objects in a namespace.
@@ -38,23 +42,20 @@ async fn a_deleted_namespace_takes_everything_with_it_but_waits_for_pods_to_end(
     let world = World::new().await;
     world.create(deployment("web", 0)).await;
     world.create(service("web")).await;
-    let mut bound = pod("running", "web");
-    edit::set_field(&mut bound, &["spec", "nodeName"], json!("n1"));
-    world.create(bound).await;
+    world.create(pod_on("running", "n1")).await;
     world.create(pod("unbound", "web")).await;
     let _running = world.start(vec![Arc::new(Namespaces)]);
     world.delete("/Namespace", None, "shop").await;
     world
-        .until("only the running pod is left", |snapshot| {
+        .wait("only the running pod is left", |snapshot| {
             let left = contents(snapshot, "shop");
-            (left.len() == 1 && left[0].metadata.is_deleting()).then_some(())
+            left.len() == 1 && left[0].metadata.is_deleting()
         })
         .await;
-    let there =
-        |snapshot: &Snapshot| snapshot.object(&namespaces::kind(), &ObjectKey::cluster("shop"));
-    assert!(there(&world.settled().await).is_some(), "it waits for the pod");
+
+    assert!(shop(&world.settled().await).is_some(), "it waits for the pod");
     world.confirm_end("running").await;
-    world.until("the namespace is gone", |s| there(s).is_none().then_some(())).await;
+    world.wait("the namespace is gone", |s| shop(s).is_none()).await;
     let all = world.store.range(RangeRequest::prefix("/registry/")).await.unwrap();
     let left: Vec<String> =
         all.kvs.iter().map(|kv| String::from_utf8_lossy(&kv.key).into_owned()).collect();
@@ -72,14 +73,13 @@ async fn a_namespace_with_an_unreadable_object_is_not_let_go() {
     world.create(service("web")).await;
     let _running = world.start(vec![Arc::new(Namespaces)]);
     world.delete("/Namespace", None, "shop").await;
-    world.until("it is empty to the eye", |s| contents(s, "shop").is_empty().then_some(())).await;
+    world.wait("it is empty to the eye", |s| contents(s, "shop").is_empty()).await;
     world.pass(Duration::from_secs(5)).await;
-    let snapshot = world.settled().await;
-    assert!(snapshot.object(&namespaces::kind(), &ObjectKey::cluster("shop")).is_some());
+    assert!(shop(&world.settled().await).is_some());
 }
 
 fn condition(snapshot: &Snapshot, kind: &str) -> Option<(String, String)> {
-    let namespace = snapshot.object(&namespaces::kind(), &ObjectKey::cluster("shop"))?;
+    let namespace = shop(snapshot)?;
     let found = crate::objects::condition::holding(namespace.body.get("status")?, kind)?.clone();
     let text = |field: &str| found[field].as_str().unwrap().to_owned();
     Some((text("reason"), text("message")))
@@ -101,32 +101,22 @@ async fn a_namespace_says_what_holds_it() {
     let told = world.until("it says so", |s| condition(s, "NamespaceFinalizersRemaining")).await;
     let words = "finalizers remaining: example.com/cleanup in 1 resource instances";
     assert!(told.1.ends_with(words), "{}", told.1);
-    world
-        .edit("/Service", ObjectKey::namespaced("shop", "held"), |held| {
-            held.metadata.finalizers.clear();
-        })
-        .await;
-    let there =
-        |snapshot: &Snapshot| snapshot.object(&namespaces::kind(), &ObjectKey::cluster("shop"));
-    world.until("the namespace is gone", |s| there(s).is_none().then_some(())).await;
+    world.edit("/Service", key("held"), |held| held.metadata.finalizers.clear()).await;
+
+    world.wait("the namespace is gone", |s| shop(s).is_none()).await;
 }
 
 #[tokio::test]
 async fn many_objects_go_in_few_calls() {
     let world = World::new().await;
-    let create = |at: usize| {
-        let map = json!({ "apiVersion": "v1", "kind": "ConfigMap",
-            "metadata": { "name": format!("m{at}"), "namespace": "shop" } });
-        vec![Change::Create(crate::testing::object(map))]
-    };
+    let create = |at: usize| vec![Change::Create(config_map(&format!("m{at}")))];
     let made = world.objects.commit_each((0..5000).map(create).collect()).await.unwrap();
     assert!(made.iter().all(Result::is_ok));
     world.settled().await;
     let running = world.start(vec![Arc::new(Namespaces)]);
     world.delete("/Namespace", None, "shop").await;
-    let there =
-        |snapshot: &Snapshot| snapshot.object(&namespaces::kind(), &ObjectKey::cluster("shop"));
-    world.until("the namespace is gone", |s| there(s).is_none().then_some(())).await;
+
+    world.wait("the namespace is gone", |s| shop(s).is_none()).await;
     let calls = crate::testing::calls(&running)["namespace"];
     assert!(calls < 20, "{calls} calls for 5000 objects");
 }

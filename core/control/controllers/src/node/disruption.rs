@@ -130,7 +130,7 @@ mod tests {
         let cx = Context::new("test", snapshot.clone(), world.objects.clone());
         let refused = evict(&cx, pods(&snapshot), TAINT).await.unwrap_err();
         assert!(refused.is_stale(), "{refused}");
-        let all = pods(&world.settled().await);
+        let all = world.pods().await;
         let left = all.iter().filter(|pod| pod.metadata.is_deleting() && is_marked(pod)).count();
         assert_eq!(left, 39);
     }

@@ -117,7 +117,7 @@ mod tests {
             let pod = pods.iter().find(|pod| pod.metadata.name == name).unwrap();
             pod.pointer("/status/conditions/0/status").unwrap().as_str().unwrap().to_owned()
         };
-        let before = crate::testing::pods(&world.settled().await);
+        let before = world.pods().await;
         assert!(table.iter().all(|(name, ..)| shown(&before, name) == "True"));
         world.pass(Duration::from_secs(20)).await;
         let all = world.pods_when("it is spared", |pods| shown(pods, "spared") == "False").await;

@@ -1,13 +1,9 @@
 mod lost_pods;
 
 use super::*;
-use crate::testing::{World, object, pod};
+use crate::testing::{World, at, object, pod, pod_on};
 use quorate_kinds::Toleration;
 use serde_json::{Value, json};
-
-fn at(seconds: u64) -> Monotonic {
-    Monotonic(Duration::from_secs(seconds))
-}
 
 const LIMIT: Duration = Duration::from_secs(40);
 
@@ -208,12 +204,6 @@ fn ready_of(snapshot: &Snapshot, name: &str) -> Option<String> {
     nodes::ready(&node).map(str::to_owned)
 }
 
-fn bound(name: &str, node: &str) -> Object {
-    let mut pod = pod(name, "web");
-    edit::set_field(&mut pod, &["spec", "nodeName"], json!(node));
-    pod
-}
-
 /// The names of the pods that are not being deleted.
 fn staying(pods: &[Arc<Object>]) -> Vec<&str> {
     let staying = pods.iter().filter(|pod| !pod.metadata.is_deleting());
@@ -232,12 +222,9 @@ async fn pass(world: &World, seconds: u64, alive: &[&str]) {
 
 #[tokio::test]
 async fn the_pods_of_a_silent_node_are_deleted_after_their_time_and_the_others_stay() {
-    let world = World::new().await;
-    for name in ["n1", "n2", "n3"] {
-        world.node(name).await;
-    }
-    world.create(bound("here", "n1")).await;
-    world.create(bound("there", "n2")).await;
+    let world = World::with_nodes(&["n1", "n2", "n3"]).await;
+    world.create(pod_on("here", "n1")).await;
+    world.create(pod_on("there", "n2")).await;
     let running = world.start(vec![Arc::new(Nodes::new(options()))]);
     pass(&world, 8, &["n1", "n2", "n3"]).await;
     assert_eq!(ready_of(&world.settled().await, "n1").as_deref(), Some("True"));
@@ -263,7 +250,7 @@ async fn nothing_is_evicted_when_all_nodes_fall_silent() {
     let world = World::new().await;
     for name in ["n1", "n2", "n3"] {
         world.node(name).await;
-        world.create(bound(&format!("on-{name}"), name)).await;
+        world.create(pod_on(&format!("on-{name}"), name)).await;
     }
     let _running = world.start(vec![Arc::new(Nodes::new(options()))]);
     pass(&world, 8, &["n1", "n2", "n3"]).await;
@@ -273,25 +260,23 @@ async fn nothing_is_evicted_when_all_nodes_fall_silent() {
     assert_eq!(staying(&crate::testing::pods(&snapshot)).len(), 3, "the brake holds");
     // Two come back: the third is then lost on its own, and its tolerated time restarts.
     pass(&world, 12, &["n1", "n2"]).await;
-    assert_eq!(staying(&crate::testing::pods(&world.settled().await)).len(), 3);
+    assert_eq!(staying(&world.pods().await).len(), 3);
     pass(&world, 30, &["n1", "n2"]).await;
     world.pods_when("one is evicted", |pods| staying(pods) == ["on-n1", "on-n2"]).await;
 }
 
 #[tokio::test]
 async fn the_pods_of_a_deleted_node_are_deleted_after_the_grace_time() {
-    let world = World::new().await;
-    world.node("n1").await;
-    world.node("n2").await;
-    world.create(bound("here", "n1")).await;
-    world.create(bound("there", "n2")).await;
+    let world = World::with_nodes(&["n1", "n2"]).await;
+    world.create(pod_on("here", "n1")).await;
+    world.create(pod_on("there", "n2")).await;
     let _running = world.start(vec![Arc::new(Nodes::new(options()))]);
     pass(&world, 2, &["n1", "n2"]).await;
     world.delete("/Node", None, "n1").await;
     pass(&world, 6, &["n2"]).await;
-    assert_eq!(crate::testing::pods(&world.settled().await).len(), 2);
+    assert_eq!(world.pods().await.len(), 2);
     pass(&world, 8, &["n2"]).await;
-    let left = crate::testing::pods(&world.settled().await);
+    let left = world.pods().await;
     assert_eq!(left.len(), 1);
     assert_eq!(left[0].metadata.name, "there");
 }
@@ -302,7 +287,7 @@ async fn a_heartbeat_leads_to_no_write_and_to_no_other_node() {
     let names = ["n1", "n2", "n3"];
     for name in names {
         world.node(name).await;
-        world.create(bound(&format!("on-{name}"), name)).await;
+        world.create(pod_on(&format!("on-{name}"), name)).await;
     }
     let _running = world.start(vec![Arc::new(Nodes::new(options()))]);
     pass(&world, 2, &names).await;

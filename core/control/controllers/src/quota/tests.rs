@@ -1,10 +1,9 @@
 use super::*;
-use crate::testing::{World, kind, object, pod, replica_set, report_changes};
+use crate::testing::{World, config_map, kind, manifest, object, pod, replica_set, report_changes};
 use crate::{ControllerOptions, all};
 
 fn quota(spec: Value) -> Object {
-    object(json!({ "apiVersion": "v1", "kind": "ResourceQuota",
-        "metadata": { "name": "small", "namespace": "shop" }, "spec": spec }))
+    manifest("v1", "ResourceQuota", "small", spec)
 }
 
 fn requesting(name: &str, cpu: &str) -> Object {
@@ -15,8 +14,7 @@ fn requesting(name: &str, cpu: &str) -> Object {
 
 /// A world with quotas, and their controller.
 async fn world(spec: Value) -> (World, quorate_reconcile::Running) {
-    let mut world = World::new().await;
-    world.objects = world.objects.clone().with_admission(Arc::new(Quotas));
+    let world = World::new().await.with_admission(Arc::new(Quotas));
     let running = world.start(vec![Arc::new(Usage::default())]);
     world.create(quota(spec)).await;
     world.status_when("/ResourceQuota", "small", |status| status["used"].is_object()).await;
@@ -46,12 +44,9 @@ async fn nothing_beyond_the_quota_is_created_and_what_goes_makes_room() {
     world.delete("/Pod", Some("shop"), "b").await;
     world.delete("/Pod", Some("shop"), "c").await;
     world.status_when("/ResourceQuota", "small", |status| status["used"]["pods"] == "0").await;
-    let map = |name: &str| {
-        object(json!({ "apiVersion": "v1", "kind": "ConfigMap",
-            "metadata": { "name": name, "namespace": "shop" } }))
-    };
-    world.objects.create(map("one")).await.unwrap();
-    assert!(world.objects.create(map("two")).await.is_err());
+
+    world.objects.create(config_map("one")).await.unwrap();
+    assert!(world.objects.create(config_map("two")).await.is_err());
 }
 
 #[tokio::test]
@@ -66,16 +61,10 @@ async fn many_at_once_never_get_more_than_there_is() {
     for task in tasks {
         made += usize::from(task.join().await.unwrap_or(false));
     }
-    let left = crate::testing::pods(&world.settled().await).len();
+    let left = world.pods().await.len();
     assert_eq!((left, made), (5, 5));
     let batch = |count: usize| (0..count).map(|at| Change::Create(pod(&format!("q{at}"), "web")));
-    world
-        .delete(
-            "/Pod",
-            Some("shop"),
-            &crate::testing::pods(&world.settled().await)[0].metadata.name,
-        )
-        .await;
+    world.delete("/Pod", Some("shop"), &world.pods().await[0].metadata.name).await;
     world.status_when("/ResourceQuota", "small", |status| status["used"]["pods"] == "4").await;
     let error = world.objects.commit(batch(2).collect()).await.unwrap_err().to_string();
     assert!(error.contains("exceeded quota"), "both count together: {error}");
@@ -84,8 +73,7 @@ async fn many_at_once_never_get_more_than_there_is() {
 
 #[tokio::test]
 async fn what_admission_has_added_stays_until_the_controller_has_heard_of_it() {
-    let mut world = World::new().await;
-    world.objects = world.objects.clone().with_admission(Arc::new(Quotas));
+    let world = World::new().await.with_admission(Arc::new(Quotas));
     let (usage, key) = (Usage::default(), ObjectKey::namespaced("shop", "small"));
     let watches = usage.watches();
     let used = async || {
@@ -171,26 +159,14 @@ async fn a_scope_chooses_what_counts() {
 
 #[tokio::test]
 async fn a_set_that_is_refused_says_so_and_goes_on_when_there_is_room() {
-    let mut world = World::new().await;
-    world.objects = world.objects.clone().with_admission(Arc::new(Quotas));
+    let world = World::new().await.with_admission(Arc::new(Quotas));
     let _running = world.start(all(ControllerOptions::default()));
     world.create(quota(json!({ "hard": { "pods": "1" } }))).await;
     world.status_when("/ResourceQuota", "small", |status| status["used"].is_object()).await;
     world.create(replica_set("web", 2)).await;
     world.pods_when("one may be", |pods| pods.len() == 1).await;
-    world
-        .until("it says so", |snapshot| {
-            let mut events = snapshot.objects_in(&kind("/Event"), "shop");
-            events
-                .any(|event| event.pointer("/reason") == Some(&json!("FailedCreate")))
-                .then_some(())
-        })
-        .await;
-    world
-        .edit("/ResourceQuota", ObjectKey::namespaced("shop", "small"), |quota| {
-            edit::set_field(quota, &["spec", "hard", "pods"], json!("3"));
-        })
-        .await;
+    world.event("FailedCreate").await;
+    world.set_spec("/ResourceQuota", "small", &["hard", "pods"], json!("3")).await;
     for _ in 0..40 {
         world.pass(std::time::Duration::from_secs(1)).await;
     }

@@ -1,7 +1,7 @@
 use super::plan::{Candidate, Phase, Scale};
 use super::timing::Timing;
 use super::*;
-use crate::testing::{Refusing, World, calls, deployment, kind, pod, replica_set};
+use crate::testing::{Refusing, World, at, calls, deployment, kind, pod, replica_set};
 use proptest::prelude::*;
 use quorate_seams::Monotonic;
 use serde_json::json;
@@ -22,10 +22,6 @@ fn candidate(name: &str) -> Candidate {
 
 fn scale(pods: &[Candidate], wanted: usize, limit: usize) -> Scale {
     plan::scale(pods.len(), wanted, limit, || pods.to_vec())
-}
-
-fn at(seconds: u64) -> Monotonic {
-    Monotonic(Duration::from_secs(seconds))
 }
 
 #[test]
@@ -215,11 +211,7 @@ async fn a_large_set_grows_and_shrinks_in_few_calls() {
     let running = world.start(vec![Arc::new(ReplicaSets::default())]);
     world.pods_when("all pods", |pods| pods.len() == 2000).await;
     world.status_when("apps/ReplicaSet", "web", |status| status["replicas"] == 2000).await;
-    world
-        .edit("apps/ReplicaSet", ObjectKey::namespaced("shop", "web"), |set| {
-            edit::set_field(set, &["spec", "replicas"], json!(0));
-        })
-        .await;
+    world.set_spec("apps/ReplicaSet", "web", &["replicas"], json!(0)).await;
     world.pods_when("none", <[_]>::is_empty).await;
     world.status_when("apps/ReplicaSet", "web", |status| status["replicas"] == 0).await;
     let calls = calls(&running)["replicaset"];
@@ -246,11 +238,7 @@ async fn a_set_whose_pods_are_refused_says_so_and_does_not_run_hot() {
     let status = world.status_when("apps/Deployment", "web", told).await;
     let message = failure(&status).unwrap();
     assert!(message.contains("Error creating") && message.contains("not today"), "{message}");
-    let events = |snapshot: &Snapshot| {
-        let mut events = snapshot.objects_in(&kind("/Event"), "shop");
-        events.find(|event| event.pointer("/reason") == Some(&json!("FailedCreate")))
-    };
-    world.until("an event says so", events).await;
+    world.event("FailedCreate").await;
     for _ in 0..200 {
         tokio::task::yield_now().await;
     }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::{World, object, pod};
+use crate::testing::{World, manifest, object, pod};
 use serde_json::json;
 
 #[tokio::test]
@@ -8,9 +8,12 @@ async fn a_replication_controller_keeps_and_adopts_its_pods() {
     let orphan = world.create(pod("orphan", "web")).await;
     let template = json!({ "metadata": { "labels": { "app": "web" } },
         "spec": { "containers": [{ "name": "web", "image": "web:1" }] } });
-    let controller = object(json!({ "apiVersion": "v1", "kind": "ReplicationController",
-        "metadata": { "name": "web", "namespace": "shop" },
-        "spec": { "replicas": 3, "template": template } }));
+    let controller = manifest(
+        "v1",
+        "ReplicationController",
+        "web",
+        json!({ "replicas": 3, "template": template }),
+    );
     world.create(controller).await;
     let _running = world.start(vec![Arc::new(ReplicationControllers::default())]);
     let pods = world.pods_when("three pods with an owner", |pods| {

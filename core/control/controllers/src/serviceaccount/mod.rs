@@ -79,7 +79,7 @@ mod tests {
         world.delete("/Namespace", None, "shop").await;
         let gone =
             |s: &Snapshot| s.object(&namespaces::kind(), &ObjectKey::cluster("shop")).is_none();
-        world.until("the namespace is gone", |s| gone(s).then_some(())).await;
+        world.wait("the namespace is gone", |s| gone(s)).await;
         assert_eq!(uid(&world.settled().await), None);
     }
 }

@@ -1,7 +1,9 @@
 use super::owned_pods::OwnedPod;
 use super::*;
 use crate::garbage::Garbage;
-use crate::testing::{World, object, pod, pods as all_pods, report_changes, running_status};
+use crate::testing::{
+    World, object, pod, pods as all_pods, report_changes, running_status, with_spec,
+};
 use crate::workload::totals::Totals;
 use proptest::prelude::*;
 use quorate_resources::Propagation;
@@ -145,7 +147,7 @@ fn ordinals_are_read_from_names() {
 }
 
 fn stateful_set(replicas: i32, spec: &Value) -> Object {
-    let mut set = object(json!({
+    let set = object(json!({
         "apiVersion": "apps/v1", "kind": "StatefulSet",
         "metadata": { "name": "db", "namespace": "shop" },
         "spec": {
@@ -158,10 +160,7 @@ fn stateful_set(replicas: i32, spec: &Value) -> Object {
             },
         },
     }));
-    for (name, value) in spec.as_object().unwrap() {
-        edit::set_field(&mut set, &["spec", name.as_str()], value.clone());
-    }
-    set
+    with_spec(set, spec)
 }
 
 fn with_claims(policy: &Value) -> Value {
@@ -185,27 +184,29 @@ fn key() -> ObjectKey {
     ObjectKey::namespaced("shop", "db")
 }
 
-async fn set_field(world: &World, path: &[&str], value: Value) {
-    world.edit("apps/StatefulSet", key(), |set| edit::set_field(set, path, value.clone())).await;
+/// The controller with the set `db`.
+async fn start(replicas: i32, spec: &Value) -> (World, quorate_reconcile::Running) {
+    let world = World::new().await;
+    world.create(stateful_set(replicas, spec)).await;
+    let running = world.start(vec![Arc::new(StatefulSets::default())]);
+    (world, running)
 }
 
 #[tokio::test]
 async fn pods_come_one_after_another_and_go_the_other_way() {
-    let world = World::new().await;
-    world.create(stateful_set(3, &json!({}))).await;
-    let _running = world.start(vec![Arc::new(StatefulSets::default())]);
+    let (world, _running) = start(3, &json!({})).await;
     let first = world.pods_when("the first", |pods| names(pods) == ["db-0"]).await;
     for (pointer, value) in [("/spec/hostname", "db-0"), ("/spec/subdomain", "db")] {
         assert_eq!(first[0].pointer(pointer), Some(&json!(value)), "{pointer}");
     }
     assert_eq!(first[0].metadata.labels["apps.kubernetes.io/pod-index"], "0");
     world.pass(Duration::from_secs(5)).await;
-    assert_eq!(names(&all_pods(&world.settled().await)), ["db-0"], "it does not serve yet");
+    assert_eq!(names(&world.pods().await), ["db-0"], "it does not serve yet");
     let _fleet = world.fleet(&["n1"]);
     let done = |status: &Value| status["readyReplicas"] == 3 && status["currentReplicas"] == 3;
     world.status_when("apps/StatefulSet", "db", done).await;
     let (_, mut changes) = world.cache.subscribe();
-    set_field(&world, &["spec", "replicas"], json!(0)).await;
+    world.set_spec("apps/StatefulSet", "db", &["replicas"], json!(0)).await;
     loop {
         let left = names(&all_pods(&changes.next().await.unwrap().snapshot));
         assert_eq!(left, ["db-0", "db-1", "db-2"][..left.len()], "the last goes first");
@@ -229,7 +230,7 @@ async fn only_pods_that_have_changed_are_looked_at_again() {
     for _ in 0..3 {
         assert_eq!(ready().await, None);
     }
-    assert_eq!(names(&all_pods(&world.settled().await)), ["db-0", "db-1"]);
+    assert_eq!(names(&world.pods().await), ["db-0", "db-1"]);
     world.set_pod_status("db-0", running_status("db-0")).await;
     assert_eq!(ready().await, None, "nobody has told it");
     let before = world.settled().await;
@@ -260,21 +261,19 @@ async fn pods_that_a_former_set_has_left_are_not_replaced() {
     let uids = async || {
         world.create(stateful_set(2, &json!({}))).await;
         world.status_when("apps/StatefulSet", "db", done).await;
-        let pods = all_pods(&world.settled().await);
+        let pods = world.pods().await;
         pods.iter().map(|pod| pod.metadata.uid.clone()).collect::<Vec<_>>()
     };
     let before = uids().await;
     world.delete_as("apps/StatefulSet", Some("shop"), "db", Propagation::Orphan).await;
-    world.until("the set is gone", |s| s.object(&kind(), &key()).is_none().then_some(())).await;
+    world.wait("the set is gone", |s| s.object(&kind(), &key()).is_none()).await;
     assert_eq!(uids().await, before);
 }
 
 #[tokio::test]
 async fn a_pod_that_waits_gets_a_claim_that_is_gone_anew() {
-    let world = World::new().await;
     let policy = json!({ "whenScaled": "Retain", "whenDeleted": "Retain" });
-    world.create(stateful_set(1, &with_claims(&policy))).await;
-    let _running = world.start(vec![Arc::new(StatefulSets::default())]);
+    let (world, _running) = start(1, &with_claims(&policy)).await;
     let claim = ObjectKey::namespaced("shop", "data-db-0");
     let uid = |s: &Snapshot| s.object(&claims::kind(), &claim)?.metadata.uid.clone();
     let first = world.until("a claim", uid).await;
@@ -284,41 +283,33 @@ async fn a_pod_that_waits_gets_a_claim_that_is_gone_anew() {
 
 #[tokio::test]
 async fn a_partition_counts_from_the_first_ordinal() {
-    let world = World::new().await;
     let strategy = json!({ "type": "RollingUpdate", "rollingUpdate": { "partition": 1 } });
     let spec = json!({ "ordinals": { "start": 5 }, "updateStrategy": strategy });
-    world.create(stateful_set(2, &spec)).await;
-    let _running = world.start(vec![Arc::new(StatefulSets::default())]);
+    let (world, _running) = start(2, &spec).await;
     let _fleet = world.fleet(&["n1"]);
     world.status_when("apps/StatefulSet", "db", |status| status["readyReplicas"] == 2).await;
-    let container = json!([{ "name": "main", "image": "db:2" }]);
-    set_field(&world, &["spec", "template", "spec", "containers"], container).await;
+    world.set_image("apps/StatefulSet", "db", "db:2").await;
     let done = |status: &Value| status["updatedReplicas"] == 1 && status["readyReplicas"] == 2;
     world.status_when("apps/StatefulSet", "db", done).await;
-    let pods = all_pods(&world.settled().await);
+    let pods = world.pods().await;
     assert_eq!(names(&pods), ["db-5", "db-6"]);
     assert_eq!(pods[0].pointer("/spec/containers/0/image"), Some(&json!("db:1")));
 }
 
 #[tokio::test]
 async fn in_parallel_nobody_waits() {
-    let world = World::new().await;
-    world.create(stateful_set(3, &json!({ "podManagementPolicy": "Parallel" }))).await;
-    let _running = world.start(vec![Arc::new(StatefulSets::default())]);
+    let (world, _running) = start(3, &json!({ "podManagementPolicy": "Parallel" })).await;
     world.pods_when("all", |pods| names(pods) == ["db-0", "db-1", "db-2"]).await;
 }
 
 #[tokio::test]
 async fn a_template_is_exchanged_down_to_the_partition() {
-    let world = World::new().await;
-    world.create(stateful_set(3, &json!({}))).await;
-    let _running = world.start(vec![Arc::new(StatefulSets::default())]);
+    let (world, _running) = start(3, &json!({})).await;
     let _fleet = world.fleet(&["n1"]);
     world.status_when("apps/StatefulSet", "db", |status| status["readyReplicas"] == 3).await;
     let strategy = json!({ "type": "RollingUpdate", "rollingUpdate": { "partition": 2 } });
-    set_field(&world, &["spec", "updateStrategy"], strategy).await;
-    let container = json!([{ "name": "main", "image": "db:2" }]);
-    set_field(&world, &["spec", "template", "spec", "containers"], container).await;
+    world.set_spec("apps/StatefulSet", "db", &["updateStrategy"], strategy).await;
+    world.set_image("apps/StatefulSet", "db", "db:2").await;
     let images = |pods: &[Arc<Object>]| -> Vec<String> {
         let image = |pod: &Arc<Object>| {
             pod.pointer("/spec/containers/0/image").and_then(Value::as_str).unwrap().to_owned()
@@ -330,20 +321,27 @@ async fn a_template_is_exchanged_down_to_the_partition() {
     };
     let half = world.status_when("apps/StatefulSet", "db", |status| at(status, 1)).await;
     assert_ne!(half["currentRevision"], half["updateRevision"]);
-    assert_eq!(images(&all_pods(&world.settled().await)), ["db:1", "db:1", "db:2"]);
+    assert_eq!(images(&world.pods().await), ["db:1", "db:1", "db:2"]);
     // A pod below the partition that is replaced keeps its template.
-    let uid = all_pods(&world.settled().await)[0].metadata.uid.clone();
+    let uid = world.pods().await[0].metadata.uid.clone();
     world.delete("/Pod", Some("shop"), "db-0").await;
     world.pods_when("made anew", |pods| pods.len() == 3 && pods[0].metadata.uid != uid).await;
-    assert_eq!(images(&all_pods(&world.settled().await)), ["db:1", "db:1", "db:2"]);
-    set_field(&world, &["spec", "updateStrategy", "rollingUpdate", "partition"], json!(0)).await;
+    assert_eq!(images(&world.pods().await), ["db:1", "db:1", "db:2"]);
+    world
+        .set_spec(
+            "apps/StatefulSet",
+            "db",
+            &["updateStrategy", "rollingUpdate", "partition"],
+            json!(0),
+        )
+        .await;
     let done = world
         .status_when("apps/StatefulSet", "db", |status| {
             at(status, 3) && status["currentRevision"] == status["updateRevision"]
         })
         .await;
     assert_eq!(done["currentReplicas"], 3);
-    assert_eq!(images(&all_pods(&world.settled().await)), ["db:2", "db:2", "db:2"]);
+    assert_eq!(images(&world.pods().await), ["db:2", "db:2", "db:2"]);
 }
 
 #[tokio::test]
@@ -354,7 +352,7 @@ async fn a_pod_finds_its_claims_again_and_they_go_as_the_set_says() {
     let _running = world.start(crate::all(crate::ControllerOptions::default()));
     let _fleet = world.fleet(&["n1"]);
     world.status_when("apps/StatefulSet", "db", |status| status["readyReplicas"] == 2).await;
-    let made = all_pods(&world.settled().await);
+    let made = world.pods().await;
     let claim = made[1].pointer("/spec/volumes/0/persistentVolumeClaim/claimName");
     assert_eq!(claim, Some(&json!("data-db-1")));
     assert_eq!(claims_of(&world.settled().await), ["data-db-0", "data-db-1"]);
@@ -362,8 +360,8 @@ async fn a_pod_finds_its_claims_again_and_they_go_as_the_set_says() {
     let uid = made[1].metadata.uid.clone();
     world.pods_when("made anew", |pods| pods.len() == 2 && pods[1].metadata.uid != uid).await;
     assert_eq!(claims_of(&world.settled().await), ["data-db-0", "data-db-1"], "it has its claim");
-    set_field(&world, &["spec", "replicas"], json!(1)).await;
-    world.until("its claim goes with it", |s| (claims_of(s) == ["data-db-0"]).then_some(())).await;
+    world.set_spec("apps/StatefulSet", "db", &["replicas"], json!(1)).await;
+    world.wait("its claim goes with it", |s| claims_of(s) == ["data-db-0"]).await;
     world.delete("apps/StatefulSet", Some("shop"), "db").await;
     world.pods_when("all pods go", <[Arc<Object>]>::is_empty).await;
     world.pass(Duration::from_secs(5)).await;
@@ -378,17 +376,16 @@ async fn claims_go_with_the_set_if_it_says_so() {
     let _running = world.start(crate::all(crate::ControllerOptions::default()));
     let _fleet = world.fleet(&["n1"]);
     world.status_when("apps/StatefulSet", "db", |status| status["readyReplicas"] == 2).await;
-    set_field(&world, &["spec", "replicas"], json!(1)).await;
+    world.set_spec("apps/StatefulSet", "db", &["replicas"], json!(1)).await;
     world.pods_when("one is left", |pods| names(pods) == ["db-0"]).await;
     assert_eq!(claims_of(&world.settled().await), ["data-db-0", "data-db-1"], "kept when scaled");
     world.delete("apps/StatefulSet", Some("shop"), "db").await;
-    world.until("all claims go", |s| claims_of(s).is_empty().then_some(())).await;
+    world.wait("all claims go", |s| claims_of(s).is_empty()).await;
 }
 
 #[tokio::test]
 async fn no_second_pod_of_a_name_while_nobody_knows_what_became_of_the_first() {
-    let world = World::new().await;
-    world.node("n1").await;
+    let world = World::with_nodes(&["n1"]).await;
     world.create(stateful_set(1, &json!({}))).await;
     let _running = world.start(vec![Arc::new(StatefulSets::default())]);
     let fleet = world.fleet(&["n1"]);
@@ -396,6 +393,6 @@ async fn no_second_pod_of_a_name_while_nobody_knows_what_became_of_the_first() {
     fleet.kill("n1");
     world.delete("/Pod", Some("shop"), "db-0").await;
     world.pass(Duration::from_secs(60)).await;
-    let pods = all_pods(&world.settled().await);
+    let pods = world.pods().await;
     assert!(pods.len() == 1 && pods[0].metadata.is_deleting(), "its agent has not confirmed");
 }

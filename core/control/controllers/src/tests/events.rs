@@ -2,7 +2,9 @@
 //! the user looks at.
 
 use crate::objects::edit;
-use crate::testing::{Refusing, World, deployment, kind, object, pod, service};
+use crate::testing::{
+    Refusing, World, config_map, deployment, kind, manifest, object, pod, service,
+};
 use crate::{ControllerOptions, all};
 use async_trait::async_trait;
 use quorate_resources::{Admission, Claims, Error, Object, Objects, Operation};
@@ -135,10 +137,7 @@ async fn jobs_that_do_not_begin_are_told_on_their_cron_job() {
     for (name, spec, reason, words) in table {
         let template = json!({ "spec": { "restartPolicy": "Never",
             "containers": [{ "name": "main", "image": "job:1" }] } });
-        let mut cron = object(json!({
-            "apiVersion": "batch/v1", "kind": "CronJob",
-            "metadata": { "name": name, "namespace": "shop" }, "spec": spec,
-        }));
+        let mut cron = manifest("batch/v1", "CronJob", name, spec);
         edit::set_field(&mut cron, &["spec", "jobTemplate", "spec", "template"], template);
         let mut cron = world.create(cron).await;
         let last = json!({ "lastScheduleTime": "2025-01-01T00:00:00Z" });
@@ -188,12 +187,10 @@ async fn pods_that_ended_are_told_where_they_are_replaced() {
 async fn an_owner_in_another_namespace_is_told() {
     let world = world().await;
     let _running = world.start(all(ControllerOptions::default()));
-    let map = |namespace: &str, name: &str| {
-        object(json!({ "apiVersion": "v1", "kind": "ConfigMap",
-            "metadata": { "name": name, "namespace": namespace } }))
-    };
-    let owner = world.create(map("default", "owner")).await;
-    let mut dependent = map("shop", "dependent");
+    let mut owner = config_map("owner");
+    owner.metadata.namespace = Some("default".to_owned());
+    let owner = world.create(owner).await;
+    let mut dependent = config_map("dependent");
     dependent.metadata.owner_references.push(owner.owner_reference());
     world.create(dependent.clone()).await;
     let (kind, message) = event_about(&world, &dependent, "OwnerRefInvalidNamespace").await;

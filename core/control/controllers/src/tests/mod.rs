@@ -2,24 +2,34 @@
 
 mod events;
 
-use crate::testing::{World, calls, deployment, kind, object, pods, service, serving};
+use crate::objects::edit;
+use crate::testing::{
+    Fleet, World, calls, deployment, key, kind, manifest, object, pods, service, serving,
+};
 use crate::{ControllerOptions, NodeLifecycleOptions, all};
-use quorate_reconcile::Snapshot;
-use quorate_resources::DeleteOptions;
+use quorate_reconcile::{Running, Snapshot};
 use quorate_resources::custom::extended;
+use quorate_resources::{DeleteOptions, Object};
 use quorate_store::{RangeRequest, Store};
 use quorate_types::ObjectKey;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
 
-fn key(name: &str) -> ObjectKey {
-    ObjectKey::namespaced("shop", name)
-}
-
 fn complete(status: &Value, replicas: i32) -> bool {
     let is = |field: &str| status[field] == replicas;
     is("replicas") && is("updatedReplicas") && is("availableReplicas") && is("readyReplicas")
+}
+
+/// All controllers and these nodes, once the deployment `web` is rolled out.
+async fn deployed(nodes: &[&str], web: Object) -> (World, Running, Fleet) {
+    let world = World::new().await;
+    let running = world.start(all(ControllerOptions::default()));
+    let fleet = world.fleet(nodes);
+    let replicas = serde_json::from_value(web.body["spec"]["replicas"].clone()).unwrap();
+    world.create(web).await;
+    world.status_when("apps/Deployment", "web", |status| complete(status, replicas)).await;
+    (world, running, fleet)
 }
 
 #[tokio::test]
@@ -48,21 +58,13 @@ async fn a_deployment_gets_its_pods_and_its_service_their_addresses() {
 
 #[tokio::test]
 async fn scaling_changes_the_number_of_pods_and_keeps_the_others() {
-    let world = World::new().await;
-    let _running = world.start(all(ControllerOptions::default()));
-    let _fleet = world.fleet(&["n1", "n2"]);
-    world.create(deployment("web", 6)).await;
-    world.status_when("apps/Deployment", "web", |status| complete(status, 6)).await;
+    let (world, _running, _fleet) = deployed(&["n1", "n2"], deployment("web", 6)).await;
     let uids = |snapshot: &Snapshot| -> Vec<_> {
         pods(snapshot).iter().map(|pod| pod.metadata.uid.clone()).collect()
     };
     let six = uids(&world.settled().await);
     for replicas in [10, 4] {
-        world
-            .edit("apps/Deployment", key("web"), |object| {
-                crate::objects::edit::set_field(object, &["spec", "replicas"], json!(replicas));
-            })
-            .await;
+        world.set_spec("apps/Deployment", "web", &["replicas"], json!(replicas)).await;
         world.status_when("apps/Deployment", "web", |status| complete(status, replicas)).await;
         let count = usize::try_from(replicas).unwrap();
         world.pods_when("exactly so many", |pods| pods.len() == count).await;
@@ -75,28 +77,14 @@ async fn scaling_changes_the_number_of_pods_and_keeps_the_others() {
 
 #[tokio::test]
 async fn a_rollout_never_has_too_few_serving_or_too_many_pods() {
-    let world = World::new().await;
-    let _running = world.start(all(ControllerOptions::default()));
-    let _fleet = world.fleet(&["n1", "n2", "n3"]);
-    world.create(deployment("web", 6)).await;
-    world.status_when("apps/Deployment", "web", |status| complete(status, 6)).await;
+    let (world, _running, _fleet) = deployed(&["n1", "n2", "n3"], deployment("web", 6)).await;
     let (_, mut changes) = world.cache.subscribe();
-    let set_image = async |image: &'static str| {
-        world
-            .edit("apps/Deployment", key("web"), |object| {
-                let container = json!([{ "name": "main", "image": image }]);
-                let path = ["spec", "template", "spec", "containers"];
-                crate::objects::edit::set_field(object, &path, container);
-            })
-            .await;
-    };
-    set_image("web:2").await;
+
+    world.set_image("apps/Deployment", "web", "web:2").await;
     let of = |snapshot: &Snapshot, image: &str| {
         let image = Value::from(image);
         let pods = pods(snapshot);
-        let has = |pod: &&Arc<quorate_resources::Object>| {
-            pod.pointer("/spec/containers/0/image") == Some(&image)
-        };
+        let has = |pod: &&Arc<Object>| pod.pointer("/spec/containers/0/image") == Some(&image);
         pods.iter().filter(has).count()
     };
     let mut steps = 0;
@@ -116,30 +104,20 @@ async fn a_rollout_never_has_too_few_serving_or_too_many_pods() {
     let deployment = world.objects.get(&kind("apps/Deployment"), &key("web")).await.unwrap();
     assert_eq!(deployment.metadata.annotations["deployment.kubernetes.io/revision"], "2");
     // A rollback uses the first replica set again, with a new revision.
-    set_image("web:1").await;
-    world.until("rolled back", |snapshot| (of(snapshot, "web:1") == 6).then_some(())).await;
+    world.set_image("apps/Deployment", "web", "web:1").await;
+    world.wait("rolled back", |snapshot| of(snapshot, "web:1") == 6).await;
     let sets = world.settled().await.objects_in(&kind("apps/ReplicaSet"), "shop").count();
     assert_eq!(sets, 3, "the template without ports is new, each of the others has its set");
 }
 
 #[tokio::test]
 async fn another_time_that_pods_have_to_be_ready_is_no_rollout_and_counts_at_once() {
-    let world = World::new().await;
-    let _running = world.start(all(ControllerOptions::default()));
-    let _fleet = world.fleet(&["n1"]);
-    world.create(deployment("web", 2)).await;
-    world.status_when("apps/Deployment", "web", |status| complete(status, 2)).await;
-    world
-        .edit("apps/Deployment", key("web"), |object| {
-            crate::objects::edit::set_field(object, &["spec", "minReadySeconds"], json!(30));
-        })
-        .await;
+    let (world, _running, _fleet) = deployed(&["n1"], deployment("web", 2)).await;
+    world.set_spec("apps/Deployment", "web", &["minReadySeconds"], json!(30)).await;
     let number = world
         .until("the set has it", |snapshot| {
             let sets: Vec<_> = snapshot.objects_in(&kind("apps/ReplicaSet"), "shop").collect();
-            let has = |set: &Arc<quorate_resources::Object>| {
-                set.pointer("/spec/minReadySeconds") == Some(&json!(30))
-            };
+            let has = |set: &Arc<Object>| set.pointer("/spec/minReadySeconds") == Some(&json!(30));
             sets.iter().any(has).then_some(sets.len())
         })
         .await;
@@ -148,75 +126,41 @@ async fn another_time_that_pods_have_to_be_ready_is_no_rollout_and_counts_at_onc
 
 #[tokio::test]
 async fn a_deployment_grows_although_its_rollout_is_stuck() {
-    let world = World::new().await;
-    let _running = world.start(all(ControllerOptions::default()));
-    let fleet = world.fleet(&["n1"]);
     let mut web = deployment("web", 10);
     let limits = json!({ "maxSurge": 3, "maxUnavailable": 2 });
-    crate::objects::edit::set_field(&mut web, &["spec", "strategy", "rollingUpdate"], limits);
-    world.create(web).await;
-    world.status_when("apps/Deployment", "web", |status| complete(status, 10)).await;
+    edit::set_field(&mut web, &["spec", "strategy", "rollingUpdate"], limits);
+    let (world, _running, fleet) = deployed(&["n1"], web).await;
     // From now on no pod becomes ready.
     fleet.kill("n1");
-    world
-        .edit("apps/Deployment", key("web"), |object| {
-            let container = json!([{ "name": "main", "image": "web:2" }]);
-            crate::objects::edit::set_field(
-                object,
-                &["spec", "template", "spec", "containers"],
-                container,
-            );
-        })
-        .await;
+    world.set_image("apps/Deployment", "web", "web:2").await;
     let are = |status: &Value, all: i32, new: i32| {
         status["replicas"] == all && status["updatedReplicas"] == new
     };
     world.status_when("apps/Deployment", "web", |status| are(status, 13, 5)).await;
-    world
-        .edit("apps/Deployment", key("web"), |object| {
-            crate::objects::edit::set_field(object, &["spec", "replicas"], json!(15));
-        })
-        .await;
+    world.set_spec("apps/Deployment", "web", &["replicas"], json!(15)).await;
     world.status_when("apps/Deployment", "web", |status| are(status, 18, 7)).await;
 }
 
 #[tokio::test]
 async fn recreate_lets_everything_end_before_it_starts_anew() {
-    let world = World::new().await;
-    let _running = world.start(all(ControllerOptions::default()));
-    let fleet = world.fleet(&["n1", "n2"]);
     let mut recreate = deployment("web", 3);
-    crate::objects::edit::set_field(
-        &mut recreate,
-        &["spec", "strategy"],
-        json!({ "type": "Recreate" }),
-    );
-    world.create(recreate).await;
-    world.status_when("apps/Deployment", "web", |status| complete(status, 3)).await;
+    edit::set_field(&mut recreate, &["spec", "strategy"], json!({ "type": "Recreate" }));
+    let (world, _running, fleet) = deployed(&["n1", "n2"], recreate).await;
     // The node agents stop, so the old pods keep terminating.
     fleet.kill("n1");
     fleet.kill("n2");
-    world
-        .edit("apps/Deployment", key("web"), |object| {
-            let container = json!([{ "name": "main", "image": "web:2" }]);
-            crate::objects::edit::set_field(
-                object,
-                &["spec", "template", "spec", "containers"],
-                container,
-            );
-        })
-        .await;
+    world.set_image("apps/Deployment", "web", "web:2").await;
     world
         .pods_when("all are told to end", |pods| pods.iter().all(|pod| pod.metadata.is_deleting()))
         .await;
     world.pass(Duration::from_secs(5)).await;
-    let old = pods(&world.settled().await);
+    let old = world.pods().await;
     assert!(old.len() == 3 && old.iter().all(|pod| pod.metadata.is_deleting()), "nothing new");
     for pod in &old[1..] {
         world.confirm_end(&pod.metadata.name).await;
     }
     world.pass(Duration::from_secs(5)).await;
-    assert_eq!(pods(&world.settled().await).len(), 1, "one has not ended");
+    assert_eq!(world.pods().await.len(), 1, "one has not ended");
     world.confirm_end(&old[0].metadata.name).await;
     world
         .pods_when("the new ones start", |pods| {
@@ -227,21 +171,11 @@ async fn recreate_lets_everything_end_before_it_starts_anew() {
 
 #[tokio::test]
 async fn old_replica_sets_are_kept_up_to_the_limit() {
-    let world = World::new().await;
-    let _running = world.start(all(ControllerOptions::default()));
-    let _fleet = world.fleet(&["n1"]);
     let mut limited = deployment("web", 2);
-    crate::objects::edit::set_field(&mut limited, &["spec", "revisionHistoryLimit"], json!(1));
-    world.create(limited).await;
-    world.status_when("apps/Deployment", "web", |status| complete(status, 2)).await;
+    edit::set_field(&mut limited, &["spec", "revisionHistoryLimit"], json!(1));
+    let (world, _running, _fleet) = deployed(&["n1"], limited).await;
     for version in 2..5 {
-        world
-            .edit("apps/Deployment", key("web"), |object| {
-                let container = json!([{ "name": "main", "image": format!("web:{version}") }]);
-                let path = ["spec", "template", "spec", "containers"];
-                crate::objects::edit::set_field(object, &path, container);
-            })
-            .await;
+        world.set_image("apps/Deployment", "web", &format!("web:{version}")).await;
         world
             .status_when("apps/Deployment", "web", |status| {
                 complete(status, 2) && status["observedGeneration"] == version
@@ -249,30 +183,26 @@ async fn old_replica_sets_are_kept_up_to_the_limit() {
             .await;
     }
     world
-        .until("one old set is left", |snapshot| {
+        .wait("one old set is left", |snapshot| {
             let sets: Vec<_> = snapshot.objects_in(&kind("apps/ReplicaSet"), "shop").collect();
-            let revision = |set: &Arc<quorate_resources::Object>| {
+            let revision = |set: &Arc<Object>| {
                 set.metadata.annotations["deployment.kubernetes.io/revision"].clone()
             };
             let mut revisions: Vec<String> = sets.iter().map(revision).collect();
             revisions.sort();
-            (revisions == ["3", "4"]).then_some(())
+            revisions == ["3", "4"]
         })
         .await;
 }
 
 #[tokio::test]
 async fn a_deleted_deployment_leaves_nothing_behind() {
-    let world = World::new().await;
-    let _running = world.start(all(ControllerOptions::default()));
-    let _fleet = world.fleet(&["n1"]);
-    world.create(deployment("web", 5)).await;
-    world.status_when("apps/Deployment", "web", |status| complete(status, 5)).await;
+    let (world, _running, _fleet) = deployed(&["n1"], deployment("web", 5)).await;
     world.delete("apps/Deployment", Some("shop"), "web").await;
     world
-        .until("sets and pods are gone", |snapshot| {
+        .wait("sets and pods are gone", |snapshot| {
             let sets = snapshot.objects_in(&kind("apps/ReplicaSet"), "shop").count();
-            (sets == 0 && pods(snapshot).is_empty()).then_some(())
+            sets == 0 && pods(snapshot).is_empty()
         })
         .await;
 }
@@ -287,11 +217,8 @@ async fn a_deleted_namespace_leaves_nothing_under_the_registry() {
     world.status_when("apps/Deployment", "web", |status| complete(status, 6)).await;
     world.delete("/Namespace", None, "shop").await;
     world
-        .until("the namespace is gone", |snapshot| {
-            snapshot
-                .object(&kind("/Namespace"), &ObjectKey::cluster("shop"))
-                .is_none()
-                .then_some(())
+        .wait("the namespace is gone", |snapshot| {
+            snapshot.object(&kind("/Namespace"), &ObjectKey::cluster("shop")).is_none()
         })
         .await;
     let all = world.store.range(RangeRequest::prefix("/registry/")).await.unwrap();
@@ -317,12 +244,7 @@ async fn objects_of_a_kind_defined_at_run_time_are_collected_and_own_others() {
     // Like the API server, the test writes custom resources with a registry that knows their kind.
     let registry = extended(world.objects.registry(), [defined]);
     let objects = world.objects.with_registry(Arc::new(registry));
-    let site = |name: &str| {
-        object(json!({
-            "apiVersion": "example.com/v1", "kind": "Site",
-            "metadata": { "name": name, "namespace": "shop" }, "spec": { "domain": name },
-        }))
-    };
+    let site = |name: &str| manifest("example.com/v1", "Site", name, json!({ "domain": name }));
     let owner = objects.create(site("owner")).await.unwrap();
     let mut owned = site("owned");
     owned.metadata.owner_references.push(owner.owner_reference());
@@ -332,26 +254,21 @@ async fn objects_of_a_kind_defined_at_run_time_are_collected_and_own_others() {
     let names = |snapshot: &Snapshot| -> Vec<String> {
         snapshot.objects(&of).map(|site| site.metadata.name.clone()).collect()
     };
-    world.until("all are seen", |snapshot| (names(snapshot).len() == 3).then_some(())).await;
+    world.wait("all are seen", |snapshot| names(snapshot).len() == 3).await;
     objects.delete(&of, &key("owner"), DeleteOptions::default()).await.unwrap();
-    world
-        .until("the owned one goes", |snapshot| (names(snapshot) == ["other"]).then_some(()))
-        .await;
+    world.wait("the owned one goes", |snapshot| names(snapshot) == ["other"]).await;
     world.delete("/Namespace", None, "shop").await;
     world
-        .until("nothing keeps the namespace", |snapshot| {
+        .wait("nothing keeps the namespace", |snapshot| {
             let space = snapshot.object(&kind("/Namespace"), &ObjectKey::cluster("shop"));
-            (space.is_none() && names(snapshot).is_empty()).then_some(())
+            space.is_none() && names(snapshot).is_empty()
         })
         .await;
 }
 
 #[tokio::test]
 async fn the_pods_of_a_lost_node_are_replaced_elsewhere() {
-    let world = World::new().await;
-    for name in ["n1", "n2", "n3"] {
-        world.node(name).await;
-    }
+    let world = World::with_nodes(&["n1", "n2", "n3"]).await;
     let node =
         NodeLifecycleOptions { grace: Duration::from_secs(6), evict_after: Duration::from_secs(4) };
     let _running = world.start(all(ControllerOptions::default().node(node)));
@@ -371,8 +288,8 @@ async fn the_pods_of_a_lost_node_are_replaced_elsewhere() {
         world.pass(Duration::from_secs(2)).await;
     }
     world
-        .until("six serve on the others", |snapshot| {
-            (on(snapshot, "n1") == 0 && serving(snapshot) == 6).then_some(())
+        .wait("six serve on the others", |snapshot| {
+            on(snapshot, "n1") == 0 && serving(snapshot) == 6
         })
         .await;
 }
@@ -400,21 +317,13 @@ async fn heartbeats_in_time_call_no_controller() {
 async fn controllers_go_on_where_the_new_leader_is() {
     use quorate_store::MemoryStore;
     use quorate_types::Term;
-    let world = World::new().await;
-    let _running = world.start(all(ControllerOptions::default()));
-    let _fleet = world.fleet(&["n1"]);
-    world.create(deployment("web", 3)).await;
-    world.status_when("apps/Deployment", "web", |status| complete(status, 3)).await;
+    let (world, _running, _fleet) = deployed(&["n1"], deployment("web", 3)).await;
     for term in 2..6 {
         world.store.set_leadership(None, Term(term * 2));
         let replicas = i32::try_from(term).unwrap() + 2;
-        world
-            .edit("apps/Deployment", key("web"), |object| {
-                crate::objects::edit::set_field(object, &["spec", "replicas"], json!(replicas));
-            })
-            .await;
+        world.set_spec("apps/Deployment", "web", &["replicas"], json!(replicas)).await;
         world.store.set_leadership(Some(MemoryStore::MEMBER), Term(term * 2 + 1));
         world.status_when("apps/Deployment", "web", |status| complete(status, replicas)).await;
     }
-    assert_eq!(pods(&world.settled().await).len(), 7);
+    assert_eq!(world.pods().await.len(), 7);
 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::{World, kind, object};
+use crate::testing::{World, key, kind, object, pod_with_claim, volume_claim, with_spec};
 
 fn volume(name: &str, size: &str, class: &str) -> Object {
     object(json!({
@@ -12,14 +12,7 @@ fn volume(name: &str, size: &str, class: &str) -> Object {
 }
 
 fn claim(name: &str, size: &str, class: &str) -> Object {
-    object(json!({
-        "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-        "metadata": { "name": name, "namespace": "shop" },
-        "spec": {
-            "accessModes": ["ReadWriteOnce"], "storageClassName": class,
-            "resources": { "requests": { "storage": size } },
-        },
-    }))
+    with_spec(volume_claim(name, size), &json!({ "storageClassName": class }))
 }
 
 fn typed<K: Kind>(object: Object) -> Typed<K> {
@@ -101,25 +94,6 @@ fn storage_class(name: &str, mode: &str, by_default: bool) -> Object {
     }))
 }
 
-fn without_class(name: &str) -> Object {
-    let mut claim = claim(name, "1Gi", "");
-    claim.body["spec"].as_object_mut().unwrap().remove("storageClassName");
-    claim
-}
-
-fn key(name: &str) -> ObjectKey {
-    ObjectKey::namespaced("shop", name)
-}
-
-/// Waits for an event of this reason about a claim.
-async fn event(world: &World, reason: &str) {
-    let said = |snapshot: &Snapshot| {
-        let mut events = snapshot.objects_in(&kind("/Event"), "shop");
-        events.any(|event| event.pointer("/reason") == Some(&json!(reason))).then_some(())
-    };
-    world.until(reason, said).await;
-}
-
 #[tokio::test]
 async fn wait_for_first_consumer_leaves_the_claim_to_the_scheduler() {
     let world = World::new().await;
@@ -127,9 +101,9 @@ async fn wait_for_first_consumer_leaves_the_claim_to_the_scheduler() {
     world.create(storage_class("late", "WaitForFirstConsumer", false)).await;
     world.create(volume("disk", "2Gi", "late")).await;
     world.create(claim("data", "1Gi", "late")).await;
-    event(&world, "WaitForFirstConsumer").await;
-    world.create(using("web", "data")).await;
-    event(&world, "WaitForPodScheduled").await;
+    world.event("WaitForFirstConsumer").await;
+    world.create(pod_with_claim("web", "data")).await;
+    world.event("WaitForPodScheduled").await;
     let waiting = world.objects.get(&kind("/PersistentVolumeClaim"), &key("data")).await.unwrap();
     assert_eq!(waiting.pointer("/spec/volumeName"), None);
     // The scheduler reserves the volume; the controller completes the binding.
@@ -175,26 +149,18 @@ async fn a_claim_that_names_its_volume_says_why_it_waits() {
     world.status_when("/PersistentVolumeClaim", "data", |status| status["phase"] == "Bound").await;
 }
 
-/// A pod with a claim.
-fn using(name: &str, claim: &str) -> Object {
-    let mut pod = crate::testing::pod(name, "web");
-    let volume = json!({ "name": "v", "persistentVolumeClaim": { "claimName": claim } });
-    edit::set_field(&mut pod, &["spec", "volumes"], json!([volume]));
-    pod
-}
-
 #[tokio::test]
 async fn a_claim_without_a_class_gets_the_default_one_and_an_empty_class_is_none() {
     let world = World::new().await;
     let objects = world.objects.clone().with_admission(Arc::new(DefaultStorageClass));
     let asked = |claim: &Object| quorate_kinds::storage_class(claim).map(str::to_owned);
-    let early = objects.create(without_class("early")).await.unwrap();
+    let early = objects.create(volume_claim("early", "1Gi")).await.unwrap();
     assert_eq!(asked(&early), None, "there is none yet");
     world.create(storage_class("old", "Immediate", true)).await;
     world.clock.advance(std::time::Duration::from_secs(2));
     world.create(storage_class("new", "Immediate", true)).await;
     world.create(storage_class("other", "Immediate", false)).await;
-    let data = objects.create(without_class("data")).await.unwrap();
+    let data = objects.create(volume_claim("data", "1Gi")).await.unwrap();
     assert_eq!(asked(&data).as_deref(), Some("new"), "the newest of several");
     let none = objects.create(claim("none", "1Gi", "")).await.unwrap();
     assert_eq!(asked(&none).as_deref(), Some(""));
@@ -215,7 +181,7 @@ async fn storage_objects_in_use_are_protected() {
     world.create(claim("data", "1Gi", "")).await;
     let bound = |status: &Value| status["phase"] == "Bound";
     world.status_when("/PersistentVolumeClaim", "data", bound).await;
-    let mut pod = using("web", "data");
+    let mut pod = pod_with_claim("web", "data");
     edit::set_field(&mut pod, &["spec", "nodeName"], json!("n1"));
     world.create(pod).await;
     let find = |snapshot: &Snapshot, of: &str, key: &ObjectKey| snapshot.object(&kind(of), key);

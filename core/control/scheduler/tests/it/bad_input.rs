@@ -1,6 +1,6 @@
 //! Bad input: the affected pods get a reason, all others get nodes, and the loop becomes idle.
 
-use crate::manifest::{examine, node, on, pod, requests, with};
+use crate::manifest::{examine, node, on, pod, requesting, requests, with};
 use crate::world::{World, key, node_of, reason};
 use quorate_kinds::Pod;
 use quorate_resources::{Change, Kind, Object};
@@ -57,9 +57,8 @@ async fn what_is_impossible_says_why_and_holds_nobody_up() {
 
 #[tokio::test]
 async fn what_was_in_vain_for_one_pod_is_looked_at_again_after_a_change() {
-    let world = World::new(&[node("a", json!({}))]).await;
-    let _scheduler = world.schedule(SchedulerProfile::default());
-    let huge = |name: &str| pod(name, json!({ "containers": requests(json!({ "cpu": "9" })) }));
+    let (world, _scheduler) = World::single_node(SchedulerProfile::default()).await;
+    let huge = |name: &str| requesting(name, "9");
     for name in ["first", "second"] {
         world.create(huge(name)).await;
         assert!(world.waits(name).await.contains("0/1 nodes"), "{name}");
@@ -164,8 +163,8 @@ async fn a_plugin_that_panics_refuses_the_pod_or_has_no_say() {
     let refusing = ["pre_enqueue", "pre_filter", "filter", "reserve", "permit", "pre_bind", "bind"];
     let others = ["sign", "gang", "queue_sort", "pre_score", "score", "normalize", "post_bind"];
     for point in refusing.into_iter().chain(others) {
-        let world = World::new(&[node("a", json!({}))]).await;
-        let _scheduler = world.schedule(SchedulerProfile::default().plugin(Bomb(point)));
+        let (world, _scheduler) =
+            World::single_node(SchedulerProfile::default().plugin(Bomb(point))).await;
         let labels = json!({ "metadata": { "labels": { "bomb": "yes" } } });
         world.create(with(pod("bad", json!({})), labels)).await;
         world.create(pod("good", json!({}))).await;

@@ -1,10 +1,11 @@
 //! `DefaultPreemption`, with PodDisruptionBudgets, and what happens to pods with a nominated node.
 
-use crate::manifest::{examine, node, on, pod, requests, with};
-use crate::world::{World, key, node_of};
+use crate::manifest::{examine, in_zone, node, on, pod, requests, with};
+use crate::world::{World, is_terminating, key, node_of};
 use quorate_kinds::{Node, Pod};
 use quorate_resources::{DeleteOptions, Kind};
 use quorate_scheduler::{ClusterState, Nomination, Plugin, PodView, Refusal, SchedulerProfile};
+use quorate_seams::Task;
 use quorate_types::ObjectKey;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -146,9 +147,9 @@ fn a_plugin_that_makes_room_knows_what_it_has_looked_up() {
 
 #[test]
 fn nobody_on_another_node_has_to_go() {
-    let zone = |name: &str| node(name, json!({ "metadata": { "labels": { "zone": "z" } } }));
     let there = [on("a", important("x", 1, 4)), on("b", important("y", 1, 1))];
-    let cluster: Vec<Value> = [zone("a"), zone("b")].into_iter().chain(there).collect();
+    let cluster: Vec<Value> =
+        [in_zone("a", "z"), in_zone("b", "z")].into_iter().chain(there).collect();
     let term =
         json!([{ "labelSelector": { "matchLabels": { "app": "y" } }, "topologyKey": "zone" }]);
     let apart =
@@ -161,18 +162,12 @@ fn nobody_on_another_node_has_to_go() {
     }
 }
 
-fn is_going(world: &World, pod: &str) -> bool {
-    let pod = world.cache.snapshot().object(&Pod::group_kind(), &key(pod));
-    pod.is_some_and(|pod| pod.metadata.is_deleting())
-}
-
 #[tokio::test]
 async fn room_goes_to_the_most_important_pod_that_waits_for_it() {
-    let world = World::new(&[node("a", json!({}))]).await;
-    let _scheduler = world.schedule(SchedulerProfile::default());
+    let (world, _scheduler) = World::single_node(SchedulerProfile::default()).await;
     world.create(on("a", important("old", 0, 4))).await;
     world.create(important("middle", 5, 4)).await;
-    world.until(|_| is_going(&world, "old").then_some(())).await;
+    world.until(|all| is_terminating(all, "old").then_some(())).await;
     world.create(important("urgent", 9, 4)).await;
     world.waits("urgent").await;
     let urgent = world.cache.snapshot().object(&Pod::group_kind(), &key("urgent")).unwrap();
@@ -186,39 +181,38 @@ async fn room_goes_to_the_most_important_pod_that_waits_for_it() {
     assert_eq!(node_of(&world.cache.snapshot(), "middle"), None);
 }
 
-#[tokio::test]
-async fn while_its_victims_end_a_pod_evicts_nobody_else() {
+/// Two full nodes, on one of which the pod `urgent` is preempting. Returns that node with its
+/// victim, and the pod on the other node.
+async fn preempting() -> (World, Task<()>, (&'static str, &'static str), &'static str) {
     let world = World::new(&[node("a", json!({})), node("b", json!({}))]).await;
-    let _scheduler = world.schedule(SchedulerProfile::default());
+    let scheduler = world.schedule(SchedulerProfile::default());
     for (name, node) in [("x", "a"), ("y", "b")] {
         world.create(on(node, important(name, 0, 4))).await;
     }
     world.create(important("urgent", 9, 4)).await;
-    let victim = || ["x", "y"].into_iter().find(|pod| is_going(&world, pod));
+    let victim = || ["x", "y"].into_iter().find(|pod| is_terminating(&world.cache.snapshot(), pod));
     let victim = world.until(|_| victim()).await;
     let (node, other) = if victim == "x" { ("a", "y") } else { ("b", "x") };
+    (world, scheduler, (node, victim), other)
+}
+
+#[tokio::test]
+async fn while_its_victims_end_a_pod_evicts_nobody_else() {
+    let (world, _scheduler, (node, victim), other) = preempting().await;
     for _ in 0..5 {
         // It is tried again after each change.
         world.touch(node).await;
         world.clock.advance(Duration::from_secs(20));
         world.idle().await;
     }
-    assert!(!is_going(&world, other));
+    assert!(!is_terminating(&world.cache.snapshot(), other));
     world.end(victim).await;
     assert_eq!(world.bound("urgent").await, node);
 }
 
 #[tokio::test]
 async fn a_pod_whose_nominated_node_is_deleted_evicts_others_instead() {
-    let world = World::new(&[node("a", json!({})), node("b", json!({}))]).await;
-    let _scheduler = world.schedule(SchedulerProfile::default());
-    for (name, node) in [("x", "a"), ("y", "b")] {
-        world.create(on(node, important(name, 0, 4))).await;
-    }
-    world.create(important("urgent", 9, 4)).await;
-    let victim = || ["x", "y"].into_iter().find(|pod| is_going(&world, pod));
-    let victim = world.until(|_| victim()).await;
-    let (node, other) = if victim == "x" { ("a", "y") } else { ("b", "x") };
+    let (world, _scheduler, (node, _), other) = preempting().await;
     for _ in 0..3 {
         // It is tried again because of the eviction, and then waits for the victim to end.
         world.clock.advance(Duration::from_secs(20));
@@ -226,5 +220,5 @@ async fn a_pod_whose_nominated_node_is_deleted_evicts_others_instead() {
     }
     let (kind, gone) = (Node::group_kind(), ObjectKey::cluster(node));
     world.objects.delete(&kind, &gone, DeleteOptions::default()).await.unwrap();
-    world.until(|_| is_going(&world, other).then_some(())).await;
+    world.until(|all| is_terminating(all, other).then_some(())).await;
 }

@@ -1,7 +1,7 @@
 //! Gangs: pods that run together or not at all.
 
-use crate::manifest::{node, on, pod, requests, with};
-use crate::world::{World, key, node_of, reason};
+use crate::manifest::{node, on, pod, requesting, requests, with};
+use crate::world::{World, is_terminating, key, node_of, reason};
 use quorate_kinds::Pod;
 use quorate_reconcile::Snapshot;
 use quorate_resources::Kind;
@@ -49,8 +49,7 @@ fn profile() -> SchedulerProfile {
 fn member(name: &str, gang: &str, size: usize) -> Value {
     let labels = json!({ "gang": gang });
     let metadata = json!({ "labels": labels, "annotations": { "size": size.to_string() } });
-    let spec = json!({ "containers": requests(json!({ "cpu": "1" })) });
-    with(pod(name, spec), json!({ "metadata": metadata }))
+    with(requesting(name, "1"), json!({ "metadata": metadata }))
 }
 
 /// How many pods of a gang have a node.
@@ -92,8 +91,7 @@ async fn of_two_gangs_that_need_the_same_nodes_one_runs_and_then_the_other() {
 
 #[tokio::test]
 async fn a_gang_starts_when_it_is_complete_and_keeps_nothing_before() {
-    let world = World::new(&[node("a", json!({}))]).await;
-    let _scheduler = world.schedule(profile());
+    let (world, _scheduler) = World::single_node(profile()).await;
     world.create(member("one", "red", 3)).await;
     world.create(member("two", "red", 3)).await;
     let waits = "Unschedulable: gang \"red\" has fewer than 3 pods";
@@ -103,8 +101,7 @@ async fn a_gang_starts_when_it_is_complete_and_keeps_nothing_before() {
         found.hints,
         ["It is scheduled once 3 pods of its gang \"red\" fit at the same time."]
     );
-    let large = pod("large", json!({ "containers": requests(json!({ "cpu": "4" })) }));
-    world.create(large).await;
+    world.create(requesting("large", "4")).await;
     world.bound("large").await;
     world.end("large").await;
     world.create(member("three", "red", 3)).await;
@@ -122,8 +119,7 @@ async fn others_are_evicted_only_if_the_whole_gang_has_room_then() {
         with(member(name, gang, size), json!({ "spec": { "priority": 9 } }))
     };
     for (name, node) in [("x", "a"), ("y", "b")] {
-        let containers = requests(json!({ "cpu": "4" }));
-        world.create(on(node, pod(name, json!({ "containers": containers })))).await;
+        world.create(on(node, requesting(name, "4"))).await;
     }
     let _scheduler = world.schedule(profile());
     for number in 0..9 {
@@ -131,16 +127,14 @@ async fn others_are_evicted_only_if_the_whole_gang_has_room_then() {
     }
     let full = "Unschedulable: gang \"large\" needs room for 9 pods at once: ";
     world.until(|all| reason(all, "large-8").filter(|why| why.starts_with(full))).await;
-    let is_going = |snapshot: &Snapshot, pod: &str| {
-        snapshot.object(&Pod::group_kind(), &key(pod)).is_some_and(|pod| pod.metadata.is_deleting())
-    };
+
     let snapshot = world.cache.snapshot();
-    assert!(!is_going(&snapshot, "x") && !is_going(&snapshot, "y"), "nine never fit");
+    assert!(!is_terminating(&snapshot, "x") && !is_terminating(&snapshot, "y"), "nine never fit");
     for number in 0..6 {
         world.create(urgent(&format!("small-{number}"), "small", 6)).await;
     }
     for victim in ["x", "y"] {
-        world.until(|snapshot| is_going(snapshot, victim).then_some(())).await;
+        world.until(|snapshot| is_terminating(snapshot, victim).then_some(())).await;
         assert_eq!(running(&world.cache.snapshot(), "small"), 0, "they start together");
         world.end(victim).await;
     }
@@ -149,11 +143,10 @@ async fn others_are_evicted_only_if_the_whole_gang_has_room_then() {
 
 #[tokio::test]
 async fn if_one_pod_is_not_permitted_in_time_the_whole_gang_gives_its_nodes_back() {
-    let world = World::new(&[node("a", json!({}))]).await;
-    let _scheduler = world.schedule(profile().plugin(Never));
+    let (world, _scheduler) = World::single_node(profile().plugin(Never)).await;
     world.create(member("early", "red", 2)).await;
     world.create(member("late", "red", 2)).await;
-    let large = pod("large", json!({ "containers": requests(json!({ "cpu": "3" })) }));
+    let large = requesting("large", "3");
     world.idle().await;
     world.create(large).await;
     world.bound("large").await;
@@ -169,7 +162,7 @@ async fn a_gang_that_loses_a_pod_while_another_waits_gives_its_nodes_back() {
     world.create(member("late", "red", 2)).await;
     let _scheduler = world.schedule(profile().plugin(Never));
     world.idle().await;
-    world.create(pod("large", json!({ "containers": requests(json!({ "cpu": "4" })) }))).await;
+    world.create(requesting("large", "4")).await;
     world.waits("large").await;
     world.end("late").await;
     world.bound("large").await;

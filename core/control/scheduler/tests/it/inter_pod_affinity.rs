@@ -1,6 +1,6 @@
 //! `InterPodAffinity`.
 
-use crate::manifest::{fitting, node, on, pod, points, refusals, with};
+use crate::manifest::{fitting, in_zone, node, on, pod, points, refusals, with};
 use crate::world::World;
 use quorate_kinds::Node;
 use quorate_resources::{DeleteOptions, Kind};
@@ -10,9 +10,7 @@ use serde_json::{Value, json};
 
 /// Two nodes in zone `x`, one in zone `y`, one without a zone.
 fn nodes() -> Vec<Value> {
-    let zone =
-        |name: &str, zone: &str| node(name, json!({ "metadata": { "labels": { "zone": zone } } }));
-    vec![zone("x1", "x"), zone("x2", "x"), zone("y", "y"), node("nowhere", json!({}))]
+    vec![in_zone("x1", "x"), in_zone("x2", "x"), in_zone("y", "y"), node("nowhere", json!({}))]
 }
 
 fn cluster(pods: &[Value]) -> Vec<Value> {

@@ -70,6 +70,28 @@ pub(crate) fn requests(amounts: Value) -> Value {
     json!([{ "name": "main", "image": "app:1", "resources": { "requests": amounts } }])
 }
 
+/// A pod that requests this much CPU.
+pub(crate) fn requesting(name: &str, cpu: &str) -> Value {
+    pod(name, json!({ "containers": requests(json!({ "cpu": cpu })) }))
+}
+
+/// A node with the label `zone`.
+pub(crate) fn in_zone(name: &str, zone: &str) -> Value {
+    node(name, json!({ "metadata": { "labels": { "zone": zone } } }))
+}
+
+/// A claim for 1 GiB of this storage class.
+pub(crate) fn volume_claim(name: &str, class: &str) -> Value {
+    json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim",
+        "metadata": { "name": name, "namespace": "default" },
+        "spec": {
+            "storageClassName": class, "accessModes": ["ReadWriteOnce"],
+            "resources": { "requests": { "storage": "1Gi" } },
+        },
+    })
+}
+
 /// The same pod on a node.
 pub(crate) fn on(node: &str, pod: Value) -> Value {
     with(pod, json!({ "spec": { "nodeName": node } }))

@@ -1,11 +1,11 @@
 //! Pods that wait for permission: what they reserve, and when they release it.
 
-use crate::manifest::{node, pod, requests, with};
+use crate::manifest::{node, pod, requesting, requests, with};
 use crate::world::{World, key, node_of};
 use quorate_kinds::Pod;
 use quorate_resources::Kind;
 use quorate_scheduler::{Permit, Plugin, PodView, Refusal, SchedulerProfile};
-use quorate_seams::Clock;
+use quorate_seams::{Clock, Task};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -45,16 +45,21 @@ impl Plugin for Patience {
 
 /// A pod that takes the whole node.
 fn large(name: &str, labels: Value) -> Value {
-    let spec = json!({ "containers": requests(json!({ "cpu": "4" })) });
-    with(pod(name, spec), json!({ "metadata": { "labels": labels } }))
+    with(requesting(name, "4"), json!({ "metadata": { "labels": labels } }))
+}
+
+/// A node whose only pod, `slow`, is never permitted.
+async fn with_waiting_pod() -> (World, Task<()>, Patience) {
+    let plugin = Patience::default();
+    let profile = SchedulerProfile::default().plugin(plugin.clone());
+    let (world, scheduler) = World::single_node(profile).await;
+    world.create(large("slow", json!({ "wait": "yes" }))).await;
+    (world, scheduler, plugin)
 }
 
 #[tokio::test]
 async fn a_pod_that_is_not_permitted_in_time_lets_others_go_first() {
-    let world = World::new(&[node("a", json!({}))]).await;
-    let plugin = Patience::default();
-    let _scheduler = world.schedule(SchedulerProfile::default().plugin(plugin.clone()));
-    world.create(large("slow", json!({ "wait": "yes" }))).await;
+    let (world, _scheduler, plugin) = with_waiting_pod().await;
     world.idle().await;
     assert_eq!(plugin.reserved.load(Ordering::Relaxed), 1);
     world.create(large("quick", json!({}))).await;
@@ -66,10 +71,7 @@ async fn a_pod_that_is_not_permitted_in_time_lets_others_go_first() {
 
 #[tokio::test]
 async fn the_pause_between_attempts_grows() {
-    let world = World::new(&[node("a", json!({}))]).await;
-    let plugin = Patience::default();
-    let _scheduler = world.schedule(SchedulerProfile::default().plugin(plugin.clone()));
-    world.create(large("slow", json!({ "wait": "yes" }))).await;
+    let (world, _scheduler, plugin) = with_waiting_pod().await;
     let mut times = Vec::new();
     for attempt in 1..=6 {
         world.until(|_| (plugin.attempts.load(Ordering::Relaxed) >= attempt).then_some(())).await;
@@ -81,10 +83,7 @@ async fn the_pause_between_attempts_grows() {
 
 #[tokio::test]
 async fn a_pod_that_waits_for_permission_is_not_deleted_for_a_more_important_one() {
-    let world = World::new(&[node("a", json!({}))]).await;
-    let plugin = Patience::default();
-    let _scheduler = world.schedule(SchedulerProfile::default().plugin(plugin.clone()));
-    world.create(large("slow", json!({ "wait": "yes" }))).await;
+    let (world, _scheduler, plugin) = with_waiting_pod().await;
     world.idle().await;
     assert_eq!(plugin.reserved.load(Ordering::Relaxed), 1);
     let urgent = with(large("urgent", json!({})), json!({ "spec": { "priority": 10 } }));
@@ -114,8 +113,8 @@ impl Plugin for Approval {
 
 #[tokio::test]
 async fn a_pod_is_bound_once_it_has_the_annotation_that_its_plugin_waits_for() {
-    let world = World::new(&[node("a", json!({}))]).await;
-    let _scheduler = world.schedule(SchedulerProfile::default().plugin(Approval));
+    let (world, _scheduler) =
+        World::single_node(SchedulerProfile::default().plugin(Approval)).await;
     world.create(large("web", json!({}))).await;
     world.idle().await;
     assert_eq!(node_of(&world.cache.snapshot(), "web"), None);

@@ -1,13 +1,17 @@
 //! `PodTopologySpread`.
 
-use crate::manifest::{fitting, node, on, pod, points, refusals, with};
+use crate::manifest::{fitting, in_zone, node, on, pod, points, refusals, with};
 use serde_json::{Value, json};
 
 /// Two nodes in zone `x`, one in `y`, one in `z`, one without a zone.
 fn nodes() -> Vec<Value> {
-    let zone =
-        |name: &str, zone: &str| node(name, json!({ "metadata": { "labels": { "zone": zone } } }));
-    vec![zone("x1", "x"), zone("x2", "x"), zone("y", "y"), zone("z", "z"), node("n", json!({}))]
+    vec![
+        in_zone("x1", "x"),
+        in_zone("x2", "x"),
+        in_zone("y", "y"),
+        in_zone("z", "z"),
+        node("n", json!({})),
+    ]
 }
 
 /// Pods of the application on these nodes.

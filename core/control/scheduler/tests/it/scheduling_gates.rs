@@ -17,8 +17,7 @@ fn an_explanation_names_the_gates() {
 
 #[tokio::test]
 async fn a_pod_is_scheduled_when_its_last_gate_is_gone() {
-    let world = World::new(&[node("a", json!({}))]).await;
-    let _scheduler = world.schedule(SchedulerProfile::default());
+    let (world, _scheduler) = World::single_node(SchedulerProfile::default()).await;
     let gates = json!([{ "name": "example.com/paid" }]);
     world.create(pod("new", json!({ "schedulingGates": gates }))).await;
     assert_eq!(world.waits("new").await, format!("SchedulingGated: {BLOCKED}"));

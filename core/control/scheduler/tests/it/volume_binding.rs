@@ -1,7 +1,7 @@
 //! `VolumeBinding`, as documented under "Storage Classes", "Volume Binding Mode", together with the
 //! checks of Kubernetes' `VolumeZone`, `VolumeRestrictions` and `NodeVolumeLimits`.
 
-use crate::manifest::{class, examine, node, on, pod, refusals, with};
+use crate::manifest::{class, examine, node, on, pod, refusals, volume_claim, with};
 use quorate_scheduler::SchedulerProfile;
 use serde_json::{Value, json};
 
@@ -26,15 +26,7 @@ fn cluster(more: &[Value]) -> Vec<Value> {
 
 /// The claim `data`.
 fn claim(class: &str, changes: Value) -> Value {
-    let claim = json!({
-        "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-        "metadata": { "name": "data", "namespace": "default", "uid": "data" },
-        "spec": {
-            "storageClassName": class, "accessModes": ["ReadWriteOnce"],
-            "resources": { "requests": { "storage": "1Gi" } },
-        },
-    });
-    with(claim, changes)
+    with(with(volume_claim("data", class), json!({ "metadata": { "uid": "data" } })), changes)
 }
 
 /// A volume that only node `b` reaches.

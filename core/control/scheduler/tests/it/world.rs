@@ -1,5 +1,6 @@
 //! A store in memory with a scheduler, and a clock that stands still until a test waits for something.
 
+use crate::manifest::node;
 use futures::future::BoxFuture;
 use quorate_kinds::{Node, Pod};
 use quorate_reconcile::{Cache, Snapshot};
@@ -69,6 +70,10 @@ pub(crate) fn node_of(snapshot: &Snapshot, pod: &str) -> Option<String> {
     pod.pointer("/spec/nodeName").and_then(Value::as_str).map(str::to_owned)
 }
 
+pub(crate) fn is_terminating(snapshot: &Snapshot, pod: &str) -> bool {
+    snapshot.object(&Pod::group_kind(), &key(pod)).is_some_and(|pod| pod.metadata.is_deleting())
+}
+
 /// Why a pod waits: reason and message of its condition `PodScheduled`.
 pub(crate) fn reason(snapshot: &Snapshot, pod: &str) -> Option<String> {
     let pod = snapshot.object(&Pod::group_kind(), &key(pod))?;
@@ -101,6 +106,13 @@ impl World {
             world.objects.update_status(created).await.unwrap();
         }
         world
+    }
+
+    /// A store with the node `a`, and a scheduler with this profile.
+    pub(crate) async fn single_node(profile: SchedulerProfile) -> (Self, Task<()>) {
+        let world = Self::new(&[node("a", json!({}))]).await;
+        let scheduler = world.schedule(profile);
+        (world, scheduler)
     }
 
     pub(crate) async fn create(&self, object: Value) -> Object {

@@ -1,6 +1,6 @@
 //! Writes that fail or take long: nothing is lost, and the loop does not spin.
 
-use crate::manifest::{class, node, on, pod, requests, with};
+use crate::manifest::{class, node, on, pod, requesting, requests, volume_claim, with};
 use crate::world::{World, key, node_of, reason};
 use async_trait::async_trait;
 use quorate_kinds::{PersistentVolume, PersistentVolumeClaim, Pod};
@@ -14,21 +14,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-fn taking(name: &str, cores: &str) -> Value {
-    pod(name, json!({ "containers": requests(json!({ "cpu": cores })) }))
-}
-
 #[tokio::test]
 async fn the_loop_sleeps_while_nothing_can_be_written() {
-    let world = World::new(&[node("a", json!({}))]).await;
-    let _scheduler = world.schedule(SchedulerProfile::default());
+    let (world, _scheduler) = World::single_node(SchedulerProfile::default()).await;
     // Its back-off ends long before the writes fail, so it is due all the time.
-    world.create(taking("huge", "99")).await;
+    world.create(requesting("huge", "99")).await;
     world.waits("huge").await;
     world.clock.advance(Duration::from_secs(1));
     world.idle().await;
     world.lead(false);
-    world.create(taking("small", "1")).await;
+    world.create(requesting("small", "1")).await;
     assert_ne!(world.idle().await, 0, "it has tried");
     assert_eq!(world.idle().await, 0, "and sleeps now");
     assert_eq!(node_of(&world.cache.snapshot(), "small"), None);
@@ -38,9 +33,8 @@ async fn the_loop_sleeps_while_nothing_can_be_written() {
 
 #[tokio::test]
 async fn a_pod_says_since_when_it_waits_whatever_for() {
-    let world = World::new(&[node("a", json!({}))]).await;
-    let _scheduler = world.schedule(SchedulerProfile::default());
-    world.create(taking("huge", "99")).await;
+    let (world, _scheduler) = World::single_node(SchedulerProfile::default()).await;
+    world.create(requesting("huge", "99")).await;
     let since = |snapshot: &Snapshot| {
         let pod = snapshot.object(&Pod::group_kind(), &key("huge"))?;
         let condition = pod.pointer("/status/conditions/0")?;
@@ -87,7 +81,7 @@ async fn the_loop_sleeps_while_all_transactions_are_under_way() {
     let options = SchedulerOptions { batch: 1, ..SchedulerOptions::default() };
     let _scheduler = world.schedule_through(&objects, options, SchedulerProfile::default());
     for name in ["p1", "p2", "p3", "p4", "p5", "p6"] {
-        world.create(taking(name, "100m")).await;
+        world.create(requesting(name, "100m")).await;
     }
     world.until(|_| (gate.held.load(Ordering::Relaxed) >= 4).then_some(())).await;
     world.idle().await;
@@ -101,11 +95,11 @@ async fn the_loop_sleeps_while_all_transactions_are_under_way() {
 #[tokio::test]
 async fn evictions_that_were_not_written_are_asked_for_again() {
     let world = World::new(&[node("a", json!({}))]).await;
-    world.create(on("a", taking("old", "4"))).await;
+    world.create(on("a", requesting("old", "4"))).await;
     let _scheduler = world.schedule(SchedulerProfile::default());
     world.idle().await;
     world.lead(false);
-    world.create(with(taking("new", "4"), json!({ "spec": { "priority": 9 } }))).await;
+    world.create(with(requesting("new", "4"), json!({ "spec": { "priority": 9 } }))).await;
     world.idle().await;
     let old = || world.cache.snapshot().object(&Pod::group_kind(), &key("old")).unwrap();
     assert!(!old().metadata.is_deleting());
@@ -161,16 +155,7 @@ async fn a_pod_that_gives_its_node_up_gives_its_volumes_back() {
                 },
             }))
             .await;
-        world
-            .create(json!({
-                "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-                "metadata": { "name": "data", "namespace": "default" },
-                "spec": {
-                    "storageClassName": "disks", "accessModes": modes,
-                    "resources": { "requests": { "storage": "1Gi" } },
-                },
-            }))
-            .await;
+        world.create(volume_claim("data", "disks")).await;
         let plugin = SecondTime { point, asked: AtomicUsize::new(0) };
         let _scheduler = world.schedule(SchedulerProfile::default().plugin(plugin));
         let claim = json!({ "claimName": "data" });

@@ -1,13 +1,10 @@
 use super::*;
 use crate::daemonset::tests::daemon_set;
-use crate::testing::{object, running_status};
+use crate::objects::edit;
+use crate::testing::{key, object, running_status};
 use proptest::prelude::*;
 use quorate_reconcile::{Cache, Feeder};
 use serde_json::json;
-
-fn key(name: &str) -> ObjectKey {
-    ObjectKey::namespaced("shop", name)
-}
 
 fn daemon(name: &str, current: bool, available: bool) -> Daemon {
     Daemon {
@@ -171,7 +168,7 @@ fn happen(
             pod.metadata.owner_references.push(set.object.owner_reference());
             let hash = if current { "new" } else { "old" };
             pod.metadata.labels.insert(revision::HASH.to_owned(), hash.to_owned());
-            crate::objects::edit::set_field(&mut pod, &["spec", "nodeName"], json!(node));
+            edit::set_field(&mut pod, &["spec", "nodeName"], json!(node));
             if ready {
                 pod.body.insert("status".to_owned(), running_status(&name));
             }

@@ -1,6 +1,6 @@
 use super::*;
 use crate::objects::edit;
-use crate::testing::{World, pod, pods};
+use crate::testing::{World, pod, pod_on, pods, with_spec};
 use serde_json::{Value, json};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -10,18 +10,12 @@ fn options() -> NodeLifecycleOptions {
 }
 
 fn bound(name: &str, node: &str, tolerations: Value) -> Object {
-    let mut pod = pod(name, "web");
-    edit::set_field(&mut pod, &["spec", "nodeName"], json!(node));
-    edit::set_field(&mut pod, &["spec", "tolerations"], tolerations);
-    pod
+    with_spec(pod_on(name, node), &json!({ "tolerations": tolerations }))
 }
 
 async fn taint(world: &World, node: &str, taints: Value) {
-    world
-        .edit("/Node", ObjectKey::cluster(node), |node| {
-            edit::set_field(node, &["spec", "taints"], taints.clone());
-        })
-        .await;
+    let taint = |node: &mut Object| edit::set_field(node, &["spec", "taints"], taints.clone());
+    world.edit("/Node", ObjectKey::cluster(node), taint).await;
 }
 
 /// The pods that are being deleted. There is no agent to confirm their end in these tests.
@@ -32,10 +26,7 @@ fn leaving(pods: &[Arc<Object>]) -> Vec<&str> {
 
 #[tokio::test]
 async fn a_no_execute_taint_evicts_pods_after_their_toleration_seconds() {
-    let world = World::new().await;
-    for name in ["n1", "n2"] {
-        world.node(name).await;
-    }
+    let world = World::with_nodes(&["n1", "n2"]).await;
     let tolerates = |seconds: Value| {
         let mut toleration = json!({ "key": "gone", "operator": "Exists", "effect": "NoExecute" });
         if !seconds.is_null() {
@@ -55,7 +46,7 @@ async fn a_no_execute_taint_evicts_pods_after_their_toleration_seconds() {
     assert_eq!(target["reason"], "DeletionByTaintManager");
     assert_eq!(all[0].metadata.deletion_grace_period_seconds, Some(30), "it may end in peace");
     world.pass(20 * SECOND).await;
-    assert_eq!(leaving(&pods(&world.settled().await)), ["at-once"]);
+    assert_eq!(leaving(&world.pods().await), ["at-once"]);
     world.pass(15 * SECOND).await;
     world.pods_when("its time is over", |pods| leaving(pods) == ["at-once", "later"]).await;
     world.create(bound("newcomer", "n1", json!([]))).await;
@@ -66,8 +57,7 @@ async fn a_no_execute_taint_evicts_pods_after_their_toleration_seconds() {
 
 #[tokio::test]
 async fn a_pod_stays_if_the_taint_is_removed_before_its_time() {
-    let world = World::new().await;
-    world.node("n1").await;
+    let world = World::with_nodes(&["n1"]).await;
     let toleration =
         json!([{ "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 30 }]);
     world.create(bound("patient", "n1", toleration)).await;
@@ -83,18 +73,17 @@ async fn a_pod_stays_if_the_taint_is_removed_before_its_time() {
     };
     world.until("it is told", spared).await;
     world.pass(20 * SECOND).await;
-    assert_eq!(leaving(&pods(&world.settled().await)), [""; 0]);
+    assert_eq!(leaving(&world.pods().await), [""; 0]);
     taint(&world, "n1", taints).await;
     world.pass(20 * SECOND).await;
-    assert_eq!(leaving(&pods(&world.settled().await)), [""; 0], "its time starts anew");
+    assert_eq!(leaving(&world.pods().await), [""; 0], "its time starts anew");
     world.pass(15 * SECOND).await;
     world.pods_when("it is over now", |pods| leaving(pods) == ["patient"]).await;
 }
 
 #[tokio::test]
 async fn pods_stay_for_a_while_on_a_node_that_is_not_ready() {
-    let world = World::new().await;
-    world.node("n1").await;
+    let world = World::with_nodes(&["n1"]).await;
     world.create(bound("web", "n1", json!([]))).await;
     let nodes = crate::node::Nodes::new(options());
     let _running = world.start(vec![Arc::new(nodes), Arc::new(TaintEvictions::new(options()))]);
@@ -110,7 +99,7 @@ async fn pods_stay_for_a_while_on_a_node_that_is_not_ready() {
         world.renew("n1").await;
         world.pass(3 * SECOND).await;
     }
-    assert_eq!(leaving(&pods(&world.settled().await)), [""; 0]);
+    assert_eq!(leaving(&world.pods().await), [""; 0]);
     world.renew("n1").await;
     world.pass(10 * SECOND).await;
     world.pods_when("it leaves", |pods| leaving(pods) == ["web"]).await;

@@ -1,9 +1,9 @@
 //! The pods of a lost node, with all controllers.
 
-use super::{bound, options, pass, staying};
+use super::{options, pass, staying};
 use crate::node::{Nodes, lease_key, lease_kind, taints};
 use crate::objects::edit;
-use crate::testing::{World, deployment, object, pods, replica_set};
+use crate::testing::{World, deployment, object, pod_on, pods, replica_set};
 use crate::{ControllerOptions, Quotas, all};
 use quorate_kinds::failover;
 use quorate_reconcile::{Context, Reconciler, Running};
@@ -15,11 +15,7 @@ use std::sync::Arc;
 const OTHERS: &[&str] = &["n2", "n3"];
 
 async fn cluster() -> (World, Running) {
-    let mut world = World::new().await;
-    world.objects = world.objects.clone().with_admission(Arc::new(Quotas));
-    for name in ["n1", "n2", "n3"] {
-        world.node(name).await;
-    }
+    let world = World::with_nodes(&["n1", "n2", "n3"]).await.with_admission(Arc::new(Quotas));
     let running = world.start(all(ControllerOptions::default().node(options())));
     (world, running)
 }
@@ -95,7 +91,7 @@ async fn out_of_service_evicts_at_once_but_releases_only_if_the_node_is_not_read
     declare_out_of_service(&world).await;
     world.pods_when("it is evicted", |pods| staying(pods).is_empty()).await;
     pass(&world, 6, &["n1", "n2", "n3"]).await;
-    assert_eq!(pods(&world.settled().await)[0].metadata.uid, old.metadata.uid);
+    assert_eq!(world.pods().await[0].metadata.uid, old.metadata.uid);
     pass(&world, 14, OTHERS).await;
     replaced(&world, &old).await;
 }
@@ -113,11 +109,8 @@ async fn a_pod_fails_over_after_its_deadline_and_the_margin() {
 
 #[tokio::test]
 async fn a_pod_does_not_fail_over_if_the_cache_lacks_a_renewal() {
-    let world = World::new().await;
-    for name in ["n1", "n2"] {
-        world.node(name).await;
-    }
-    let mut pod = bound("db-0", "n1");
+    let world = World::with_nodes(&["n1", "n2"]).await;
+    let mut pod = pod_on("db-0", "n1");
     pod.metadata.annotations.insert(failover::AFTER_SECONDS.to_owned(), "10".to_owned());
     world.create(pod).await;
     world.set_pod_status("db-0", enforced()).await;
@@ -136,21 +129,21 @@ async fn a_pod_does_not_fail_over_if_the_cache_lacks_a_renewal() {
     reconcile(stale.clone(), "n2").await;
     world.renew("n1").await;
     reconcile(stale.clone(), "n1").await;
-    assert_eq!(pods(&world.settled().await).len(), 1);
+    assert_eq!(world.pods().await.len(), 1);
     let former = stale.object(&lease_kind(), &lease_key("n1")).unwrap();
     let undo = |lease: &mut Object| lease.body.clone_from(&former.body);
     world.edit("coordination.k8s.io/Lease", lease_key("n1"), undo).await;
     reconcile(stale, "n1").await;
-    assert_eq!(pods(&world.settled().await).len(), 0, "nothing but the renewal has kept it");
+    assert_eq!(world.pods().await.len(), 0, "nothing but the renewal has kept it");
 }
 
 #[tokio::test]
 async fn a_pod_that_is_bound_to_a_lost_node_gets_its_own_time() {
     let (world, _running) = cluster().await;
     pass(&world, 60, OTHERS).await;
-    world.create(bound("late", "n1")).await;
+    world.create(pod_on("late", "n1")).await;
     pass(&world, 16, OTHERS).await;
-    assert_eq!(staying(&pods(&world.settled().await)), ["late"]);
+    assert_eq!(staying(&world.pods().await), ["late"]);
     pass(&world, 12, OTHERS).await;
     stranded(&world).await;
 }

@@ -1,6 +1,6 @@
 use super::*;
 use crate::objects::edit;
-use crate::testing::{pod, replica_set, running_status};
+use crate::testing::{at, pod, replica_set, running_status};
 use crate::workload::cache::WorkloadCache;
 use crate::workload::pod_view::Seen;
 use proptest::prelude::*;
@@ -92,7 +92,6 @@ proptest! {
 
 #[test]
 fn pods_are_available_once_they_have_been_ready_long_enough() {
-    let at = |seconds: u64| Monotonic(Duration::from_secs(seconds));
     let ready = |since: Option<u64>| {
         let state = State::Active { is_labeled: true, ready: since.map(at) };
         Some(OwnedPod { uid: None, is_claimed: false, state })

@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::{object, pod, running_status};
+use crate::testing::{at, manifest, object, pod, running_status};
 use proptest::prelude::*;
 use quorate_kinds::Pod;
 use quorate_reconcile::Cache;
@@ -55,10 +55,7 @@ proptest! {
         minimum in 0u64..4,
     ) {
         let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
-        feeder.put(object(json!({
-            "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-            "metadata": { "name": "data-db-1", "namespace": "shop" }, "spec": {},
-        })));
+        feeder.put(manifest("v1", "PersistentVolumeClaim", "data-db-1", json!({})));
         let (set, selector) = (stateful_set(minimum), Selector::from_labels([("app", "db")]));
         let mut owned = OwnedPods::default();
         for (second, (pod, goes)) in (0u64..).zip(events) {
@@ -84,7 +81,6 @@ proptest! {
 
 #[test]
 fn pods_are_available_once_they_have_been_ready_long_enough() {
-    let at = |seconds: u64| Monotonic(Duration::from_secs(seconds));
     let ready = |ordinal, since| {
         let (ordinal, ready) = (Some(ordinal), Some(at(since)));
         Some(OwnedPod { ordinal, ready, ..OwnedPod::default() })

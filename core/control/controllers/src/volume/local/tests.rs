@@ -1,34 +1,10 @@
 use super::*;
-use crate::testing::{World, kind, object, pod};
+use crate::testing::{World, key, kind, object, pod, pod_with_claim, volume_claim, with_spec};
 use crate::volume::{Protection, Volumes};
 use quorate_kinds::StorageClass;
 
 const CLAIM: &str = "/PersistentVolumeClaim";
 const VOLUME: &str = "/PersistentVolume";
-
-fn data(name: &str) -> Object {
-    object(json!({
-        "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-        "metadata": { "name": name, "namespace": "shop" },
-        "spec": {
-            "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } },
-        },
-    }))
-}
-
-fn using(name: &str, claim: &str, node: Option<&str>) -> Object {
-    let mut pod = pod(name, "web");
-    let volume = json!({ "name": "v", "persistentVolumeClaim": { "claimName": claim } });
-    edit::set_field(&mut pod, &["spec", "volumes"], json!([volume]));
-    if let Some(node) = node {
-        edit::set_field(&mut pod, &["spec", "nodeName"], json!(node));
-    }
-    pod
-}
-
-fn key(name: &str) -> ObjectKey {
-    ObjectKey::namespaced("shop", name)
-}
 
 async fn select(world: &World, claim: &str, node: &str) {
     let select = |claim: &mut Object| {
@@ -50,10 +26,7 @@ async fn volume_of(world: &World, claim: &str) -> Arc<Object> {
 }
 
 async fn world() -> (World, quorate_reconcile::Running) {
-    let world = World::new().await;
-    for name in ["n1", "n2"] {
-        world.node(name).await;
-    }
+    let world = World::with_nodes(&["n1", "n2"]).await;
     // Agents label their nodes; a node created by hand may lack the label.
     let label = |node: &mut Object| {
         node.metadata.labels.insert("kubernetes.io/hostname".to_owned(), "n2".to_owned());
@@ -71,8 +44,8 @@ async fn world() -> (World, quorate_reconcile::Running) {
 #[tokio::test]
 async fn a_claim_has_its_volume_on_the_selected_node_until_it_is_deleted() {
     let (world, _running) = world().await;
-    world.create(data("data")).await;
-    world.create(using("web", "data", None)).await;
+    world.create(volume_claim("data", "1Gi")).await;
+    world.create(pod_with_claim("web", "data")).await;
     let classed = |snapshot: &Snapshot| {
         let claim = snapshot.object(&kind(CLAIM), &key("data"))?;
         (quorate_kinds::storage_class(&claim) == Some("local")).then_some(())
@@ -89,10 +62,7 @@ async fn a_claim_has_its_volume_on_the_selected_node_until_it_is_deleted() {
     let here = json!({ "key": "kubernetes.io/hostname", "operator": "In", "values": ["n2"] });
     assert_eq!(volume.pointer(term), Some(&here));
 
-    let larger = |claim: &mut Object| {
-        edit::set_field(claim, &["spec", "resources", "requests", "storage"], json!("3Gi"));
-    };
-    world.edit(CLAIM, key("data"), larger).await;
+    world.set_spec(CLAIM, "data", &["resources", "requests", "storage"], json!("3Gi")).await;
     let grown = |status: &Value| status["capacity"]["storage"] == "3Gi";
     world.status_when(CLAIM, "data", grown).await;
 
@@ -112,8 +82,8 @@ async fn a_claim_has_its_volume_on_the_selected_node_until_it_is_deleted() {
 #[tokio::test]
 async fn a_pod_with_a_node_name_has_its_volume_there() {
     let (world, _running) = world().await;
-    world.create(data("data")).await;
-    world.create(using("web", "data", Some("n1"))).await;
+    world.create(volume_claim("data", "1Gi")).await;
+    world.create(with_spec(pod_with_claim("web", "data"), &json!({ "nodeName": "n1" }))).await;
     let volume = volume_of(&world, "data").await;
     let snapshot = world.settled().await;
     let volume = snapshot.get::<PersistentVolume>(&volume.key()).unwrap();
@@ -125,7 +95,7 @@ async fn a_pod_with_a_node_name_has_its_volume_there() {
 #[tokio::test]
 async fn a_claim_whose_selected_node_is_gone_is_given_back_to_the_scheduler() {
     let (world, _running) = world().await;
-    world.create(data("data")).await;
+    world.create(volume_claim("data", "1Gi")).await;
     select(&world, "data", "n9").await;
     let free = |snapshot: &Snapshot| {
         let claim = snapshot.object(&kind(CLAIM), &key("data"))?;
@@ -148,7 +118,7 @@ fn what_a_directory_cannot_do_is_refused() {
     let node = json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": "n1" } });
     let node = Typed::<Node>::decode(object(node)).unwrap();
     let made = |field: &str, value: Value| {
-        let mut claim = data("data");
+        let mut claim = volume_claim("data", "1Gi");
         claim.metadata.uid = Some(quorate_types::Uid::from_stored("u1"));
         edit::set_field(&mut claim, &["spec", field], value);
         volume::make(&Typed::decode(claim).unwrap(), &class, &node)

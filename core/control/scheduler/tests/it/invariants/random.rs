@@ -1,6 +1,6 @@
 //! Random nodes, volumes and pods.
 
-use crate::manifest::{class, node as node_with, pod as pod_with, requests, with};
+use crate::manifest::{class, node as node_with, pod as pod_with, requests, volume_claim, with};
 use crate::world::World;
 use quorate_seams::{Random, SeededRandom};
 use serde_json::{Value, json};
@@ -95,16 +95,7 @@ pub(super) async fn pod(world: &World, number: u64, priorities: u64, dice: &Dice
         }
         7 => {
             let claim = format!("c{number}");
-            world
-                .create(json!({
-                    "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-                    "metadata": { "name": claim, "namespace": "default" },
-                    "spec": {
-                        "storageClassName": "disks", "accessModes": ["ReadWriteOnce"],
-                        "resources": { "requests": { "storage": "1Gi" } },
-                    },
-                }))
-                .await;
+            world.create(volume_claim(&claim, "disks")).await;
             let volume = json!({ "name": "data", "persistentVolumeClaim": { "claimName": claim } });
             json!({ "volumes": [volume] })
         }
