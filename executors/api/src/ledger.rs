@@ -58,7 +58,11 @@ impl Ledger {
         let answer = launch(spec);
         *state = match &answer {
             Ok(started) => Observed::Running(started.clone()),
-            Err(reason) => Observed::Exited(never_ran(reason.clone(), now_ms)),
+            Err(reason) => Observed::Exited(ExitRecord::ended(
+                ExitCause::StartFailed(reason.clone()),
+                0,
+                now_ms,
+            )),
         };
         drop(tasks);
         self.hints.send(task);
@@ -115,9 +119,4 @@ impl Ledger {
     pub fn events(&self) -> BoxStream<'static, Event> {
         self.hints.events()
     }
-}
-
-fn never_ran(reason: String, finished_ms: i64) -> ExitRecord {
-    let cause = ExitCause::StartFailed(reason);
-    ExitRecord { code: None, signal: None, cause, started_ms: 0, finished_ms }
 }

@@ -40,14 +40,14 @@ impl Stock {
 
     /// Records that an image was pulled.
     pub(crate) fn fetched(&self, image: &str, bytes: u64, now_ms: i64) {
-        let mut images = self.images();
+        let mut images = self.images.lock();
         images.insert(image.to_owned(), Entry { bytes, used_ms: now_ms });
         self.note(&images);
     }
 
     /// Records that an image was used.
     pub(crate) fn used(&self, image: &str, now_ms: i64) {
-        let mut images = self.images();
+        let mut images = self.images.lock();
         let Some(entry) = images.get_mut(image) else { return };
         if now_ms - entry.used_ms >= EXACT_MS {
             entry.used_ms = now_ms;
@@ -57,7 +57,7 @@ impl Stock {
 
     /// Records that an image was removed.
     pub(crate) fn gone(&self, image: &str) {
-        let mut images = self.images();
+        let mut images = self.images.lock();
         images.remove(image);
         self.note(&images);
     }
@@ -65,14 +65,10 @@ impl Stock {
     /// The image to remove next, which is the least recently used one, if all together take more
     /// than `limit` bytes. Never one of `kept`.
     pub(crate) fn excess(&self, limit: u64, kept: &BTreeSet<String>) -> Option<String> {
-        let images = self.images();
+        let images = self.images.lock();
         let total: u64 = images.values().map(|entry| entry.bytes).sum();
         let others = images.iter().filter(|(name, _)| total > limit && !kept.contains(*name));
         others.min_by_key(|(_, entry)| entry.used_ms).map(|(name, _)| name.clone())
-    }
-
-    fn images(&self) -> MutexGuard<'_, BTreeMap<String, Entry>> {
-        self.images.lock()
     }
 
     /// Saves the records. An image without one would never be deleted after a restart.

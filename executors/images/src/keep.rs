@@ -40,16 +40,16 @@ impl Keep {
     pub(crate) fn find(&self, digest: &Digest) -> Option<PathBuf> {
         let path = self.path(digest);
         if !path.is_file() {
-            self.whole().remove(digest);
+            self.whole.lock().remove(digest);
             return None;
         }
-        let known = self.whole().contains(digest);
+        let known = self.whole.lock().contains(digest);
         if !known && Digest::of(&fs::read(&path).ok()?) != *digest {
             // If this fails, the file is rejected again next time.
             let _ = fs::remove_file(&path);
             return None;
         }
-        self.whole().insert(*digest);
+        self.whole.lock().insert(*digest);
         mark_used(&path);
         Some(path)
     }
@@ -69,7 +69,7 @@ impl Keep {
         let path = self.path(digest);
         replace(&OsDisk, &path, bytes)?;
         fs::set_permissions(&path, Permissions::from_mode(FILE_MODE))?;
-        self.whole().insert(*digest);
+        self.whole.lock().insert(*digest);
         // Never delete the new content, however large it is.
         make_room(&self.dir, self.limit.saturating_sub(bytes.len() as u64), |file| file != path);
         Ok(path)
@@ -77,10 +77,6 @@ impl Keep {
 
     fn path(&self, digest: &Digest) -> PathBuf {
         self.dir.join(digest.hex())
-    }
-
-    fn whole(&self) -> std::sync::MutexGuard<'_, HashSet<Digest>> {
-        self.whole.lock()
     }
 }
 

@@ -25,16 +25,16 @@ pub(crate) struct ExecRequest {
 
 impl ExecRequest {
     /// Sends the order to a reaper, with the three streams and the pipe for the report.
-    pub(crate) fn send(&self, reaper: &OwnedFd, descriptors: &[OwnedFd]) -> Result<(), String> {
-        let order = serde_json::to_vec(self).map_err(|error| error.to_string())?;
+    pub(crate) fn send(&self, reaper: &OwnedFd, descriptors: &[OwnedFd]) -> io::Result<()> {
+        let order = serde_json::to_vec(self)?;
         if order.len() > MAX_ORDER {
             return Err(format!("it is longer than {MAX_ORDER} bytes; put it into a file"));
         }
         let descriptors: Vec<_> = descriptors.iter().map(AsFd::as_fd).collect();
         match scm_rights::send(reaper, &order, &descriptors) {
             Ok(_) => Ok(()),
-            Err(Errno::PIPE | Errno::CONNRESET) => Err("its task is ending".to_owned()),
-            Err(errno) => Err(errno.to_string()),
+            Err(Errno::PIPE | Errno::CONNRESET) => Err(io::Error::other("its task is ending")),
+            Err(errno) => Err(errno.into()),
         }
     }
 }

@@ -46,6 +46,7 @@
 //! ```
 
 mod cgroup;
+mod context;
 mod convert;
 mod ensure;
 mod environment;

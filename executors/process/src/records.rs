@@ -180,7 +180,7 @@ impl Records {
 
 /// The exit record of a task whose exit was not observed.
 pub(crate) fn lost(started_ms: i64, finished_ms: i64) -> ExitRecord {
-    ExitRecord { code: None, signal: None, cause: ExitCause::ExecutorLost, started_ms, finished_ms }
+    ExitRecord::ended(ExitCause::ExecutorLost, started_ms, finished_ms)
 }
 
 fn boot() -> io::Result<String> {

@@ -102,15 +102,11 @@ impl WasmExecutor {
     /// exited: as after a crash, the next executor in this directory reports them as lost.
     pub async fn close(&self) {
         // From now on, no task is started.
-        let lock = self.lock().take();
+        let lock = self.shared.lock.lock().take();
         self.runs.stop().await;
         // Wait for exit records that are being written.
         drop(self.shared.noting.write().await);
         drop(lock);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<File>> {
-        self.shared.lock.lock()
     }
 
     pub(crate) fn options(&self) -> &WasmOptions {
@@ -147,7 +143,7 @@ impl WasmExecutor {
     }
 
     pub(crate) fn launcher(&self) -> Result<Launcher, Error> {
-        let handle = self.guests.handle().filter(|_| self.lock().is_some());
+        let handle = self.guests.handle().filter(|_| self.shared.lock.lock().is_some());
         let handle =
             handle.ok_or_else(|| unreachable("the executor has been closed".to_owned()))?;
         Ok(Launcher { shared: Arc::clone(&self.shared), runs: Arc::clone(&self.runs), handle })

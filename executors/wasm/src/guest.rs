@@ -10,6 +10,7 @@ use quorate_executor::TaskSpec;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use wasmtime::component::ResourceTable;
+use wasmtime::error::Context as _;
 use wasmtime_wasi::p1::WasiP1Ctx;
 use wasmtime_wasi::{FsPerms, WasiCtx, WasiCtxBuilder, WasiCtxView, WasiView};
 use wasmtime_wasi_http::{WasiHttpCtx, WasiHttpCtxView, WasiHttpView};
@@ -85,7 +86,7 @@ impl Home {
     ///
     /// # Errors
     /// A directory cannot be opened. The text says which, and why.
-    pub(crate) fn core(&self) -> Result<CoreGuest, String> {
+    pub(crate) fn core(&self) -> wasmtime::Result<CoreGuest> {
         Ok(CoreGuest { wasi: self.wasi()?.build_p1(), common: self.common() })
     }
 
@@ -93,7 +94,7 @@ impl Home {
     ///
     /// # Errors
     /// A directory cannot be opened. The text says which, and why.
-    pub(crate) fn component(&self) -> Result<ComponentGuest, String> {
+    pub(crate) fn component(&self) -> wasmtime::Result<ComponentGuest> {
         let mut table = ResourceTable::new();
         table.set_max_capacity(MAX_HANDLES);
         let (wasi, http) = (self.wasi()?.build(), WasiHttpCtx::new());
@@ -108,7 +109,7 @@ impl Home {
     }
 
     /// The first argument is the program's name.
-    fn wasi(&self) -> Result<WasiCtxBuilder, String> {
+    fn wasi(&self) -> wasmtime::Result<WasiCtxBuilder> {
         let (spec, output) = (&self.spec, self.log.output());
         let mut wasi = WasiCtxBuilder::new();
         wasi.arg(spec.command.first().unwrap_or(&spec.image));
@@ -119,9 +120,8 @@ impl Home {
         }
         for preopen in &self.preopens {
             let perms = if preopen.read_only { FsPerms::ReadOnly } else { FsPerms::ReadWrite };
-            wasi.preopened_dir(&preopen.host, &preopen.guest, perms).map_err(|error| {
-                let host = preopen.host.display();
-                format!("mount {}: opening {host}: {error:#}", preopen.guest)
+            wasi.preopened_dir(&preopen.host, &preopen.guest, perms).with_context(|| {
+                format!("mount {}: opening {}", preopen.guest, preopen.host.display())
             })?;
         }
         self.reach.grant(&mut wasi);

@@ -26,6 +26,7 @@ use std::path::Path;
 use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::RwLock;
+use wasmtime::error::Context as _;
 
 /// The state that calls and running tasks share.
 pub(crate) struct Shared {
@@ -93,13 +94,18 @@ impl Launcher {
                 let named = spec.command.first().unwrap_or(&spec.image);
                 format!("{named:?}: {failure}")
             })?;
-            self.run(spec, &program, now_ms)
+            self.run(spec, &program, now_ms).map_err(|error| format!("{error:#}"))
         })
     }
 
-    fn run(&self, spec: &TaskSpec, program: &Program, started_ms: i64) -> Result<Running, String> {
+    fn run(
+        &self,
+        spec: &TaskSpec,
+        program: &Program,
+        started_ms: i64,
+    ) -> wasmtime::Result<Running> {
         if let Some(reason) = unsuited(program, spec) {
-            return Err(format!("executor {KIND} does not support {reason}"));
+            wasmtime::bail!("executor {KIND} does not support {reason}");
         }
         let running = running(&spec.id, started_ms);
         let home = self.home(spec, &running)?;
@@ -110,10 +116,10 @@ impl Launcher {
     }
 
     /// What the task's guests share.
-    pub(crate) fn home(&self, spec: &TaskSpec, running: &Running) -> Result<Home, String> {
+    pub(crate) fn home(&self, spec: &TaskSpec, running: &Running) -> wasmtime::Result<Home> {
         let (options, seams) = (&self.shared.options, &self.shared.seams);
         let log = Log::open(spec.log_path.clone(), self.shared.sink, seams.clock.clone())
-            .map_err(|error| format!("log {}: {error}", spec.log_path.display()))?;
+            .with_context(|| format!("log {}", spec.log_path.display()))?;
         let staging = self.shared.tasks.records().staging(&spec.id);
         let preopens = mounts::open(&spec.mounts, &staging)?;
         let reach = Arc::new(Reach {
@@ -126,7 +132,7 @@ impl Launcher {
         Ok(Home { spec: spec.clone(), preopens, reach, control, held, log })
     }
 
-    fn begin(&self, program: &Program, home: Home, running: Running) -> Result<(), String> {
+    fn begin(&self, program: &Program, home: Home, running: Running) -> wasmtime::Result<()> {
         let engine = &self.shared.host.engine;
         let (task, log) = (home.spec.id.clone(), Arc::clone(&home.log));
         match program {

@@ -19,9 +19,9 @@ impl WasmExecutor {
         let shared = &launcher.shared;
         let program = shared.program(&spec.image, &Pull::default()).await;
         let program = program.map_err(|failure| failure.of_image(&spec.image))?;
-        let failed = |reason| {
+        let failed = |error: wasmtime::Error| {
             let (task, command) = (spec.id.clone(), spec.image.clone());
-            Error::Start { task, command, reason }
+            Error::Start { task, command, reason: format!("{error:#}") }
         };
         let home = launcher.home(spec, &running(&spec.id, 0)).map_err(failed)?;
         let (engine, clock) = (&shared.host.engine, &shared.seams.clock);

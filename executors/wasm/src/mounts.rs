@@ -11,6 +11,7 @@ use quorate_executor::{Error, Mount, TaskSpec};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Component, Path, PathBuf};
+use wasmtime::error::Context as _;
 
 /// A preopened directory of a guest.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,7 +69,7 @@ fn clash(file: &Mount, other: &Mount) -> bool {
 ///
 /// # Errors
 /// A file cannot be linked. The text says which, and why.
-pub(crate) fn open(mounts: &[Mount], staging: &Path) -> Result<Vec<Preopen>, String> {
+pub(crate) fn open(mounts: &[Mount], staging: &Path) -> wasmtime::Result<Vec<Preopen>> {
     let (mut preopens, mut parents) = (Vec::new(), BTreeMap::<&Path, Vec<&Mount>>::new());
     for mount in mounts {
         match mount.task_path.parent().filter(|_| mount.host_path.is_file()) {
@@ -79,8 +80,7 @@ pub(crate) fn open(mounts: &[Mount], staging: &Path) -> Result<Vec<Preopen>, Str
     for (at, (parent, files)) in parents.into_iter().enumerate() {
         let dir = staging.join(at.to_string());
         for file in &files {
-            let failed = |error| format!("mount {}: {error}", file.task_path.display());
-            give(file, &dir).map_err(failed)?;
+            give(file, &dir).with_context(|| format!("mount {}", file.task_path.display()))?;
         }
         preopens.push(preopen(&dir, parent, files.iter().all(|file| file.read_only)));
     }

@@ -147,8 +147,7 @@ impl Records {
 
 /// The record of a task that was lost together with its executor.
 pub(crate) fn lost(started_ms: i64, finished_ms: i64) -> ExitRecord {
-    let cause = ExitCause::ExecutorLost;
-    ExitRecord { code: None, signal: None, cause, started_ms, finished_ms }
+    ExitRecord::ended(ExitCause::ExecutorLost, started_ms, finished_ms)
 }
 
 fn task_of(pod: &Uid, file: &str) -> Option<TaskId> {

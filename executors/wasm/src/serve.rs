@@ -33,6 +33,7 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use wasmtime::Engine;
+use wasmtime::error::Context as _;
 use wasmtime_wasi_http::WasiHttpView;
 use wasmtime_wasi_http::io::TokioIo;
 use wasmtime_wasi_http::p2::bindings::ProxyPre;
@@ -74,16 +75,13 @@ type Busy = mpsc::Sender<Infallible>;
 ///
 /// # Errors
 /// An address cannot be used. The text says which, and why.
-pub(crate) fn listen(addresses: &[SocketAddr]) -> Result<Vec<TcpListener>, String> {
+pub(crate) fn listen(addresses: &[SocketAddr]) -> wasmtime::Result<Vec<TcpListener>> {
     let open = |address: &SocketAddr| {
         let listener = std::net::TcpListener::bind(address)?;
         listener.set_nonblocking(true)?;
         TcpListener::from_std(listener)
     };
-    let named = |address: &SocketAddr| {
-        open(address).map_err(|error: io::Error| format!("listening at {address}: {error}"))
-    };
-    addresses.iter().map(named).collect()
+    addresses.iter().map(|at| open(at).with_context(|| format!("listening at {at}"))).collect()
 }
 
 /// Waits until connections should close.
@@ -193,7 +191,7 @@ impl Service {
     ) -> Result<Response<Body>, Refusal> {
         let place = Arc::clone(&self.requests).acquire_owned().await;
         let (answer, answered) = oneshot::channel();
-        let guest = self.home.component().map_err(Refusal::broken)?;
+        let guest = self.home.component().map_err(|error| Refusal::broken(format!("{error:#}")))?;
         let mut store = store(&self.engine, guest);
         let mut http = store.data_mut().http();
         let request = http.new_incoming_request(Scheme::Http, request);

@@ -98,7 +98,7 @@ impl Tasks {
         spec: &TaskSpec,
         program: Option<Arc<Program>>,
     ) -> Result<(), Error> {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         if table.contains_key(&spec.id) {
             return Ok(());
         }
@@ -113,7 +113,7 @@ impl Tasks {
 
     /// Determines the effect of a start request.
     pub(crate) fn start(&self, task: &TaskId) -> Result<Start, Error> {
-        start_of(self.table().get(task), task)
+        start_of(self.table.lock().get(task), task)
     }
 
     /// Launches a created task, unless another call has just done so. `launch` must return quickly.
@@ -123,7 +123,7 @@ impl Tasks {
         now_ms: i64,
         launch: impl FnOnce(&TaskSpec) -> Result<Running, String>,
     ) -> Result<Started, Error> {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         let spec = match start_of(table.get(task), task)? {
             Start::Done(started) => return Ok(started),
             Start::Due(waiting) => waiting.spec,
@@ -136,7 +136,7 @@ impl Tasks {
                 (State::Running(running), Ok(started))
             }
             Err(reason) => {
-                let record = never_ran(reason.clone(), now_ms);
+                let record = ExitRecord::ended(ExitCause::StartFailed(reason.clone()), 0, now_ms);
                 let noted = self.records.exit(task, &record);
                 noted.map_err(|error| Error::io(format!("recording the end of {task}"), error))?;
                 (State::Exited(record), Err(start_failed(task, &spec, reason)))
@@ -153,19 +153,19 @@ impl Tasks {
         // If the record cannot be written, the task has exited nevertheless. A new executor will
         // report it as lost.
         let _ = self.records.exit(task, &record);
-        if let Some(state @ State::Running(_)) = self.table().get_mut(task) {
+        if let Some(state @ State::Running(_)) = self.table.lock().get_mut(task) {
             *state = State::Exited(record);
         }
         self.hints.send(task);
     }
 
     pub(crate) fn observe(&self, task: &TaskId) -> Observed {
-        self.table().get(task).map_or(Observed::Absent, State::observed)
+        self.table.lock().get(task).map_or(Observed::Absent, State::observed)
     }
 
     /// The handles of a task, if it is running.
     pub(crate) fn running(&self, task: &TaskId) -> Option<Running> {
-        match self.table().get(task) {
+        match self.table.lock().get(task) {
             Some(State::Running(running)) => Some(running.clone()),
             _ => None,
         }
@@ -173,7 +173,7 @@ impl Tasks {
 
     /// Forgets a task.
     pub(crate) fn remove(&self, task: &TaskId) -> Result<(), Error> {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         match table.get(task) {
             None => return Ok(()),
             Some(State::Running(_)) => {
@@ -191,7 +191,7 @@ impl Tasks {
 
     /// Forgets a pod without tasks.
     pub(crate) fn remove_pod(&self, pod: &Uid) -> Result<(), Error> {
-        let table = self.table();
+        let table = self.table.lock();
         if table.keys().any(|task| task.pod == *pod) {
             return Ok(());
         }
@@ -200,7 +200,7 @@ impl Tasks {
     }
 
     pub(crate) fn list(&self) -> Vec<Found> {
-        let table = self.table();
+        let table = self.table.lock();
         let found = |(task, state): (&TaskId, &State)| {
             let (task, observed) = (task.clone(), state.observed());
             Found { task, observed }
@@ -211,10 +211,6 @@ impl Tasks {
     /// The hints from now on.
     pub(crate) fn events(&self) -> BoxStream<'static, Event> {
         self.hints.events()
-    }
-
-    fn table(&self) -> MutexGuard<'_, BTreeMap<TaskId, State>> {
-        self.table.lock()
     }
 }
 
@@ -237,11 +233,6 @@ fn start_of(state: Option<&State>, task: &TaskId) -> Result<Start, Error> {
             _ => Err(Error::has_exited(task)),
         },
     }
-}
-
-fn never_ran(reason: String, finished_ms: i64) -> ExitRecord {
-    let cause = ExitCause::StartFailed(reason);
-    ExitRecord { code: None, signal: None, cause, started_ms: 0, finished_ms }
 }
 
 fn start_failed(task: &TaskId, spec: &TaskSpec, reason: String) -> Error {

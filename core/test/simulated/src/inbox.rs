@@ -26,11 +26,11 @@ impl Inbox {
 
     /// Empties the queue: a reconciler that starts anew receives all objects again.
     pub(crate) fn clear(&self) {
-        *self.lock() = WorkQueue::default();
+        *self.0.lock() = WorkQueue::default();
     }
 
     pub(crate) fn add(&self, key: ObjectKey) {
-        self.lock().add(key);
+        self.0.lock().add(key);
     }
 
     /// Calls `decide` for every object that is due, and commits the changes that it returns. The
@@ -70,22 +70,18 @@ impl Inbox {
     }
 
     fn take(&self, cx: &Context) -> Vec<ObjectKey> {
-        let (now, mut queue) = (cx.clock().now(), self.lock());
+        let (now, mut queue) = (cx.clock().now(), self.0.lock());
         std::iter::from_fn(|| queue.pop(now)).take(MOST).collect()
     }
 
     fn finish(&self, cx: &Context, key: &ObjectKey, outcome: Outcome) {
         let jitter = cx.objects().seams().random.next_u64();
-        self.lock().finish(key, cx.clock().now(), outcome, jitter);
+        self.0.lock().finish(key, cx.clock().now(), outcome, jitter);
     }
 
     fn next(&self, cx: &Context) -> Next {
         let now = cx.clock().now();
-        let due = self.lock().next_due(now);
+        let due = self.0.lock().next_due(now);
         due.map_or(Next::Done, |due| Next::After(due - now))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, WorkQueue<ObjectKey>> {
-        self.0.lock()
     }
 }

@@ -5,6 +5,7 @@ use super::sandbox::Sandbox;
 use super::setup::Inherited;
 use super::{OOM_SCORE, explain, mount_ns, sys, userns};
 use crate::cgroup::Group;
+use crate::context::Context;
 use crate::exec_request::ExecRequest;
 use crate::launch::{Launch, MountNamespace, candidates};
 use rustix::fs::{Mode, OFlags, fchown, open};
@@ -120,19 +121,17 @@ impl Failure {
 
 impl Program {
     /// Prepares a task's program, with its arguments and environment in the kernel's format.
-    pub(super) fn find(launch: &Launch, inherited: &Inherited) -> Result<Self, String> {
-        let text = |text: String| CString::new(text).map_err(|_| "contains a zero byte".to_owned());
-        let argv = launch.argv.iter().cloned().map(text).collect::<Result<_, _>>()?;
-        let env = launch.env.iter().map(|(name, value)| text(format!("{name}={value}")));
+    pub(super) fn find(launch: &Launch, inherited: &Inherited) -> io::Result<Self> {
+        let argv = launch.argv.iter().cloned().map(c_string).collect::<Result<_, _>>()?;
+        let env = launch.env.iter().map(|(name, value)| c_string(format!("{name}={value}")));
         let sandbox = inherited.sandbox.clone().filter(|_| launch.sandbox);
         if sandbox.is_none() && launch.sandbox {
-            return Err("the pod's network was lost with an earlier shim".to_owned());
+            return Err(io::Error::other("the pod's network was lost with an earlier shim"));
         }
         // No task gets a lower score than the agent.
         let own = inherited.oom_score.as_deref().and_then(|own| own.trim().parse::<i32>().ok());
         let score = |score: u16| own.map_or(i32::from(score), |own| own.max(i32::from(score)));
-        let procs =
-            |group: &Group| group.open_procs().map_err(|error| format!("control group: {error}"));
+        let procs = |group: &Group| group.open_procs().context("control group");
         Ok(Self {
             files: files(&launch.argv, launch.path())?,
             path: launch.path().to_owned(),
@@ -147,17 +146,18 @@ impl Program {
             host_name: launch.host_name.clone(),
             sandbox,
             cgroup_procs: launch.groups.iter().map(procs).collect::<Result<_, _>>()?,
-            confinement: Confinement::of(&launch.security)?.write_only_to(launch.writable.clone()),
+            confinement: Confinement::of(&launch.security)
+                .map_err(io::Error::other)?
+                .write_only_to(launch.writable.clone()),
         })
     }
 
     /// Prepares another program in the same environment.
-    pub(super) fn beside(&self, request: ExecRequest) -> Result<Self, String> {
-        let text = |text: String| CString::new(text).map_err(|_| "contains a zero byte".to_owned());
+    pub(super) fn beside(&self, request: ExecRequest) -> io::Result<Self> {
         Ok(Self {
             files: files(&request.argv, &self.path)?,
             path: self.path.clone(),
-            argv: request.argv.into_iter().map(text).collect::<Result<_, _>>()?,
+            argv: request.argv.into_iter().map(c_string).collect::<Result<_, _>>()?,
             env: with_terminal(self.env.clone(), request.tty),
             cwd: self.cwd.clone(),
             oom_score: self.oom_score.clone(),
@@ -180,16 +180,16 @@ impl Program {
 
     /// Gives this process, and everything that it forks, the program's namespaces. The error says why
     /// that failed.
-    pub(super) fn enter_namespaces(&self) -> Result<(), String> {
+    pub(super) fn enter_namespaces(&self) -> io::Result<()> {
         if let Some(sandbox) = &self.sandbox {
-            sandbox.enter().map_err(|error| format!("entering the pod's network: {error}"))?;
+            sandbox.enter().context("entering the pod's network")?;
         }
         let unprivileged = self.mount_namespace.is_some() && userns::is_unprivileged();
         if unprivileged {
-            userns::enter().map_err(|error| format!("creating a user namespace: {error}"))?;
+            userns::enter().context("creating a user namespace")?;
         }
         if let Some(name) = &self.host_name {
-            sys::take_name(name).map_err(|error| format!("setting the host name: {error}"))?;
+            sys::take_name(name).context("setting the host name")?;
         }
         let Some(MountNamespace { mounts, read_only_root }) = &self.mount_namespace else {
             return Ok(());
@@ -198,8 +198,7 @@ impl Program {
         umask(Mode::from_raw_mode(UMASK));
         mount_ns::enter(mounts, *read_only_root)?;
         if unprivileged {
-            userns::give_up_capabilities()
-                .map_err(|error| format!("dropping capabilities: {error}"))?;
+            userns::give_up_capabilities().context("dropping capabilities")?;
         }
         Ok(())
     }
@@ -311,10 +310,13 @@ impl Program {
 }
 
 /// The files to which a command may refer, in the kernel's format.
-fn files(argv: &[String], path: &str) -> Result<Vec<CString>, String> {
+fn files(argv: &[String], path: &str) -> io::Result<Vec<CString>> {
     let files = candidates(argv.first().map_or("", String::as_str), path).into_iter();
-    let files = files.map(|file| CString::new(file.into_os_string().into_vec()));
-    files.collect::<Result<_, _>>().map_err(|_| "contains a zero byte".to_owned())
+    files.map(|file| c_string(file.into_os_string().into_vec())).collect()
+}
+
+fn c_string(bytes: impl Into<Vec<u8>>) -> io::Result<CString> {
+    CString::new(bytes).map_err(|_| io::Error::other("contains a zero byte"))
 }
 
 /// Executes a file, and retries if it is busy. This happens if the agent has started another

@@ -11,6 +11,7 @@
 //! mounts.
 
 use super::{ALWAYS_WRITABLE, sys, userns};
+use crate::context::Context;
 use quorate_executor::Mount;
 use rustix::fs::{CWD, FileType, Mode, OFlags, fstat, open};
 use rustix::io::Errno;
@@ -48,50 +49,50 @@ pub(crate) fn is_possible() -> bool {
 
 /// Checks whether this process can have its own mounts and host name without privileges, by setting
 /// them up.
-pub(super) fn rehearse() -> Result<(), String> {
-    userns::enter().map_err(|error| format!("creating a user namespace: {error}"))?;
-    sys::take_name("rehearsal").map_err(|error| format!("setting a host name in it: {error}"))?;
+pub(super) fn rehearse() -> io::Result<()> {
+    userns::enter().context("creating a user namespace")?;
+    sys::take_name("rehearsal").context("setting a host name in it")?;
     // This mount requires all steps that any namespace requires.
     let (host_path, task_path) = ("/dev/null".into(), "/.quorate/null".into());
     enter(&[Mount { host_path, task_path, read_only: true }], true)?;
-    userns::give_up_capabilities().map_err(|error| format!("dropping capabilities: {error}"))
+    userns::give_up_capabilities().context("dropping capabilities")
 }
 
 /// Gives this process and its children a mount namespace. The error says which step failed.
-pub(super) fn enter(mounts: &[Mount], read_only_root: bool) -> Result<(), String> {
-    sys::unshare_mounts().map_err(|error| format!("creating a mount namespace: {error}"))?;
+pub(super) fn enter(mounts: &[Mount], read_only_root: bool) -> io::Result<()> {
+    sys::unshare_mounts().context("creating a mount namespace")?;
     let own_root = read_only_root || mounts.iter().any(|mount| lies_at_root(&mount.task_path));
     // Replacing the root requires private mounts. If the root stays, later mounts of the host
     // become visible, and the host can unmount its file systems.
     let kind =
         if own_root { MountPropagationFlags::PRIVATE } else { MountPropagationFlags::DOWNSTREAM };
-    let changed = mount_change("/", kind | MountPropagationFlags::REC);
-    changed.map_err(|errno| format!("changing the mount propagation: {errno}"))?;
+    mount_change("/", kind | MountPropagationFlags::REC)
+        .context("changing the mount propagation")?;
     // All mounts are cloned before any of them covers another one.
     let mut given = Vec::new();
     for mount in mounts {
-        let failed = |error: io::Error| format!("mount {}: {error}", mount.host_path.display());
-        given.push((mount, clone(&mount.host_path, mount.read_only).map_err(failed)?));
+        let step = format!("mount {}", mount.host_path.display());
+        given.push((mount, clone(&mount.host_path, mount.read_only).context(step)?));
     }
     // Mounts that contain others come first.
     given.sort_by_key(|(mount, _)| mount.task_path.components().count());
     let mut namespace = Namespace::default();
-    let failed = |error: io::Error| format!("changing its root directory: {error}");
+    let step = "changing its root directory";
     if own_root {
-        namespace.take_root().map_err(failed)?;
+        namespace.take_root().context(step)?;
     }
     for (mount, tree) in &given {
         let inside = |(other, _): &&(&Mount, OwnedFd)| lies_in(mount, other);
         if given.iter().find(inside).is_none() {
-            namespace.make(&mount.task_path, is_directory(tree)).map_err(at(mount))?;
+            namespace.make(&mount.task_path, is_directory(tree)).context(at(mount))?;
         }
     }
     if read_only_root {
-        close_root().map_err(failed)?;
+        close_root().context(step)?;
     }
     for (mount, tree) in given {
-        namespace.make(&mount.task_path, is_directory(&tree)).map_err(at(mount))?;
-        place(&tree, &mount.task_path).map_err(at(mount))?;
+        namespace.make(&mount.task_path, is_directory(&tree)).context(at(mount))?;
+        place(&tree, &mount.task_path).context(at(mount))?;
     }
     Ok(())
 }
@@ -110,8 +111,8 @@ fn lies_at_root(path: &Path) -> bool {
     nearest.is_none_or(|nearest| nearest == Path::new("/"))
 }
 
-fn at(mount: &Mount) -> impl Fn(io::Error) -> String {
-    move |error| format!("mounting at {}: {error}", mount.task_path.display())
+fn at(mount: &Mount) -> String {
+    format!("mounting at {}", mount.task_path.display())
 }
 
 fn lies_in(mount: &Mount, other: &Mount) -> bool {

@@ -11,6 +11,7 @@ use super::exec::{Failure, Program, Streams};
 use super::setup::Inherited;
 use super::sys;
 use super::watchdog::Watchdog;
+use crate::context::Context;
 use crate::exec_request::{ExecRequest, ExecStatus, MAX_ORDER};
 use crate::procfs::kill_descendants;
 use crate::scm_rights;
@@ -124,14 +125,14 @@ impl<'p> Reaper<'p> {
         sys::close_all_but(&keep)?;
         let begun = program.enter_namespaces().and_then(|()| {
             if watchdog.is_some_and(Watchdog::has_expired) {
-                return Err("its deadline has passed".to_owned());
+                return Err(io::Error::other("its deadline has passed"));
             }
-            Main::fork(program, &streams).map_err(|error| format!("creating its process: {error}"))
+            Main::fork(program, &streams).context("creating its process")
         });
         let Main { pid: main, children, executing } = match begun {
             Ok(begun) => begun,
-            Err(reason) => {
-                tell(&control, &Report::Failed(reason))?;
+            Err(error) => {
+                tell(&control, &Report::Failed(error.to_string()))?;
                 tell(&control, &Report::Ended(Status { code: None, signal: None }))?;
                 sys::exit_now(0)
             }
@@ -233,7 +234,7 @@ impl<'p> Reaper<'p> {
         }
         let program = match self.program.beside(request) {
             Ok(program) => program,
-            Err(reason) => return ExecStatus::Failed(reason).tell(&report),
+            Err(error) => return ExecStatus::Failed(error.to_string()).tell(&report),
         };
         let parent = getpid();
         match sys::fork() {

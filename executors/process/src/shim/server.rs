@@ -264,7 +264,8 @@ impl Server {
                 self.tasks.insert(id.clone(), Task::Active(Box::new(active)));
                 None
             }
-            Err(reason) => {
+            Err(error) => {
+                let reason = error.to_string();
                 self.exited(id, task::start_failed(reason.clone(), self.now_ms()));
                 Some(Reply::Refused(Refusal::Start { command, reason }))
             }
@@ -335,11 +336,11 @@ impl Server {
         let begun = match self.tasks.get(id) {
             None => return Reply::Refused(Refusal::Absent),
             Some(Task::Active(active)) => active.exec(argv, tty, &descriptors),
-            Some(_) => Err("its task does not run".to_owned()),
+            Some(_) => Err(io::Error::other("its task does not run")),
         };
         match begun {
             Ok(()) => Reply::Done,
-            Err(reason) => Reply::Refused(Refusal::Start { command, reason }),
+            Err(error) => Reply::Refused(Refusal::Start { command, reason: error.to_string() }),
         }
     }
 

@@ -40,8 +40,8 @@ pub(super) fn run(dir: &Path) -> i32 {
         return 2;
     }
     if dir == Path::new(REHEARSAL) {
-        let Err(reason) = mount_ns::rehearse() else { return 0 };
-        complain(&reason);
+        let Err(error) = mount_ns::rehearse() else { return 0 };
+        complain(&error.to_string());
         return 2;
     }
     match background(dir) {

@@ -8,6 +8,7 @@ use super::reaper::{self, Report, Status};
 use super::setup::Inherited;
 use super::watchdog::Watchdog;
 use crate::cgroup::Group;
+use crate::context::Context;
 use crate::exec_request::ExecRequest;
 use crate::launch::{Launch, candidates, is_executable};
 use crate::procfs::Process;
@@ -96,19 +97,17 @@ impl Active {
         run: Run,
         inherited: &Inherited,
         deadline: Option<Duration>,
-    ) -> Result<Self, String> {
-        let watchdog = deadline.map(Watchdog::new).transpose();
-        let watchdog = watchdog.map_err(|error| format!("setting its deadline: {error}"))?;
+    ) -> io::Result<Self> {
+        let watchdog = deadline.map(Watchdog::new).transpose().context("setting its deadline")?;
         for group in &launch.groups {
-            group.make().map_err(|error| format!("control group: {error}"))?;
+            group.make().context("control group")?;
         }
         let program = Program::find(&launch, inherited)?;
-        let log = Log::open(&launch.log)
-            .map_err(|error| format!("log file {}: {error}", launch.log.display()))?;
-        let failed = |error: io::Error| format!("creating its pipes and processes: {error}");
-        let Ends { streams, pumps, input } = ends(launch.console).map_err(failed)?;
+        let log = Log::open(&launch.log).context(format!("log file {}", launch.log.display()))?;
+        let step = "creating its pipes and processes";
+        let Ends { streams, pumps, input } = ends(launch.console).context(step)?;
         let (reaper, control) =
-            reaper::fork(&program, streams, inherited, watchdog.as_ref()).map_err(failed)?;
+            reaper::fork(&program, streams, inherited, watchdog.as_ref()).context(step)?;
         Ok(Self {
             launch,
             run,
@@ -183,15 +182,15 @@ impl Active {
         argv: Vec<String>,
         tty: bool,
         descriptors: &[OwnedFd],
-    ) -> Result<(), String> {
+    ) -> io::Result<()> {
         if self.started.is_none() || self.orphaned {
-            return Err("its task does not run".to_owned());
+            return Err(io::Error::other("its task does not run"));
         }
         let (command, path) = (argv.first().map_or("", String::as_str), self.launch.path());
         let there = |file: &PathBuf| is_executable(&self.launch.cwd.join(file));
         // If the task has its own mounts, only its reaper can tell whether the file exists.
         if self.launch.mount_namespace().is_none() && !candidates(command, path).iter().any(there) {
-            return Err(explain::missing(command, path));
+            return Err(io::Error::other(explain::missing(command, path)));
         }
         ExecRequest { argv, tty }.send(&self.control, descriptors)
     }
@@ -287,8 +286,7 @@ impl Active {
 
 /// The exit record of a task that never ran.
 pub(super) fn start_failed(reason: String, now_ms: i64) -> ExitRecord {
-    let cause = ExitCause::StartFailed(reason);
-    ExitRecord { code: None, signal: None, cause, started_ms: 0, finished_ms: now_ms }
+    ExitRecord::ended(ExitCause::StartFailed(reason), 0, now_ms)
 }
 
 /// The connections between a process and its shim.
