@@ -1,7 +1,8 @@
 //! The extension points: filters exclude nodes, scores rank the remaining ones.
 
 use crate::{ClusterState, NodeInfo, PodInfo, filters, scores};
-use std::any::TypeId;
+use std::any::{TypeId, type_name};
+use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 
@@ -35,6 +36,12 @@ pub type NodeFilter<'a> = Box<dyn Fn(&NodeInfo) -> Result<(), Refusal> + 'a>;
 #[deprecated(note = "renamed to NodeFilter")]
 pub type Judge<'a> = NodeFilter<'a>;
 
+thread_local! {
+    /// The last type that ran the default of [`PreFilter::pre_filter`]. If the default of `look` runs
+    /// for the same type, the two would call each other for ever.
+    static LACKS_PRE_FILTER: Cell<&'static str> = const { Cell::new("") };
+}
+
 /// A filter that needs the state of the whole cluster. It is called once for each pod and returns a filter for
 /// single nodes. Pure.
 pub trait PreFilter: Send + Sync + fmt::Debug {
@@ -43,15 +50,20 @@ pub trait PreFilter: Send + Sync + fmt::Debug {
     /// The filter for this pod; `None` if every node passes.
     ///
     /// Every implementation has to provide this method. The default exists only for implementations
-    /// of the deprecated `look`; if neither is implemented, the two defaults call each other
-    /// endlessly.
+    /// of the deprecated `look`.
+    ///
+    /// # Panics
+    /// Neither method is implemented.
     #[expect(deprecated, reason = "implementations of the former method stay usable")]
     fn pre_filter<'a>(&self, pod: &'a PodInfo, state: &'a ClusterState) -> Option<NodeFilter<'a>> {
+        LACKS_PRE_FILTER.set(type_name::<Self>());
         self.look(pod, state)
     }
     /// The former name of [`PreFilter::pre_filter`].
     #[deprecated(note = "renamed to pre_filter")]
     fn look<'a>(&self, pod: &'a PodInfo, state: &'a ClusterState) -> Option<NodeFilter<'a>> {
+        let has_neither = LACKS_PRE_FILTER.get() == type_name::<Self>();
+        assert!(!has_neither, "plugin {} must implement PreFilter::pre_filter", self.name());
         self.pre_filter(pod, state)
     }
     /// Identifies built-in plugins. `Any` as a supertrait would exclude plugins that borrow.

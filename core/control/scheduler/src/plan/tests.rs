@@ -1,7 +1,7 @@
 use super::*;
 use crate::Amounts;
-use crate::NodeInfo;
 use crate::placement::Placement;
+use crate::{NodeFilter, NodeInfo, PreFilter};
 use proptest::prelude::*;
 use quorate_kinds::{Taint, Toleration};
 use quorate_resources::Object;
@@ -284,4 +284,40 @@ proptest! {
             }
         }
     }
+}
+
+#[derive(Debug)]
+struct Incomplete;
+
+impl PreFilter for Incomplete {
+    fn name(&self) -> &'static str {
+        "Incomplete"
+    }
+}
+
+#[test]
+#[should_panic(expected = "plugin Incomplete must implement PreFilter::pre_filter")]
+fn a_pre_filter_without_its_method_panics_instead_of_recursing() {
+    drop(Incomplete.pre_filter(&pod("p", 1), &ClusterState::default()));
+}
+
+#[test]
+#[expect(deprecated, reason = "the former method stays usable")]
+fn a_pre_filter_may_implement_and_call_the_former_method() {
+    #[derive(Debug)]
+    struct Former;
+
+    impl PreFilter for Former {
+        fn name(&self) -> &'static str {
+            "Former"
+        }
+
+        fn look<'a>(&self, pod: &'a PodInfo, state: &'a ClusterState) -> Option<NodeFilter<'a>> {
+            // The built-in filter implements only `pre_filter`.
+            assert!(crate::filters::Volumes.look(pod, state).is_none());
+            Some(Box::new(|_| Ok(())))
+        }
+    }
+
+    assert!(Former.pre_filter(&pod("p", 1), &ClusterState::default()).is_some());
 }
