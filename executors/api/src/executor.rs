@@ -68,6 +68,18 @@ pub enum Health {
 }
 
 /// Runs tasks of one kind. The [crate's documentation](crate) lists the invariants.
+///
+/// ```
+/// use quorate_executor::{Error, Executor, Observed, TaskSpec};
+///
+/// /// Starts a task as the agent does. Each of these calls may be repeated.
+/// async fn run(executor: &dyn Executor, spec: &TaskSpec) -> Result<Observed, Error> {
+///     executor.prepare(&spec.image).await?;
+///     executor.create(spec).await?;
+///     executor.start(&spec.id).await?;
+///     Ok(executor.observe(&spec.id).await)
+/// }
+/// ```
 #[async_trait]
 pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
     /// The `runtimeClassName` that selects this executor: `process`, `docker` or `wasm`, for

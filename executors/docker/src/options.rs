@@ -5,6 +5,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// Settings of a [`crate::DockerExecutor`].
+///
+/// ```
+/// let mut options = quorate_docker::DockerOptions::new("node-1", "/run/my-app/docker");
+/// options.socket = "/run/user/1000/docker.sock".into();
+/// options.pull = quorate_docker::PullPolicy::Never;
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DockerOptions {
     /// The engine's socket. `/var/run/docker.sock` by default.

@@ -8,6 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Settings of a [`crate::ProcessExecutor`].
+///
+/// ```
+/// let mut options = quorate_process::ProcessOptions::new("/run/my-app/node-1");
+/// // The image `web:1` is the program /opt/my-app/images/web/1.
+/// options.images = Some("/opt/my-app/images".into());
+/// ```
 #[derive(Clone, Debug)]
 pub struct ProcessOptions {
     /// Runtime directory of this node, with one subdirectory per pod for its socket, lock and

@@ -6,6 +6,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 /// Settings of a [`crate::WasmExecutor`].
+///
+/// ```
+/// let mut options = quorate_wasm::WasmOptions::new("/var/lib/my-app/wasm");
+/// // Guests may connect to port 80 within the cluster, and nowhere else.
+/// options.network.outbound.push("10.0.0.0/8:80".parse().unwrap());
+/// ```
 #[derive(Clone, Debug)]
 pub struct WasmOptions {
     /// Directory of this node for task records, modules, compiled programs and the key that

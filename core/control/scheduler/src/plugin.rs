@@ -11,6 +11,25 @@ use std::sync::Arc;
 pub struct Refusal(pub String);
 
 /// Decides whether a node can take a pod. Pure.
+///
+/// ```
+/// use quorate_scheduler::{Filter, NodeInfo, PodInfo, Refusal};
+///
+/// /// Keeps nodes with the label `spare` empty.
+/// #[derive(Debug)]
+/// struct NoSpares;
+///
+/// impl Filter for NoSpares {
+///     fn name(&self) -> &'static str {
+///         "NoSpares"
+///     }
+///
+///     fn filter(&self, _: &PodInfo, node: &NodeInfo) -> Result<(), Refusal> {
+///         let is_spare = node.labels.contains_key("spare");
+///         if is_spare { Err(Refusal("node(s) were spares".to_owned())) } else { Ok(()) }
+///     }
+/// }
+/// ```
 pub trait Filter: Send + Sync + fmt::Debug {
     /// Name of the plugin.
     fn name(&self) -> &'static str;
@@ -44,6 +63,28 @@ thread_local! {
 
 /// A filter that needs the state of the whole cluster. It is called once for each pod and returns a filter for
 /// single nodes. Pure.
+///
+/// ```
+/// use quorate_scheduler::{ClusterState, NodeFilter, NodeInfo, PodInfo, PreFilter, Refusal};
+///
+/// /// Accepts only the nodes with the fewest pods.
+/// #[derive(Debug)]
+/// struct Emptiest;
+///
+/// impl PreFilter for Emptiest {
+///     fn name(&self) -> &'static str {
+///         "Emptiest"
+///     }
+///
+///     fn pre_filter<'a>(&self, _: &'a PodInfo, state: &'a ClusterState) -> Option<NodeFilter<'a>> {
+///         let fewest = state.nodes.iter().map(|node| node.pods.len()).min()?;
+///         Some(Box::new(move |node: &NodeInfo| match node.pods.len() == fewest {
+///             true => Ok(()),
+///             false => Err(Refusal("node(s) had more pods than others".to_owned())),
+///         }))
+///     }
+/// }
+/// ```
 pub trait PreFilter: Send + Sync + fmt::Debug {
     /// Name of the plugin.
     fn name(&self) -> &'static str;
@@ -77,6 +118,24 @@ pub trait PreFilter: Send + Sync + fmt::Debug {
 }
 
 /// Ranks the nodes that can take a pod. Pure.
+///
+/// ```
+/// use quorate_scheduler::{NodeInfo, PodInfo, Score};
+///
+/// /// Prefers nodes with the label `spot`.
+/// #[derive(Debug)]
+/// struct Cheap;
+///
+/// impl Score for Cheap {
+///     fn name(&self) -> &'static str {
+///         "Cheap"
+///     }
+///
+///     fn score(&self, _: &PodInfo, node: &NodeInfo, _: &[&NodeInfo]) -> i64 {
+///         if node.labels.contains_key("spot") { 100 } else { 0 }
+///     }
+/// }
+/// ```
 pub trait Score: Send + Sync + fmt::Debug {
     /// Name of the plugin.
     fn name(&self) -> &'static str;

@@ -13,6 +13,16 @@ use std::time::Duration;
 ///
 /// It uses the clock of the tokio runtime on which it was started. That shows real time, except
 /// while [`ControlPlane::advance`] runs, or after the test itself has paused it.
+///
+/// ```
+/// use quorate_testing::ControlPlane;
+///
+/// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+/// let plane = ControlPlane::builder().nodes(3).start().await?;
+/// // Timers that are due within the hour fire, and the test does not wait for them.
+/// plane.advance(std::time::Duration::from_secs(3600)).await?;
+/// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+/// ```
 #[must_use = "dropping it stops the control plane"]
 pub struct ControlPlane {
     pub(crate) api: Api,
