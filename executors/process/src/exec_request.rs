@@ -28,7 +28,8 @@ impl ExecRequest {
     pub(crate) fn send(&self, reaper: &OwnedFd, descriptors: &[OwnedFd]) -> io::Result<()> {
         let order = serde_json::to_vec(self)?;
         if order.len() > MAX_ORDER {
-            return Err(format!("it is longer than {MAX_ORDER} bytes; put it into a file"));
+            let reason = format!("it is longer than {MAX_ORDER} bytes; put it into a file");
+return Err(io::Error::other(reason));
         }
         let descriptors: Vec<_> = descriptors.iter().map(AsFd::as_fd).collect();
         match scm_rights::send(reaper, &order, &descriptors) {
