@@ -11,7 +11,6 @@ use quorate_seams::sync::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::MutexGuard;
 
 /// Precision of the recorded time of use. Without it, every start of a container would write the
 /// file.

@@ -25,7 +25,6 @@ use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioTimer;
 use quorate_seams::{SharedClock, Task, TaskSet, spawn};
 use std::convert::Infallible;
-use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::{Arc, Weak};

@@ -15,7 +15,7 @@ use quorate_executor::{
 use quorate_seams::sync::Mutex;
 use quorate_types::Uid;
 use std::collections::BTreeMap;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 /// A created task: its specification, and its program if that is already loaded.
 #[derive(Clone)]

@@ -9,7 +9,7 @@ use quorate_reconcile::{Context, Error, Next};
 use quorate_resources::Change;
 use quorate_seams::sync::Mutex;
 use quorate_types::ObjectKey;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 /// Most objects that one call takes.
 const MOST: usize = 2048;

@@ -1,7 +1,7 @@
 //! Stops and removals whose responses are lost, and grace periods that survive the agent.
 
 use super::fake::Trick;
-use super::support::{Node, until};
+use super::support::Node;
 use crate::engine::Fault;
 use quorate_executor::{Error, Executor, Observed, Stop, TaskExtras};
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use crate::support::{Node, parent_of, pod, processes, signal, token, until};
 use quorate_executor::{Executor, Started, TaskSpec};
 use quorate_seams::SystemClock;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use std::time::Duration;
 
 const DAEMON: &str =

@@ -1,13 +1,11 @@
 //! The log file contains every byte of the output.
 
 use crate::support::{Node, lines, log, pod, until};
-use quorate_executor::Executor;
 use quorate_test_support::{Need, require};
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;
-use std::process::Command;
 
 #[tokio::test]
 async fn both_streams_are_logged_with_time_stamps_and_partial_lines() {

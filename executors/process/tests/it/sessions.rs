@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::sink::SinkExt;
 use futures::stream::StreamExt;
 use quorate_executor::{
-    Console, Error, ExecEvent, ExecSession, ExecSpec, Executor, Stop, TaskSpec, TerminalSize,
+    Console, Error, ExecEvent, ExecSession, ExecSpec, Executor, TaskSpec, TerminalSize,
 };
 
 pub(crate) fn shell(script: &str) -> ExecSpec {

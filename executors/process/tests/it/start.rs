@@ -1,7 +1,7 @@
 //! The environment in which a task starts, and starts that fail.
 
 use crate::support::{Node, lines, open, open_with, pod, processes, until};
-use quorate_executor::{Error, Executor, ExitCause, Mount, Observed, Seccomp, Stop, TaskExtras};
+use quorate_executor::{Error, Executor, ExitCause, Mount, Observed, Seccomp, TaskExtras};
 use quorate_process::{ProcessExecutor, ProcessOptions, ShimCommand, testing};
 use quorate_seams::Seams;
 use quorate_test_support::{Need, require};

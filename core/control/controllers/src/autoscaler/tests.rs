@@ -4,7 +4,6 @@ use crate::testing::{World, at, deployment, kind, object, pods, with_spec};
 use quorate_kinds::HorizontalPodAutoscalerBehavior;
 use quorate_reconcile::Snapshot;
 use quorate_resources::timestamp;
-use quorate_seams::Monotonic;
 use quorate_types::Quantity;
 use std::collections::BTreeSet;
 

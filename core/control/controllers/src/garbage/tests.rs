@@ -1,7 +1,6 @@
 use super::*;
-use crate::objects::edit;
 use crate::testing::{
-    World, config_map, deployment, key, kind, object, pod, pod_on, pods, replica_set,
+    World, config_map, deployment, key, kind, pod, pod_on, pods, replica_set,
 };
 use quorate_resources::Propagation;
 use serde_json::json;

@@ -1,6 +1,6 @@
 use super::*;
 use crate::objects::edit;
-use crate::testing::{World, manifest, object, pod, volume_claim};
+use crate::testing::{World, manifest, pod, volume_claim};
 use std::sync::Arc;
 
 fn range(limits: Value) -> Object {

@@ -1,7 +1,7 @@
 mod lost_pods;
 
 use super::*;
-use crate::testing::{World, at, object, pod, pod_on};
+use crate::testing::{World, at, object, pod_on};
 use quorate_kinds::Toleration;
 use serde_json::{Value, json};
 

@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::{World, config_map, kind, manifest, object, pod, replica_set, report_changes};
+use crate::testing::{World, config_map, kind, manifest, pod, replica_set, report_changes};
 use crate::{ControllerOptions, all};
 
 fn quota(spec: Value) -> Object {

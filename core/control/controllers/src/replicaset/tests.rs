@@ -1,7 +1,7 @@
 use super::plan::{Candidate, Phase, Scale};
 use super::timing::Timing;
 use super::*;
-use crate::testing::{Refusing, World, at, calls, deployment, kind, pod, replica_set};
+use crate::testing::{Refusing, World, at, calls, deployment, pod, replica_set};
 use proptest::prelude::*;
 use quorate_seams::Monotonic;
 use serde_json::json;

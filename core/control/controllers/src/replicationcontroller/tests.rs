@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::{World, manifest, object, pod};
+use crate::testing::{World, manifest, pod};
 use serde_json::json;
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! Gangs: pods that run together or not at all.
 
-use crate::manifest::{node, on, pod, requesting, requests, with};
+use crate::manifest::{node, on, requesting, with};
 use crate::world::{World, is_terminating, key, node_of, reason};
 use quorate_kinds::Pod;
 use quorate_reconcile::Snapshot;

@@ -1,6 +1,6 @@
 //! Pods that wait for permission: what they reserve, and when they release it.
 
-use crate::manifest::{node, pod, requesting, requests, with};
+use crate::manifest::{requesting, with};
 use crate::world::{World, key, node_of};
 use quorate_kinds::Pod;
 use quorate_resources::Kind;

@@ -1,6 +1,6 @@
 //! Writes that fail or take long: nothing is lost, and the loop does not spin.
 
-use crate::manifest::{class, node, on, pod, requesting, requests, volume_claim, with};
+use crate::manifest::{class, node, on, pod, requesting, volume_claim, with};
 use crate::world::{World, key, node_of, reason};
 use async_trait::async_trait;
 use quorate_kinds::{PersistentVolume, PersistentVolumeClaim, Pod};
@@ -8,7 +8,7 @@ use quorate_reconcile::Snapshot;
 use quorate_resources::{Admission, Change, Claims, Error, Kind, Object, Objects, Operation};
 use quorate_scheduler::{Permit, Plugin, PodView, Refusal, SchedulerOptions, SchedulerProfile};
 use quorate_types::{GroupKind, ObjectKey};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;

@@ -1,6 +1,6 @@
 use super::*;
 use crate::objects::edit;
-use crate::testing::{World, pod, pod_on, pods, with_spec};
+use crate::testing::{World, pod_on, with_spec};
 use serde_json::{Value, json};
 
 const SECOND: Duration = Duration::from_secs(1);

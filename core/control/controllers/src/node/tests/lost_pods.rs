@@ -3,7 +3,7 @@
 use super::{options, pass, staying};
 use crate::node::{Nodes, lease_key, lease_kind, taints};
 use crate::objects::edit;
-use crate::testing::{World, deployment, object, pod_on, pods, replica_set};
+use crate::testing::{World, deployment, object, pod_on, replica_set};
 use crate::{ControllerOptions, Quotas, all};
 use quorate_kinds::failover;
 use quorate_reconcile::{Context, Reconciler, Running};

@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::{World, key, kind, object, pod, pod_with_claim, volume_claim, with_spec};
+use crate::testing::{World, key, kind, object, pod_with_claim, volume_claim, with_spec};
 use crate::volume::{Protection, Volumes};
 use quorate_kinds::StorageClass;
 
