@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_takes_what_its_own_files_take() {
+    fn disk_usage_counts_a_directorys_own_files() {
         let dir = tempfile::tempdir().unwrap();
         let deep = dir.path().join("a/".repeat(300));
         fs::create_dir_all(&deep).unwrap();

@@ -57,7 +57,7 @@ mod tests {
     use quorate_types::Uid;
 
     #[test]
-    fn a_listener_that_lags_loses_hints_and_delays_nobody() {
+    fn a_lagging_listener_loses_hints_and_blocks_no_sender() {
         let task = |attempt| TaskId { pod: Uid::from_random(7), name: "web".into(), attempt };
         let hints = Hints::default();
         let (mut slow, mut quick) = (hints.events(), hints.events());

@@ -144,7 +144,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn a_log_is_cut_into_files_and_keeps_the_latest() {
+    fn a_log_is_rotated_and_keeps_the_latest_files() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("pod/main-0.log");
         let log = LogFile::open(&path).unwrap();

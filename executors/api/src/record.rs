@@ -30,7 +30,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 /// The start of a record, up to its checksum.
-const OPENING: &[u8] = br#"{"crc32c":""#;
+const CHECKSUM_PREFIX: &[u8] = br#"{"crc32c":""#;
 
 /// The fields of a record whose content is not a JSON object.
 #[derive(Serialize, Deserialize)]
@@ -49,7 +49,7 @@ pub fn encode<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
     }
     let comma: &[u8] = if json == b"{}" { b"" } else { b"," };
     let rest = [comma, &json[1..], b"\n"].concat();
-    Ok([OPENING, checksum(&rest).as_bytes(), &rest].concat())
+    Ok([CHECKSUM_PREFIX, checksum(&rest).as_bytes(), &rest].concat())
 }
 
 /// Decodes a record, which may be one of an earlier release.
@@ -58,7 +58,7 @@ pub fn encode<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
 /// [`ErrorKind::InvalidData`] if the record is damaged or is not a `T`.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     let invalid = |error: serde_json::Error| io::Error::new(ErrorKind::InvalidData, error);
-    if !bytes.starts_with(OPENING) && !bytes.ends_with(b"\n") {
+    if !bytes.starts_with(CHECKSUM_PREFIX) && !bytes.ends_with(b"\n") {
         return serde_json::from_slice(bytes).map_err(invalid);
     }
     let rest = verified(bytes)
@@ -118,7 +118,7 @@ fn checksum(rest: &[u8]) -> String {
 
 /// What follows the checksum, if it matches.
 fn verified(bytes: &[u8]) -> Option<&[u8]> {
-    let (found, rest) = bytes.strip_prefix(OPENING)?.split_first_chunk::<9>()?;
+    let (found, rest) = bytes.strip_prefix(CHECKSUM_PREFIX)?.split_first_chunk::<9>()?;
     (rest.ends_with(b"\n") && found == checksum(rest).as_bytes()).then_some(rest)
 }
 

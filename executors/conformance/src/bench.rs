@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// Interval between two checks of a condition.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The environment of one case.
 #[derive(Debug)]
@@ -204,7 +204,7 @@ impl<'s> Bench<'s> {
                 Err(last) if clock.now() > end => {
                     return Err(Failure::Never { what: what.to_owned(), patience, last });
                 }
-                Err(_) => clock.sleep(LOOK).await,
+                Err(_) => clock.sleep(POLL_INTERVAL).await,
             }
         }
     }

@@ -8,7 +8,7 @@ use std::panic::AssertUnwindSafe;
 use std::slice;
 
 /// Time limit of a case, as a multiple of the subject's patience.
-const CASE_PATIENCE: u32 = 6;
+const CASE_TIMEOUT_FACTOR: u32 = 6;
 
 /// Runs cases on a subject. The tasks of a case are removed before the next case starts; if that
 /// fails, so does the case.
@@ -62,7 +62,7 @@ async fn attempt(case: &Case, bench: &Bench<'_>) -> Outcome {
 
 async fn bounded(case: &Case, bench: &Bench<'_>) -> Verdict {
     let subject = bench.subject();
-    let patience = subject.patience * CASE_PATIENCE;
+    let patience = subject.patience * CASE_TIMEOUT_FACTOR;
     let caught = AssertUnwindSafe((case.action)(bench)).catch_unwind();
     match timeout(&*subject.clock, patience, caught).await {
         Some(Ok(verdict)) => verdict,

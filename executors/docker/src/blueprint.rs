@@ -1,13 +1,13 @@
 //! Converts a task's specification to a container.
 
-use crate::engine::{Bind, Blueprint, Resources};
+use crate::engine::{Bind, ContainerConfig, Resources};
 use crate::names;
 use crate::options::DockerOptions;
 use quorate_executor::{Error, Seccomp, Security, TaskExtras, TaskSpec};
 
 /// Minimum limits that engines accept: 1 ms of CPU time per period, and 6 MiB.
-const LEAST_CPU_US: i64 = 1000;
-const LEAST_MEMORY: i64 = 6 << 20;
+const MIN_CPU_QUOTA_US: i64 = 1000;
+const MIN_MEMORY_BYTES: i64 = 6 << 20;
 
 /// The container of a task. A limit that the engine would reject is replaced by the closest one
 /// that it accepts.
@@ -15,14 +15,14 @@ pub(crate) fn of(
     spec: &TaskSpec,
     extras: &TaskExtras,
     options: &DockerOptions,
-) -> Result<Blueprint, Error> {
+) -> Result<ContainerConfig, Error> {
     spec.check()?;
     check_mounts(spec)?;
     let network = match extras.sandbox {
         true => format!("container:{}", names::sandbox(&spec.id.pod)),
         false => options.network.clone(),
     };
-    Ok(Blueprint {
+    Ok(ContainerConfig {
         image: spec.image.clone(),
         entrypoint: spec.command.clone(),
         args: spec.args.clone(),
@@ -51,9 +51,9 @@ pub(crate) fn of(
 
 fn resources(spec: &TaskSpec, extras: &TaskExtras, options: &DockerOptions) -> Resources {
     let limits = spec.resources.effective();
-    let quota = |milli: u64| signed(milli.saturating_mul(100)).max(LEAST_CPU_US);
+    let quota = |milli: u64| signed(milli.saturating_mul(100)).max(MIN_CPU_QUOTA_US);
     Resources {
-        memory_bytes: limits.memory_bytes.map(|bytes| signed(bytes).max(LEAST_MEMORY)),
+        memory_bytes: limits.memory_bytes.map(|bytes| signed(bytes).max(MIN_MEMORY_BYTES)),
         cpu_quota_us: limits.cpu_milli.map(quota),
         cpu_shares: extras.cpu_shares().map(signed),
         oom_score: extras.oom_score.map(|wanted| oom_score(wanted, own_score())),
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn no_container_is_spared_more_than_the_agent() {
+    fn no_container_gets_a_lower_oom_score_than_the_agent() {
         let scores = [(0, -900, 0), (0, 300, 300), (987, 300, 987)];
         for (wanted, own, given) in scores {
             assert_eq!(oom_score(wanted, Some(own)), given, "{wanted} of an agent with {own}");
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_are_such_that_an_engine_takes_them() {
+    fn limits_are_raised_to_the_engines_minimum() {
         let limits = |cpu, memory| {
             let mut spec = spec("web");
             (spec.resources.cpu_milli, spec.resources.memory_bytes) = (Some(cpu), Some(memory));

@@ -1,6 +1,6 @@
 //! Calls to the engine with a time limit, and the conversion of its errors.
 
-use crate::engine::{Engine, Fault};
+use crate::engine::{Engine, EngineError, EngineResult};
 use quorate_executor::Error;
 use quorate_seams::{SharedClock, timeout};
 use std::future::Future;
@@ -19,11 +19,11 @@ pub(crate) struct Calls {
 }
 
 impl Calls {
-    /// Waits for a response. If none comes in time, the call counts as [`Fault::Lost`].
+    /// Waits for a response. If none comes in time, the call counts as [`EngineError::Lost`].
     pub(crate) async fn ask<T>(
         &self,
-        call: impl Future<Output = Result<T, Fault>>,
-    ) -> Result<T, Fault> {
+        call: impl Future<Output = EngineResult<T>>,
+    ) -> EngineResult<T> {
         self.ask_for(self.patience, call).await
     }
 
@@ -31,14 +31,14 @@ impl Calls {
     pub(crate) async fn ask_for<T>(
         &self,
         patience: Duration,
-        call: impl Future<Output = Result<T, Fault>>,
-    ) -> Result<T, Fault> {
+        call: impl Future<Output = EngineResult<T>>,
+    ) -> EngineResult<T> {
         let answer = timeout(&*self.clock, patience, call).await;
-        answer.unwrap_or_else(|| Err(Fault::Lost(format!("timed out after {patience:?}"))))
+        answer.unwrap_or_else(|| Err(EngineError::Lost(format!("timed out after {patience:?}"))))
     }
 }
 
 /// The error for a fault that is not due to the specification.
-pub(crate) fn unreachable(doing: &str, fault: &Fault) -> Error {
+pub(crate) fn unreachable(doing: &str, fault: &EngineError) -> Error {
     Error::Unreachable { executor: KIND, reason: format!("{doing}: {fault}") }
 }

@@ -1,13 +1,15 @@
 //! The implementation of [`Executor`].
 
 use crate::calls::{Calls, KIND, unreachable};
-use crate::engine::{Client, Container, Enforced, Engine, Fault, Phase, Terminal};
+use crate::engine::{
+    Client, Container, Enforced, Engine, EngineError, EngineResult, Phase, Terminal,
+};
 use crate::feed::Feed;
+use crate::image_cache::ImageCache;
 use crate::journal::Journal;
-use crate::ladder::Ladder;
 use crate::options::DockerOptions;
 use crate::output::Outputs;
-use crate::stock::Stock;
+use crate::stopper::Stopper;
 use crate::{blueprint, image, names, session, state};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -25,7 +27,7 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 
 /// Number of containers to inspect at the same time.
-const ABREAST: usize = 8;
+const INSPECT_CONCURRENCY: usize = 8;
 
 /// Runs tasks as containers of a Docker Engine. See the [crate's documentation](crate).
 #[derive(Debug)]
@@ -43,10 +45,10 @@ pub(crate) struct Shared {
     pub(crate) calls: Calls,
     pub(crate) options: DockerOptions,
     pub(crate) journal: Journal,
-    pub(crate) stock: Stock,
+    pub(crate) image_cache: ImageCache,
     pub(crate) outputs: Outputs,
-    pub(crate) ladder: Ladder,
-    pub(crate) turns: crate::start::Turns,
+    pub(crate) stopper: Stopper,
+    pub(crate) turns: crate::start::KeyedLocks,
     /// Held while a container's writable layer is being measured.
     pub(crate) reading: Arc<Mutex<()>>,
 }
@@ -87,10 +89,10 @@ impl DockerExecutor {
         let feed = Feed::start(calls.clone(), options.node.clone());
         let shared = Shared {
             outputs: Outputs::new(calls.clone()),
-            ladder: Ladder::new(calls.clone(), journal.clone()),
-            turns: crate::start::Turns::default(),
+            stopper: Stopper::new(calls.clone(), journal.clone()),
+            turns: crate::start::KeyedLocks::default(),
             reading: Arc::default(),
-            stock: Stock::open(&options.dir),
+            image_cache: ImageCache::open(&options.dir),
             calls,
             options,
             journal,
@@ -105,7 +107,7 @@ impl DockerExecutor {
     /// [`Error::Artifact`] if the archive is invalid; otherwise the engine cannot be used.
     pub async fn load(&self, archive: Bytes) -> Result<(), Error> {
         let load = self.shared.calls.engine.load(archive);
-        self.take_in("an archive", load).await
+        self.load_archive("an archive", load).await
     }
 
     /// Creates an image from a tar archive of a root file system, with this entry point, like
@@ -120,7 +122,7 @@ impl DockerExecutor {
         entrypoint: &[String],
     ) -> Result<(), Error> {
         let import = self.shared.calls.engine.import(rootfs, image, entrypoint);
-        self.take_in(image, import).await
+        self.load_archive(image, import).await
     }
 
     /// Removes an image. Succeeds if there is no such image.
@@ -130,22 +132,22 @@ impl DockerExecutor {
     pub async fn remove_image(&self, image: &str) -> Result<(), Error> {
         let remove = self.shared.calls.engine.remove_image(image);
         match self.shared.calls.ask(remove).await {
-            Ok(()) | Err(Fault::Missing(_)) => Ok(()),
-            Err(Fault::Conflict(reason)) => Err(image::artifact(image, &reason)),
+            Ok(()) | Err(EngineError::Missing(_)) => Ok(()),
+            Err(EngineError::Conflict(reason)) => Err(image::artifact(image, &reason)),
             Err(fault) => Err(unreachable(&format!("removing image {image}"), &fault)),
         }
     }
 
-    async fn take_in(
+    async fn load_archive(
         &self,
         what: &str,
-        call: impl Future<Output = Result<(), Fault>>,
+        call: impl Future<Output = EngineResult<()>>,
     ) -> Result<(), Error> {
         let shared = &self.shared;
         match shared.calls.ask_for(shared.options.pull_timeout, call).await {
             Ok(()) => Ok(()),
-            Err(Fault::Lost(reason)) => {
-                Err(unreachable(&format!("loading {what}"), &Fault::Lost(reason)))
+            Err(EngineError::Lost(reason)) => {
+                Err(unreachable(&format!("loading {what}"), &EngineError::Lost(reason)))
             }
             Err(fault) => Err(image::artifact(what, &fault.to_string())),
         }
@@ -154,7 +156,7 @@ impl DockerExecutor {
 
 impl Shared {
     /// The container of a task, if this executor has created it.
-    pub(crate) async fn find(&self, task: &TaskId) -> Result<Option<Container>, Fault> {
+    pub(crate) async fn find(&self, task: &TaskId) -> EngineResult<Option<Container>> {
         if !task.is_possible() {
             return Ok(None);
         }
@@ -188,7 +190,7 @@ impl Shared {
         state::observed(container, self.journal.read(task))
     }
 
-    async fn drain(&self, task: &TaskId, container: &Container) -> Result<(), Fault> {
+    async fn drain(&self, task: &TaskId, container: &Container) -> EngineResult<()> {
         match names::log(&container.labels) {
             Some(path) => self.outputs.drain(task, path).await,
             None => Ok(()),
@@ -198,7 +200,8 @@ impl Shared {
     /// Continues what an earlier agent began: following the output and waiting for the end of a
     /// grace period.
     async fn take_up(&self, name: &str) -> Result<Option<Found>, Error> {
-        let failed = |fault: Fault| unreachable(&format!("inspecting container {name}"), &fault);
+        let failed =
+            |fault: EngineError| unreachable(&format!("inspecting container {name}"), &fault);
         let found = self.calls.ask(self.calls.engine.inspect(name)).await.map_err(failed)?;
         let Some(container) = found else { return Ok(None) };
         let Some(task) = names::task(&container.labels) else { return Ok(None) };
@@ -206,7 +209,7 @@ impl Shared {
             if let Some(path) = names::log(&container.labels) {
                 self.outputs.follow(&task, path);
             }
-            self.ladder.resume(&task);
+            self.stopper.resume(&task);
         }
         let observed = self.told(&task, &container).await;
         Ok((observed != Observed::Absent).then_some(Found { task, observed }))
@@ -278,7 +281,7 @@ impl Executor for DockerExecutor {
         // The start continues even if the caller is cancelled, and later callers wait for its end.
         let (shared, id) = (self.shared.clone(), task.clone());
         let started = spawn_detached(async move { shared.start(&id).await }).await;
-        let stopped = |_| Fault::Lost("the agent's runtime is shutting down".to_owned());
+        let stopped = |_| EngineError::Lost("the agent's runtime is shutting down".to_owned());
         started.map_err(stopped).map_err(|fault| unreachable("starting a task", &fault))?
     }
 
@@ -289,7 +292,7 @@ impl Executor for DockerExecutor {
     async fn stop(&self, task: &TaskId, how: Stop) -> Result<(), Error> {
         match self.shared.look(task).await? {
             Some(Container { phase: Phase::Running, .. }) => {
-                self.shared.ladder.stop(task, how).await
+                self.shared.stopper.stop(task, how).await
             }
             _ => Ok(()),
         }
@@ -317,7 +320,7 @@ impl Executor for DockerExecutor {
         let listed = shared.calls.ask(shared.calls.engine.list(&labels)).await;
         let listed = listed.map_err(|fault| unreachable("listing containers", &fault))?;
         let looks = listed.into_iter().map(async |name| shared.take_up(&name).await);
-        let found: Vec<_> = iter(looks).buffered(ABREAST).collect().await;
+        let found: Vec<_> = iter(looks).buffered(INSPECT_CONCURRENCY).collect().await;
         found.into_iter().filter_map(Result::transpose).collect()
     }
 
@@ -343,7 +346,7 @@ impl Executor for DockerExecutor {
                 }
                 Ok(session::of(opened, calls.clone(), task.to_string(), exec.tty))
             }
-            Err(Fault::Refused(reason)) => {
+            Err(EngineError::Refused(reason)) => {
                 let command = exec.command.join(" ");
                 Err(Error::Start { task: task.clone(), command, reason })
             }

@@ -12,7 +12,7 @@ use quorate_seams::{Task, spawn};
 use std::time::Duration;
 
 /// How long to wait before connecting to the engine again.
-const RETRY: Duration = Duration::from_millis(500);
+const RECONNECT_DELAY: Duration = Duration::from_millis(500);
 
 /// The hints of one node.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl Listener {
     async fn run(mut self) {
         loop {
             self.listen().await;
-            self.calls.clock.sleep(RETRY).await;
+            self.calls.clock.sleep(RECONNECT_DELAY).await;
             self.hint_all().await;
         }
     }

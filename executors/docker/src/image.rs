@@ -1,7 +1,7 @@
 //! Finds images on the engine, and pulls those that are missing.
 
 use crate::calls::{Calls, unreachable};
-use crate::engine::Fault;
+use crate::engine::{EngineError, EngineResult};
 use futures::stream::{BoxStream, TryStreamExt};
 use quorate_executor::{Error, Login, Pull, PullPolicy};
 use std::time::Duration;
@@ -37,7 +37,7 @@ pub(crate) async fn prepare(
     let mut pulling = Ok(());
     for login in logins {
         pulling = finish(calls, patience, calls.engine.pull(image, login)).await;
-        if matches!(pulling, Ok(()) | Err(Fault::Lost(_))) {
+        if matches!(pulling, Ok(()) | Err(EngineError::Lost(_))) {
             break;
         }
     }
@@ -49,27 +49,29 @@ pub(crate) async fn prepare(
 async fn finish(
     calls: &Calls,
     patience: Duration,
-    mut progress: BoxStream<'static, Result<(), Fault>>,
-) -> Result<(), Fault> {
+    mut progress: BoxStream<'static, EngineResult<()>>,
+) -> EngineResult<()> {
     while calls.ask_for(patience, progress.try_next()).await?.is_some() {}
     Ok(())
 }
 
-fn looked(image: &str, fault: &Fault) -> Error {
+fn looked(image: &str, fault: &EngineError) -> Error {
     match fault {
-        Fault::Refused(reason) => artifact(image, reason),
+        EngineError::Refused(reason) => artifact(image, reason),
         other => unreachable(&format!("looking for image {image}"), other),
     }
 }
 
 /// Distinguishes a registry that does not have the image from one that cannot be reached.
-fn pulled(image: &str, fault: &Fault) -> Error {
+fn pulled(image: &str, fault: &EngineError) -> Error {
     match fault {
-        Fault::Missing(reason) | Fault::Refused(reason) | Fault::Conflict(reason) => {
-            artifact(image, reason)
-        }
+        EngineError::Missing(reason)
+        | EngineError::Refused(reason)
+        | EngineError::Conflict(reason) => artifact(image, reason),
         // The engine has responded, so the problem is the registry.
-        Fault::Failed(reason) => Error::Pull { image: image.to_owned(), reason: reason.clone() },
+        EngineError::Failed(reason) => {
+            Error::Pull { image: image.to_owned(), reason: reason.clone() }
+        }
         other => unreachable(&format!("pulling image {image}"), other),
     }
 }
@@ -112,7 +114,7 @@ mod tests {
     use std::task::Poll;
 
     #[tokio::test]
-    async fn a_pull_may_take_long_as_long_as_it_goes_on() {
+    async fn a_pull_times_out_only_without_progress() {
         let (clock, patience) = (ManualClock::new(), Duration::from_secs(60));
         let engine = Arc::new(FakeEngine::default());
         let calls = Calls { engine, clock: clock.clone(), patience };
@@ -125,7 +127,7 @@ mod tests {
         }
         assert!(poll!(&mut pulling).is_pending());
         clock.advance(patience);
-        assert!(matches!(poll!(&mut pulling), Poll::Ready(Err(Fault::Lost(_)))));
+        assert!(matches!(poll!(&mut pulling), Poll::Ready(Err(EngineError::Lost(_)))));
     }
 
     #[test]

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 /// The signals sent to a container.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Note {
+pub(crate) struct StopRecord {
     /// The stop signal was sent, or was about to be sent.
     pub(crate) termed: bool,
     /// The stop signal, if it is not SIGTERM. Earlier releases sent only SIGTERM.
@@ -45,7 +45,7 @@ impl Journal {
     }
 
     /// The record of a task, if there is one.
-    pub(crate) fn read(&self, task: &TaskId) -> Option<Note> {
+    pub(crate) fn read(&self, task: &TaskId) -> Option<StopRecord> {
         record::read(&self.path(task)).ok()?
     }
 
@@ -53,8 +53,8 @@ impl Journal {
     pub(crate) fn note(
         &self,
         task: &TaskId,
-        change: impl FnOnce(&mut Note),
-    ) -> Result<Note, Error> {
+        change: impl FnOnce(&mut StopRecord),
+    ) -> Result<StopRecord, Error> {
         let mut note = self.read(task).unwrap_or_default();
         change(&mut note);
         let path = self.path(task);
@@ -81,14 +81,14 @@ mod tests {
     use crate::tests::support::spec;
 
     #[test]
-    fn notes_add_up_outlive_their_reader_and_go() {
+    fn stop_records_merge_persist_and_are_removed() {
         let dir = tempfile::tempdir().unwrap();
         let task = spec("web").id;
         let open = || Journal::open(&dir.path().join("notes")).unwrap();
         assert_eq!(open().read(&task), None);
         open().note(&task, |note| note.termed = true).unwrap();
         open().note(&task, |note| note.grace_ends_ms = Some(5)).unwrap();
-        let expected = Note { termed: true, grace_ends_ms: Some(5), ..Note::default() };
+        let expected = StopRecord { termed: true, grace_ends_ms: Some(5), ..StopRecord::default() };
         assert_eq!(open().read(&task), Some(expected));
         let text = fs::read_to_string(open().path(&task)).unwrap();
         fs::write(open().path(&task), text.replace(":5}", ":7}")).unwrap();

@@ -38,8 +38,8 @@ mod engine;
 mod executor;
 mod feed;
 mod image;
+mod image_cache;
 mod journal;
-mod ladder;
 mod layer;
 mod names;
 mod options;
@@ -50,7 +50,7 @@ mod session;
 mod signal;
 mod start;
 mod state;
-mod stock;
+mod stopper;
 mod stream;
 #[cfg(test)]
 mod tests;

@@ -5,7 +5,7 @@
 //! message against the file's cursor (see `stream`), so each message is written once.
 
 use crate::calls::Calls;
-use crate::engine::{Fault, Message};
+use crate::engine::{EngineError, EngineResult, Message};
 use crate::names;
 use crate::stream::{Cursor, Reading};
 use futures::stream::StreamExt;
@@ -22,10 +22,10 @@ use std::time::Duration;
 const BATCH: usize = 512;
 
 /// How long to wait before connecting to the engine again.
-const RETRY: Duration = Duration::from_millis(200);
+const RECONNECT_DELAY: Duration = Duration::from_millis(200);
 
 /// How long to wait after a failed write to the log file.
-const FULL: Duration = Duration::from_secs(1);
+const WRITE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The output of one task.
 #[derive(Debug)]
@@ -69,14 +69,14 @@ impl Outputs {
     }
 
     /// Writes the remaining output of a container that has exited.
-    pub(crate) async fn drain(&self, task: &TaskId, path: PathBuf) -> Result<(), Fault> {
+    pub(crate) async fn drain(&self, task: &TaskId, path: PathBuf) -> EngineResult<()> {
         let output = self.output(task, path);
         if output.progress().drained {
             return Ok(());
         }
         let name = names::container(task);
         match self.calls.ask(output.read(&self.calls, &name, false)).await {
-            Err(Fault::Lost(reason)) => return Err(Fault::Lost(reason)),
+            Err(EngineError::Lost(reason)) => return Err(EngineError::Lost(reason)),
             // The engine has responded and has no more output, and the task has exited in any case.
             Err(fault) => tracing::warn!(%task, %fault, "output may be incomplete"),
             Ok(()) => {}
@@ -105,9 +105,9 @@ impl Output {
     async fn follow(&self, calls: &Calls, name: &str) {
         while let Err(fault) = self.read(calls, name, true).await {
             let wait = match fault {
-                Fault::Lost(_) | Fault::Failed(_) => RETRY,
+                EngineError::Lost(_) | EngineError::Failed(_) => RECONNECT_DELAY,
                 // The disk may have free space again.
-                _ if self.has_failed() => FULL,
+                _ if self.has_failed() => WRITE_RETRY_DELAY,
                 _ => return,
             };
             if self.progress().drained {
@@ -118,7 +118,7 @@ impl Output {
     }
 
     /// Copies messages from the end of the file on, until the stream ends.
-    async fn read(&self, calls: &Calls, name: &str, follow: bool) -> Result<(), Fault> {
+    async fn read(&self, calls: &Calls, name: &str, follow: bool) -> EngineResult<()> {
         let since_secs = self.since_secs().map_err(|error| self.unusable(&error))?;
         let mut reading = Reading::default();
         let messages = calls.engine.logs(name, since_secs, follow);
@@ -133,11 +133,7 @@ impl Output {
         self.with_file(|cursor, _| Ok(cursor.since_secs()))
     }
 
-    fn write(
-        &self,
-        reading: &mut Reading,
-        batch: Vec<Result<Message, Fault>>,
-    ) -> Result<(), Fault> {
+    fn write(&self, reading: &mut Reading, batch: Vec<EngineResult<Message>>) -> EngineResult<()> {
         let mut fault = Ok(());
         let written = self.with_file(|cursor, file| {
             let mut lines = Vec::new();
@@ -177,7 +173,7 @@ impl Output {
         Ok(done)
     }
 
-    fn unusable(&self, error: &io::Error) -> Fault {
-        Fault::Refused(format!("log file {}: {error}", self.path.display()))
+    fn unusable(&self, error: &io::Error) -> EngineError {
+        EngineError::Refused(format!("log file {}: {error}", self.path.display()))
     }
 }

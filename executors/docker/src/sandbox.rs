@@ -5,9 +5,9 @@
 //! pod needs no call to the engine.
 
 use crate::calls::unreachable;
-use crate::engine::{Blueprint, Container, Fault, Phase};
+use crate::engine::{Container, ContainerConfig, EngineError, EngineResult, Phase};
 use crate::executor::Shared;
-use crate::start::{APART, LOOKS};
+use crate::start::{POLL_INTERVAL, REMOVAL_POLLS};
 use crate::{names, pause};
 use bytes::Bytes;
 use quorate_executor::{Error, Security};
@@ -43,20 +43,20 @@ impl Shared {
         name: &str,
         pod: &Uid,
         host_name: Option<&str>,
-    ) -> Result<u32, Fault> {
+    ) -> EngineResult<u32> {
         let engine = &self.calls.engine;
-        for _ in 0..LOOKS {
+        for _ in 0..REMOVAL_POLLS {
             match self.calls.ask(engine.inspect(name)).await? {
                 Some(Container { phase: Phase::Running, pid: Some(pid), .. }) => return Ok(pid),
                 Some(Container { phase: Phase::Created | Phase::Exited, .. }) => {
                     self.calls.ask(engine.start(name)).await?;
                 }
                 // Being removed, or started just now.
-                Some(_) => self.calls.clock.sleep(APART).await,
+                Some(_) => self.calls.clock.sleep(POLL_INTERVAL).await,
                 None => self.create_sandbox(name, pod, host_name).await?,
             }
         }
-        Err(Fault::Lost("the container is not running".to_owned()))
+        Err(EngineError::Lost("the container is not running".to_owned()))
     }
 
     async fn create_sandbox(
@@ -64,18 +64,18 @@ impl Shared {
         name: &str,
         pod: &Uid,
         host_name: Option<&str>,
-    ) -> Result<(), Fault> {
+    ) -> EngineResult<()> {
         let engine = &self.calls.engine;
         let blueprint = blueprint(&self.options.node, pod, host_name);
         match self.calls.ask(engine.create(name, &blueprint)).await {
-            Err(Fault::Missing(_)) => {
+            Err(EngineError::Missing(_)) => {
                 let program = [pause::PROGRAM.to_owned()];
                 let image = engine.import(Bytes::from(pause::rootfs()), pause::IMAGE, &program);
                 self.calls.ask(image).await
             }
-            Err(Fault::Conflict(_)) => {
+            Err(EngineError::Conflict(_)) => {
                 // Created by another call: the next iteration finds it.
-                self.calls.clock.sleep(APART).await;
+                self.calls.clock.sleep(POLL_INTERVAL).await;
                 Ok(())
             }
             created => created,
@@ -90,9 +90,9 @@ impl Shared {
         }
         let name = names::sandbox(pod);
         let _turn = self.turns.take(&name).await;
-        let failed = |fault: Fault| unreachable(&format!("removing sandbox {name}"), &fault);
+        let failed = |fault: EngineError| unreachable(&format!("removing sandbox {name}"), &fault);
         let engine = &self.calls.engine;
-        for _ in 0..LOOKS {
+        for _ in 0..REMOVAL_POLLS {
             let done = match self.calls.ask(engine.inspect(&name)).await.map_err(failed)? {
                 None => return forget(&note),
                 Some(Container { phase: Phase::Running, .. }) => {
@@ -102,12 +102,12 @@ impl Shared {
             };
             match done {
                 // Its state has changed meanwhile: try again.
-                Ok(()) | Err(Fault::Missing(_) | Fault::Conflict(_)) => {}
+                Ok(()) | Err(EngineError::Missing(_) | EngineError::Conflict(_)) => {}
                 Err(fault) => return Err(failed(fault)),
             }
-            self.calls.clock.sleep(APART).await;
+            self.calls.clock.sleep(POLL_INTERVAL).await;
         }
-        Err(failed(Fault::Lost("the container still exists".to_owned())))
+        Err(failed(EngineError::Lost("the container still exists".to_owned())))
     }
 
     fn sandbox_note(&self, pod: &Uid) -> PathBuf {
@@ -116,8 +116,8 @@ impl Shared {
 }
 
 /// A container without privileges, whose network has only a loopback interface.
-fn blueprint(node: &str, pod: &Uid, host_name: Option<&str>) -> Blueprint {
-    Blueprint {
+fn blueprint(node: &str, pod: &Uid, host_name: Option<&str>) -> ContainerConfig {
+    ContainerConfig {
         image: pause::IMAGE.to_owned(),
         labels: names::sandbox_labels(pod, node),
         network: "none".to_owned(),
@@ -130,7 +130,7 @@ fn blueprint(node: &str, pod: &Uid, host_name: Option<&str>) -> Blueprint {
             drop_capabilities: vec!["ALL".to_owned()],
             ..Security::default()
         },
-        ..Blueprint::default()
+        ..ContainerConfig::default()
     }
 }
 

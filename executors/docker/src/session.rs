@@ -1,7 +1,7 @@
 //! Sessions with commands in containers and with the containers' main processes.
 
 use crate::calls::{Calls, unreachable};
-use crate::engine::{Fault, Session, Terminal};
+use crate::engine::{EngineError, EngineResult, Session, Terminal};
 use bytes::Bytes;
 use futures::sink::unfold;
 use futures::stream::{BoxStream, StreamExt, once};
@@ -10,8 +10,8 @@ use std::time::Duration;
 
 /// How often and at which interval to ask for an exit code. The engine may not have it yet when the
 /// output has ended.
-const ASKS: usize = 200;
-const APART: Duration = Duration::from_millis(10);
+const EXIT_CODE_POLLS: usize = 200;
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A session with a command. `task` is for error messages.
 pub(crate) fn of(session: Session, calls: Calls, task: String, tty: bool) -> ExecSession {
@@ -39,7 +39,7 @@ fn resize(calls: Calls, terminal: Terminal, task: String) -> ExecResize {
     }))
 }
 
-fn said(piece: Result<(bool, Bytes), Fault>, task: &str, tty: bool) -> Result<ExecEvent, Error> {
+fn said(piece: EngineResult<(bool, Bytes)>, task: &str, tty: bool) -> Result<ExecEvent, Error> {
     match piece {
         Ok((true, bytes)) if !tty => Ok(ExecEvent::Stderr(bytes)),
         Ok((_, bytes)) => Ok(ExecEvent::Stdout(bytes)),
@@ -51,12 +51,12 @@ fn said(piece: Result<(bool, Bytes), Fault>, task: &str, tty: bool) -> Result<Ex
 
 async fn exit(calls: &Calls, id: &str, task: &str) -> Result<ExecEvent, Error> {
     let doing = format!("reading the exit code of a command in {task}");
-    for _ in 0..ASKS {
+    for _ in 0..EXIT_CODE_POLLS {
         match calls.ask(calls.engine.exec_code(id)).await {
             Ok(Some(code)) => return Ok(ExecEvent::Exited(code)),
-            Ok(None) => calls.clock.sleep(APART).await,
+            Ok(None) => calls.clock.sleep(POLL_INTERVAL).await,
             Err(fault) => return Err(unreachable(&doing, &fault)),
         }
     }
-    Err(unreachable(&doing, &Fault::Lost("it is reported as still running".to_owned())))
+    Err(unreachable(&doing, &EngineError::Lost("it is reported as still running".to_owned())))
 }

@@ -4,7 +4,7 @@
 //! decides.
 
 use crate::calls::unreachable;
-use crate::engine::{Blueprint, Container, Fault, Phase};
+use crate::engine::{Container, ContainerConfig, EngineError, Phase};
 use crate::executor::Shared;
 use crate::{image, names, state};
 use quorate_executor::{Error, ExitCause, Observed, Pull, Started, TaskId, TaskSpec};
@@ -14,15 +14,15 @@ use std::time::Duration;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 /// How often and at which interval to check whether the engine has removed a container.
-pub(crate) const LOOKS: usize = 300;
-pub(crate) const APART: Duration = Duration::from_millis(20);
+pub(crate) const REMOVAL_POLLS: usize = 300;
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Locks that serialize this process's operations on a task or image. Each has its own, because a
 /// pull can take minutes.
 #[derive(Debug, Default)]
-pub(crate) struct Turns(quorate_seams::sync::Mutex<HashMap<String, Weak<Mutex<()>>>>);
+pub(crate) struct KeyedLocks(quorate_seams::sync::Mutex<HashMap<String, Weak<Mutex<()>>>>);
 
-impl Turns {
+impl KeyedLocks {
     pub(crate) async fn take(&self, what: &str) -> OwnedMutexGuard<()> {
         self.of(what).lock_owned().await
     }
@@ -46,23 +46,23 @@ impl Shared {
         let fetched = image::prepare(&self.calls, image, how, self.options.pull_timeout).await?;
         let now_ms = self.calls.clock.wall().as_millis();
         if !fetched {
-            self.stock.used(image, now_ms);
+            self.image_cache.used(image, now_ms);
             return Ok(());
         }
         // If the size is unknown, it counts as zero.
         let found = self.calls.ask(self.calls.engine.image(image)).await.ok().flatten();
-        self.stock.fetched(image, found.unwrap_or_default().bytes, now_ms);
-        self.make_room(image).await;
+        self.image_cache.fetched(image, found.unwrap_or_default().bytes, now_ms);
+        self.evict_images(image).await;
         Ok(())
     }
 
     /// If the pulled images take too much space, removes the least recently used ones.
-    async fn make_room(&self, newest: &str) {
+    async fn evict_images(&self, newest: &str) {
         let mut kept = BTreeSet::from([newest.to_owned()]);
-        while let Some(image) = self.stock.excess(self.options.image_bytes, &kept) {
+        while let Some(image) = self.image_cache.excess(self.options.image_bytes, &kept) {
             match self.calls.ask(self.calls.engine.remove_image(&image)).await {
-                Ok(()) | Err(Fault::Missing(_)) => self.stock.gone(&image),
-                Err(Fault::Lost(_)) => return,
+                Ok(()) | Err(EngineError::Missing(_)) => self.image_cache.gone(&image),
+                Err(EngineError::Lost(_)) => return,
                 Err(fault) => {
                     tracing::debug!(image, %fault, "cannot remove an image");
                     kept.insert(image);
@@ -116,27 +116,33 @@ impl Shared {
     }
 
     /// Creates a task's container if it does not exist.
-    pub(crate) async fn create(&self, task: &TaskId, blueprint: &Blueprint) -> Result<(), Error> {
+    pub(crate) async fn create(
+        &self,
+        task: &TaskId,
+        blueprint: &ContainerConfig,
+    ) -> Result<(), Error> {
         let name = names::container(task);
         if self.calls_it_ours(task).await? {
             return Ok(());
         }
         let mut answer = self.calls.ask(self.calls.engine.create(&name, blueprint)).await;
-        if let Err(Fault::Missing(_)) = answer {
+        if let Err(EngineError::Missing(_)) = answer {
             // The image has been removed since it was prepared.
             self.prepare(&blueprint.image).await?;
             answer = self.calls.ask(self.calls.engine.create(&name, blueprint)).await;
         }
         let fault = match answer {
             Ok(()) => return Ok(()),
-            Err(Fault::Missing(reason)) => return Err(image::artifact(&blueprint.image, &reason)),
+            Err(EngineError::Missing(reason)) => {
+                return Err(image::artifact(&blueprint.image, &reason));
+            }
             Err(fault) => fault,
         };
         if self.has_appeared(task, &fault).await? {
             return Ok(());
         }
         match fault {
-            Fault::Refused(reason) => {
+            EngineError::Refused(reason) => {
                 Err(Error::Invalid { task: task.clone(), field: "spec", reason })
             }
             fault => Err(unreachable(&format!("creating task {task}"), &fault)),
@@ -145,14 +151,14 @@ impl Shared {
 
     /// Whether an unconfirmed creation has succeeded. The engine reserves the name before the
     /// container becomes visible, so an abandoned request may still be in progress.
-    async fn has_appeared(&self, task: &TaskId, fault: &Fault) -> Result<bool, Error> {
-        let looks = if matches!(fault, Fault::Conflict(_)) { LOOKS } else { 1 };
+    async fn has_appeared(&self, task: &TaskId, fault: &EngineError) -> Result<bool, Error> {
+        let looks = if matches!(fault, EngineError::Conflict(_)) { REMOVAL_POLLS } else { 1 };
         for look in 0..looks {
             if self.calls_it_ours(task).await? {
                 return Ok(true);
             }
             if look + 1 < looks {
-                self.calls.clock.sleep(APART).await;
+                self.calls.clock.sleep(POLL_INTERVAL).await;
             }
         }
         Ok(false)
@@ -162,11 +168,17 @@ impl Shared {
     /// this is an error.
     async fn calls_it_ours(&self, task: &TaskId) -> Result<bool, Error> {
         let name = names::container(task);
-        let failed = |fault: Fault| unreachable(&format!("looking for container {name}"), &fault);
+        let failed =
+            |fault: EngineError| unreachable(&format!("looking for container {name}"), &fault);
         let found = self.calls.ask(self.calls.engine.inspect(&name)).await.map_err(failed)?;
         let Some(found) = found else { return Ok(false) };
         if found.phase == Phase::Dying {
-            self.until_gone(task, LOOKS, Fault::Conflict("it is being removed".to_owned())).await?;
+            self.until_gone(
+                task,
+                REMOVAL_POLLS,
+                EngineError::Conflict("it is being removed".to_owned()),
+            )
+            .await?;
             return Ok(false);
         }
         if names::task(&found.labels).as_ref() == Some(task) {
@@ -195,7 +207,7 @@ impl Shared {
             // The request has succeeded, only the response was lost.
             (Phase::Running | Phase::Exited, ..) => self.has_started(task, &container),
             (_, Some(answer), _) => answer,
-            (_, None, Fault::Refused(reason)) => {
+            (_, None, EngineError::Refused(reason)) => {
                 Err(Error::Start { task: task.clone(), command: names::container(task), reason })
             }
             (_, None, fault) => Err(unreachable(&format!("starting task {task}"), &fault)),
@@ -242,22 +254,28 @@ impl Shared {
     /// Removes a container that is not running, with the executor's records of it.
     pub(crate) async fn remove(&self, task: &TaskId) -> Result<(), Error> {
         let answer = self.calls.ask(self.calls.engine.remove(&names::container(task))).await;
-        let wait = matches!(answer, Err(Fault::Conflict(_) | Fault::Lost(_)));
-        let fault =
-            answer.err().unwrap_or_else(|| Fault::Lost("the container still exists".to_owned()));
-        self.until_gone(task, if wait { LOOKS } else { 1 }, fault).await?;
+        let wait = matches!(answer, Err(EngineError::Conflict(_) | EngineError::Lost(_)));
+        let fault = answer
+            .err()
+            .unwrap_or_else(|| EngineError::Lost("the container still exists".to_owned()));
+        self.until_gone(task, if wait { REMOVAL_POLLS } else { 1 }, fault).await?;
         self.outputs.forget(task);
         self.journal.forget(task)
     }
 
     /// Waits until a task's container is gone. If it stays, `fault` is the reason in the error.
-    async fn until_gone(&self, task: &TaskId, looks: usize, fault: Fault) -> Result<(), Error> {
+    async fn until_gone(
+        &self,
+        task: &TaskId,
+        looks: usize,
+        fault: EngineError,
+    ) -> Result<(), Error> {
         for look in 0..looks {
             if self.look(task).await?.is_none() {
                 return Ok(());
             }
             if look + 1 < looks {
-                self.calls.clock.sleep(APART).await;
+                self.calls.clock.sleep(POLL_INTERVAL).await;
             }
         }
         Err(unreachable(&format!("removing task {task}"), &fault))

@@ -1,15 +1,15 @@
 //! Derives a task's state from the engine's description of the container. Pure.
 
 use crate::engine::{Container, Phase};
-use crate::journal::Note;
+use crate::journal::StopRecord;
 use crate::signal::{KILL, TERM};
 use quorate_executor::{ExitCause, ExitRecord, Observed, Started};
 
 /// The engine reports a signal as this number plus the signal's.
-const FOLD: i32 = 128;
+const SIGNAL_EXIT_BASE: i32 = 128;
 
 /// The state of a task, given the signals that were sent to it.
-pub(crate) fn observed(container: &Container, note: Option<Note>) -> Observed {
+pub(crate) fn observed(container: &Container, note: Option<StopRecord>) -> Observed {
     match container.phase {
         Phase::Created if container.error.is_empty() => Observed::Created,
         Phase::Created => Observed::Exited(never_ran(container)),
@@ -40,7 +40,7 @@ fn never_ran(container: &Container) -> ExitRecord {
     }
 }
 
-fn exited(container: &Container, note: Note) -> ExitRecord {
+fn exited(container: &Container, note: StopRecord) -> ExitRecord {
     let signal = signal(container, note);
     let cause = if container.oom_killed && signal == Some(KILL) {
         ExitCause::OutOfMemory { limit_bytes: container.memory_bytes }
@@ -58,8 +58,8 @@ fn exited(container: &Container, note: Note) -> ExitRecord {
 }
 
 /// The signal that ended a container, if it is known.
-fn signal(container: &Container, note: Note) -> Option<i32> {
-    let folded = container.exit_code - FOLD;
+fn signal(container: &Container, note: StopRecord) -> Option<i32> {
+    let folded = container.exit_code - SIGNAL_EXIT_BASE;
     let known = match folded {
         KILL => note.killed || container.oom_killed,
         other => note.termed && other == note.signal.unwrap_or(TERM),
@@ -71,7 +71,7 @@ fn signal(container: &Container, note: Note) -> Option<i32> {
 mod tests {
     use super::*;
 
-    fn record(exit_code: i32, oom_killed: bool, note: Note) -> ExitRecord {
+    fn record(exit_code: i32, oom_killed: bool, note: StopRecord) -> ExitRecord {
         let (phase, memory_bytes) = (Phase::Exited, Some(64));
         let container =
             Container { phase, exit_code, oom_killed, memory_bytes, ..Container::default() };
@@ -80,23 +80,23 @@ mod tests {
     }
 
     #[test]
-    fn a_code_is_a_signal_only_if_somebody_knows_of_one() {
-        let killed = Note { killed: true, ..Note::default() };
-        let termed = Note { termed: true, ..Note::default() };
+    fn an_exit_code_is_a_signal_only_if_that_signal_is_known_to_be_sent() {
+        let killed = StopRecord { killed: true, ..StopRecord::default() };
+        let termed = StopRecord { termed: true, ..StopRecord::default() };
         let of = |code, oom, note| {
             let record = record(code, oom, note);
             (record.code, record.signal)
         };
-        assert_eq!(of(137, false, Note::default()), (Some(137), None));
+        assert_eq!(of(137, false, StopRecord::default()), (Some(137), None));
         assert_eq!(of(137, false, killed), (None, Some(9)));
         assert_eq!(of(137, false, termed), (Some(137), None));
         assert_eq!(of(143, false, termed), (None, Some(15)));
-        let quit = Note { signal: Some(3), ..termed };
+        let quit = StopRecord { signal: Some(3), ..termed };
         assert_eq!(of(131, false, quit), (None, Some(3)), "the signal that the image names");
         assert_eq!(of(143, false, quit), (Some(143), None));
-        assert_eq!(of(143, false, Note::default()), (Some(143), None));
+        assert_eq!(of(143, false, StopRecord::default()), (Some(143), None));
         assert_eq!(of(0, false, killed), (Some(0), None), "it ended by itself before the kill");
-        assert_eq!(of(137, true, Note::default()), (None, Some(9)));
+        assert_eq!(of(137, true, StopRecord::default()), (None, Some(9)));
     }
 
     #[test]
@@ -111,11 +111,11 @@ mod tests {
     fn out_of_memory_names_the_limit_and_needs_the_kill() {
         let limit_bytes = Some(64);
         assert_eq!(
-            record(137, true, Note::default()).cause,
+            record(137, true, StopRecord::default()).cause,
             ExitCause::OutOfMemory { limit_bytes }
         );
         // A child ran out of memory, and the task then exited by itself.
-        assert_eq!(record(1, true, Note::default()).cause, ExitCause::Normal);
+        assert_eq!(record(1, true, StopRecord::default()).cause, ExitCause::Normal);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Finds the end of a log file, and decides which of the engine's messages the file lacks. Pure,
 //! except for reading the file.
 //!
-//! The engine splits lines of more than [`PIECE`] bytes, and its log driver `local` then loses the
+//! The engine splits lines of more than [`MAX_LINE_BYTES`] bytes, and its log driver `local` then loses the
 //! line end of the last piece. So a split line ends with its first piece that is shorter. This can
 //! be wrong only for the last line of a task, if it is that long and has no line end.
 //!
@@ -20,11 +20,11 @@ use std::path::Path;
 const OVERLAP_SECS: i64 = 2;
 
 /// The length at which the engine splits lines.
-const PIECE: usize = 16 * 1024;
+const MAX_LINE_BYTES: usize = 16 * 1024;
 
 /// A position in one stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Place {
+struct StreamPosition {
     /// The latest time stamp so far.
     stamp: String,
     /// The number of messages since it was reached, whatever their time stamps are.
@@ -33,7 +33,7 @@ struct Place {
     open: bool,
 }
 
-impl Place {
+impl StreamPosition {
     /// Advances past a message.
     fn count(&mut self, stamp: &str) {
         if stamp <= self.stamp.as_str() {
@@ -46,7 +46,7 @@ impl Place {
 
 /// Positions in standard output and standard error.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Cursor([Place; 2]);
+pub(crate) struct Cursor([StreamPosition; 2]);
 
 impl Cursor {
     /// Finds the end of a log, and truncates an incomplete last line. If the log has just been
@@ -93,7 +93,7 @@ impl Cursor {
         };
         self.0[stream].count(stamp);
         // The trailing line end is not part of the text.
-        self.0[stream].open = tag == Some(b"P") && text.len() > PIECE;
+        self.0[stream].open = tag == Some(b"P") && text.len() > MAX_LINE_BYTES;
     }
 
     /// Formats a message as a line of the log.
@@ -106,8 +106,8 @@ impl Cursor {
             Some(text) => (true, text),
             None => (false, &message.bytes[..]),
         };
-        let full = ended || (place.open && text.len() < PIECE);
-        place.open = !full && text.len() >= PIECE;
+        let full = ended || (place.open && text.len() < MAX_LINE_BYTES);
+        place.open = !full && text.len() >= MAX_LINE_BYTES;
         let tag = if full { "F" } else { "P" };
         let mut line = format!("{} {stream} {tag} ", message.stamp).into_bytes();
         line.extend_from_slice(text);
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn asking_again_begins_before_the_last_stamp() {
+    fn a_resumed_log_request_starts_before_the_last_timestamp() {
         assert_eq!(Cursor::default().since_secs(), 0);
         let mut cursor = Cursor::default();
         cursor.count(&whole(&[message(true, 30, "x\n")]));
@@ -235,7 +235,7 @@ mod tests {
 
     #[test]
     fn a_line_that_was_cut_ends_with_its_first_shorter_piece() {
-        let long: &'static str = Box::leak("x".repeat(PIECE).into_boxed_str());
+        let long: &'static str = Box::leak("x".repeat(MAX_LINE_BYTES).into_boxed_str());
         let all = [message(false, 1, long), message(false, 1, long), message(false, 2, "end")];
         let tags = |all: &[Message]| -> Vec<char> {
             let text = String::from_utf8(whole(all)).unwrap();

@@ -1,7 +1,7 @@
 //! Fetches programs by reference and stores them as files on this node.
 
-use crate::keep::Keep;
-use crate::registry::{Manifest, Part, Registries, Visit};
+use crate::keep::ContentCache;
+use crate::registry::{Manifest, Part, Registries, RepositoryClient};
 use crate::{Blobs, Digest, Failure, Reference, Remote};
 use quorate_executor::{Pull, PullPolicy};
 use quorate_seams::sync::Mutex;
@@ -89,7 +89,7 @@ impl ImageOptions {
 /// Fetches programs to this node and caches them.
 pub struct Images {
     options: ImageOptions,
-    keep: Arc<Keep>,
+    keep: Arc<ContentCache>,
     registries: Registries,
     /// Locks for the content that is being fetched, so that other callers wait for it.
     under_way: Mutex<HashMap<Digest, Weak<tokio::sync::Mutex<()>>>>,
@@ -101,7 +101,7 @@ impl Images {
     /// # Errors
     /// The directory cannot be used.
     pub fn open(options: ImageOptions, clock: SharedClock) -> io::Result<Self> {
-        let keep = Arc::new(Keep::open(options.dir.clone(), options.cache_bytes)?);
+        let keep = Arc::new(ContentCache::open(options.dir.clone(), options.cache_bytes)?);
         let registries = Registries::new(clock, options.authorities.clone());
         Ok(Self { options, keep, registries, under_way: Mutex::default() })
     }
@@ -200,7 +200,7 @@ impl Images {
         what: &str,
         digest: &Digest,
         pull: &Pull,
-        visit: &mut Visit<'_>,
+        visit: &mut RepositoryClient<'_>,
     ) -> Result<Part, Failure> {
         let path = self.content(digest, pull, visit.manifest(digest)).await?;
         let read = spawn_blocking(move || std::fs::read(path)).await;

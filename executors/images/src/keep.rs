@@ -20,14 +20,14 @@ const FILE_MODE: u32 = 0o555;
 
 /// The cached content in one directory.
 #[derive(Debug)]
-pub(crate) struct Keep {
+pub(crate) struct ContentCache {
     dir: PathBuf,
     limit: u64,
     /// The files that have been verified since the start.
     whole: Mutex<HashSet<Digest>>,
 }
 
-impl Keep {
+impl ContentCache {
     /// Opens a directory, which is created if necessary. Beyond `limit` bytes, the least recently
     /// used content is deleted.
     pub(crate) fn open(dir: PathBuf, limit: u64) -> io::Result<Self> {
@@ -90,7 +90,7 @@ mod tests {
     #[test]
     fn content_is_found_again_as_long_as_it_is_whole() {
         let dir = tempfile::tempdir().unwrap();
-        let open = || Keep::open(dir.path().join("keep"), 1 << 20).unwrap();
+        let open = || ContentCache::open(dir.path().join("keep"), 1 << 20).unwrap();
         let (keep, digest) = (open(), Digest::of(b"program"));
         assert_eq!(keep.find(&digest), None);
         let path = keep.put(&digest, b"program").unwrap();
@@ -106,9 +106,9 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_content_makes_room() {
+    fn the_oldest_content_is_evicted() {
         let dir = tempfile::tempdir().unwrap();
-        let keep = Keep::open(dir.path().join("keep"), 25).unwrap();
+        let keep = ContentCache::open(dir.path().join("keep"), 25).unwrap();
         let mut digests = Vec::new();
         for (at, text) in ["0123456789", "abcdefghij", "ABCDEFGHIJ"].iter().enumerate() {
             let digest = Digest::of(text.as_bytes());

@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn what_names_nothing_is_refused_with_what_to_write() {
+    fn an_invalid_reference_is_rejected_with_the_expected_form() {
         let digest = Digest::of(b"");
         for (text, why) in [
             ("", "file:///path"),

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 /// The period of CPU quotas in microseconds; the same as the kernel's default.
 const PERIOD_US: u64 = 100_000;
 /// The smallest quota that the kernel accepts.
-const LEAST_US: u64 = 1_000;
+const MIN_QUOTA_US: u64 = 1_000;
 
 /// An available controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,7 +77,7 @@ impl Controllers {
             settle(&mut groups, controller, &name).settings.push(setting);
         }
         if let (Some(milli), Some(controller)) = (limits.cpu_milli, &self.cpu) {
-            let quota = (milli.saturating_mul(PERIOD_US) / 1000).max(LEAST_US);
+            let quota = (milli.saturating_mul(PERIOD_US) / 1000).max(MIN_QUOTA_US);
             // The kernel rejects a quota that exceeds that of a parent group. Such a quota would
             // have no effect anyway.
             let settings = match controller.unified {
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn the_working_set_is_what_a_group_holds_without_idle_file_cache() {
+    fn the_working_set_excludes_inactive_file_cache() {
         let task = TaskId { pod: Uid::from_stored("u"), name: "web".to_owned(), attempt: 2 };
         for (unified, files) in [
             (true, [("memory.current", "5000\n"), ("memory.stat", "anon 1\ninactive_file 2000\n")]),

@@ -40,7 +40,7 @@ mod tests {
     use quorate_types::Uid;
 
     #[test]
-    fn what_a_task_does_not_say_is_as_in_a_container() {
+    fn unset_variables_get_container_defaults() {
         let id = TaskId { pod: Uid::from_stored("u"), name: "web".into(), attempt: 0 };
         let mut spec = TaskSpec::new(id, "", "/tmp");
         let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());

@@ -12,7 +12,7 @@ use std::os::fd::{AsFd, OwnedFd};
 
 /// Maximum length in bytes of an order to a reaper, including the arguments, because it has to fit
 /// into one message.
-pub(crate) const MAX_ORDER: usize = 128 * 1024;
+pub(crate) const MAX_REQUEST_BYTES: usize = 128 * 1024;
 
 /// A command to run with the environment and working directory of a task.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,9 +27,9 @@ impl ExecRequest {
     /// Sends the order to a reaper, with the three streams and the pipe for the report.
     pub(crate) fn send(&self, reaper: &OwnedFd, descriptors: &[OwnedFd]) -> io::Result<()> {
         let order = serde_json::to_vec(self)?;
-        if order.len() > MAX_ORDER {
-            let reason = format!("it is longer than {MAX_ORDER} bytes; put it into a file");
-return Err(io::Error::other(reason));
+        if order.len() > MAX_REQUEST_BYTES {
+            let reason = format!("it is longer than {MAX_REQUEST_BYTES} bytes; put it into a file");
+            return Err(io::Error::other(reason));
         }
         let descriptors: Vec<_> = descriptors.iter().map(AsFd::as_fd).collect();
         match scm_rights::send(reaper, &order, &descriptors) {
@@ -71,7 +71,7 @@ mod tests {
     use std::io::Read;
 
     #[test]
-    fn the_first_fate_counts_and_none_is_none() {
+    fn only_the_first_exec_status_counts() {
         let (mut reading, writing) = io::pipe().unwrap();
         let writing = OwnedFd::from(writing);
         ExecStatus::Failed("no such file".to_owned()).tell(&writing);

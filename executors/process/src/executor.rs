@@ -31,7 +31,7 @@ pub(crate) const KIND: &str = "process";
 
 /// Number of mutexes that serialise access to the pods' locks within this process. Pods share them
 /// by hash.
-const TURNS: usize = 64;
+const LOCK_STRIPES: usize = 64;
 
 /// Runs tasks as operating-system processes. See the [crate's documentation](crate).
 #[derive(Debug)]
@@ -58,7 +58,7 @@ impl Shared {
     pub(crate) fn turn(&self, pod: &Uid) -> &Mutex<()> {
         let mut hasher = DefaultHasher::new();
         pod.as_str().hash(&mut hasher);
-        let slot = hasher.finish() % TURNS as u64;
+        let slot = hasher.finish() % LOCK_STRIPES as u64;
         &self.turns[usize::try_from(slot).unwrap_or(0)]
     }
 }
@@ -83,7 +83,7 @@ impl ProcessExecutor {
         let images = Images::open(image::sources(&options), seams.clock.clone());
         let images = images.map_err(|error| Error::io("opening the image directory", error))?;
         let feed = Feed::new(seams.clock.clone());
-        let turns = (0..TURNS).map(|_| Mutex::new(())).collect();
+        let turns = (0..LOCK_STRIPES).map(|_| Mutex::new(())).collect();
         let controllers = Controllers::find(&options.cgroup);
         if let Some(unit) = service::taking_pods_along() {
             tracing::warn!(

@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::net::UnixStream;
 
 /// Interval for checking whether the tasks of a dead shim are gone.
-const DYING_STEP: Duration = Duration::from_millis(20);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The hints of all pods.
 #[derive(Debug)]
@@ -82,7 +82,7 @@ impl Watch {
             if !self.claim(&pod) {
                 return;
             }
-            self.clock.sleep(DYING_STEP).await;
+            self.clock.sleep(EXIT_POLL_INTERVAL).await;
         }
     }
 

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_run_is_refused_with_its_path_and_what_to_do() {
+    fn an_unusable_image_is_rejected_with_its_path_and_a_remedy() {
         let dir = tempfile::tempdir().unwrap();
         place(&dir.path().join("plain/latest"), 0o644);
         place(&dir.path().join("good/latest"), 0o755);

@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn only_who_needs_it_has_a_user_namespace() {
+    fn only_tasks_that_need_one_get_a_user_namespace() {
         let features =
             HostFeatures { user_namespaces: true, landlock: true, ..HostFeatures::default() };
         let closed = || Security { read_only_root: true, ..Security::default() };
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn without_privileges_none_are_given() {
+    fn an_unprivileged_agent_grants_no_privileges() {
         let asked = [
             Security { privileged: true, ..Security::default() },
             Security { add_capabilities: vec!["NET_ADMIN".into()], ..Security::default() },

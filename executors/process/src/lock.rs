@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_free_at_once_even_if_a_copy_of_its_descriptor_lives_on() {
+    fn dropping_the_lock_frees_it_despite_a_duplicated_descriptor() {
         let dir = tempfile::tempdir().unwrap();
         let held = PodLock::take(dir.path()).unwrap().unwrap();
         let copy = held.0.as_ref().unwrap().try_clone().unwrap();
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn it_stays_locked_in_the_hands_of_another() {
+    fn a_lock_that_is_handed_over_stays_locked() {
         let dir = tempfile::tempdir().unwrap();
         let handed = PodLock::take(dir.path()).unwrap().unwrap().into_fd();
         assert!(PodLock::take(dir.path()).unwrap().is_none());
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_directory_it_is_not_found() {
+    fn locking_a_missing_directory_is_not_found() {
         let dir = tempfile::tempdir().unwrap();
         let error = PodLock::take(&dir.path().join("gone")).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::NotFound);

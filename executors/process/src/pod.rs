@@ -23,12 +23,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::UnixStream;
 
 /// Interval for checking whether the tasks of a dead shim are gone, and number of checks.
-const DYING_STEP: Duration = Duration::from_millis(5);
-const DYING_STEPS: usize = 1000;
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
+const MAX_EXIT_POLLS: usize = 1000;
 
 /// Why a request has no response.
 #[derive(Debug)]
-pub(crate) enum Unanswered {
+pub(crate) enum CallError {
     /// No process is listening.
     NoShim,
     /// The connection has failed.
@@ -61,7 +61,7 @@ impl Pod {
     /// The network of the pod's sandbox. Creates the sandbox and the shim if necessary.
     pub(crate) async fn open_sandbox(&self, host_name: Option<&str>) -> Result<OwnedFd, Error> {
         let limit = self.shared.options.call_timeout;
-        for _ in 0..DYING_STEPS {
+        for _ in 0..MAX_EXIT_POLLS {
             let op = Op::Sandbox { host_name: host_name.map(str::to_owned) };
             let answer = timeout(&*self.shared.seams.clock, limit, self.receive(op)).await;
             match answer.unwrap_or_else(|| Err(self.silent(limit))) {
@@ -69,8 +69,8 @@ impl Pod {
                 // A shim of an earlier release is replaced by a new one, unless a task is running.
                 Ok((Reply::Refused(Refusal::Version { .. }), _)) => self.shutdown().await?,
                 Ok((other, _)) => return Err(unexpected(other, &self.about())),
-                Err(Unanswered::Broken(reason)) => return Err(unreachable(reason)),
-                Err(Unanswered::NoShim) => self.revive().await?,
+                Err(CallError::Broken(reason)) => return Err(unreachable(reason)),
+                Err(CallError::NoShim) => self.revive().await?,
             }
         }
         Err(self.undead())
@@ -97,14 +97,14 @@ impl Pod {
     pub(crate) async fn extend_deadline(&self, deadline: Duration) -> Result<(), Error> {
         match self.ask(Op::ExtendDeadline(self.on_machine_clock(deadline))).await {
             // Without a shim, all tasks are dead or being killed.
-            Ok(Reply::Done) | Err(Unanswered::NoShim) => Ok(()),
+            Ok(Reply::Done) | Err(CallError::NoShim) => Ok(()),
             // A shim of an earlier release does not know the operation.
             Ok(Reply::Refused(Refusal::Version { .. } | Refusal::Malformed(_))) => {
                 let what = "a deadline for a pod that an earlier release has started".to_owned();
                 Err(Error::Unsupported { executor: KIND, what })
             }
             Ok(other) => Err(unexpected(other, &self.about())),
-            Err(Unanswered::Broken(reason)) => Err(unreachable(reason)),
+            Err(CallError::Broken(reason)) => Err(unreachable(reason)),
         }
     }
 
@@ -119,8 +119,8 @@ impl Pod {
         match self.ask(Op::Observe(task.clone())).await {
             Ok(Reply::State(state)) => state.into(),
             Ok(other) => Observed::Unreachable(unexpected(other, task).to_string()),
-            Err(Unanswered::Broken(reason)) => Observed::Unreachable(reason),
-            Err(Unanswered::NoShim) => {
+            Err(CallError::Broken(reason)) => Observed::Unreachable(reason),
+            Err(CallError::NoShim) => {
                 let task = task.clone();
                 let observed = self.offline(move |offline, _| Ok(offline.observe(&task))).await;
                 observed.unwrap_or_else(|error| Observed::Unreachable(error.to_string()))
@@ -132,10 +132,10 @@ impl Pod {
         match self.ask(Op::Stop { task: task.clone(), how }).await {
             Ok(Reply::Done) => Ok(()),
             Ok(other) => Err(unexpected(other, task)),
-            Err(Unanswered::Broken(reason)) => Err(unreachable(reason)),
+            Err(CallError::Broken(reason)) => Err(unreachable(reason)),
             // Without a shim, all tasks are dead or being killed. Taking over the pod makes sure of
             // that.
-            Err(Unanswered::NoShim) => self.offline(|_, _| Ok(())).await,
+            Err(CallError::NoShim) => self.offline(|_, _| Ok(())).await,
         }
     }
 
@@ -143,8 +143,8 @@ impl Pod {
         match self.ask(Op::Remove(task.clone())).await {
             Ok(Reply::Done) => Ok(()),
             Ok(other) => Err(unexpected(other, task)),
-            Err(Unanswered::Broken(reason)) => Err(unreachable(reason)),
-            Err(Unanswered::NoShim) => {
+            Err(CallError::Broken(reason)) => Err(unreachable(reason)),
+            Err(CallError::NoShim) => {
                 let task = task.clone();
                 self.offline(move |offline, _| offline.remove(&task)).await
             }
@@ -163,8 +163,8 @@ impl Pod {
         match self.ask_with(op, streams).await {
             Ok(Reply::Done) => Ok(()),
             Ok(other) => Err(unexpected(other, task)),
-            Err(Unanswered::Broken(reason)) => Err(unreachable(reason)),
-            Err(Unanswered::NoShim) => Err(idle(self.observe(task).await, task)),
+            Err(CallError::Broken(reason)) => Err(unreachable(reason)),
+            Err(CallError::NoShim) => Err(idle(self.observe(task).await, task)),
         }
     }
 
@@ -176,13 +176,13 @@ impl Pod {
         match attached.unwrap_or_else(|| Err(self.silent(limit))) {
             Ok((Reply::Attached, attached)) => Ok(attached),
             Ok((other, _)) => Err(unexpected(other, task)),
-            Err(Unanswered::Broken(reason)) => Err(unreachable(reason)),
-            Err(Unanswered::NoShim) => Err(idle(self.observe(task).await, task)),
+            Err(CallError::Broken(reason)) => Err(unreachable(reason)),
+            Err(CallError::NoShim) => Err(idle(self.observe(task).await, task)),
         }
     }
 
     /// Sends a request whose response may include a descriptor.
-    async fn receive(&self, op: Op) -> Result<(Reply, Attached), Unanswered> {
+    async fn receive(&self, op: Op) -> Result<(Reply, Attached), CallError> {
         let mut stream = self.connect().await?;
         let frame = encode(&Request::new(op)).map_err(broken)?;
         stream.write_all(&frame).await.map_err(broken)?;
@@ -208,10 +208,8 @@ impl Pod {
         match self.ask(Op::List).await {
             Ok(Reply::States(states)) => Ok(states.into_iter().map(found).collect()),
             Ok(other) => self.all_unreachable(&format!("{other:?}")),
-            Err(Unanswered::Broken(reason)) => self.all_unreachable(&reason),
-            Err(Unanswered::NoShim) => {
-                self.offline(|offline, records| offline.found(records)).await
-            }
+            Err(CallError::Broken(reason)) => self.all_unreachable(&reason),
+            Err(CallError::NoShim) => self.offline(|offline, records| offline.found(records)).await,
         }
     }
 
@@ -220,13 +218,13 @@ impl Pod {
         match self.ask(Op::Shutdown).await {
             Ok(Reply::Done) => Ok(()),
             Ok(other) => Err(unexpected(other, &self.about())),
-            Err(Unanswered::Broken(reason)) => Err(unreachable(reason)),
-            Err(Unanswered::NoShim) => self.offline(|offline, _| offline.remove_pod()).await,
+            Err(CallError::Broken(reason)) => Err(unreachable(reason)),
+            Err(CallError::NoShim) => self.offline(|offline, _| offline.remove_pod()).await,
         }
     }
 
     /// A connection on which the shim reports changes.
-    pub(crate) async fn subscribe(&self) -> Result<UnixStream, Unanswered> {
+    pub(crate) async fn subscribe(&self) -> Result<UnixStream, CallError> {
         let mut stream = self.connect().await?;
         let frame = encode(&Request::new(Op::Subscribe)).map_err(broken)?;
         stream.write_all(&frame).await.map_err(broken)?;
@@ -247,11 +245,11 @@ impl Pod {
 
     /// Sends a request, and starts a shim if there is none.
     async fn ask_started(&self, op: Op) -> Result<Reply, Error> {
-        for _ in 0..DYING_STEPS {
+        for _ in 0..MAX_EXIT_POLLS {
             match self.ask(op.clone()).await {
                 Ok(reply) => return Ok(reply),
-                Err(Unanswered::Broken(reason)) => return Err(unreachable(reason)),
-                Err(Unanswered::NoShim) => self.revive().await?,
+                Err(CallError::Broken(reason)) => return Err(unreachable(reason)),
+                Err(CallError::NoShim) => self.revive().await?,
             }
         }
         Err(self.undead())
@@ -260,7 +258,7 @@ impl Pod {
     /// Starts a shim, or waits briefly while processes of a dead one are still being killed.
     async fn revive(&self) -> Result<(), Error> {
         if self.ensure().await? == Ensured::Dying {
-            self.shared.seams.clock.sleep(DYING_STEP).await;
+            self.shared.seams.clock.sleep(EXIT_POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -302,22 +300,22 @@ impl Pod {
         .await
     }
 
-    async fn ask(&self, op: Op) -> Result<Reply, Unanswered> {
+    async fn ask(&self, op: Op) -> Result<Reply, CallError> {
         self.ask_with(op, &[]).await
     }
 
     /// Sends a request together with descriptors.
-    async fn ask_with(&self, op: Op, descriptors: &[OwnedFd]) -> Result<Reply, Unanswered> {
+    async fn ask_with(&self, op: Op, descriptors: &[OwnedFd]) -> Result<Reply, CallError> {
         let limit = self.shared.options.call_timeout;
         let answer = timeout(&*self.shared.seams.clock, limit, self.converse(op, descriptors));
         answer.await.unwrap_or_else(|| Err(self.silent(limit)))
     }
 
-    fn silent(&self, limit: Duration) -> Unanswered {
-        Unanswered::Broken(format!("pod {}'s shim did not answer in {limit:?}", self.uid))
+    fn silent(&self, limit: Duration) -> CallError {
+        CallError::Broken(format!("pod {}'s shim did not answer in {limit:?}", self.uid))
     }
 
-    async fn converse(&self, op: Op, descriptors: &[OwnedFd]) -> Result<Reply, Unanswered> {
+    async fn converse(&self, op: Op, descriptors: &[OwnedFd]) -> Result<Reply, CallError> {
         let shutdown = matches!(op, Op::Shutdown);
         let mut stream = self.connect().await?;
         let frame = encode(&Request::new(op)).map_err(broken)?;
@@ -336,10 +334,10 @@ impl Pod {
         Ok(reply)
     }
 
-    async fn connect(&self) -> Result<UnixStream, Unanswered> {
+    async fn connect(&self) -> Result<UnixStream, CallError> {
         use io::ErrorKind::{ConnectionRefused, NotFound};
         let absent = |error: io::Error| match error.kind() {
-            NotFound | ConnectionRefused => Unanswered::NoShim,
+            NotFound | ConnectionRefused => CallError::NoShim,
             _ => broken(error),
         };
         let (_held, path) = in_dir(self.records.dir()).map_err(absent)?;
@@ -348,7 +346,7 @@ impl Pod {
         if peer == rustix::process::geteuid().as_raw() {
             return Ok(stream);
         }
-        Err(Unanswered::Broken(format!("pod {}'s socket belongs to user {peer}", self.uid)))
+        Err(CallError::Broken(format!("pod {}'s socket belongs to user {peer}", self.uid)))
     }
 
     fn all_unreachable(&self, reason: &str) -> Result<Vec<Found>, Error> {
@@ -380,6 +378,6 @@ async fn blocking<T: Send + 'static>(
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "fits map_err")]
-fn broken(error: io::Error) -> Unanswered {
-    Unanswered::Broken(format!("the shim's connection failed: {error}"))
+fn broken(error: io::Error) -> CallError {
+    CallError::Broken(format!("the shim's connection failed: {error}"))
 }

@@ -7,7 +7,7 @@
 use crate::convert::unreachable;
 use crate::launch::is_executable;
 use crate::options::ShimCommand;
-use crate::shim::{Call, MARKER, REFUSAL, REHEARSAL, call, is_unprivileged};
+use crate::shim::{Call, MARKER, REFUSAL, USERNS_PROBE, call, is_unprivileged};
 use quorate_executor::Error;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{MemfdFlags, memfd_create};
@@ -20,9 +20,9 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 /// Timeout for the program's response.
-const LIMIT: Timespec = Timespec { tv_sec: 10, tv_nsec: 0 };
+const RESPONSE_TIMEOUT: Timespec = Timespec { tv_sec: 10, tv_nsec: 0 };
 /// A path that cannot be a shim's directory.
-const NOWHERE: &str = "/dev/null";
+const INVALID_DIR: &str = "/dev/null";
 
 impl ShimCommand {
     /// Checks whether this program can hold pods, by running it once. Blocks until it has
@@ -35,7 +35,7 @@ impl ShimCommand {
     pub fn check(&self) -> Result<(), Error> {
         self.is_ready()?;
         let program = self.program();
-        let answer = ask(&program, NOWHERE);
+        let answer = ask(&program, INVALID_DIR);
         let (_, answer) = answer.map_err(|error| not_a_shim(&program, &error.to_string()))?;
         if answer.contains(REFUSAL) {
             return Ok(());
@@ -47,9 +47,9 @@ impl ShimCommand {
     /// Whether tasks can have mounts although this user has no privileges. The program tries it,
     /// once for all nodes in this process. Blocks until it has finished.
     pub(crate) fn can_mount_unprivileged(&self) -> bool {
-        static CAN: OnceLock<bool> = OnceLock::new();
+        static SUPPORTED: OnceLock<bool> = OnceLock::new();
         let rehearse = || {
-            let answer = ask(&self.program(), REHEARSAL);
+            let answer = ask(&self.program(), USERNS_PROBE);
             let (can, said) = answer.unwrap_or_else(|error| (false, error.to_string()));
             if !can {
                 let reason = said.trim();
@@ -60,7 +60,7 @@ impl ShimCommand {
             }
             can
         };
-        is_unprivileged() && *CAN.get_or_init(rehearse)
+        is_unprivileged() && *SUPPORTED.get_or_init(rehearse)
     }
 
     /// The checks that do not require running the program.
@@ -120,7 +120,7 @@ fn ends(child: &std::process::Child) -> io::Result<bool> {
     let handle = pidfd_open(pid, PidfdFlags::empty())?;
     let mut ready = [PollFd::new(&handle, PollFlags::IN)];
     loop {
-        match poll(&mut ready, Some(&LIMIT)) {
+        match poll(&mut ready, Some(&RESPONSE_TIMEOUT)) {
             Err(rustix::io::Errno::INTR) => {}
             found => return Ok(found? > 0),
         }

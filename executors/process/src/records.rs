@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_first_release_has_written_of_a_task_is_read() {
+    fn records_of_the_first_release_are_read() {
         let (dir, records, launch) = fixture();
         let id = launch.id.clone();
         let write = |kind: &str, text: &str| {
@@ -347,7 +347,7 @@ mod tests {
         "stop_signal":null}}"#;
 
     #[test]
-    fn what_a_running_shim_writes_without_checksums_is_read() {
+    fn records_of_a_running_shim_without_checksums_are_read() {
         let dir = tempfile::tempdir().unwrap();
         let records = Records::new(dir.path().into(), Uid::from_stored("u"));
         fs::write(dir.path().join("main.0.task"), UNCHECKED.replace("BOOT", &boot().unwrap()))

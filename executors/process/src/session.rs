@@ -32,14 +32,14 @@ use tokio::io::{AsyncReadExt, Interest};
 use tokio::net::UnixStream;
 
 /// Maximum number of bytes per read.
-const PIECE: usize = 32 * 1024;
+const READ_BYTES: usize = 32 * 1024;
 
 /// Number of chunks of input that are buffered for a command.
-const INPUT_AHEAD: usize = 8;
+const STDIN_BUFFER_CHUNKS: usize = 8;
 
 /// Maximum number of bytes that are read after a command has exited. This is more than a pipe
 /// holds, and limits the output of processes that it has left running.
-const LEFT_BEHIND: usize = 1 << 20;
+const MAX_DRAIN_BYTES: usize = 1 << 20;
 
 /// One end of a pipe or terminal.
 #[derive(Clone, Debug)]
@@ -75,7 +75,7 @@ impl End {
 }
 
 fn read(descriptor: &OwnedFd) -> io::Result<Bytes> {
-    let mut buffer = vec![0; PIECE];
+    let mut buffer = vec![0; READ_BYTES];
     match rustix::io::read(descriptor, &mut buffer) {
         Ok(length) => {
             buffer.truncate(length);
@@ -106,7 +106,7 @@ pub(crate) async fn exec(pod: &Pod, task: &TaskId, spec: &ExecSpec) -> Result<Ex
 }
 
 /// The agent's ends of a command's streams.
-struct Ours {
+struct AgentEnds {
     input: Option<End>,
     stdout: End,
     stderr: Option<End>,
@@ -116,7 +116,7 @@ struct Ours {
 
 /// Creates the streams of a command. The command's ends are standard input, output and error, and
 /// the pipe for the report about its exit.
-fn streams(spec: &ExecSpec) -> io::Result<(Ours, [OwnedFd; 4])> {
+fn streams(spec: &ExecSpec) -> io::Result<(AgentEnds, [OwnedFd; 4])> {
     let (status, told) = pipe_with(PipeFlags::CLOEXEC)?;
     let status = End::new(status)?;
     if spec.tty {
@@ -127,7 +127,7 @@ fn streams(spec: &ExecSpec) -> io::Result<(Ours, [OwnedFd; 4])> {
         let ours = End::new(ours)?;
         let theirs = [theirs.try_clone()?, theirs.try_clone()?, theirs, told];
         let (input, terminal) = (spec.stdin.then(|| ours.clone()), Some(ours.clone()));
-        return Ok((Ours { input, stdout: ours, stderr: None, terminal, status }, theirs));
+        return Ok((AgentEnds { input, stdout: ours, stderr: None, terminal, status }, theirs));
     }
     let (stdin, input) = if spec.stdin {
         let (reading, writing) = pipe_with(PipeFlags::CLOEXEC)?;
@@ -138,7 +138,7 @@ fn streams(spec: &ExecSpec) -> io::Result<(Ours, [OwnedFd; 4])> {
     let (stdout, out) = pipe_with(PipeFlags::CLOEXEC)?;
     let (stderr, err) = pipe_with(PipeFlags::CLOEXEC)?;
     let (stdout, stderr) = (End::new(stdout)?, Some(End::new(stderr)?));
-    Ok((Ours { input, stdout, stderr, terminal: None, status }, [stdin, out, err, told]))
+    Ok((AgentEnds { input, stdout, stderr, terminal: None, status }, [stdin, out, err, told]))
 }
 
 /// A sink for input, and the task that writes it to the pipe. Closing the sink ends the input.
@@ -146,7 +146,7 @@ fn input(end: Option<End>) -> (ExecInput, Option<Task<()>>) {
     let Some(end) = end else {
         return (Box::pin(drain::<Bytes>().sink_map_err(none)), None);
     };
-    let (sender, mut receiver) = mpsc::channel::<Bytes>(INPUT_AHEAD);
+    let (sender, mut receiver) = mpsc::channel::<Bytes>(STDIN_BUFFER_CHUNKS);
     let writing = spawn(async move {
         while let Some(bytes) = receiver.next().await {
             if end.write_all(&bytes).await.is_err() {
@@ -213,7 +213,7 @@ impl Listening {
             let [stdout, stderr] = &self.outputs;
             let (at, piece) = tokio::select! {
                 status = status => {
-                    self.phase = Phase::Ended(status, LEFT_BEHIND);
+                    self.phase = Phase::Ended(status, MAX_DRAIN_BYTES);
                     break;
                 }
                 piece = hear(stdout.as_ref()) => (0, piece),
@@ -291,7 +291,7 @@ pub(crate) async fn attach(pod: &Pod, task: &TaskId, stdin: bool) -> Result<Exec
 
 /// The next chunk of output; `None` when the task has ended.
 async fn next_output(stream: &mut UnixStream, inbox: &mut Inbox) -> io::Result<Option<ExecEvent>> {
-    let mut buffer = vec![0; PIECE];
+    let mut buffer = vec![0; READ_BYTES];
     loop {
         if let Some(body) = inbox.take()? {
             return Ok(match decode(&body)? {

@@ -41,7 +41,7 @@ mod tests {
     use std::io::{Read, Write};
 
     #[test]
-    fn both_ends_talk_and_know_the_size() {
+    fn a_pty_carries_data_and_its_size() {
         let (ours, theirs) = open().unwrap();
         resize(&ours, TerminalSize { columns: 91, rows: 17 }).unwrap();
         let size = rustix::termios::tcgetwinsize(&theirs).unwrap();

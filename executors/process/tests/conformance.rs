@@ -12,7 +12,7 @@ use std::time::Duration;
 /// Timeout of calls to a shim. One case waits for it.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of concurrent cases, each on an executor with its own directory.
-const AT_ONCE: usize = 4;
+const CONCURRENCY: usize = 4;
 
 /// Stops the shims below a directory, so that they do not respond.
 #[derive(Debug)]
@@ -82,7 +82,7 @@ fn subject(dir: &Path, probe: &Probe) -> Subject {
 async fn the_process_executor_holds_to_the_contract() {
     let dir = tempfile::tempdir().unwrap();
     let probe = Probe::build(dir.path()).unwrap();
-    let subjects = (0..AT_ONCE).map(|at| subject(&dir.path().join(at.to_string()), &probe));
+    let subjects = (0..CONCURRENCY).map(|at| subject(&dir.path().join(at.to_string()), &probe));
     let report = run_side_by_side(&subjects.collect::<Vec<Subject>>(), &cases()).await;
     println!("{report}");
     assert!(report.failures().next().is_none(), "{report}");

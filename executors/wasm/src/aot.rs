@@ -25,7 +25,7 @@ const KEY_BYTES: usize = 32;
 const TAG_BYTES: usize = 32;
 
 /// Version of the format of entries.
-const FORM: &[u8] = b"quorate-wasm compiled program 1\0";
+const FORMAT_VERSION: &[u8] = b"quorate-wasm compiled program 1\0";
 
 /// The entries for one fingerprint of the engine.
 #[derive(Debug)]
@@ -91,7 +91,7 @@ impl Cache {
     /// parts are equal.
     fn message(&self, kind: Kind, digest: &str, code: &[u8]) -> Vec<u8> {
         let parts = [self.node.as_str(), kind.name(), digest, &self.fingerprint].map(str::as_bytes);
-        let mut message = FORM.to_vec();
+        let mut message = FORMAT_VERSION.to_vec();
         for part in parts.into_iter().chain([code]) {
             message.extend_from_slice(&(part.len() as u64).to_le_bytes());
             message.extend_from_slice(part);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_stored_is_loaded_and_nothing_else() {
+    fn only_stored_entries_are_loaded() {
         let dir = tempfile::tempdir().unwrap();
         let cache = open(dir.path(), "n1", "f", 1 << 20);
         assert_eq!(cache.load(Kind::Core, "d1"), None);
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_entries_make_room() {
+    fn the_oldest_entries_are_evicted() {
         let dir = tempfile::tempdir().unwrap();
         let cache = open(dir.path(), "n1", "f", 250);
         for (at, digest) in ["d1", "d2", "d3"].iter().enumerate() {

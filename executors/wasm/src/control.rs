@@ -11,14 +11,14 @@ pub(crate) const KILL: i32 = 9;
 
 /// The stop requests so far, combined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Order {
+pub(crate) enum StopRequest {
     Run,
     /// Stop by this time.
     Leave(Monotonic),
     Die,
 }
 
-impl Order {
+impl StopRequest {
     /// Combines this with another stop request. A later request can only bring the end forward.
     fn and(self, how: Stop, now: Monotonic) -> Self {
         match (self, how) {
@@ -40,26 +40,26 @@ enum Step {
     End(i32),
 }
 
-fn step(order: Order, minds: bool, now: Monotonic) -> Step {
+fn step(order: StopRequest, minds: bool, now: Monotonic) -> Step {
     match order {
-        Order::Run => Step::Wait,
-        Order::Die => Step::End(KILL),
-        Order::Leave(_) if !minds => Step::End(TERM),
-        Order::Leave(end) if end <= now => Step::End(KILL),
-        Order::Leave(end) => Step::Until(end),
+        StopRequest::Run => Step::Wait,
+        StopRequest::Die => Step::End(KILL),
+        StopRequest::Leave(_) if !minds => Step::End(TERM),
+        StopRequest::Leave(end) if end <= now => Step::End(KILL),
+        StopRequest::Leave(end) => Step::Until(end),
     }
 }
 
 /// The stop requests to one task, and whether its guest checks for them.
 #[derive(Debug)]
 pub(crate) struct Control {
-    orders: watch::Sender<Order>,
+    orders: watch::Sender<StopRequest>,
     minds: AtomicBool,
 }
 
 impl Control {
     pub(crate) fn new() -> Self {
-        Self { orders: watch::Sender::new(Order::Run), minds: AtomicBool::new(false) }
+        Self { orders: watch::Sender::new(StopRequest::Run), minds: AtomicBool::new(false) }
     }
 
     /// Requests a stop.
@@ -71,13 +71,13 @@ impl Control {
     /// stop requests.
     pub(crate) fn asked(&self) -> bool {
         self.minds.store(true, Ordering::SeqCst);
-        *self.orders.borrow() != Order::Run
+        *self.orders.borrow() != StopRequest::Run
     }
 
     /// Waits until a stop is requested.
     pub(crate) async fn left(&self) {
         // This fails only without a sender, and `self` holds one.
-        let _ = self.orders.subscribe().wait_for(|order| *order != Order::Run).await;
+        let _ = self.orders.subscribe().wait_for(|order| *order != StopRequest::Run).await;
     }
 
     /// Waits until the task must be ended, and returns the signal to report.
@@ -116,21 +116,21 @@ mod tests {
     }
 
     #[test]
-    fn a_later_stop_only_hastens() {
-        let order = Order::Run.and(graceful(10), at(0));
-        assert_eq!(order, Order::Leave(at(10)));
-        assert_eq!(order.and(graceful(60), at(1)), Order::Leave(at(10)));
-        assert_eq!(order.and(graceful(2), at(1)), Order::Leave(at(3)));
-        assert_eq!(order.and(Stop::Kill, at(1)), Order::Die);
-        assert_eq!(Order::Die.and(graceful(2), at(1)), Order::Die);
+    fn a_later_stop_can_only_shorten_the_grace_period() {
+        let order = StopRequest::Run.and(graceful(10), at(0));
+        assert_eq!(order, StopRequest::Leave(at(10)));
+        assert_eq!(order.and(graceful(60), at(1)), StopRequest::Leave(at(10)));
+        assert_eq!(order.and(graceful(2), at(1)), StopRequest::Leave(at(3)));
+        assert_eq!(order.and(Stop::Kill, at(1)), StopRequest::Die);
+        assert_eq!(StopRequest::Die.and(graceful(2), at(1)), StopRequest::Die);
     }
 
     #[test]
-    fn who_minds_has_its_grace_and_who_does_not_ends_at_once() {
-        assert_eq!(step(Order::Run, true, at(0)), Step::Wait);
-        assert_eq!(step(Order::Leave(at(5)), true, at(0)), Step::Until(at(5)));
-        assert_eq!(step(Order::Leave(at(5)), true, at(5)), Step::End(KILL));
-        assert_eq!(step(Order::Leave(at(5)), false, at(0)), Step::End(TERM));
-        assert_eq!(step(Order::Die, true, at(0)), Step::End(KILL));
+    fn only_a_guest_that_polls_for_stop_gets_its_grace_period() {
+        assert_eq!(step(StopRequest::Run, true, at(0)), Step::Wait);
+        assert_eq!(step(StopRequest::Leave(at(5)), true, at(0)), Step::Until(at(5)));
+        assert_eq!(step(StopRequest::Leave(at(5)), true, at(5)), Step::End(KILL));
+        assert_eq!(step(StopRequest::Leave(at(5)), false, at(0)), Step::End(TERM));
+        assert_eq!(step(StopRequest::Die, true, at(0)), Step::End(KILL));
     }
 }

@@ -19,7 +19,7 @@ const CONTROL: &str = "quorate:task/control@0.1.0";
 const STOP_REQUESTED: &str = "stop-requested";
 
 /// Core instances and tables per component: besides its own, it needs some for adapters and shims.
-const PARTS: u32 = 4;
+const INSTANCES_PER_COMPONENT: u32 = 4;
 
 /// Maximum number of entries in a table.
 const TABLE_ENTRIES: usize = 100_000;
@@ -29,7 +29,7 @@ const MODULE_MEMORIES: u32 = 8;
 const MODULE_TABLES: u32 = 16;
 
 /// Address space reserved for each memory if address space is scarce.
-const SCARCE: u64 = 16 << 20;
+const SMALL_MEMORY_RESERVATION: u64 = 16 << 20;
 
 /// An engine with its linkers.
 pub(crate) struct Host {
@@ -69,10 +69,10 @@ fn common() -> Config {
 
 fn pooling(size: u32) -> Config {
     let mut pool = PoolingAllocationConfig::new();
-    pool.total_core_instances(size.saturating_mul(PARTS))
+    pool.total_core_instances(size.saturating_mul(INSTANCES_PER_COMPONENT))
         .total_component_instances(size)
         .total_memories(size)
-        .total_tables(size.saturating_mul(PARTS))
+        .total_tables(size.saturating_mul(INSTANCES_PER_COMPONENT))
         .total_stacks(size)
         .max_memories_per_module(MODULE_MEMORIES)
         .max_tables_per_module(MODULE_TABLES)
@@ -84,8 +84,8 @@ fn pooling(size: u32) -> Config {
 
 fn on_demand() -> Config {
     let mut config = common();
-    config.memory_reservation(SCARCE).memory_guard_size(64 << 10);
-    config.memory_reservation_for_growth(SCARCE);
+    config.memory_reservation(SMALL_MEMORY_RESERVATION).memory_guard_size(64 << 10);
+    config.memory_reservation_for_growth(SMALL_MEMORY_RESERVATION);
     config
 }
 

@@ -2,14 +2,14 @@
 
 use crate::aot::Cache;
 use crate::engine::Host;
-use crate::launch::{Launcher, Shared, unsuited};
+use crate::launch::{Launcher, Shared, unsupported_feature};
 use crate::mounts;
 use crate::options::WasmOptions;
 use crate::output::Sink;
 use crate::program::Program;
 use crate::programs::Programs;
 use crate::records::Records;
-use crate::runtime::Guests;
+use crate::runtime::GuestRuntime;
 use crate::tasks::{Start, Tasks};
 use crate::ticker::Ticker;
 use async_trait::async_trait;
@@ -39,7 +39,7 @@ pub struct WasmExecutor {
     shared: Arc<Shared>,
     /// The running tasks. Dropped before the threads that they run on.
     runs: Arc<TaskSet>,
-    guests: Guests,
+    guests: GuestRuntime,
 }
 
 impl WasmExecutor {
@@ -75,7 +75,7 @@ impl WasmExecutor {
         let records = Records::open(options.dir.join("tasks")).map_err(failed)?;
         let tasks = Tasks::open(records, seams.clock.wall().as_millis()).map_err(failed)?;
         let ticker = Arc::new(Ticker::start(&host.engine).map_err(failed)?);
-        let guests = Guests::start(options.threads).map_err(failed)?;
+        let guests = GuestRuntime::start(options.threads).map_err(failed)?;
         let noting = Arc::default();
         let shared = Shared {
             options,
@@ -136,7 +136,7 @@ impl WasmExecutor {
         }
         let program = self.shared.program(&spec.image, &Pull::default()).await;
         let program = program.map_err(|failure| failure.of_image(&spec.image))?;
-        match unsuited(&program, spec) {
+        match unsupported_feature(&program, spec) {
             Some(reason) => Err(Error::Unsupported { executor: KIND, what: reason.to_owned() }),
             None => Ok(Some(program)),
         }
@@ -162,16 +162,16 @@ fn sources(options: &WasmOptions) -> ImageOptions {
 
 /// How long an executor that was dropped in this process may still hold the directory, until its
 /// last task has ended.
-const LAST_TASKS: Duration = Duration::from_secs(1);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time between two attempts to lock the directory.
-const PAUSE: Duration = Duration::from_millis(10);
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
 #[expect(
     clippy::disallowed_methods,
     reason = "it waits for other threads, which no clock holds up"
 )]
 fn pause() {
-    std::thread::sleep(PAUSE);
+    std::thread::sleep(LOCK_RETRY_INTERVAL);
 }
 
 /// Locks the directory for this executor.
@@ -180,7 +180,7 @@ fn lock(options: &WasmOptions) -> Result<File, Error> {
     let shown = path.display();
     let file = File::create(&path).map_err(|error| Error::io(format!("opening {shown}"), error))?;
     let mut taken = flock(&file, FlockOperation::NonBlockingLockExclusive);
-    for _ in 0..LAST_TASKS.as_millis() / PAUSE.as_millis() {
+    for _ in 0..LOCK_TIMEOUT.as_millis() / LOCK_RETRY_INTERVAL.as_millis() {
         if taken != Err(rustix::io::Errno::WOULDBLOCK) {
             break;
         }

@@ -53,9 +53,9 @@ impl Failure {
 
 /// The message of a wasmtime error, in one line of limited length.
 pub(crate) fn said(error: &wasmtime::Error) -> String {
-    const MOST: usize = 2000;
+    const MAX_MESSAGE_CHARS: usize = 2000;
     let text = format!("{error:#}").replace('\n', " ");
-    match text.char_indices().nth(MOST) {
+    match text.char_indices().nth(MAX_MESSAGE_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
     }

@@ -1,9 +1,9 @@
 //! The data in a guest's store: its WASI context, its memory limit and its stop requests.
 
 use crate::control::Control;
-use crate::limiter::{Held, Limiter};
+use crate::limiter::{Limiter, MemoryUsage};
 use crate::mounts::Preopen;
-use crate::network::Reach;
+use crate::network::NetworkAccess;
 use crate::outbound::Outbound;
 use crate::output::{Log, Name};
 use quorate_executor::TaskSpec;
@@ -59,7 +59,7 @@ impl WasiHttpView for ComponentGuest {
 
 impl ComponentGuest {
     /// What its task may connect to.
-    pub(crate) fn reach(&self) -> &Arc<Reach> {
+    pub(crate) fn reach(&self) -> &Arc<NetworkAccess> {
         &self.outbound.0
     }
 
@@ -72,16 +72,16 @@ impl ComponentGuest {
 /// What all guests of a task share. A program that runs is one guest; a component that answers
 /// requests has one guest per request.
 #[derive(Debug)]
-pub(crate) struct Home {
+pub(crate) struct TaskContext {
     pub(crate) spec: TaskSpec,
     pub(crate) preopens: Vec<Preopen>,
-    pub(crate) reach: Arc<Reach>,
+    pub(crate) reach: Arc<NetworkAccess>,
     pub(crate) control: Arc<Control>,
-    pub(crate) held: Arc<Held>,
+    pub(crate) held: Arc<MemoryUsage>,
     pub(crate) log: Arc<Log>,
 }
 
-impl Home {
+impl TaskContext {
     /// The data for a core module.
     ///
     /// # Errors

@@ -4,9 +4,9 @@ use crate::control::Control;
 use crate::engine::Host;
 use crate::executor::KIND;
 use crate::failure::Failure;
-use crate::guest::Home;
-use crate::names::Names;
-use crate::network::Reach;
+use crate::guest::TaskContext;
+use crate::names::Resolver;
+use crate::network::NetworkAccess;
 use crate::options::WasmOptions;
 use crate::output::{Log, Sink};
 use crate::program::Program;
@@ -104,54 +104,65 @@ impl Launcher {
         program: &Program,
         started_ms: i64,
     ) -> wasmtime::Result<Running> {
-        if let Some(reason) = unsuited(program, spec) {
+        if let Some(reason) = unsupported_feature(program, spec) {
             wasmtime::bail!("executor {KIND} does not support {reason}");
         }
         let running = running(&spec.id, started_ms);
-        let home = self.home(spec, &running)?;
+        let context = self.context(spec, &running)?;
         // Task sets and listeners belong to the runtime of the thread that creates them.
         let _on = self.handle.enter();
-        self.begin(program, home, running.clone())?;
+        self.begin(program, context, running.clone())?;
         Ok(running)
     }
 
     /// What the task's guests share.
-    pub(crate) fn home(&self, spec: &TaskSpec, running: &Running) -> wasmtime::Result<Home> {
+    pub(crate) fn context(
+        &self,
+        spec: &TaskSpec,
+        running: &Running,
+    ) -> wasmtime::Result<TaskContext> {
         let (options, seams) = (&self.shared.options, &self.shared.seams);
         let log = Log::open(spec.log_path.clone(), self.shared.sink, seams.clock.clone())
             .with_context(|| format!("log {}", spec.log_path.display()))?;
         let staging = self.shared.tasks.records().staging(&spec.id);
         let preopens = mounts::open(&spec.mounts, &staging)?;
-        let reach = Arc::new(Reach {
+        let reach = Arc::new(NetworkAccess {
             network: options.network.clone(),
             serves: spec.serves.clone(),
-            names: Names::of(&spec.pod_dir, seams.clone()),
+            names: Resolver::of(&spec.pod_dir, seams.clone()),
             clock: seams.clock.clone(),
         });
         let (control, held) = (Arc::clone(&running.control), Arc::clone(&running.held));
-        Ok(Home { spec: spec.clone(), preopens, reach, control, held, log })
+        Ok(TaskContext { spec: spec.clone(), preopens, reach, control, held, log })
     }
 
-    fn begin(&self, program: &Program, home: Home, running: Running) -> wasmtime::Result<()> {
+    fn begin(
+        &self,
+        program: &Program,
+        context: TaskContext,
+        running: Running,
+    ) -> wasmtime::Result<()> {
         let engine = &self.shared.host.engine;
-        let (task, log) = (home.spec.id.clone(), Arc::clone(&home.log));
+        let (task, log) = (context.spec.id.clone(), Arc::clone(&context.log));
         match program {
             Program::Core(pre) => {
-                let run = self.meter(&home, &running, 1).around(home.core()?.run(engine, pre));
+                let run =
+                    self.meter(&context, &running, 1).around(context.core()?.run(engine, pre));
                 self.spawn(task, run, running, log, Arc::default());
             }
             Program::Command(pre) => {
-                let run = self.meter(&home, &running, 1).around(home.component()?.run(engine, pre));
+                let run =
+                    self.meter(&context, &running, 1).around(context.component()?.run(engine, pre));
                 self.spawn(task, run, running, log, Arc::default());
             }
             Program::Service(pre) => {
                 // Each request opens the mounted directories again. Try it now, so that errors show
                 // at the start.
-                drop(home.component()?);
-                let listeners = listen(&home.spec.serves)?;
-                let meter = self.meter(&home, &running, self.shared.options.threads);
+                drop(context.component()?);
+                let listeners = listen(&context.spec.serves)?;
+                let meter = self.meter(&context, &running, self.shared.options.threads);
                 let tasks = Arc::new(TaskSet::new());
-                let service = Service::new(pre.clone(), engine.clone(), home, meter, &tasks);
+                let service = Service::new(pre.clone(), engine.clone(), context, meter, &tasks);
                 // Services always handle stop requests.
                 running.control.asked();
                 self.spawn(task, service.serve(listeners), running, log, tasks);
@@ -162,9 +173,9 @@ impl Launcher {
 
     /// Measures the CPU time of a task whose guests run on at most this many threads at the same
     /// time.
-    fn meter(&self, home: &Home, running: &Running, threads: usize) -> Meter {
+    fn meter(&self, context: &TaskContext, running: &Running, threads: usize) -> Meter {
         let clock = self.shared.seams.clock.clone();
-        let share = home.spec.resources.cpu_milli;
+        let share = context.spec.resources.cpu_milli;
         let bucket = share.and_then(|milli| Bucket::new(milli, threads, clock.now()));
         let bucket = bucket.map(|bucket| Arc::new(Mutex::new(bucket)));
         let (spent, ticker) = (Arc::clone(&running.spent), Arc::clone(&self.shared.ticker));
@@ -214,7 +225,7 @@ pub(crate) fn running(task: &TaskId, started_ms: i64) -> Running {
 }
 
 /// What the task requests but this program does not support.
-pub(crate) fn unsuited(program: &Program, spec: &TaskSpec) -> Option<&'static str> {
+pub(crate) fn unsupported_feature(program: &Program, spec: &TaskSpec) -> Option<&'static str> {
     let somewhere = spec.working_dir.as_deref().is_some_and(|dir| dir != Path::new("/"));
     match program {
         Program::Core(_) if somewhere => {

@@ -24,9 +24,9 @@ pub(crate) struct OverLimit(pub(crate) u64);
 
 /// The memory that a task's instances hold, in bytes.
 #[derive(Debug, Default)]
-pub(crate) struct Held(AtomicU64);
+pub(crate) struct MemoryUsage(AtomicU64);
 
-impl Held {
+impl MemoryUsage {
     pub(crate) fn bytes(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -48,7 +48,7 @@ impl Held {
 #[derive(Debug)]
 pub(crate) struct Limiter {
     limit: Option<u64>,
-    held: Arc<Held>,
+    held: Arc<MemoryUsage>,
     /// This guest's part of the total.
     own: u64,
     /// The last allocation that was granted. It is subtracted again if the allocation fails.
@@ -56,7 +56,7 @@ pub(crate) struct Limiter {
 }
 
 impl Limiter {
-    pub(crate) fn new(limit: Option<u64>, held: Arc<Held>) -> Self {
+    pub(crate) fn new(limit: Option<u64>, held: Arc<MemoryUsage>) -> Self {
         Self { limit, held, own: 0, last: 0 }
     }
 
@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn memories_and_tables_share_one_limit() {
-        let held: Arc<Held> = Arc::default();
+        let held: Arc<MemoryUsage> = Arc::default();
         let mut limiter = Limiter::new(Some(100_000), Arc::clone(&held));
         assert!(limiter.memory_growing(0, 65_536, None).unwrap());
         assert!(limiter.table_growing(0, 1000, None).unwrap());
@@ -156,8 +156,8 @@ mod tests {
     }
 
     #[test]
-    fn what_could_not_be_had_is_not_held() {
-        let held: Arc<Held> = Arc::default();
+    fn a_failed_allocation_is_not_counted() {
+        let held: Arc<MemoryUsage> = Arc::default();
         let mut limiter = Limiter::new(None, Arc::clone(&held));
         assert!(limiter.memory_growing(0, 65_536, None).unwrap());
         limiter.memory_grow_failed(wasmtime::Error::msg("no room")).unwrap();

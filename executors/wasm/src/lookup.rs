@@ -4,7 +4,7 @@
 
 use crate::guest::ComponentGuest;
 use crate::names::Unresolved;
-use crate::network::Reach;
+use crate::network::NetworkAccess;
 use async_trait::async_trait;
 use futures::future::{BoxFuture, FutureExt};
 use quorate_seams::spawn;
@@ -51,7 +51,11 @@ impl Pollable for Lookup {
 
 impl Lookup {
     /// Starts a lookup, which runs whether or not the guest waits for it.
-    fn start(reach: &Arc<Reach>, places: &Arc<Semaphore>, name: String) -> Result<Self, ErrorCode> {
+    fn start(
+        reach: &Arc<NetworkAccess>,
+        places: &Arc<Semaphore>,
+        name: String,
+    ) -> Result<Self, ErrorCode> {
         if name.len() > MAX_NAME {
             return Err(ErrorCode::InvalidArgument);
         }
@@ -128,18 +132,18 @@ pub(crate) fn link(linker: &mut Linker<ComponentGuest>) -> wasmtime::Result<()> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::names::Names;
+    use crate::names::Resolver;
     use crate::network::Network;
     use quorate_executor::TaskSpec;
     use quorate_seams::Seams;
 
     #[tokio::test]
-    async fn a_guest_has_only_so_many_questions_and_answers_at_a_time() {
+    async fn concurrent_lookups_of_a_guest_are_limited() {
         let (pod, seams) = (tempfile::tempdir().unwrap(), Seams::system());
         std::fs::write(pod.path().join(TaskSpec::HOSTS), "10.0.0.7 web\n").unwrap();
         let network = Network { outbound: vec!["10.0.0.7:80".parse().unwrap()], inbound: false };
-        let (clock, names) = (seams.clock.clone(), Names::of(pod.path(), seams));
-        let reach = Arc::new(Reach { network, serves: Vec::new(), names, clock });
+        let (clock, names) = (seams.clock.clone(), Resolver::of(pod.path(), seams));
+        let reach = Arc::new(NetworkAccess { network, serves: Vec::new(), names, clock });
         let places = Arc::new(Semaphore::new(2));
         let start = |name: &str| Lookup::start(&reach, &places, name.to_owned());
         let (mut first, second) = (start("web").ok().unwrap(), start("web").ok().unwrap());

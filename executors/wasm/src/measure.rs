@@ -23,24 +23,24 @@ impl WasmExecutor {
             let (task, command) = (spec.id.clone(), spec.image.clone());
             Error::Start { task, command, reason: format!("{error:#}") }
         };
-        let home = launcher.home(spec, &running(&spec.id, 0)).map_err(failed)?;
+        let context = launcher.context(spec, &running(&spec.id, 0)).map_err(failed)?;
         let (engine, clock) = (&shared.host.engine, &shared.seams.clock);
         let _turn = shared.ticker.enter();
         let (begin, made) = match &*program {
             Program::Core(pre) => {
-                let mut store = store(engine, home.core().map_err(failed)?);
+                let mut store = store(engine, context.core().map_err(failed)?);
                 (clock.now(), pre.instantiate_async(&mut store).await.map(drop))
             }
             Program::Command(pre) => {
-                let mut store = store(engine, home.component().map_err(failed)?);
+                let mut store = store(engine, context.component().map_err(failed)?);
                 (clock.now(), pre.instantiate_async(&mut store).await.map(drop))
             }
             Program::Service(pre) => {
-                let mut store = store(engine, home.component().map_err(failed)?);
+                let mut store = store(engine, context.component().map_err(failed)?);
                 (clock.now(), pre.instantiate_async(&mut store).await.map(drop))
             }
         };
         let took = clock.now() - begin;
-        made.map(|()| took).map_err(|error| failed(said(&error)))
+        made.map(|()| took).map_err(|error| failed(wasmtime::Error::msg(said(&error))))
     }
 }

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn files_clash_with_what_would_change_their_rights_or_surroundings() {
+    fn file_mounts_conflict_with_their_parent_or_other_permissions() {
         let dir = tempfile::tempdir().unwrap();
         let given = dir.path().join("given");
         std::fs::write(&given, "yes").unwrap();

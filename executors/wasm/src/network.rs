@@ -4,7 +4,7 @@
 //! and `outbound` before it sends an HTTP request. Host names in the settings are resolved at that
 //! moment and by the machine's resolver, so that the names of the guest's pod have no influence.
 
-use crate::names::{Names, Unresolved};
+use crate::names::{Resolver, Unresolved};
 use quorate_seams::SharedClock;
 use serde::{Deserialize, Serialize};
 use std::net::{IpAddr, SocketAddr};
@@ -107,16 +107,16 @@ impl Endpoint {
 
 /// The network access of one task.
 #[derive(Debug)]
-pub(crate) struct Reach {
+pub(crate) struct NetworkAccess {
     pub(crate) network: Network,
     /// The addresses and ports that its pod declares.
     pub(crate) serves: Vec<SocketAddr>,
     /// How it resolves names.
-    pub(crate) names: Names,
+    pub(crate) names: Resolver,
     pub(crate) clock: SharedClock,
 }
 
-impl Reach {
+impl NetworkAccess {
     /// Applies these rules to a guest.
     pub(crate) fn grant(self: &Arc<Self>, wasi: &mut WasiCtxBuilder) {
         let Network { outbound, inbound } = &self.network;
@@ -169,19 +169,19 @@ mod tests {
     use quorate_seams::Seams;
     use std::path::Path;
 
-    fn reach(outbound: &[&str], inbound: bool, serves: &[&str]) -> Reach {
+    fn reach(outbound: &[&str], inbound: bool, serves: &[&str]) -> NetworkAccess {
         let outbound = outbound.iter().map(|end| end.parse().unwrap()).collect();
         let seams = Seams::system();
-        Reach {
+        NetworkAccess {
             network: Network { outbound, inbound },
             serves: serves.iter().map(|address| address.parse().unwrap()).collect(),
             clock: seams.clock.clone(),
-            names: Names::of(Path::new("/nowhere"), seams),
+            names: Resolver::of(Path::new("/nowhere"), seams),
         }
     }
 
     #[tokio::test]
-    async fn only_what_is_named_is_reached() {
+    async fn only_allowed_endpoints_are_reachable() {
         let named = ["10.0.0.7:80", "[::1]:*", "localhost:81", "10.1.0.0/16:80", "fd00::/8:*"];
         let some = reach(&named, false, &[]);
         for (address, allowed) in [

@@ -4,7 +4,7 @@
 //! here, like in the task's pod, and the address that was checked is the one that is connected to.
 
 use crate::names::Unresolved;
-use crate::network::Reach;
+use crate::network::NetworkAccess;
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
@@ -23,7 +23,7 @@ use tokio::net::TcpStream;
 use wasmtime_wasi_http::{Error, RequestOptions, WasiBody, WasiHttpHooks};
 
 /// Time limit for each step, unless the guest sets one.
-const PATIENCE: Duration = Duration::from_secs(600);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The rest of the exchange after the response has begun.
 type Rest = Box<dyn Future<Output = Result<(), Error>> + Send>;
@@ -31,7 +31,7 @@ type Answer = Result<(Response<WasiBody>, Rest), Error>;
 
 /// Sends the requests of one task's guests.
 #[derive(Debug)]
-pub(crate) struct Outbound(pub(crate) Arc<Reach>);
+pub(crate) struct Outbound(pub(crate) Arc<NetworkAccess>);
 
 impl WasiHttpHooks for Outbound {
     fn send_request(
@@ -45,12 +45,16 @@ impl WasiHttpHooks for Outbound {
     }
 }
 
-async fn send(reach: &Reach, request: Request<WasiBody>, options: RequestOptions) -> Answer {
+async fn send(
+    reach: &NetworkAccess,
+    request: Request<WasiBody>,
+    options: RequestOptions,
+) -> Answer {
     let secure = request.uri().scheme() == Some(&Scheme::HTTPS);
     let host = request.uri().host().ok_or(Error::HttpRequestUriInvalid)?;
     let host = host.trim_matches(['[', ']']).to_owned();
     let port = request.uri().port_u16().unwrap_or(if secure { 443 } else { 80 });
-    let limit = options.connect_timeout.unwrap_or(PATIENCE);
+    let limit = options.connect_timeout.unwrap_or(DEFAULT_TIMEOUT);
     let connect = connect(reach, &host, port);
     let stream = timeout(&*reach.clock, limit, connect).await.ok_or(Error::ConnectionTimeout)??;
     if !secure {
@@ -63,7 +67,7 @@ async fn send(reach: &Reach, request: Request<WasiBody>, options: RequestOptions
 }
 
 /// Connects to the first address of a host that is permitted and accepts the connection.
-async fn connect(reach: &Reach, host: &str, port: u16) -> Result<TcpStream, Error> {
+async fn connect(reach: &NetworkAccess, host: &str, port: u16) -> Result<TcpStream, Error> {
     let found = reach.look_up(host).await.map_err(without_address)?;
     let mut last = Error::HttpRequestDenied;
     for ip in found {
@@ -100,26 +104,27 @@ async fn talk(
     let path = request.uri().path_and_query().cloned();
     *request.uri_mut() = Uri::from(path.unwrap_or_else(|| PathAndQuery::from_static("/")));
     let mut connection = Connection::http1(stream).await?;
-    let first = options.first_byte_timeout.unwrap_or(PATIENCE);
+    let first = options.first_byte_timeout.unwrap_or(DEFAULT_TIMEOUT);
     let answer = timeout(&**clock, first, connection.send(request)).await;
     let answer = answer.ok_or(Error::ConnectionReadTimeout)??;
-    let limit = options.between_bytes_timeout.unwrap_or(PATIENCE);
+    let limit = options.between_bytes_timeout.unwrap_or(DEFAULT_TIMEOUT);
     let clock = Arc::clone(clock);
-    let answer = answer.map(|body| Patient { body, limit, clock, silence: None }.boxed_unsync());
+    let answer =
+        answer.map(|body| TimeoutBody { body, limit, clock, silence: None }.boxed_unsync());
     let running = connection.task;
     let rest = async move { running.join().await.unwrap_or(Ok(())).map_err(Error::from) };
     Ok((answer, Box::new(rest)))
 }
 
 /// The body of a response. It fails if no data arrives for too long.
-struct Patient {
+struct TimeoutBody {
     body: Incoming,
     limit: Duration,
     clock: SharedClock,
     silence: Option<futures::future::BoxFuture<'static, ()>>,
 }
 
-impl Body for Patient {
+impl Body for TimeoutBody {
     type Data = Bytes;
     type Error = Error;
 
@@ -148,7 +153,7 @@ impl Body for Patient {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::names::Names;
+    use crate::names::Resolver;
     use crate::network::Network;
     use http_body_util::Empty;
     use quorate_seams::spawn;
@@ -178,8 +183,8 @@ mod tests {
         let network = Network { outbound: vec![outbound.parse().unwrap()], inbound: false };
         let (pod, seams) = (tempfile::tempdir().unwrap(), Seams::system());
         std::fs::write(pod.path().join("etc-hosts"), "127.0.0.1 web\n").unwrap();
-        let (clock, names) = (seams.clock.clone(), Names::of(pod.path(), seams));
-        let reach = Reach { network, serves: Vec::new(), names, clock };
+        let (clock, names) = (seams.clock.clone(), Resolver::of(pod.path(), seams));
+        let reach = NetworkAccess { network, serves: Vec::new(), names, clock };
         let body = Empty::new().map_err(|never| match never {}).boxed_unsync();
         let request = Request::get(url).body(body).unwrap();
         let (answer, rest) = send(&reach, request, options).await?;
@@ -188,7 +193,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_goes_where_its_task_may_and_nowhere_else() {
+    async fn requests_reach_only_allowed_endpoints() {
         let (address, _serving) = server(true).await;
         let url = format!("http://{address}/a?b");
         let options = RequestOptions::default;
@@ -202,7 +207,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_that_falls_silent_is_given_up() {
+    async fn a_stalled_response_times_out() {
         let (address, _serving) = server(false).await;
         let between_bytes_timeout = Some(Duration::from_millis(20));
         let options = RequestOptions { between_bytes_timeout, ..RequestOptions::default() };

@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_bytes_tell_what_it_is() {
+    fn the_header_distinguishes_modules_and_components() {
         assert_eq!(Kind::of(b"\0asm\x01\0\0\0rest").unwrap(), Kind::Core);
         assert_eq!(Kind::of(b"\0asm\x0d\0\x01\0").unwrap(), Kind::Component);
         for short in [&b""[..], b"\0as", b"\x7fELF\x02\x01\x01\0", b"#!/bin/sh"] {

@@ -16,7 +16,7 @@ use std::sync::{Arc, Weak};
 
 /// Number of programs that stay loaded without a task, because another task is likely to need them
 /// soon.
-const RECENT: usize = 16;
+const MAX_IDLE_PROGRAMS: usize = 16;
 
 /// Holds the program of one module while it is in use.
 type Slot = Arc<Mutex<Weak<Program>>>;
@@ -47,7 +47,7 @@ impl Programs {
         let program = Arc::new(self.make(kind, image)?);
         *slot = Arc::downgrade(&program);
         let mut recent = self.recent.lock();
-        recent.truncate(RECENT - 1);
+        recent.truncate(MAX_IDLE_PROGRAMS - 1);
         recent.push_front(Arc::clone(&program));
         Ok(program)
     }

@@ -59,9 +59,9 @@ fn nanos(duration: Duration) -> i128 {
 
 /// The CPU time that a guest has used.
 #[derive(Debug, Default)]
-pub(crate) struct Spent(AtomicU64);
+pub(crate) struct CpuUsage(AtomicU64);
 
-impl Spent {
+impl CpuUsage {
     fn add(&self, used: Duration) {
         self.0.fetch_add(u64::try_from(used.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
@@ -76,7 +76,7 @@ impl Spent {
 #[derive(Clone)]
 pub(crate) struct Meter {
     pub(crate) bucket: Option<Arc<Mutex<Bucket>>>,
-    pub(crate) spent: Arc<Spent>,
+    pub(crate) spent: Arc<CpuUsage>,
     pub(crate) clock: SharedClock,
     pub(crate) ticker: Arc<Ticker>,
 }
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn who_may_use_all_its_threads_needs_no_bucket() {
+    fn a_quota_that_covers_all_threads_needs_no_bucket() {
         assert!(Bucket::new(1000, 1, at(0)).is_none());
         assert!(Bucket::new(999, 1, at(0)).is_some());
         assert!(Bucket::new(0, 1, at(0)).is_some());

@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_torn_or_of_an_earlier_boot_is_lost_never_created() {
+    fn a_torn_record_or_one_of_an_earlier_boot_is_lost_never_created() {
         let (_dir, records, spec) = fixture();
         records.create(&spec).unwrap();
         let path = records.path(&spec.id, "task");

@@ -17,7 +17,7 @@ use wasmtime_wasi::I32Exit;
 use wasmtime_wasi::p2::bindings::CommandPre;
 
 /// Epochs after which a guest yields.
-const TURN: u64 = 1;
+const EPOCHS_PER_YIELD: u64 = 1;
 
 /// How a guest ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,8 +108,8 @@ impl Guest for ComponentGuest {
 pub(crate) fn store<G: Guest>(engine: &Engine, guest: G) -> Store<G> {
     let mut store = Store::new(engine, guest);
     store.limiter(|guest| guest.limiter() as &mut dyn ResourceLimiter);
-    store.set_epoch_deadline(TURN);
-    store.epoch_deadline_callback(|_| Ok(UpdateDeadline::Yield(TURN)));
+    store.set_epoch_deadline(EPOCHS_PER_YIELD);
+    store.epoch_deadline_callback(|_| Ok(UpdateDeadline::Yield(EPOCHS_PER_YIELD)));
     store
 }
 

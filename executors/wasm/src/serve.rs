@@ -12,7 +12,7 @@
 //! everything that runs for a task is in the task's own set and ends with it.
 
 use crate::failure::said;
-use crate::guest::{ComponentGuest, Home};
+use crate::guest::{ComponentGuest, TaskContext};
 use crate::quota::Meter;
 use crate::run::{End, end_of, store};
 use bytes::Bytes;
@@ -40,16 +40,16 @@ use wasmtime_wasi_http::p2::bindings::http::types::Scheme;
 use wasmtime_wasi_http::p2::body::HyperOutgoingBody;
 
 /// Maximum number of concurrent requests per task; others wait. Each uses instances from the pool.
-const REQUESTS: usize = 128;
+const MAX_REQUESTS: usize = 128;
 /// Maximum number of connections per task; others wait.
-const CONNECTIONS: usize = 1024;
+const MAX_CONNECTIONS: usize = 1024;
 /// Time limit for receiving the head of a request, which is also the limit for idle connections.
-const HEAD: Duration = Duration::from_secs(30);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a task continues to answer requests after a stop request: until other nodes no longer
 /// send it new ones.
 const LINGER: Duration = Duration::from_millis(500);
 /// Pause after a failed `accept`, which is mostly due to a lack of file descriptors.
-const PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 type Body = HyperOutgoingBody;
 
@@ -57,7 +57,7 @@ type Body = HyperOutgoingBody;
 pub(crate) struct Service {
     pre: ProxyPre<ComponentGuest>,
     engine: Engine,
-    home: Home,
+    context: TaskContext,
     meter: Meter,
     clock: SharedClock,
     requests: Arc<Semaphore>,
@@ -93,14 +93,15 @@ impl Service {
     pub(crate) fn new(
         pre: ProxyPre<ComponentGuest>,
         engine: Engine,
-        home: Home,
+        context: TaskContext,
         meter: Meter,
         tasks: &Arc<TaskSet>,
     ) -> Arc<Self> {
         let clock = meter.clock.clone();
-        let (requests, leaving) = (Arc::new(Semaphore::new(REQUESTS)), watch::Sender::new(false));
+        let (requests, leaving) =
+            (Arc::new(Semaphore::new(MAX_REQUESTS)), watch::Sender::new(false));
         let tasks = Arc::downgrade(tasks);
-        Arc::new(Self { pre, engine, home, meter, clock, requests, leaving, tasks })
+        Arc::new(Self { pre, engine, context, meter, clock, requests, leaving, tasks })
     }
 
     /// Answers requests until the task is stopped, and then finishes the pending ones.
@@ -110,7 +111,7 @@ impl Service {
             self.spawn(Arc::clone(&self).accept(listener, busy.clone()));
         }
         drop(busy);
-        self.home.control.left().await;
+        self.context.control.left().await;
         self.clock.sleep(LINGER).await;
         self.leaving.send_replace(true);
         // Returns when all senders have been dropped.
@@ -126,7 +127,7 @@ impl Service {
     }
 
     async fn accept(self: Arc<Self>, listener: TcpListener, busy: Busy) {
-        let places = Arc::new(Semaphore::new(CONNECTIONS));
+        let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         let mut left = pin!(left(self.leaving.subscribe()));
         // The semaphore is never closed.
         while let Ok(place) = Arc::clone(&places).acquire_owned().await {
@@ -138,7 +139,7 @@ impl Service {
                 Ok((stream, _)) => {
                     self.spawn(Arc::clone(&self).converse(stream, place, busy.clone()));
                 }
-                Err(_) => self.clock.sleep(PAUSE).await,
+                Err(_) => self.clock.sleep(ACCEPT_RETRY_DELAY).await,
             }
         }
     }
@@ -158,7 +159,7 @@ impl Service {
             async move { Ok::<_, Infallible>(this.answer(request, busy).await) }
         });
         let mut builder = http1::Builder::new();
-        builder.timer(TokioTimer::new()).header_read_timeout(HEAD);
+        builder.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
         let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), answer));
         // Errors are ignored, because a client may disconnect at any time.
         tokio::select! {
@@ -175,7 +176,7 @@ impl Service {
         match self.ask(request, &asked, busy).await {
             Ok(response) => response,
             Err(Refusal { status, reason }) => {
-                self.home.log.note(&format!("{asked}: {reason}"));
+                self.context.log.note(&format!("{asked}: {reason}"));
                 refused(status)
             }
         }
@@ -190,7 +191,8 @@ impl Service {
     ) -> Result<Response<Body>, Refusal> {
         let place = Arc::clone(&self.requests).acquire_owned().await;
         let (answer, answered) = oneshot::channel();
-        let guest = self.home.component().map_err(|error| Refusal::broken(format!("{error:#}")))?;
+        let guest =
+            self.context.component().map_err(|error| Refusal::broken(format!("{error:#}")))?;
         let mut store = store(&self.engine, guest);
         let mut http = store.data_mut().http();
         let request = http.new_incoming_request(Scheme::Http, request);
@@ -227,7 +229,7 @@ impl Service {
 
     /// Lets a guest run to its end after its response has begun.
     fn finish(self: &Arc<Self>, run: Task<wasmtime::Result<()>>, asked: String) {
-        let log = Arc::clone(&self.home.log);
+        let log = Arc::clone(&self.context.log);
         self.spawn(async move {
             if let Some(Err(error)) = run.join().await {
                 log.note(&format!(

@@ -4,9 +4,9 @@
 //! once; its state only moves forward; hints are sent after the change.
 
 use crate::control::Control;
-use crate::limiter::Held;
+use crate::limiter::MemoryUsage;
 use crate::program::Program;
-use crate::quota::Spent;
+use crate::quota::CpuUsage;
 use crate::records::{Records, Stored, lost};
 use futures::stream::BoxStream;
 use quorate_executor::{
@@ -29,8 +29,8 @@ pub(crate) struct Waiting {
 pub(crate) struct Running {
     pub(crate) started: Started,
     pub(crate) control: Arc<Control>,
-    pub(crate) spent: Arc<Spent>,
-    pub(crate) held: Arc<Held>,
+    pub(crate) spent: Arc<CpuUsage>,
+    pub(crate) held: Arc<MemoryUsage>,
 }
 
 enum State {

@@ -29,7 +29,7 @@ pub(crate) struct Ticker {
 }
 
 /// A guest that is being polled, until this value is dropped.
-pub(crate) struct Turn<'t>(&'t Ticker);
+pub(crate) struct TickGuard<'t>(&'t Ticker);
 
 impl Ticker {
     /// Starts the thread for an engine.
@@ -44,13 +44,13 @@ impl Ticker {
     }
 
     /// Call this before polling a guest.
-    pub(crate) fn enter(&self) -> Turn<'_> {
+    pub(crate) fn enter(&self) -> TickGuard<'_> {
         let mut state = self.shared.0.lock();
         state.turns += 1;
         if std::mem::take(&mut state.asleep) {
             self.shared.1.notify_one();
         }
-        Turn(self)
+        TickGuard(self)
     }
 }
 
@@ -69,7 +69,7 @@ fn tick(shared: &(Mutex<State>, Condvar), engine: &Engine) {
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for TickGuard<'_> {
     fn drop(&mut self) {
         self.0.shared.0.lock().turns -= 1;
     }

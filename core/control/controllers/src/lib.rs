@@ -100,7 +100,7 @@ pub fn all(options: ControllerOptions) -> Vec<Arc<dyn Reconciler>> {
         Arc::new(node::Nodes::new(options.node)),
         Arc::new(node::TaintEvictions::new(options.node)),
         Arc::new(node::StaleDisruptions::default()),
-        Arc::new(garbage::Garbage),
+        Arc::new(garbage::GarbageCollector),
         Arc::new(podgc::PodGarbageCollector::new(podgc::THRESHOLD)),
         Arc::new(namespace::Namespaces),
         Arc::new(definition::Definitions),

@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// How long a test waits for something that must happen.
-const LIMIT: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The namespace of everything in these tests.
 pub(crate) const SHOP: &str = "shop";
 
@@ -119,7 +119,7 @@ impl World {
 
     /// Waits until the function returns a value for a snapshot.
     pub(crate) async fn until<T>(&self, what: &str, f: impl FnMut(&Snapshot) -> Option<T>) -> T {
-        match self.cache.until(&self.real, LIMIT, f).await {
+        match self.cache.until(&self.real, WAIT_TIMEOUT, f).await {
             Some(found) => found,
             None => panic!("{what}: never happened; {:#?}", dump(&self.cache.snapshot())),
         }
@@ -388,16 +388,16 @@ pub(crate) fn running_status(seed: &str) -> Value {
 }
 
 /// Rejects new objects for which the function returns true.
-pub(crate) struct Refusing(pub(crate) fn(&Object, bool) -> bool, pub(crate) AtomicBool);
+pub(crate) struct DenyingAdmission(pub(crate) fn(&Object, bool) -> bool, pub(crate) AtomicBool);
 
-impl std::fmt::Debug for Refusing {
+impl std::fmt::Debug for DenyingAdmission {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_tuple("Refusing").field(&self.1).finish()
     }
 }
 
 #[async_trait::async_trait]
-impl Admission for Refusing {
+impl Admission for DenyingAdmission {
     fn name(&self) -> &'static str {
         "refusing"
     }

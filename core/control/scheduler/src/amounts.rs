@@ -67,9 +67,9 @@ impl Amounts {
 
 /// The cap of every counted amount; anything larger counts as this. Thousands of such amounts can
 /// be added without overflow or saturation, so that each can be subtracted again exactly.
-pub(crate) const LARGEST: i64 = i64::MAX >> 14;
+pub(crate) const MAX_AMOUNT: i64 = i64::MAX >> 14;
 
 /// An amount limited to what can be counted.
 pub(crate) fn narrow(value: i128) -> i64 {
-    i64::try_from(value).unwrap_or(LARGEST).clamp(0, LARGEST)
+    i64::try_from(value).unwrap_or(MAX_AMOUNT).clamp(0, MAX_AMOUNT)
 }

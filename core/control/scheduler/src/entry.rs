@@ -27,14 +27,14 @@ pub(crate) struct PodEntry {
     /// When it has started, in seconds since the Unix epoch.
     pub(crate) started: i64,
     /// The gang that the pod counts towards, if any.
-    pub(crate) gang: Option<Member>,
+    pub(crate) gang: Option<GangMember>,
     /// The version of the pod, if only the part is kept that matters to other pods.
     settled: Option<Signature>,
 }
 
 /// The place of a pod in a gang.
 #[derive(Clone, Debug)]
-pub(crate) struct Member {
+pub(crate) struct GangMember {
     /// Equal for all pods of the gang.
     pub(crate) id: Signature,
     pub(crate) gang: Gang,
@@ -60,7 +60,7 @@ impl PodEntry {
             signer.text("gang");
             signer.optional(self.info.key.namespace.as_deref());
             signer.text(&gang.name);
-            Member { id: signer.signature(), gang }
+            GangMember { id: signer.signature(), gang }
         });
         Self { gang, ..self }
     }

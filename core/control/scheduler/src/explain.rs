@@ -15,9 +15,9 @@ use std::fmt;
 use std::sync::Arc;
 
 /// How many of the best nodes are listed with their scores.
-const BEST: usize = 5;
+const MAX_LISTED_SCORES: usize = 5;
 /// How many node names are printed for each reason.
-const NAMED: usize = 3;
+const MAX_LISTED_NODES: usize = 3;
 
 /// How every node was judged for one pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -110,7 +110,7 @@ fn best(
         plugins.retain(|_, points| *points != 0);
         NodePoints { node: node.name.clone(), total: total / POINT, plugins }
     };
-    feasible.into_iter().take(BEST).map(points).collect()
+    feasible.into_iter().take(MAX_LISTED_SCORES).map(points).collect()
 }
 
 fn refused(
@@ -172,8 +172,8 @@ impl fmt::Display for Explanation {
         let refused: usize = self.refused.values().map(Vec::len).sum();
         writeln!(f, "{} of {} nodes can take the pod.", self.nodes - refused, self.nodes)?;
         for ((plugin, reason), nodes) in &self.refused {
-            let names = nodes.iter().take(NAMED).cloned().collect::<Vec<_>>().join(", ");
-            let more = if nodes.len() > NAMED { ", …" } else { "" };
+            let names = nodes.iter().take(MAX_LISTED_NODES).cloned().collect::<Vec<_>>().join(", ");
+            let more = if nodes.len() > MAX_LISTED_NODES { ", …" } else { "" };
             writeln!(f, "  {plugin}: {} {reason} ({names}{more})", nodes.len())?;
         }
         for NodePoints { node, total, plugins } in &self.best {

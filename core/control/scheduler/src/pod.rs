@@ -123,7 +123,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_pod_like_another_is_read_as_if_it_were_the_first() {
+    fn reading_a_pod_from_a_similar_one_equals_reading_it_afresh() {
         let pod = |name: &str, app: &str, node: &str, cpu: &str| {
             let owner = json!([{
                 "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": name, "uid": name,

@@ -7,7 +7,7 @@ use std::fmt::{self, Write};
 use std::hash::{DefaultHasher, Hasher};
 
 /// Buffer size that suffices for most pods.
-const USUAL: usize = 512;
+const INITIAL_CAPACITY: usize = 512;
 
 /// A 128-bit hash. Collisions are too improbable to matter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -21,7 +21,7 @@ pub(crate) struct Signer(Vec<u8>);
 
 impl Signer {
     pub(crate) fn new() -> Self {
-        Self(Vec::with_capacity(USUAL))
+        Self(Vec::with_capacity(INITIAL_CAPACITY))
     }
 
     fn bytes(&mut self, bytes: &[u8]) {

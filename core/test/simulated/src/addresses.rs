@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::Ipv4Addr;
 
 /// The start of the nodes' addresses; each node has a /24.
-const NODES: u32 = u32::from_be_bytes([240, 0, 0, 0]);
+const FIRST_NODE_ADDRESS: u32 = u32::from_be_bytes([240, 0, 0, 0]);
 /// Most nodes that have a /24 of their own.
-const MOST_NODES: u32 = 1 << 19;
+const MAX_NODES: u32 = 1 << 19;
 /// The range for pods on nodes without a `podCIDR`.
 const SHARED: Range = Range { first: u32::from_be_bytes([248, 0, 0, 0]), size: 1 << 24 };
 
@@ -25,7 +25,7 @@ pub(crate) struct Range {
 impl Range {
     /// The range of the node with this number.
     pub(crate) fn of_number(number: u32) -> Self {
-        Self { first: NODES + (number % MOST_NODES) * 256, size: 256 }
+        Self { first: FIRST_NODE_ADDRESS + (number % MAX_NODES) * 256, size: 256 }
     }
 
     /// The range in the node's `spec.podCIDR`, otherwise the shared one.

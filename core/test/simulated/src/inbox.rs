@@ -12,7 +12,7 @@ use quorate_types::ObjectKey;
 use std::sync::Arc;
 
 /// Most objects that one call takes.
-const MOST: usize = 2048;
+const BATCH_SIZE: usize = 2048;
 
 /// The queue of one reconciler. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -71,7 +71,7 @@ impl Inbox {
 
     fn take(&self, cx: &Context) -> Vec<ObjectKey> {
         let (now, mut queue) = (cx.clock().now(), self.0.lock());
-        std::iter::from_fn(|| queue.pop(now)).take(MOST).collect()
+        std::iter::from_fn(|| queue.pop(now)).take(BATCH_SIZE).collect()
     }
 
     fn finish(&self, cx: &Context, key: &ObjectKey, outcome: Outcome) {

@@ -24,8 +24,8 @@ mod nodes;
 mod object;
 mod pods;
 mod scope;
+mod slots;
 mod status;
-mod turns;
 mod volumes;
 
 pub use fate::Fate;

@@ -5,7 +5,7 @@ use crate::inbox::Inbox;
 use crate::object::{self, LEASES};
 use crate::pods::Pods;
 use crate::scope::Scope;
-use crate::turns::{can_wait, until_turn};
+use crate::slots::{can_wait, until_slot};
 use crate::volumes::Volumes;
 use async_trait::async_trait;
 use quorate_kinds::{Lease, Node, Pod};
@@ -164,7 +164,7 @@ impl Nodes {
         }
         let lease = ObjectKey::namespaced(LEASES, key.name.as_str());
         let lease = cx.snapshot().object(&Lease::group_kind(), &lease);
-        let again = until_turn(&key.name, self.heartbeat, cx.clock().now());
+        let again = until_slot(&key.name, self.heartbeat, cx.clock().now());
         let age = lease.as_deref().and_then(|lease| object::age(lease, cx.now()));
         if age.is_some_and(|age| can_wait(age, again, self.heartbeat, self.lease)) {
             return (None, Outcome::After(again));

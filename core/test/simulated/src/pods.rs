@@ -4,7 +4,7 @@ use crate::addresses::{Addresses, Range};
 use crate::fate::{Fate, Fates};
 use crate::inbox::Inbox;
 use crate::scope::{Scope, node_name};
-use crate::status::{self, Place};
+use crate::status::{self, PodAddresses};
 use async_trait::async_trait;
 use quorate_kinds::{Node, Pod};
 use quorate_reconcile::queue::Outcome;
@@ -67,14 +67,14 @@ impl Pods {
         (Some(change), Outcome::Done)
     }
 
-    fn place(&self, snapshot: &Snapshot, pod: &Object) -> Place {
+    fn place(&self, snapshot: &Snapshot, pod: &Object) -> PodAddresses {
         let name = node_name(pod).unwrap_or_default();
         let node = snapshot.object(&Node::group_kind(), &ObjectKey::cluster(name));
         let host = node.as_deref().and_then(internal_address);
         let on_host = pod.pointer("/spec/hostNetwork").and_then(Value::as_bool) == Some(true);
         let range = Range::of_node(node.as_deref());
         let own = || self.addresses.lock().take(&pod.key(), range);
-        Place { pod: if on_host { host } else { own() }, host }
+        PodAddresses { pod: if on_host { host } else { own() }, host }
     }
 }
 
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_starts_where_it_is_bound_ends_when_it_is_due_and_goes_when_it_is_deleted() {
+    fn a_simulated_pod_starts_finishes_and_is_deleted() {
         let ends = Fate::Ends { after: Duration::from_secs(5), code: 3 };
         let (spec, start) = (json!({ "nodeName": "n", "containers": [] }), "1970-01-01T00:01:40Z");
         let running = json!({ "phase": "Running", "startTime": start });

@@ -6,13 +6,13 @@ use std::net::Ipv4Addr;
 
 /// The pod's addresses and that of its node.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Place {
+pub(crate) struct PodAddresses {
     pub(crate) pod: Option<Ipv4Addr>,
     pub(crate) host: Option<Ipv4Addr>,
 }
 
 /// The status of a pod whose containers all run and are ready.
-pub(crate) fn running(pod: &Object, place: Place, now: &str) -> Value {
+pub(crate) fn running(pod: &Object, place: PodAddresses, now: &str) -> Value {
     let state = json!({ "running": { "startedAt": now } });
     let mut status = json!({
         "phase": "Running", "startTime": now,

@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_volume_that_nobody_needs_goes_unless_a_node_with_an_agent_has_it() {
+    async fn an_unused_volume_is_deleted_unless_a_real_node_has_it() {
         let seams = Seams::system();
         let store = MemoryStore::new(seams.clock.clone());
         let objects = Objects::new(store, Arc::new(quorate_kinds::registry()), seams);

@@ -11,7 +11,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 
 /// A sleep of this length ends only when nothing else is left to do, including what is retried soon
 /// after a conflict.
-const SETTLED: Duration = Duration::from_secs(1);
+const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 /// Advances the clock of the current runtime, and waits until everything that has become due is done.
 pub(crate) async fn pass(clock: &SharedClock, duration: Duration) -> Result<(), Error> {
@@ -20,7 +20,7 @@ pub(crate) async fn pass(clock: &SharedClock, duration: Duration) -> Result<(), 
     }
     let _pause = (!stands_still(clock)).then(Pause::begin);
     clock.sleep(duration).await;
-    clock.sleep(SETTLED).await;
+    clock.sleep(SETTLE_TIME).await;
     Ok(())
 }
 

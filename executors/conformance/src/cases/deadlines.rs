@@ -18,8 +18,8 @@ pub(super) const CASES: &[Case] = &[
 ];
 
 /// Long enough to start a task on a busy machine.
-const SOON: Duration = Duration::from_secs(4);
-const STUBBORN: [&str; 2] = ["ignore=15", "hang"];
+const SHORT_DEADLINE: Duration = Duration::from_secs(4);
+const IGNORE_SIGTERM: [&str; 2] = ["ignore=15", "hang"];
 
 fn after(b: &Bench<'_>, time: Duration) -> Duration {
     (b.subject().clock.boot_time() + time).0
@@ -28,14 +28,14 @@ fn after(b: &Bench<'_>, time: Duration) -> Duration {
 /// Runs a task with a near deadline, and returns that.
 async fn run(b: &Bench<'_>, spec: &TaskSpec) -> Result<Duration, Failure> {
     b.create(spec).await?;
-    let deadline = after(b, SOON);
+    let deadline = after(b, SHORT_DEADLINE);
     let started = b.executor().start_until(&spec.id, deadline).await;
     started.map_err(Failure::call("starting with a deadline"))?;
     Ok(deadline)
 }
 
 async fn killed(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &STUBBORN);
+    let spec = b.task("main", &IGNORE_SIGTERM);
     let deadline = run(b, &spec).await?;
     if b.executor().capabilities().survives_agent {
         b.restart().await?;
@@ -46,13 +46,13 @@ async fn killed(b: &Bench<'_>) -> Verdict {
 }
 
 async fn postponed(b: &Bench<'_>) -> Verdict {
-    let kept = b.task("main", &STUBBORN);
+    let kept = b.task("main", &IGNORE_SIGTERM);
     run(b, &kept).await?;
     for time in [Duration::from_secs(3600), Duration::ZERO] {
         let extended = b.executor().extend_deadline(&kept.id.pod, after(b, time)).await;
         extended.map_err(Failure::call("extending the deadline"))?;
     }
-    let other = b.task_of(&b.another_pod(), "main", &STUBBORN);
+    let other = b.task_of(&b.another_pod(), "main", &IGNORE_SIGTERM);
     run(b, &other).await?;
     b.exit(&other.id).await?;
     let observed = b.observe(&kept.id).await;
@@ -60,7 +60,7 @@ async fn postponed(b: &Bench<'_>) -> Verdict {
 }
 
 async fn too_late(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &STUBBORN);
+    let spec = b.task("main", &IGNORE_SIGTERM);
     b.create(&spec).await?;
     let started = b.executor().start_until(&spec.id, after(b, Duration::ZERO)).await;
     holds("the start fails", matches!(started, Err(Error::Start { .. })), started)
@@ -69,6 +69,6 @@ async fn too_late(b: &Bench<'_>) -> Verdict {
 async fn unsupported(b: &Bench<'_>) -> Verdict {
     let spec = b.task("main", &["hang"]);
     b.run(&spec).await?;
-    let extended = b.executor().extend_deadline(&spec.id.pod, after(b, SOON)).await;
+    let extended = b.executor().extend_deadline(&spec.id.pod, after(b, SHORT_DEADLINE)).await;
     holds("extending is refused", matches!(extended, Err(Error::Unsupported { .. })), extended)
 }

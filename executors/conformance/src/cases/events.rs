@@ -18,7 +18,7 @@ pub(super) const CASES: &[Case] = &[
 
 /// Maximum number of hints for one run of a task: created, started and exited, each twice, and some
 /// more.
-const FEW: usize = 12;
+const MAX_HINTS: usize = 12;
 
 /// Reads hints until the task has exited when one arrives.
 async fn end_hint(
@@ -96,7 +96,7 @@ async fn few(b: &Bench<'_>) -> Verdict {
     b.run(&marker).await?;
     seen.extend(end_hint(b, &mut events, &marker.id).await?);
     let about = seen.iter().filter(|event| event.task == spec.id).count();
-    holds("hints about one run are few", about <= FEW, about)
+    holds("hints about one run are few", about <= MAX_HINTS, about)
 }
 
 async fn everyone(b: &Bench<'_>) -> Verdict {

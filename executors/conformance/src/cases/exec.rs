@@ -30,7 +30,7 @@ const fn offered(name: &'static str, action: crate::case::Action) -> Case {
 
 /// The output of a command.
 #[derive(Debug, Default, PartialEq)]
-struct Said {
+struct ExecOutput {
     stdout: Vec<u8>,
     stderr: Vec<u8>,
     code: Option<i32>,
@@ -56,9 +56,9 @@ async fn open(b: &Bench<'_>, spec: &TaskSpec, exec: &ExecSpec) -> Result<ExecSes
 }
 
 /// Reads a session until its end.
-async fn listen(b: &Bench<'_>, session: &mut ExecSession) -> Result<Said, Failure> {
+async fn listen(b: &Bench<'_>, session: &mut ExecSession) -> Result<ExecOutput, Failure> {
     b.answer("the command ends", async {
-        let mut said = Said::default();
+        let mut said = ExecOutput::default();
         while let Some(event) = session.events.next().await {
             match event.map_err(Failure::call("listening to a command"))? {
                 ExecEvent::Stdout(bytes) => said.stdout.extend_from_slice(&bytes),
@@ -73,7 +73,7 @@ async fn listen(b: &Bench<'_>, session: &mut ExecSession) -> Result<Said, Failur
 }
 
 /// Runs a command to its end.
-async fn ask(b: &Bench<'_>, spec: &TaskSpec, steps: &[&str]) -> Result<Said, Failure> {
+async fn ask(b: &Bench<'_>, spec: &TaskSpec, steps: &[&str]) -> Result<ExecOutput, Failure> {
     let mut session = open(b, spec, &command(b, spec, steps)).await?;
     listen(b, &mut session).await
 }
@@ -82,7 +82,8 @@ async fn runs(b: &Bench<'_>) -> Verdict {
     let spec = host(b).await?;
     for code in [0, 3, 200] {
         let said = ask(b, &spec, &["out=hello", &format!("exit={code}")]).await?;
-        let expected = Said { stdout: b"hello\n".to_vec(), code: Some(code), ..Said::default() };
+        let expected =
+            ExecOutput { stdout: b"hello\n".to_vec(), code: Some(code), ..ExecOutput::default() };
         same("what it said", expected, said)?;
     }
     Ok(())
@@ -92,7 +93,7 @@ async fn streams(b: &Bench<'_>) -> Verdict {
     let spec = host(b).await?;
     let said = ask(b, &spec, &["out=one", "err=two", "part=three"]).await?;
     let (stdout, stderr) = (b"one\nthree".to_vec(), b"two\n".to_vec());
-    same("what it said", Said { stdout, stderr, code: Some(0) }, said)
+    same("what it said", ExecOutput { stdout, stderr, code: Some(0) }, said)
 }
 
 async fn every_byte(b: &Bench<'_>) -> Verdict {
@@ -114,7 +115,7 @@ async fn input(b: &Bench<'_>) -> Verdict {
     session.input.close().await.map_err(Failure::call("ending the input"))?;
     let said = listen(b, &mut session).await?;
     let stdout = b"first second\nend of input\n".to_vec();
-    same("what it said", Said { stdout, code: Some(5), ..Said::default() }, said)
+    same("what it said", ExecOutput { stdout, code: Some(5), ..ExecOutput::default() }, said)
 }
 
 async fn no_input(b: &Bench<'_>) -> Verdict {
@@ -128,7 +129,7 @@ async fn terminal(b: &Bench<'_>) -> Verdict {
     let mut session = open(b, &spec, &exec).await?;
     let said = listen(b, &mut session).await?;
     let stdout = b"one\r\ntwo\r\n".to_vec();
-    same("what it said", Said { stdout, code: Some(3), ..Said::default() }, said)
+    same("what it said", ExecOutput { stdout, code: Some(3), ..ExecOutput::default() }, said)
 }
 
 async fn beside(b: &Bench<'_>) -> Verdict {
@@ -170,7 +171,9 @@ async fn missing(b: &Bench<'_>) -> Verdict {
     let exec = ExecSpec { command: vec!["/nonexistent/program".into()], ..ExecSpec::default() };
     let told = match b.executor().exec(&spec.id, &exec).await {
         Err(_) => true,
-        Ok(mut session) => !matches!(listen(b, &mut session).await, Ok(Said { code: Some(0), .. })),
+        Ok(mut session) => {
+            !matches!(listen(b, &mut session).await, Ok(ExecOutput { code: Some(0), .. }))
+        }
     };
     holds("it does not succeed", told, "success")?;
     let observed = b.observe(&spec.id).await;

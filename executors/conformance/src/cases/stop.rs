@@ -6,13 +6,15 @@ use quorate_executor::{Observed, Stop};
 use std::time::Duration;
 
 /// A grace period longer than any case may take.
-const EVER: Stop = Stop::Graceful { grace: Duration::from_secs(3600) };
+const LONG_GRACE: Stop = Stop::Graceful { grace: Duration::from_secs(3600) };
 
 pub(super) const CASES: &[Case] = &[
     Case::new("stop.a_graceful_stop_lets_a_task_end_by_itself", |b| Box::pin(graceful(b))),
     Case::new("stop.term_ends_a_task_that_does_not_mind_it", |b| Box::pin(term(b)))
         .with(&[Need::ExitSignals]),
-    Case::new("stop.a_task_that_ignores_term_is_killed_after_its_grace", |b| Box::pin(ladder(b))),
+    Case::new("stop.a_task_that_ignores_term_is_killed_after_its_grace", |b| {
+        Box::pin(escalation(b))
+    }),
     Case::new("stop.grace_is_not_cut_short", |b| Box::pin(grace(b))),
     Case::new("stop.a_kill_needs_no_grace", |b| Box::pin(kill(b))),
     Case::new("stop.a_kill_overrides_a_grace", |b| Box::pin(kill_overrides(b))),
@@ -27,12 +29,12 @@ pub(super) const CASES: &[Case] = &[
     Case::new("stop.a_neighbour_is_left_alone", |b| Box::pin(neighbour(b))),
 ];
 
-const STUBBORN: [&str; 4] = ["ignore=15", "ignore=1", "out=up", "hang"];
+const IGNORE_SIGTERM: [&str; 4] = ["ignore=15", "ignore=1", "out=up", "hang"];
 
 async fn graceful(b: &Bench<'_>) -> Verdict {
     let spec = b.task("main", &["trap=15:7", "out=up", "hang"]);
     b.run_up(&spec).await?;
-    b.stop(&spec.id, EVER).await?;
+    b.stop(&spec.id, LONG_GRACE).await?;
     let record = b.exit(&spec.id).await?;
     same("code and signal", (Some(7), None), (record.code, record.signal))
 }
@@ -40,13 +42,13 @@ async fn graceful(b: &Bench<'_>) -> Verdict {
 async fn term(b: &Bench<'_>) -> Verdict {
     let spec = b.task("main", &["out=up", "hang"]);
     b.run_up(&spec).await?;
-    b.stop(&spec.id, EVER).await?;
+    b.stop(&spec.id, LONG_GRACE).await?;
     let record = b.exit(&spec.id).await?;
     same("code and signal", (None, Some(15)), (record.code, record.signal))
 }
 
-async fn ladder(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &STUBBORN);
+async fn escalation(b: &Bench<'_>) -> Verdict {
+    let spec = b.task("main", &IGNORE_SIGTERM);
     b.run_up(&spec).await?;
     b.stop(&spec.id, Stop::Graceful { grace: Duration::from_millis(50) }).await?;
     let record = b.exit(&spec.id).await?;
@@ -55,7 +57,7 @@ async fn ladder(b: &Bench<'_>) -> Verdict {
 
 async fn grace(b: &Bench<'_>) -> Verdict {
     const GRACE: Duration = Duration::from_secs(1);
-    let spec = b.task("main", &STUBBORN);
+    let spec = b.task("main", &IGNORE_SIGTERM);
     b.run_up(&spec).await?;
     let clock = &b.subject().clock;
     let begin = clock.now();
@@ -66,33 +68,33 @@ async fn grace(b: &Bench<'_>) -> Verdict {
 }
 
 async fn kill(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &STUBBORN);
+    let spec = b.task("main", &IGNORE_SIGTERM);
     b.run_up(&spec).await?;
     b.stop(&spec.id, Stop::Kill).await?;
     same("the signal", Some(9), b.exit(&spec.id).await?.signal)
 }
 
 async fn kill_overrides(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &STUBBORN);
+    let spec = b.task("main", &IGNORE_SIGTERM);
     b.run_up(&spec).await?;
-    b.answer("a stop answers", b.stop(&spec.id, EVER)).await??;
+    b.answer("a stop answers", b.stop(&spec.id, LONG_GRACE)).await??;
     b.answer("a kill answers", b.stop(&spec.id, Stop::Kill)).await??;
     same("the signal", Some(9), b.exit(&spec.id).await?.signal)
 }
 
 async fn shorter(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &STUBBORN);
+    let spec = b.task("main", &IGNORE_SIGTERM);
     b.run_up(&spec).await?;
-    b.answer("a stop answers", b.stop(&spec.id, EVER)).await??;
+    b.answer("a stop answers", b.stop(&spec.id, LONG_GRACE)).await??;
     let soon = Stop::Graceful { grace: Duration::from_millis(20) };
     b.answer("a stop answers", b.stop(&spec.id, soon)).await??;
     same("the signal", Some(9), b.exit(&spec.id).await?.signal)
 }
 
 async fn at_once(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &STUBBORN);
+    let spec = b.task("main", &IGNORE_SIGTERM);
     b.run_up(&spec).await?;
-    b.answer("a stop answers", b.stop(&spec.id, EVER)).await??;
+    b.answer("a stop answers", b.stop(&spec.id, LONG_GRACE)).await??;
     let observed = b.observe(&spec.id).await;
     holds("the task still runs", matches!(observed, Observed::Running(_)), observed)
 }
@@ -133,7 +135,7 @@ async fn outlived(b: &Bench<'_>) -> Verdict {
 }
 
 async fn neighbour(b: &Bench<'_>) -> Verdict {
-    let left = b.task("left", &STUBBORN);
+    let left = b.task("left", &IGNORE_SIGTERM);
     let right = b.task("right", &["trap=15:7", "out=up", "hang"]);
     b.run_up(&left).await?;
     let started = b.run_up(&right).await?;
@@ -142,7 +144,7 @@ async fn neighbour(b: &Bench<'_>) -> Verdict {
     same("the neighbour", Observed::Running(started), b.observe(&right.id).await)?;
     // Its exit may not have been noticed yet. The way it reacts to SIGTERM shows whether it was
     // killed before.
-    b.stop(&right.id, EVER).await?;
+    b.stop(&right.id, LONG_GRACE).await?;
     let record = b.exit(&right.id).await?;
     same("code and signal of the neighbour", (Some(7), None), (record.code, record.signal))
 }

@@ -17,9 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Long enough for a busy machine. Delays only the cases that find a defect by waiting.
-const PATIENCE: Duration = Duration::from_secs(8);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(8);
 /// Number of cases that run at the same time.
-const AT_ONCE: usize = 6;
+const CONCURRENCY: usize = 6;
 
 fn subject(dir: &Path, probe: &Probe, fault: Option<Fault>, children: &Children) -> Subject {
     let (children, switch) = (children.clone(), Switch::default());
@@ -41,7 +41,7 @@ async fn a_sound_executor_passes() {
     let probe = Probe::build(dir.path()).unwrap();
     let subject =
         |at: usize| subject(&dir.path().join(at.to_string()), &probe, None, &Children::new());
-    let subjects: Vec<Subject> = (0..AT_ONCE).map(subject).collect();
+    let subjects: Vec<Subject> = (0..CONCURRENCY).map(subject).collect();
     let report = run_side_by_side(&subjects, &cases()).await;
     println!("{report}");
     let names: Vec<&str> = cases().iter().map(|case| case.name).collect();
@@ -63,7 +63,7 @@ async fn end_all(children: &Children) {
 async fn finds(dir: &Path, probe: &Probe, fault: Fault, case: &Case) -> Result<String, String> {
     let children = Children::new();
     let mut subject = subject(dir, probe, Some(fault), &children);
-    subject.patience = PATIENCE;
+    subject.patience = WAIT_TIMEOUT;
     let report = run(&subject, std::slice::from_ref(case)).await;
     end_all(&children).await;
     match &report.rows[0].outcome {
@@ -83,7 +83,7 @@ async fn every_defect_is_found_by_the_case_that_says_so() {
         let found = finds(dir.path(), &probe, *fault, &case).await;
         found.inspect(|failure| println!("{fault:?}: {name}: {failure}")).err()
     });
-    let missed = stream::iter(tried).buffer_unordered(AT_ONCE).filter_map(ready);
+    let missed = stream::iter(tried).buffer_unordered(CONCURRENCY).filter_map(ready);
     let missed: Vec<String> = missed.collect().await;
     assert!(missed.is_empty(), "{missed:#?}");
 }

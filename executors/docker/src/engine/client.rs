@@ -2,7 +2,8 @@
 
 use super::convert::{body, container, fault, happening, message, usage};
 use super::{
-    Blueprint, Container, Enforced, Engine, Fault, Happening, Image, Message, Session, Terminal,
+    Container, ContainerConfig, ContainerEvent, Enforced, Engine, EngineError, EngineResult, Image,
+    Message, Session, Terminal,
 };
 use crate::image::{name_and_tag, registry};
 use async_trait::async_trait;
@@ -31,7 +32,7 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 /// How long bollard waits for a response to begin, in seconds. The executor has its own time limits
 /// for everything except streams.
-const PATIENCE_SECS: u64 = 3600;
+const RESPONSE_TIMEOUT_SECS: u64 = 3600;
 
 /// The events that change the observed state of a container.
 const ACTIONS: [&str; 5] = ["create", "start", "die", "oom", "destroy"];
@@ -40,11 +41,11 @@ const ACTIONS: [&str; 5] = ["create", "start", "die", "oom", "destroy"];
 const NO_PROCESS: &str = "unable to start container process";
 
 /// How often to check a container that is being cleaned up, and the time between two checks.
-const CLEANING: u32 = 500;
-const CLEANING_LOOK: Duration = Duration::from_millis(10);
+const CLEANUP_POLLS: u32 = 500;
+const CLEANUP_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Chunks of input that are buffered for a command.
-const INPUT_AHEAD: usize = 8;
+const STDIN_BUFFER_CHUNKS: usize = 8;
 
 /// An engine behind a socket. Connects for every request, so that it finds an engine that has
 /// restarted.
@@ -60,7 +61,7 @@ impl Client {
         Self { socket, version: Arc::default() }
     }
 
-    async fn docker(&self) -> Result<Docker, Fault> {
+    async fn docker(&self) -> EngineResult<Docker> {
         let known = *self.version.lock();
         match known {
             Some(version) => self.connect(&version),
@@ -70,21 +71,21 @@ impl Client {
 
     /// Negotiates the version of the API. The engine may have been replaced by another version
     /// since.
-    async fn negotiate(&self) -> Result<Docker, Fault> {
+    async fn negotiate(&self) -> EngineResult<Docker> {
         let docker = self.connect(API_DEFAULT_VERSION)?.negotiate_version().await.map_err(fault)?;
         let version = docker.client_version();
         *self.version.lock() = Some(version);
         Ok(docker)
     }
 
-    fn connect(&self, version: &ClientVersion) -> Result<Docker, Fault> {
+    fn connect(&self, version: &ClientVersion) -> EngineResult<Docker> {
         let path = path_text(&self.socket)?;
-        Docker::connect_with_unix(path, PATIENCE_SECS, version).map_err(fault)
+        Docker::connect_with_unix(path, RESPONSE_TIMEOUT_SECS, version).map_err(fault)
     }
 }
 
-fn path_text(path: &Path) -> Result<&str, Fault> {
-    path.to_str().ok_or_else(|| Fault::Lost(format!("{} is not UTF-8", path.display())))
+fn path_text(path: &Path) -> Result<&str, EngineError> {
+    path.to_str().ok_or_else(|| EngineError::Lost(format!("{} is not UTF-8", path.display())))
 }
 
 fn label_filters(labels: &[(String, String)]) -> HashMap<String, Vec<String>> {
@@ -95,8 +96,8 @@ fn label_filters(labels: &[(String, String)]) -> HashMap<String, Vec<String>> {
 /// A stream that connects first.
 fn connected<T: Send + 'static>(
     client: &Client,
-    open: impl FnOnce(Docker) -> BoxStream<'static, Result<T, Fault>> + Send + 'static,
-) -> BoxStream<'static, Result<T, Fault>> {
+    open: impl FnOnce(Docker) -> BoxStream<'static, EngineResult<T>> + Send + 'static,
+) -> BoxStream<'static, EngineResult<T>> {
     let client = client.clone();
     once(async move { client.docker().await.map(open) }).try_flatten().boxed()
 }
@@ -104,20 +105,20 @@ fn connected<T: Send + 'static>(
 /// Waits for the end of a long operation that reports its progress.
 async fn finish<T>(
     progress: impl futures::Stream<Item = Result<T, bollard::errors::Error>>,
-) -> Result<(), Fault> {
+) -> EngineResult<()> {
     progress.map_err(fault).try_for_each(async |_| Ok(())).await
 }
 
 #[async_trait]
 impl Engine for Client {
-    async fn probe(&self) -> Result<Enforced, Fault> {
+    async fn probe(&self) -> EngineResult<Enforced> {
         let info = self.negotiate().await?.info().await.map_err(fault)?;
         let yes = |flag: Option<bool>| flag.unwrap_or_default();
         let cpu = yes(info.cpu_cfs_quota) && yes(info.cpu_cfs_period);
         Ok(Enforced { cpu, memory: yes(info.memory_limit), pids: yes(info.pids_limit) })
     }
 
-    async fn image(&self, image: &str) -> Result<Option<Image>, Fault> {
+    async fn image(&self, image: &str) -> EngineResult<Option<Image>> {
         match self.docker().await?.inspect_image(image).await.map_err(fault) {
             Ok(found) => {
                 let user = found.config.and_then(|config| config.user).unwrap_or_default();
@@ -125,12 +126,12 @@ impl Engine for Client {
                     found.size.and_then(|size| u64::try_from(size).ok()).unwrap_or_default();
                 Ok(Some(Image { user, bytes }))
             }
-            Err(Fault::Missing(_)) => Ok(None),
+            Err(EngineError::Missing(_)) => Ok(None),
             Err(other) => Err(other),
         }
     }
 
-    async fn images(&self) -> Result<BTreeMap<String, u64>, Fault> {
+    async fn images(&self) -> EngineResult<BTreeMap<String, u64>> {
         let listed = self.docker().await?.list_images(None::<ListImagesOptions>).await;
         let named = listed.map_err(fault)?.into_iter().flat_map(|image| {
             let bytes = u64::try_from(image.size).unwrap_or_default();
@@ -140,7 +141,7 @@ impl Engine for Client {
         Ok(named.filter(|(name, _)| !name.starts_with("<none>")).collect())
     }
 
-    fn pull(&self, image: &str, login: Option<&Login>) -> BoxStream<'static, Result<(), Fault>> {
+    fn pull(&self, image: &str, login: Option<&Login>) -> BoxStream<'static, EngineResult<()>> {
         // Without a tag, the engine would pull all tags.
         let (name, tag) = name_and_tag(image);
         let (from_image, tag) = (Some(name.to_owned()), tag.map(str::to_owned));
@@ -162,15 +163,15 @@ impl Engine for Client {
         })
     }
 
-    async fn load(&self, archive: Bytes) -> Result<(), Fault> {
+    async fn load(&self, archive: Bytes) -> EngineResult<()> {
         let options = ImportImageOptions { quiet: true, ..Default::default() };
         finish(self.docker().await?.import_image(options, body_full(archive), None)).await
     }
 
-    async fn import(&self, rootfs: Bytes, image: &str, entrypoint: &[String]) -> Result<(), Fault> {
+    async fn import(&self, rootfs: Bytes, image: &str, entrypoint: &[String]) -> EngineResult<()> {
         let (repo, tag) = name_and_tag(image);
         let entrypoint = serde_json::to_string(entrypoint)
-            .map_err(|error| Fault::Refused(format!("entry point: {error}")))?;
+            .map_err(|error| EngineError::Refused(format!("entry point: {error}")))?;
         let options = CreateImageOptions {
             from_src: Some("-".to_owned()),
             repo: Some(repo.to_owned()),
@@ -191,58 +192,60 @@ impl Engine for Client {
         Ok(())
     }
 
-    async fn remove_image(&self, image: &str) -> Result<(), Fault> {
+    async fn remove_image(&self, image: &str) -> EngineResult<()> {
         let removed =
             self.docker().await?.remove_image(image, None::<RemoveImageOptions>, None).await;
         removed.map(drop).map_err(fault)
     }
 
-    async fn create(&self, name: &str, blueprint: &Blueprint) -> Result<(), Fault> {
+    async fn create(&self, name: &str, blueprint: &ContainerConfig) -> EngineResult<()> {
         let options = CreateContainerOptions { name: Some(name.to_owned()), ..Default::default() };
         let created = self.docker().await?.create_container(Some(options), body(blueprint)).await;
         created.map(drop).map_err(fault)
     }
 
-    async fn start(&self, name: &str) -> Result<(), Fault> {
+    async fn start(&self, name: &str) -> EngineResult<()> {
         let docker = self.docker().await?;
         match docker.start_container(name, None::<StartContainerOptions>).await.map_err(fault) {
             // Podman reports a missing program as an internal error.
-            Err(Fault::Failed(reason)) if reason.contains(NO_PROCESS) => {
-                Err(Fault::Refused(reason))
+            Err(EngineError::Failed(reason)) if reason.contains(NO_PROCESS) => {
+                Err(EngineError::Refused(reason))
             }
             started => started,
         }
     }
 
-    async fn inspect(&self, name: &str) -> Result<Option<Container>, Fault> {
+    async fn inspect(&self, name: &str) -> EngineResult<Option<Container>> {
         let docker = self.docker().await?;
         let mut asks = 0;
         loop {
             let found = docker.inspect_container(name, None::<InspectContainerOptions>).await;
             match found.map_err(fault) {
                 Ok(found) => return container(found).map(Some),
-                Err(Fault::Missing(_)) => return Ok(None),
+                Err(EngineError::Missing(_)) => return Ok(None),
                 // Podman's state for a container that has exited and is being cleaned up.
-                Err(Fault::Lost(reason)) if reason.contains("`stopped`") && asks < CLEANING => {
+                Err(EngineError::Lost(reason))
+                    if reason.contains("`stopped`") && asks < CLEANUP_POLLS =>
+                {
                     asks += 1;
-                    sleep_until(Moment::now() + CLEANING_LOOK).await;
+                    sleep_until(Moment::now() + CLEANUP_POLL_INTERVAL).await;
                 }
                 Err(other) => return Err(other),
             }
         }
     }
 
-    async fn kill(&self, name: &str, signal: i32) -> Result<(), Fault> {
+    async fn kill(&self, name: &str, signal: i32) -> EngineResult<()> {
         let options = KillContainerOptions { signal: signal.to_string() };
         self.docker().await?.kill_container(name, Some(options)).await.map_err(fault)
     }
 
-    async fn remove(&self, name: &str) -> Result<(), Fault> {
+    async fn remove(&self, name: &str) -> EngineResult<()> {
         let options = RemoveContainerOptions { v: true, force: false, link: false };
         self.docker().await?.remove_container(name, Some(options)).await.map_err(fault)
     }
 
-    async fn list(&self, labels: &[(String, String)]) -> Result<Vec<String>, Fault> {
+    async fn list(&self, labels: &[(String, String)]) -> EngineResult<Vec<String>> {
         let filters = Some(label_filters(labels));
         let options = ListContainersOptions { all: true, filters, ..Default::default() };
         let found = self.docker().await?.list_containers(Some(options)).await.map_err(fault)?;
@@ -256,7 +259,7 @@ impl Engine for Client {
         name: &str,
         since_secs: i64,
         follow: bool,
-    ) -> BoxStream<'static, Result<Message, Fault>> {
+    ) -> BoxStream<'static, EngineResult<Message>> {
         let options = LogsOptions {
             follow,
             stdout: true,
@@ -276,7 +279,7 @@ impl Engine for Client {
         &self,
         labels: &[(String, String)],
         since_secs: i64,
-    ) -> BoxStream<'static, Result<Happening, Fault>> {
+    ) -> BoxStream<'static, EngineResult<ContainerEvent>> {
         let mut filters = label_filters(labels);
         filters.insert("type".to_owned(), vec!["container".to_owned()]);
         filters.insert("event".to_owned(), ACTIONS.map(str::to_owned).to_vec());
@@ -293,7 +296,7 @@ impl Engine for Client {
         command: &[String],
         tty: bool,
         stdin: bool,
-    ) -> Result<Session, Fault> {
+    ) -> EngineResult<Session> {
         let docker = self.docker().await?;
         let options = CreateExecOptions {
             cmd: Some(command.to_vec()),
@@ -309,11 +312,13 @@ impl Engine for Client {
             StartExecResults::Attached { output, input } => {
                 Ok(Session { id, input: sink(input), output: pieces(output) })
             }
-            StartExecResults::Detached => Err(Fault::Lost("the command is detached".to_owned())),
+            StartExecResults::Detached => {
+                Err(EngineError::Lost("the command is detached".to_owned()))
+            }
         }
     }
 
-    async fn attach(&self, name: &str, stdin: bool) -> Result<Session, Fault> {
+    async fn attach(&self, name: &str, stdin: bool) -> EngineResult<Session> {
         let (stream, stdout, stderr) = (true, true, true);
         let options =
             AttachContainerOptions { stream, stdin, stdout, stderr, ..Default::default() };
@@ -323,7 +328,7 @@ impl Engine for Client {
         Ok(Session { id: name.to_owned(), input, output })
     }
 
-    async fn resize(&self, terminal: &Terminal, size: TerminalSize) -> Result<(), Fault> {
+    async fn resize(&self, terminal: &Terminal, size: TerminalSize) -> EngineResult<()> {
         let TerminalSize { columns: width, rows: height } = size;
         let docker = self.docker().await?;
         let resized = match terminal {
@@ -338,27 +343,27 @@ impl Engine for Client {
         resized.map_err(fault)
     }
 
-    async fn exec_code(&self, id: &str) -> Result<Option<i32>, Fault> {
+    async fn exec_code(&self, id: &str) -> EngineResult<Option<i32>> {
         let found = self.docker().await?.inspect_exec(id).await.map_err(fault)?;
         let running = found.running.unwrap_or_default();
         let code = found.exit_code.and_then(|code| i32::try_from(code).ok());
         Ok(code.filter(|_| !running))
     }
 
-    async fn usage(&self, name: &str) -> Result<Usage, Fault> {
+    async fn usage(&self, name: &str) -> EngineResult<Usage> {
         let options = StatsOptions { stream: false, one_shot: true };
         let mut stats = self.docker().await?.stats(name, Some(options)).boxed();
         match stats.next().await {
             Some(stats) => stats.map(usage).map_err(fault),
-            None => Err(Fault::Lost("no statistics in the response".to_owned())),
+            None => Err(EngineError::Lost("no statistics in the response".to_owned())),
         }
     }
 
-    async fn written(&self, name: &str) -> Result<u64, Fault> {
+    async fn written(&self, name: &str) -> EngineResult<u64> {
         let options = InspectContainerOptions { size: true };
         let found = self.docker().await?.inspect_container(name, Some(options)).await;
         let bytes = found.map_err(fault)?.size_rw.and_then(|bytes| u64::try_from(bytes).ok());
-        bytes.ok_or_else(|| Fault::Lost("no size in the response".to_owned()))
+        bytes.ok_or_else(|| EngineError::Lost("no size in the response".to_owned()))
     }
 }
 
@@ -369,7 +374,7 @@ type Output = Pin<
     >,
 >;
 
-fn pieces(output: Output) -> BoxStream<'static, Result<(bool, Bytes), Fault>> {
+fn pieces(output: Output) -> BoxStream<'static, EngineResult<(bool, Bytes)>> {
     let piece = |output: bollard::container::LogOutput| {
         let stderr = matches!(output, bollard::container::LogOutput::StdErr { .. });
         (stderr, output.into_bytes())
@@ -379,7 +384,7 @@ fn pieces(output: Output) -> BoxStream<'static, Result<(bool, Bytes), Fault>> {
 
 /// A sink that writes to `writer`. Closing or dropping it ends the input.
 fn sink(mut writer: Pin<Box<dyn AsyncWrite + Send>>) -> ExecInput {
-    let (sender, mut receiver) = mpsc::channel::<Bytes>(INPUT_AHEAD);
+    let (sender, mut receiver) = mpsc::channel::<Bytes>(STDIN_BUFFER_CHUNKS);
     drop(spawn_detached(async move {
         while let Some(bytes) = receiver.next().await {
             if writer.write_all(&bytes).await.is_err() || writer.flush().await.is_err() {

@@ -1,7 +1,10 @@
 //! Converts between the types of bollard and of this crate. Pure. Any field of a response may be
 //! missing.
 
-use super::{Bind, Blueprint, CPU_PERIOD_US, Container, Fault, Happening, Message, Phase};
+use super::{
+    Bind, CPU_PERIOD_US, Container, ContainerConfig, ContainerEvent, EngineError, EngineResult,
+    Message, Phase,
+};
 use bollard::container::LogOutput;
 use bollard::errors::Error;
 use bollard::models::{
@@ -19,21 +22,21 @@ use std::path::PathBuf;
 const LOG_SIZE: [(&str, &str); 2] = [("max-size", "64m"), ("max-file", "4")];
 
 #[allow(clippy::needless_pass_by_value, reason = "fits map_err")]
-pub(super) fn fault(error: Error) -> Fault {
+pub(super) fn fault(error: Error) -> EngineError {
     match error {
         Error::DockerResponseServerError { status_code, message } => match status_code {
-            404 => Fault::Missing(message),
-            409 => Fault::Conflict(message),
-            400..=499 => Fault::Refused(message),
-            _ => Fault::Failed(message),
+            404 => EngineError::Missing(message),
+            409 => EngineError::Conflict(message),
+            400..=499 => EngineError::Refused(message),
+            _ => EngineError::Failed(message),
         },
         // The operation had begun: a pull that the network interrupted or a full disk, for example.
-        Error::DockerStreamError { error } => Fault::Failed(error),
-        other => Fault::Lost(other.to_string()),
+        Error::DockerStreamError { error } => EngineError::Failed(error),
+        other => EngineError::Lost(other.to_string()),
     }
 }
 
-pub(super) fn body(blueprint: &Blueprint) -> ContainerCreateBody {
+pub(super) fn body(blueprint: &ContainerConfig) -> ContainerCreateBody {
     let filled = |list: &[String]| (!list.is_empty()).then(|| list.to_vec());
     ContainerCreateBody {
         image: Some(blueprint.image.clone()),
@@ -58,7 +61,7 @@ pub(super) fn body(blueprint: &Blueprint) -> ContainerCreateBody {
     }
 }
 
-fn host_config(blueprint: &Blueprint) -> HostConfig {
+fn host_config(blueprint: &ContainerConfig) -> HostConfig {
     let never = Some(RestartPolicyNameEnum::NO);
     let log = HostConfigLogConfig {
         typ: Some(blueprint.log_driver.clone()),
@@ -106,7 +109,7 @@ fn mount(bind: &Bind) -> Mount {
     }
 }
 
-pub(super) fn container(found: ContainerInspectResponse) -> Result<Container, Fault> {
+pub(super) fn container(found: ContainerInspectResponse) -> EngineResult<Container> {
     let state = found.state.unwrap_or_default();
     let config = found.config.unwrap_or_default();
     let labels = config.labels.unwrap_or_default();
@@ -114,7 +117,10 @@ pub(super) fn container(found: ContainerInspectResponse) -> Result<Container, Fa
     let layer = found.graph_driver.and_then(|mut driver| driver.data.remove("UpperDir"));
     let code = state.exit_code.unwrap_or_default();
     let Some(status) = state.status else {
-        return Err(Fault::Lost(format!("no state of container {:?} in the response", found.id)));
+        return Err(EngineError::Lost(format!(
+            "no state of container {:?} in the response",
+            found.id
+        )));
     };
     Ok(Container {
         id: found.id.unwrap_or_default(),
@@ -166,20 +172,20 @@ fn stamp(text: &str) -> Option<String> {
 }
 
 /// Splits a log message into its time stamp and text.
-pub(super) fn message(output: LogOutput) -> Result<Message, Fault> {
+pub(super) fn message(output: LogOutput) -> EngineResult<Message> {
     let stderr = matches!(output, LogOutput::StdErr { .. });
     let bytes: Bytes = output.into_bytes();
     let space = bytes.iter().position(|byte| *byte == b' ');
     let stamp = space.and_then(|at| stamp(std::str::from_utf8(&bytes[..at]).ok()?));
     match (stamp, space) {
         (Some(stamp), Some(at)) => Ok(Message { stderr, stamp, bytes: bytes.slice(at + 1..) }),
-        _ => Err(Fault::Lost("no time stamp in a line of output".to_owned())),
+        _ => Err(EngineError::Lost("no time stamp in a line of output".to_owned())),
     }
 }
 
-pub(super) fn happening(event: EventMessage) -> Happening {
+pub(super) fn happening(event: EventMessage) -> ContainerEvent {
     let attributes = event.actor.and_then(|actor| actor.attributes).unwrap_or_default();
-    Happening {
+    ContainerEvent {
         labels: attributes.into_iter().collect(),
         wall_secs: event.time.unwrap_or_default(),
     }
@@ -207,7 +213,7 @@ mod tests {
     use quorate_executor::{Security, TaskExtras};
 
     #[test]
-    fn a_container_has_the_rights_that_its_pod_asks_for_and_no_others() {
+    fn a_container_gets_exactly_the_privileges_of_its_security_context() {
         let rights = |security: Security| {
             let (mut spec, options) = (spec("web"), DockerOptions::new("node-1", "/tmp"));
             spec.security = security;
@@ -243,15 +249,15 @@ mod tests {
         let of = |status_code| {
             fault(Error::DockerResponseServerError { status_code, message: "m".to_owned() })
         };
-        assert_eq!(of(404), Fault::Missing("m".to_owned()));
-        assert_eq!(of(409), Fault::Conflict("m".to_owned()));
-        assert_eq!(of(400), Fault::Refused("m".to_owned()));
-        assert_eq!(of(500), Fault::Failed("m".to_owned()));
-        assert!(matches!(fault(Error::RequestTimeoutError), Fault::Lost(_)));
+        assert_eq!(of(404), EngineError::Missing("m".to_owned()));
+        assert_eq!(of(409), EngineError::Conflict("m".to_owned()));
+        assert_eq!(of(400), EngineError::Refused("m".to_owned()));
+        assert_eq!(of(500), EngineError::Failed("m".to_owned()));
+        assert!(matches!(fault(Error::RequestTimeoutError), EngineError::Lost(_)));
     }
 
     #[test]
-    fn output_without_a_stamp_is_not_believed() {
+    fn output_without_a_timestamp_is_rejected() {
         let of = |text: &'static str| message(LogOutput::StdErr { message: text.into() });
         let read = of("2026-01-01T00:00:00.000000000Z a b\n").unwrap();
         assert!(read.stderr && read.bytes == "a b\n");

@@ -3,7 +3,7 @@
 //! [`Engine`] is the only access to it. `client` implements it with bollard, whose types appear
 //! nowhere else; the tests use a scripted engine.
 //!
-//! Invariant: an error says whether the engine has responded. Without a response ([`Fault::Lost`]),
+//! Invariant: an error says whether the engine has responded. Without a response ([`EngineError::Lost`]),
 //! the request may have been carried out, so the caller must check before it repeats it.
 
 mod client;
@@ -23,7 +23,7 @@ use thiserror::Error;
 
 /// Why a request to the engine failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub(crate) enum Fault {
+pub(crate) enum EngineError {
     /// The object does not exist (404).
     #[error("the engine has no such object: {0}")]
     Missing(String),
@@ -41,12 +41,14 @@ pub(crate) enum Fault {
     Lost(String),
 }
 
+pub(crate) type EngineResult<T> = Result<T, EngineError>;
+
 /// The period of the CPU quota; the kernel's default.
 pub(crate) const CPU_PERIOD_US: i64 = 100_000;
 
 /// A container to be created.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Blueprint {
+pub(crate) struct ContainerConfig {
     pub(crate) image: String,
     /// Empty to keep the image's entry point.
     pub(crate) entrypoint: Vec<String>,
@@ -151,7 +153,7 @@ pub(crate) struct Message {
 
 /// An event of a container with these labels.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Happening {
+pub(crate) struct ContainerEvent {
     pub(crate) labels: BTreeMap<String, String>,
     pub(crate) wall_secs: i64,
 }
@@ -162,7 +164,7 @@ pub(crate) struct Session {
     pub(crate) id: String,
     pub(crate) input: ExecInput,
     /// Chunks of output, each with whether it comes from standard error.
-    pub(crate) output: BoxStream<'static, Result<(bool, Bytes), Fault>>,
+    pub(crate) output: BoxStream<'static, EngineResult<(bool, Bytes)>>,
 }
 
 impl fmt::Debug for Session {
@@ -192,31 +194,31 @@ pub(crate) struct Enforced {
 #[async_trait]
 pub(crate) trait Engine: Send + Sync + fmt::Debug + 'static {
     /// Checks whether it responds, and returns which limits it enforces.
-    async fn probe(&self) -> Result<Enforced, Fault>;
+    async fn probe(&self) -> EngineResult<Enforced>;
     /// Describes an image; `None` if there is no such image.
-    async fn image(&self, image: &str) -> Result<Option<Image>, Fault>;
+    async fn image(&self, image: &str) -> EngineResult<Option<Image>>;
     /// Lists its images by name and tag, with their sizes in bytes.
-    async fn images(&self) -> Result<BTreeMap<String, u64>, Fault>;
+    async fn images(&self) -> EngineResult<BTreeMap<String, u64>>;
     /// Pulls an image from its registry. Each item is a sign of progress.
-    fn pull(&self, image: &str, login: Option<&Login>) -> BoxStream<'static, Result<(), Fault>>;
+    fn pull(&self, image: &str, login: Option<&Login>) -> BoxStream<'static, EngineResult<()>>;
     /// Loads the images of an archive that `docker save` has written.
-    async fn load(&self, archive: Bytes) -> Result<(), Fault>;
+    async fn load(&self, archive: Bytes) -> EngineResult<()>;
     /// Creates an image from a tar archive of a root file system, with this entry point.
-    async fn import(&self, rootfs: Bytes, image: &str, entrypoint: &[String]) -> Result<(), Fault>;
+    async fn import(&self, rootfs: Bytes, image: &str, entrypoint: &[String]) -> EngineResult<()>;
     /// Removes an image.
-    async fn remove_image(&self, image: &str) -> Result<(), Fault>;
+    async fn remove_image(&self, image: &str) -> EngineResult<()>;
     /// Creates a container.
-    async fn create(&self, name: &str, blueprint: &Blueprint) -> Result<(), Fault>;
+    async fn create(&self, name: &str, blueprint: &ContainerConfig) -> EngineResult<()>;
     /// Starts a container. A running one stays as it is, and one that has exited starts again.
-    async fn start(&self, name: &str) -> Result<(), Fault>;
+    async fn start(&self, name: &str) -> EngineResult<()>;
     /// Describes a container; `None` if there is no such container.
-    async fn inspect(&self, name: &str) -> Result<Option<Container>, Fault>;
+    async fn inspect(&self, name: &str) -> EngineResult<Option<Container>>;
     /// Sends a signal to a container's main process.
-    async fn kill(&self, name: &str, signal: i32) -> Result<(), Fault>;
+    async fn kill(&self, name: &str, signal: i32) -> EngineResult<()>;
     /// Removes a container that is not running.
-    async fn remove(&self, name: &str) -> Result<(), Fault>;
+    async fn remove(&self, name: &str) -> EngineResult<()>;
     /// Lists the names of all containers with these labels.
-    async fn list(&self, labels: &[(String, String)]) -> Result<Vec<String>, Fault>;
+    async fn list(&self, labels: &[(String, String)]) -> EngineResult<Vec<String>>;
     /// The output since a wall time in seconds. With `follow`, the stream lasts until the container
     /// ends.
     fn logs(
@@ -224,13 +226,13 @@ pub(crate) trait Engine: Send + Sync + fmt::Debug + 'static {
         name: &str,
         since_secs: i64,
         follow: bool,
-    ) -> BoxStream<'static, Result<Message, Fault>>;
+    ) -> BoxStream<'static, EngineResult<Message>>;
     /// The events of containers with these labels, since a wall time in seconds.
     fn events(
         &self,
         labels: &[(String, String)],
         since_secs: i64,
-    ) -> BoxStream<'static, Result<Happening, Fault>>;
+    ) -> BoxStream<'static, EngineResult<ContainerEvent>>;
     /// Runs a command in a container.
     async fn exec(
         &self,
@@ -238,16 +240,16 @@ pub(crate) trait Engine: Send + Sync + fmt::Debug + 'static {
         command: &[String],
         tty: bool,
         stdin: bool,
-    ) -> Result<Session, Fault>;
+    ) -> EngineResult<Session>;
     /// Attaches to a container's main process: to its output from now on and, if requested, to its
     /// input.
-    async fn attach(&self, name: &str, stdin: bool) -> Result<Session, Fault>;
+    async fn attach(&self, name: &str, stdin: bool) -> EngineResult<Session>;
     /// Sets the size of a terminal.
-    async fn resize(&self, terminal: &Terminal, size: TerminalSize) -> Result<(), Fault>;
+    async fn resize(&self, terminal: &Terminal, size: TerminalSize) -> EngineResult<()>;
     /// The exit code of a command; `None` while it is running.
-    async fn exec_code(&self, id: &str) -> Result<Option<i32>, Fault>;
+    async fn exec_code(&self, id: &str) -> EngineResult<Option<i32>>;
     /// The resource usage of a container.
-    async fn usage(&self, name: &str) -> Result<Usage, Fault>;
+    async fn usage(&self, name: &str) -> EngineResult<Usage>;
     /// The size of a container's writable layer in bytes. Slow.
-    async fn written(&self, name: &str) -> Result<u64, Fault>;
+    async fn written(&self, name: &str) -> EngineResult<u64>;
 }

@@ -1,8 +1,8 @@
 //! Failures while images are pulled and containers are created.
 
-use super::fake::Trick;
+use super::fake::Injection;
 use super::support::{Node, spec};
-use crate::engine::{Container, Fault};
+use crate::engine::{Container, EngineError};
 use crate::options::DockerOptions;
 use crate::{blueprint, names};
 use quorate_executor::{Error, Executor, Login, Observed, Pull, PullPolicy, TaskExtras};
@@ -12,18 +12,18 @@ fn login(registry: &str, user: &str) -> Login {
 }
 
 #[tokio::test]
-async fn an_answer_that_is_lost_after_the_creation_is_found_out() {
+async fn create_recovers_from_a_lost_response() {
     let node = Node::new().await;
-    node.engine.trick("create", Trick::LostAfter);
+    node.engine.inject("create", Injection::LostAfter);
     node.executor.create(&node.spec).await.unwrap();
     assert_eq!(node.observe().await, Observed::Created);
     assert_eq!(node.engine.count("create"), 1);
 }
 
 #[tokio::test]
-async fn a_request_that_is_lost_is_an_error_that_says_try_again() {
+async fn a_lost_create_request_is_a_transient_error() {
     let node = Node::new().await;
-    node.engine.trick("create", Trick::LostBefore);
+    node.engine.inject("create", Injection::LostBefore);
     let error = node.executor.create(&node.spec).await.unwrap_err();
     assert!(matches!(error, Error::Unreachable { .. }) && error.is_transient(), "{error}");
     node.executor.create(&node.spec).await.unwrap();
@@ -33,7 +33,7 @@ async fn a_request_that_is_lost_is_an_error_that_says_try_again() {
 #[tokio::test]
 async fn a_request_that_is_carried_out_twice_makes_one_container() {
     let node = Node::new().await;
-    node.engine.trick("create", Trick::Twice);
+    node.engine.inject("create", Injection::Twice);
     node.executor.create(&node.spec).await.unwrap();
     assert_eq!(node.engine.world().containers.len(), 1);
 }
@@ -83,7 +83,8 @@ async fn an_image_that_has_gone_since_it_was_prepared_is_prepared_again_once() {
 #[tokio::test]
 async fn a_registry_that_is_not_reached_is_no_missing_image() {
     let node = Node::new().await;
-    node.engine.trick("pull", Trick::Answers(Fault::Failed("dial tcp: timeout".to_owned())));
+    node.engine
+        .inject("pull", Injection::Answers(EngineError::Failed("dial tcp: timeout".to_owned())));
     let error = node.executor.prepare("other:1").await.unwrap_err();
     assert!(error.is_transient(), "{error}");
     assert_eq!(error.to_string(), "image \"other:1\" cannot be pulled: dial tcp: timeout");
@@ -112,7 +113,7 @@ async fn policies_say_when_an_image_is_pulled() {
 }
 
 #[tokio::test]
-async fn a_pods_policy_and_login_count() {
+async fn a_pull_uses_the_pods_policy_and_credentials() {
     let node = Node::with(|options| options.pull = PullPolicy::IfMissing).await;
     node.engine.world().registry.insert("host:5000/web:1".to_owned());
 
@@ -136,14 +137,15 @@ async fn of_several_logins_for_a_registry_each_is_tried() {
     node.engine.world().registry.insert("host:5000/b/web:1".to_owned());
 
     let logins = vec![login("host:5000/a", "one"), login("host:5000/b", "two")];
-    node.engine.trick("pull", Trick::Answers(Fault::Missing("access denied".to_owned())));
+    node.engine
+        .inject("pull", Injection::Answers(EngineError::Missing("access denied".to_owned())));
     let how = Pull { logins, ..Pull::default() };
     node.executor.pull("host:5000/b/web:1", &how).await.unwrap();
     assert!(node.engine.world().done.contains(&"pull host:5000/b/web:1 as two".to_owned()));
 }
 
 #[tokio::test]
-async fn an_image_that_two_want_is_pulled_once() {
+async fn concurrent_pulls_of_an_image_are_deduplicated() {
     let node = Node::new().await;
     node.engine.world().registry.insert("other:1".to_owned());
     let both = tokio::join!(node.executor.prepare("other:1"), node.executor.prepare("other:1"));
@@ -152,14 +154,14 @@ async fn an_image_that_two_want_is_pulled_once() {
 }
 
 #[tokio::test]
-async fn archives_are_taken_in() {
+async fn image_archives_are_loaded() {
     let node = Node::new().await;
     node.executor.load("archived:1".into()).await.unwrap();
     assert!(node.engine.world().images.contains("archived:1"));
-    node.engine.trick("load", Trick::Answers(Fault::Refused("not a tar".to_owned())));
+    node.engine.inject("load", Injection::Answers(EngineError::Refused("not a tar".to_owned())));
     let error = node.executor.load("nonsense".into()).await.unwrap_err();
     assert!(matches!(error, Error::Artifact { .. }), "{error}");
-    node.engine.trick("load", Trick::LostBefore);
+    node.engine.inject("load", Injection::LostBefore);
     assert!(node.executor.load("archived:2".into()).await.unwrap_err().is_transient());
 }
 
@@ -171,7 +173,7 @@ fn names_differ_for_every_task() {
 }
 
 #[tokio::test]
-async fn images_that_this_node_fetched_make_room_and_no_others() {
+async fn image_gc_removes_only_images_that_this_node_pulled() {
     let node = Node::with(|options| options.image_bytes = 2000).await;
     let images = ["a:1", "b:1", "c:1"];
     node.engine.world().registry.extend(images.map(str::to_owned));
@@ -181,14 +183,15 @@ async fn images_that_this_node_fetched_make_room_and_no_others() {
     let left: Vec<String> = node.engine.world().images.iter().cloned().collect();
     assert_eq!(left, ["b:1", "c:1", "probe:1"]);
     // The engine refuses to remove an image that a container uses: another one has to go.
-    node.engine.trick("remove_image", Trick::Answers(Fault::Conflict("in use".to_owned())));
+    node.engine
+        .inject("remove_image", Injection::Answers(EngineError::Conflict("in use".to_owned())));
     node.executor.prepare("a:1").await.unwrap();
     let left: Vec<String> = node.engine.world().images.iter().cloned().collect();
     assert_eq!(left, ["a:1", "b:1", "probe:1"]);
 }
 
 #[tokio::test]
-async fn what_must_not_be_root_is_not_whatever_the_image_says() {
+async fn run_as_non_root_rejects_images_that_may_run_as_root() {
     let node = Node::new().await;
     let mut spec = node.spec.clone();
     spec.security.non_root = true;

@@ -1,8 +1,8 @@
 //! An in-memory engine with scripted failures.
 
 use crate::engine::{
-    Blueprint, Container, Enforced, Engine, Fault, Happening, Image, Message, Phase, Session,
-    Terminal,
+    Container, ContainerConfig, ContainerEvent, Enforced, Engine, EngineError, EngineResult, Image,
+    Message, Phase, Session, Terminal,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -15,13 +15,13 @@ use std::sync::{Arc, MutexGuard};
 
 /// How one call fails.
 #[derive(Clone, Debug)]
-pub(crate) enum Trick {
+pub(crate) enum Injection {
     /// The request is not carried out, and there is no response.
     LostBefore,
     /// The request is carried out, but there is no response.
     LostAfter,
     /// The request is not carried out, and this is the response.
-    Answers(Fault),
+    Answers(EngineError),
     /// The request is carried out twice, and the second response is returned.
     Twice,
     /// The request is not carried out, and the call hangs.
@@ -30,7 +30,7 @@ pub(crate) enum Trick {
 
 /// The state of the engine.
 #[derive(Debug, Default)]
-pub(crate) struct World {
+pub(crate) struct EngineState {
     pub(crate) containers: BTreeMap<String, Container>,
     pub(crate) images: BTreeSet<String>,
     /// The user that images specify.
@@ -40,28 +40,28 @@ pub(crate) struct World {
     pub(crate) messages: BTreeMap<String, Vec<Message>>,
     /// Numbers of messages after which the next log streams break.
     pub(crate) break_logs_after: Vec<usize>,
-    pub(crate) tricks: Vec<(&'static str, Trick)>,
+    pub(crate) injections: Vec<(&'static str, Injection)>,
     /// All calls that were carried out.
     pub(crate) done: Vec<String>,
     /// The engine is down.
     pub(crate) down: bool,
     /// Names that are taken although the container is not yet visible, and for how many checks.
-    pub(crate) reserved: BTreeMap<String, (usize, Blueprint)>,
-    listeners: Vec<mpsc::UnboundedSender<Result<Happening, Fault>>>,
+    pub(crate) reserved: BTreeMap<String, (usize, ContainerConfig)>,
+    listeners: Vec<mpsc::UnboundedSender<EngineResult<ContainerEvent>>>,
 }
 
 /// The engine. Clones share its state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct FakeEngine(Arc<Mutex<World>>);
+pub(crate) struct FakeEngine(Arc<Mutex<EngineState>>);
 
 impl FakeEngine {
-    pub(crate) fn world(&self) -> MutexGuard<'_, World> {
+    pub(crate) fn world(&self) -> MutexGuard<'_, EngineState> {
         self.0.lock()
     }
 
     /// Makes the next call of this operation fail.
-    pub(crate) fn trick(&self, operation: &'static str, trick: Trick) {
-        self.world().tricks.push((operation, trick));
+    pub(crate) fn inject(&self, operation: &'static str, injection: Injection) {
+        self.world().injections.push((operation, injection));
     }
 
     /// How often an operation was carried out.
@@ -84,60 +84,60 @@ impl FakeEngine {
         self.world().listeners.clear();
     }
 
-    /// Carries out a call, or fails as the next matching trick says.
+    /// Carries out a call, or fails as the next matching injection says.
     async fn act<T>(
         &self,
         operation: &'static str,
         about: &str,
-        mut act: impl FnMut(&mut World) -> Result<T, Fault>,
-    ) -> Result<T, Fault> {
-        let lost = || Fault::Lost("connection closed".to_owned());
-        let trick = {
+        mut act: impl FnMut(&mut EngineState) -> EngineResult<T>,
+    ) -> EngineResult<T> {
+        let lost = || EngineError::Lost("connection closed".to_owned());
+        let injection = {
             let mut world = self.world();
             if world.down {
                 return Err(lost());
             }
-            let at = world.tricks.iter().position(|(name, _)| *name == operation);
-            at.map(|at| world.tricks.remove(at).1)
+            let at = world.injections.iter().position(|(name, _)| *name == operation);
+            at.map(|at| world.injections.remove(at).1)
         };
         let mut perform = || {
             let mut world = self.world();
             world.done.push(format!("{operation} {about}"));
             act(&mut world)
         };
-        match trick {
+        match injection {
             None => perform(),
-            Some(Trick::LostBefore) => Err(lost()),
-            Some(Trick::LostAfter) => perform().and(Err(lost())),
-            Some(Trick::Answers(fault)) => Err(fault),
-            Some(Trick::Twice) => {
+            Some(Injection::LostBefore) => Err(lost()),
+            Some(Injection::LostAfter) => perform().and(Err(lost())),
+            Some(Injection::Answers(fault)) => Err(fault),
+            Some(Injection::Twice) => {
                 // Only the second response is returned.
                 let _ = perform();
                 perform()
             }
-            Some(Trick::Hangs) => std::future::pending().await,
+            Some(Injection::Hangs) => std::future::pending().await,
         }
     }
 }
 
-impl World {
-    fn container(&mut self, name: &str) -> Result<&mut Container, Fault> {
-        let missing = || Fault::Missing(format!("no such container: {name}"));
+impl EngineState {
+    fn container(&mut self, name: &str) -> Result<&mut Container, EngineError> {
+        let missing = || EngineError::Missing(format!("no such container: {name}"));
         self.containers.get_mut(name).ok_or_else(missing)
     }
 
     fn tell(&mut self, name: &str) {
         let labels = self.containers.get(name).map(|found| found.labels.clone());
-        let happening = Happening { labels: labels.unwrap_or_default(), wall_secs: 1 };
+        let happening = ContainerEvent { labels: labels.unwrap_or_default(), wall_secs: 1 };
         self.listeners.retain(|listener| listener.unbounded_send(Ok(happening.clone())).is_ok());
     }
 
-    fn create(&mut self, name: &str, blueprint: &Blueprint) -> Result<(), Fault> {
+    fn create(&mut self, name: &str, blueprint: &ContainerConfig) -> EngineResult<()> {
         if !self.images.contains(&blueprint.image) {
-            return Err(Fault::Missing(format!("no such image: {}", blueprint.image)));
+            return Err(EngineError::Missing(format!("no such image: {}", blueprint.image)));
         }
         if self.containers.contains_key(name) || self.reserved.contains_key(name) {
-            return Err(Fault::Conflict(format!("the name {name} is in use")));
+            return Err(EngineError::Conflict(format!("the name {name} is in use")));
         }
         let (id, labels) = (format!("id-of-{name}"), blueprint.labels.clone());
         let stop_signal = blueprint.stop_signal.map(|signal| signal.to_string());
@@ -148,7 +148,7 @@ impl World {
         Ok(())
     }
 
-    fn start(&mut self, name: &str) -> Result<(), Fault> {
+    fn start(&mut self, name: &str) -> EngineResult<()> {
         let container = self.container(name)?;
         if container.phase == Phase::Running {
             return Ok(());
@@ -172,12 +172,12 @@ impl World {
 
 #[async_trait]
 impl Engine for FakeEngine {
-    async fn probe(&self) -> Result<Enforced, Fault> {
+    async fn probe(&self) -> EngineResult<Enforced> {
         let all = Enforced { cpu: true, memory: true, pids: true };
         self.act("probe", "", |_| Ok(all)).await
     }
 
-    async fn image(&self, image: &str) -> Result<Option<Image>, Fault> {
+    async fn image(&self, image: &str) -> EngineResult<Option<Image>> {
         self.act("image", image, |world| {
             let described = Image { user: world.user.clone(), bytes: 1000 };
             Ok(world.images.contains(image).then_some(described))
@@ -185,21 +185,23 @@ impl Engine for FakeEngine {
         .await
     }
 
-    async fn images(&self) -> Result<BTreeMap<String, u64>, Fault> {
+    async fn images(&self) -> EngineResult<BTreeMap<String, u64>> {
         self.act("images", "", |world| {
             Ok(world.images.iter().map(|image| (image.clone(), 1000)).collect())
         })
         .await
     }
 
-    fn pull(&self, image: &str, login: Option<&Login>) -> BoxStream<'static, Result<(), Fault>> {
+    fn pull(&self, image: &str, login: Option<&Login>) -> BoxStream<'static, EngineResult<()>> {
         let user = login.map(|login| format!(" as {}", login.user)).unwrap_or_default();
         let (engine, image) = (self.clone(), image.to_owned());
         let pulling = async move {
             let answer = engine
                 .act("pull", &format!("{image}{user}"), |world| {
                     if !world.registry.contains(&image) {
-                        return Err(Fault::Missing(format!("manifest of {image} is unknown")));
+                        return Err(EngineError::Missing(format!(
+                            "manifest of {image} is unknown"
+                        )));
                     }
                     world.images.insert(image.clone());
                     Ok(())
@@ -212,7 +214,7 @@ impl Engine for FakeEngine {
         once(pulling).boxed()
     }
 
-    async fn load(&self, archive: Bytes) -> Result<(), Fault> {
+    async fn load(&self, archive: Bytes) -> EngineResult<()> {
         let image = String::from_utf8_lossy(&archive).into_owned();
         self.act("load", &image, |world| {
             world.images.insert(image.clone());
@@ -221,11 +223,11 @@ impl Engine for FakeEngine {
         .await
     }
 
-    async fn import(&self, _rootfs: Bytes, image: &str, _entry: &[String]) -> Result<(), Fault> {
+    async fn import(&self, _rootfs: Bytes, image: &str, _entry: &[String]) -> EngineResult<()> {
         self.load(Bytes::from(image.to_owned())).await
     }
 
-    async fn remove_image(&self, image: &str) -> Result<(), Fault> {
+    async fn remove_image(&self, image: &str) -> EngineResult<()> {
         self.act("remove_image", image, |world| {
             world.images.remove(image);
             Ok(())
@@ -233,17 +235,17 @@ impl Engine for FakeEngine {
         .await
     }
 
-    async fn create(&self, name: &str, blueprint: &Blueprint) -> Result<(), Fault> {
+    async fn create(&self, name: &str, blueprint: &ContainerConfig) -> EngineResult<()> {
         self.act("create", name, |world| world.create(name, blueprint)).await
     }
 
-    async fn start(&self, name: &str) -> Result<(), Fault> {
+    async fn start(&self, name: &str) -> EngineResult<()> {
         let answer = self.act("start", name, |world| world.start(name)).await;
         tokio::task::yield_now().await;
         answer
     }
 
-    async fn inspect(&self, name: &str) -> Result<Option<Container>, Fault> {
+    async fn inspect(&self, name: &str) -> EngineResult<Option<Container>> {
         self.act("inspect", name, |world| {
             let found = world.containers.get(name).cloned();
             world.reveal(name);
@@ -252,11 +254,11 @@ impl Engine for FakeEngine {
         .await
     }
 
-    async fn kill(&self, name: &str, signal: i32) -> Result<(), Fault> {
+    async fn kill(&self, name: &str, signal: i32) -> EngineResult<()> {
         self.act("kill", &format!("{name} {signal}"), |world| {
             let container = world.container(name)?;
             if container.phase != Phase::Running {
-                return Err(Fault::Conflict("it does not run".to_owned()));
+                return Err(EngineError::Conflict("it does not run".to_owned()));
             }
             if signal == 9 {
                 (container.phase, container.exit_code) = (Phase::Exited, 137);
@@ -267,7 +269,7 @@ impl Engine for FakeEngine {
         .await
     }
 
-    async fn remove(&self, name: &str) -> Result<(), Fault> {
+    async fn remove(&self, name: &str) -> EngineResult<()> {
         self.act("remove", name, |world| {
             world.container(name)?;
             world.containers.remove(name);
@@ -276,7 +278,7 @@ impl Engine for FakeEngine {
         .await
     }
 
-    async fn list(&self, labels: &[(String, String)]) -> Result<Vec<String>, Fault> {
+    async fn list(&self, labels: &[(String, String)]) -> EngineResult<Vec<String>> {
         self.act("list", "", |world| {
             let fits = |found: &Container| {
                 labels.iter().all(|(name, value)| found.labels.get(name) == Some(value))
@@ -292,15 +294,15 @@ impl Engine for FakeEngine {
         name: &str,
         _since_secs: i64,
         follow: bool,
-    ) -> BoxStream<'static, Result<Message, Fault>> {
+    ) -> BoxStream<'static, EngineResult<Message>> {
         let mut world = self.world();
         if world.down {
-            return iter([Err(Fault::Lost("connection refused".to_owned()))]).boxed();
+            return iter([Err(EngineError::Lost("connection refused".to_owned()))]).boxed();
         }
         let messages = world.messages.get(name).cloned().unwrap_or_default();
         let ended = world.containers.get(name).is_none_or(|found| found.phase != Phase::Running);
         if let Some(most) = world.break_logs_after.pop() {
-            let broken = Err(Fault::Lost("connection reset".to_owned()));
+            let broken = Err(EngineError::Lost("connection reset".to_owned()));
             return iter(messages.into_iter().take(most).map(Ok).chain([broken])).boxed();
         }
         let all = iter(messages.into_iter().map(Ok));
@@ -311,7 +313,7 @@ impl Engine for FakeEngine {
         &self,
         _labels: &[(String, String)],
         _since_secs: i64,
-    ) -> BoxStream<'static, Result<Happening, Fault>> {
+    ) -> BoxStream<'static, EngineResult<ContainerEvent>> {
         let (sender, receiver) = mpsc::unbounded();
         self.world().listeners.push(sender);
         receiver.boxed()
@@ -323,27 +325,27 @@ impl Engine for FakeEngine {
         _command: &[String],
         _tty: bool,
         _stdin: bool,
-    ) -> Result<Session, Fault> {
-        Err(Fault::Failed("not in this engine".to_owned()))
+    ) -> EngineResult<Session> {
+        Err(EngineError::Failed("not in this engine".to_owned()))
     }
 
-    async fn attach(&self, _name: &str, _stdin: bool) -> Result<Session, Fault> {
-        Err(Fault::Failed("not in this engine".to_owned()))
+    async fn attach(&self, _name: &str, _stdin: bool) -> EngineResult<Session> {
+        Err(EngineError::Failed("not in this engine".to_owned()))
     }
 
-    async fn resize(&self, _terminal: &Terminal, _size: TerminalSize) -> Result<(), Fault> {
-        Err(Fault::Failed("not in this engine".to_owned()))
+    async fn resize(&self, _terminal: &Terminal, _size: TerminalSize) -> EngineResult<()> {
+        Err(EngineError::Failed("not in this engine".to_owned()))
     }
 
-    async fn exec_code(&self, _id: &str) -> Result<Option<i32>, Fault> {
+    async fn exec_code(&self, _id: &str) -> EngineResult<Option<i32>> {
         Ok(None)
     }
 
-    async fn usage(&self, name: &str) -> Result<Usage, Fault> {
+    async fn usage(&self, name: &str) -> EngineResult<Usage> {
         self.act("usage", name, |_| Ok(Usage::default())).await
     }
 
-    async fn written(&self, name: &str) -> Result<u64, Fault> {
+    async fn written(&self, name: &str) -> EngineResult<u64> {
         self.act("written", name, |_| Ok(7)).await
     }
 }

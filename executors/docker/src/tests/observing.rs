@@ -1,21 +1,26 @@
 //! Engines that stop responding, restart and lose events: an unknown state is not an exit.
 
-use super::fake::Trick;
+use super::fake::Injection;
 use super::support::{Node, until};
-use crate::engine::Fault;
+use crate::engine::EngineError;
 use futures::StreamExt;
 use quorate_executor::{Error, Event, Executor, Health, Observed};
 use std::path::Path;
 
 #[tokio::test]
-async fn a_silent_engine_makes_a_task_unreachable_and_only_for_so_long() {
+async fn a_task_is_unreachable_only_while_the_engine_does_not_respond() {
     let node = Node::new().await;
     let started = node.run().await;
-    let failed = || Fault::Failed("500".to_owned());
-    for trick in [Trick::Hangs, Trick::LostBefore, Trick::LostAfter, Trick::Answers(failed())] {
-        node.engine.trick("inspect", trick.clone());
+    let failed = || EngineError::Failed("500".to_owned());
+    for injection in [
+        Injection::Hangs,
+        Injection::LostBefore,
+        Injection::LostAfter,
+        Injection::Answers(failed()),
+    ] {
+        node.engine.inject("inspect", injection.clone());
         let observed = node.observe().await;
-        assert!(matches!(observed, Observed::Unreachable(_)), "{trick:?}: {observed:?}");
+        assert!(matches!(observed, Observed::Unreachable(_)), "{injection:?}: {observed:?}");
     }
     assert_eq!(node.observe().await, Observed::Running(started));
 }
@@ -50,7 +55,7 @@ async fn an_engine_that_takes_its_containers_with_it_says_how_they_ended() {
 }
 
 #[tokio::test]
-async fn a_container_that_somebody_removed_is_absent_and_needs_nothing() {
+async fn an_externally_removed_container_is_absent() {
     let node = Node::running().await;
     node.engine.world().containers.clear();
     assert_eq!(node.observe().await, Observed::Absent);
@@ -60,7 +65,7 @@ async fn a_container_that_somebody_removed_is_absent_and_needs_nothing() {
 }
 
 #[tokio::test]
-async fn containers_of_other_nodes_and_of_nobody_are_not_adopted() {
+async fn foreign_and_mislabeled_containers_are_not_adopted() {
     let node = Node::running().await;
     let mut theirs = node.engine.world().containers[&node.name].clone();
     theirs.labels.insert(crate::names::NODE.to_owned(), "node-2".to_owned());
@@ -91,7 +96,7 @@ async fn hints_go_on_after_the_engines_stream_broke() {
 }
 
 #[tokio::test]
-async fn what_a_container_writes_is_read_where_it_lies_and_asked_for_otherwise() {
+async fn writable_layer_size_is_read_from_disk_or_asked_of_the_engine() {
     let node = Node::new().await;
     assert!(matches!(node.executor.written(&node.spec.id).await, Err(Error::Absent(_))));
     node.run().await;

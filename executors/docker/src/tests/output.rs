@@ -49,7 +49,7 @@ async fn a_new_agent_goes_on_where_the_old_one_ended() {
 }
 
 #[tokio::test]
-async fn an_end_is_not_told_before_the_output_is_whole() {
+async fn an_exit_is_reported_only_after_the_log_is_complete() {
     let node = Node::running().await;
     node.engine.world().messages.insert(node.name.clone(), messages(50));
     node.engine.exit(&node.name, 4);
@@ -62,7 +62,7 @@ async fn an_end_is_not_told_before_the_output_is_whole() {
 }
 
 #[tokio::test]
-async fn an_end_that_nobody_saw_is_removed_with_its_output_kept() {
+async fn removing_an_unobserved_exit_keeps_its_log() {
     let node = Node::running().await;
     node.engine.world().messages.insert(node.name.clone(), messages(10));
     node.engine.exit(&node.name, 0);

@@ -1,13 +1,13 @@
 //! The container that holds a pod's network.
 
-use super::fake::Trick;
+use super::fake::Injection;
 use super::support::Node;
-use crate::engine::{Fault, Phase};
+use crate::engine::{EngineError, Phase};
 use crate::{blueprint, names};
 use quorate_executor::{Executor, TaskExtras};
 
 #[tokio::test]
-async fn a_pod_has_one_until_it_is_removed_whatever_happens_meanwhile() {
+async fn a_sandbox_survives_failures_until_its_pod_is_removed() {
     let mut node = Node::new().await;
     let (engine, pod) = (node.engine.clone(), node.spec.id.pod.clone());
     let name = names::sandbox(&pod);
@@ -20,7 +20,7 @@ async fn a_pod_has_one_until_it_is_removed_whatever_happens_meanwhile() {
     // The image is created on first use.
     node.executor.open_sandbox(&pod, None).await.unwrap();
     node.executor.remove_pod(&pod).await.unwrap();
-    engine.trick("create", Trick::LostAfter);
+    engine.inject("create", Injection::LostAfter);
     let lost = node.executor.open_sandbox(&pod, Some("web-0")).await.unwrap_err();
     assert!(lost.is_transient(), "{lost}");
     node.executor.open_sandbox(&pod, Some("web-0")).await.unwrap();
@@ -30,14 +30,14 @@ async fn a_pod_has_one_until_it_is_removed_whatever_happens_meanwhile() {
     assert_eq!(phase(), Some(Phase::Running));
     assert!(node.executor.adopt().await.unwrap().is_empty(), "it is no task");
 
-    engine.trick("remove", Trick::Answers(Fault::Failed("busy".into())));
+    engine.inject("remove", Injection::Answers(EngineError::Failed("busy".into())));
     node.executor.remove_pod(&pod).await.unwrap_err();
     node.executor.remove_pod(&pod).await.unwrap();
     assert_eq!(phase(), None);
 }
 
 #[tokio::test]
-async fn tasks_join_it_and_have_its_name() {
+async fn tasks_share_the_sandboxs_network_and_host_name() {
     let node = Node::new().await;
     let mut extras = TaskExtras::default();
     (extras.sandbox, extras.host_name) = (true, Some("web-0".to_owned()));

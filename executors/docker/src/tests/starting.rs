@@ -1,16 +1,16 @@
 //! Starts whose response is late, lost, wrong or duplicated: the task runs once.
 
-use super::fake::Trick;
+use super::fake::Injection;
 use super::support::Node;
-use crate::engine::{Fault, Phase};
-use crate::start::Turns;
+use crate::engine::{EngineError, Phase};
+use crate::start::KeyedLocks;
 use futures::FutureExt;
 use quorate_executor::{Error, Executor, ExitCause, Observed};
 
 #[tokio::test]
-async fn an_answer_that_is_lost_after_the_start_is_found_out() {
+async fn start_recovers_from_a_lost_response() {
     let node = Node::new().await;
-    node.engine.trick("start", Trick::LostAfter);
+    node.engine.inject("start", Injection::LostAfter);
     let started = node.run().await;
     assert_eq!(node.observe().await, Observed::Running(started.clone()));
     assert_eq!(node.executor.start(&node.spec.id).await.unwrap(), started);
@@ -20,8 +20,12 @@ async fn an_answer_that_is_lost_after_the_start_is_found_out() {
 #[tokio::test]
 async fn a_request_that_is_lost_leaves_a_task_that_can_be_started() {
     let node = Node::created().await;
-    for trick in [Trick::LostBefore, Trick::Hangs, Trick::Answers(Fault::Failed("500".into()))] {
-        node.engine.trick("start", trick);
+    for injection in [
+        Injection::LostBefore,
+        Injection::Hangs,
+        Injection::Answers(EngineError::Failed("500".into())),
+    ] {
+        node.engine.inject("start", injection);
         let error = node.executor.start(&node.spec.id).await.unwrap_err();
         assert!(error.is_transient(), "{error}");
         assert_eq!(node.observe().await, Observed::Created);
@@ -33,7 +37,7 @@ async fn a_request_that_is_lost_leaves_a_task_that_can_be_started() {
 #[tokio::test]
 async fn a_task_that_has_ended_before_its_starts_answer_is_not_started_again() {
     let node = Node::created().await;
-    node.engine.trick("start", Trick::LostAfter);
+    node.engine.inject("start", Injection::LostAfter);
     // It exits as soon as it runs: right after the start, the engine already reports it as exited.
     let engine = node.engine.clone();
     let name = node.name.clone();
@@ -52,7 +56,7 @@ async fn a_task_that_has_ended_before_its_starts_answer_is_not_started_again() {
 }
 
 #[tokio::test]
-async fn two_starts_at_once_are_one() {
+async fn concurrent_starts_start_the_container_once() {
     let node = Node::created().await;
     let starts =
         tokio::join!(node.executor.start(&node.spec.id), node.executor.start(&node.spec.id));
@@ -61,8 +65,8 @@ async fn two_starts_at_once_are_one() {
 }
 
 #[test]
-fn who_takes_long_holds_up_nobody_else() {
-    let turns = Turns::default();
+fn a_held_lock_blocks_no_other_key() {
+    let turns = KeyedLocks::default();
     let _pulling = turns.take("large:1").now_or_never().unwrap();
     for at in 0..1000 {
         assert!(turns.take(&format!("web-{at}")).now_or_never().is_some(), "web-{at}");
@@ -71,7 +75,7 @@ fn who_takes_long_holds_up_nobody_else() {
 }
 
 #[tokio::test]
-async fn a_start_that_was_given_up_goes_on_and_the_next_one_waits_for_it() {
+async fn a_cancelled_start_completes_and_the_next_waits_for_it() {
     let node = Node::created().await;
     drop(futures::poll!(node.executor.start(&node.spec.id)));
     node.executor.start(&node.spec.id).await.unwrap();
@@ -82,7 +86,7 @@ async fn a_start_that_was_given_up_goes_on_and_the_next_one_waits_for_it() {
 async fn a_program_that_cannot_run_fails_the_same_way_without_being_tried_again() {
     let node = Node::created().await;
     let reason = "exec: \"/none\": no such file or directory";
-    node.engine.trick("start", Trick::Answers(Fault::Refused(reason.to_owned())));
+    node.engine.inject("start", Injection::Answers(EngineError::Refused(reason.to_owned())));
     node.engine.world().containers.get_mut(&node.name).unwrap().error = reason.to_owned();
     for _ in 0..2 {
         let error = node.executor.start(&node.spec.id).await.unwrap_err();
@@ -95,7 +99,8 @@ async fn a_program_that_cannot_run_fails_the_same_way_without_being_tried_again(
 #[tokio::test]
 async fn a_container_that_vanishes_before_its_start_is_absent() {
     let node = Node::created().await;
-    node.engine.trick("start", Trick::Answers(Fault::Missing("no such container".to_owned())));
+    node.engine
+        .inject("start", Injection::Answers(EngineError::Missing("no such container".to_owned())));
     node.engine.world().containers.clear();
     let error = node.executor.start(&node.spec.id).await.unwrap_err();
     assert!(matches!(error, Error::Absent(_)), "{error}");

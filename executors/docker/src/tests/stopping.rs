@@ -1,17 +1,17 @@
 //! Stops and removals whose responses are lost, and grace periods that survive the agent.
 
-use super::fake::Trick;
+use super::fake::Injection;
 use super::support::Node;
-use crate::engine::Fault;
+use crate::engine::EngineError;
 use quorate_executor::{Error, Executor, Observed, Stop, TaskExtras};
 use std::time::Duration;
 
-const LONG: Stop = Stop::Graceful { grace: Duration::from_secs(3600) };
+const LONG_GRACE: Stop = Stop::Graceful { grace: Duration::from_secs(3600) };
 
 #[tokio::test]
 async fn a_kill_whose_answer_is_lost_is_an_error_and_its_end_a_signal() {
     let node = Node::running().await;
-    node.engine.trick("kill", Trick::LostAfter);
+    node.engine.inject("kill", Injection::LostAfter);
     let error = node.executor.stop(&node.spec.id, Stop::Kill).await.unwrap_err();
     assert!(error.is_transient(), "{error}");
     assert_eq!(node.exit_status().await, (None, Some(9)));
@@ -20,24 +20,26 @@ async fn a_kill_whose_answer_is_lost_is_an_error_and_its_end_a_signal() {
 #[tokio::test]
 async fn a_task_that_ends_while_it_is_being_killed_needs_no_kill() {
     let node = Node::running().await;
-    node.engine.trick("kill", Trick::Answers(Fault::Conflict("is not running".to_owned())));
+    node.engine
+        .inject("kill", Injection::Answers(EngineError::Conflict("is not running".to_owned())));
     node.executor.stop(&node.spec.id, Stop::Kill).await.unwrap();
-    node.engine.trick("kill", Trick::Answers(Fault::Missing("no such container".to_owned())));
+    node.engine
+        .inject("kill", Injection::Answers(EngineError::Missing("no such container".to_owned())));
     node.executor.stop(&node.spec.id, Stop::Kill).await.unwrap();
 }
 
 #[tokio::test]
-async fn an_exit_with_137_that_nobody_caused_is_a_code() {
+async fn exit_code_137_without_a_kill_is_not_a_signal() {
     let node = Node::running().await;
     node.engine.exit(&node.name, 137);
     assert_eq!(node.exit_status().await, (Some(137), None));
 }
 
 #[tokio::test]
-async fn term_is_sent_once_and_the_nearer_grace_counts() {
+async fn sigterm_is_sent_once_and_the_shorter_grace_period_wins() {
     let node = Node::running().await;
-    node.executor.stop(&node.spec.id, LONG).await.unwrap();
-    node.executor.stop(&node.spec.id, LONG).await.unwrap();
+    node.executor.stop(&node.spec.id, LONG_GRACE).await.unwrap();
+    node.executor.stop(&node.spec.id, LONG_GRACE).await.unwrap();
     assert_eq!(node.engine.count("kill"), 1);
     let soon = Stop::Graceful { grace: Duration::from_millis(10) };
     node.executor.stop(&node.spec.id, soon).await.unwrap();
@@ -50,12 +52,12 @@ async fn term_is_sent_once_and_the_nearer_grace_counts() {
 #[tokio::test]
 async fn a_signal_that_the_engine_did_not_get_is_sent_again() {
     let mut node = Node::running().await;
-    node.engine.trick("kill", Trick::LostBefore);
-    node.executor.stop(&node.spec.id, LONG).await.unwrap_err();
+    node.engine.inject("kill", Injection::LostBefore);
+    node.executor.stop(&node.spec.id, LONG_GRACE).await.unwrap_err();
     assert_eq!(node.engine.count("kill"), 0);
     node.restart().await;
     for _ in 0..2 {
-        node.executor.stop(&node.spec.id, LONG).await.unwrap();
+        node.executor.stop(&node.spec.id, LONG_GRACE).await.unwrap();
         assert_eq!(node.engine.count("kill"), 1);
     }
 }
@@ -77,7 +79,7 @@ async fn the_image_says_by_which_signal_it_is_stopped() {
     let node = Node::running().await;
     let signal = Some("SIGQUIT".to_owned());
     node.engine.world().containers.get_mut(&node.name).unwrap().stop_signal = signal;
-    node.executor.stop(&node.spec.id, LONG).await.unwrap();
+    node.executor.stop(&node.spec.id, LONG_GRACE).await.unwrap();
     assert!(node.engine.world().done.contains(&format!("kill {} 3", node.name)));
     node.engine.exit(&node.name, 131);
     assert_eq!(node.exit_status().await, (None, Some(3)));
@@ -91,7 +93,7 @@ async fn a_container_may_name_the_signal_itself() {
         extras.stop_signal = Some(signal);
         node.executor.create_with(&node.spec, &extras).await.unwrap();
         node.executor.start(&node.spec.id).await.unwrap();
-        node.executor.stop(&node.spec.id, LONG).await.unwrap();
+        node.executor.stop(&node.spec.id, LONG_GRACE).await.unwrap();
         assert!(node.engine.world().done.contains(&format!("kill {} {signal}", node.name)));
         node.engine.exit(&node.name, code);
         assert_eq!(node.exit_status().await, (None, Some(signal)));
@@ -99,33 +101,33 @@ async fn a_container_may_name_the_signal_itself() {
 }
 
 #[tokio::test]
-async fn a_grace_outlives_its_agent_and_a_silent_engine() {
+async fn a_grace_period_survives_an_agent_restart_and_a_lost_kill() {
     let mut node = Node::running().await;
     let soon = Stop::Graceful { grace: Duration::from_millis(50) };
     node.executor.stop(&node.spec.id, soon).await.unwrap();
     node.restart().await;
     // The first SIGKILL is lost: it is sent again.
-    node.engine.trick("kill", Trick::LostBefore);
+    node.engine.inject("kill", Injection::LostBefore);
     node.executor.adopt().await.unwrap();
     node.until_exited().await;
 }
 
 #[tokio::test]
-async fn a_removal_whose_answer_is_lost_or_that_is_under_way_is_one() {
-    for trick in [Trick::LostAfter, Trick::Twice] {
+async fn removal_succeeds_after_a_lost_response_or_while_in_progress() {
+    for injection in [Injection::LostAfter, Injection::Twice] {
         let node = Node::running().await;
         node.engine.exit(&node.name, 0);
-        node.engine.trick("remove", trick);
+        node.engine.inject("remove", injection);
         node.executor.remove(&node.spec.id).await.unwrap();
         assert_eq!(node.observe().await, Observed::Absent);
     }
     let node = Node::running().await;
     node.engine.exit(&node.name, 0);
-    let conflict = Fault::Conflict("removal is already in progress".to_owned());
-    node.engine.trick("remove", Trick::Answers(conflict));
+    let conflict = EngineError::Conflict("removal is already in progress".to_owned());
+    node.engine.inject("remove", Injection::Answers(conflict));
     let engine = node.engine.clone();
     let gone = async move {
-        while !engine.world().tricks.is_empty() {
+        while !engine.world().injections.is_empty() {
             tokio::task::yield_now().await;
         }
         engine.world().containers.clear();
@@ -137,7 +139,10 @@ async fn a_removal_whose_answer_is_lost_or_that_is_under_way_is_one() {
 #[tokio::test]
 async fn a_removal_that_does_not_happen_is_an_error() {
     let node = Node::created().await;
-    node.engine.trick("remove", Trick::Answers(Fault::Failed("device or resource busy".into())));
+    node.engine.inject(
+        "remove",
+        Injection::Answers(EngineError::Failed("device or resource busy".into())),
+    );
     let error = node.executor.remove(&node.spec.id).await.unwrap_err();
     assert!(matches!(error, Error::Unreachable { .. }), "{error}");
     assert!(error.to_string().contains("device or resource busy"), "{error}");
@@ -145,7 +150,7 @@ async fn a_removal_that_does_not_happen_is_an_error() {
 }
 
 #[tokio::test]
-async fn notes_go_with_their_task() {
+async fn stop_records_are_removed_with_their_task() {
     let node = Node::running().await;
     node.executor.stop(&node.spec.id, Stop::Kill).await.unwrap();
     let notes = || std::fs::read_dir(node.dir.path().join("notes")).unwrap().count();

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) const NODE: &str = "node-1";
-const LIMIT: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) struct Machine {
     objects: Objects,
@@ -75,7 +75,7 @@ impl Machine {
         mut f: impl FnMut(&PodStatus) -> Option<T>,
     ) -> T {
         let mut last = None;
-        let found = self.cache.until(&self.clock, LIMIT, |snapshot| {
+        let found = self.cache.until(&self.clock, WAIT_TIMEOUT, |snapshot| {
             last = snapshot.get::<Pod>(&key(name))?.value.status.clone();
             f(last.as_ref()?)
         });
@@ -90,7 +90,7 @@ impl Machine {
     pub(crate) async fn delete(&self, name: &str) {
         let options = DeleteOptions::default();
         self.objects.delete(&GroupKind::new("", "Pod"), &key(name), options).await.unwrap();
-        let gone = self.cache.until(&self.clock, LIMIT, |snapshot| {
+        let gone = self.cache.until(&self.clock, WAIT_TIMEOUT, |snapshot| {
             snapshot.get::<Pod>(&key(name)).is_none().then_some(())
         });
         gone.await.unwrap();

@@ -36,7 +36,7 @@ async fn an_image_comes_back_from_its_archive() {
 }
 
 /// Cases that run at the same time, each on its own node, because they mostly wait for the engine.
-const AT_ONCE: usize = 4;
+const CONCURRENCY: usize = 4;
 
 fn subject(bench: &Bench, dir: &Path) -> Subject {
     let options = bench.neighbour(dir);
@@ -59,7 +59,7 @@ fn subject(bench: &Bench, dir: &Path) -> Subject {
 async fn the_docker_executor_holds_to_the_contract() {
     let dir = tempfile::tempdir().unwrap();
     let Some(bench) = Bench::open(dir.path()).await else { return };
-    let subjects = (0..AT_ONCE).map(|at| subject(&bench, &dir.path().join(at.to_string())));
+    let subjects = (0..CONCURRENCY).map(|at| subject(&bench, &dir.path().join(at.to_string())));
     let subjects: Vec<Subject> = subjects.collect();
     let report = run_side_by_side(&subjects, &cases()).await;
     println!("{report}");

@@ -10,12 +10,12 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::time::Duration;
 
 /// How often to check a container before the test fails, every 20 ms.
-const LOOKS: u32 = 3000;
+const MAX_POLLS: u32 = 3000;
 
 async fn run_out(bench: &Bench, spec: &TaskSpec) -> ExitRecord {
     bench.executor.create(spec).await.unwrap();
     bench.executor.start(&spec.id).await.unwrap();
-    for _ in 0..LOOKS {
+    for _ in 0..MAX_POLLS {
         if let Observed::Exited(record) = bench.executor.observe(&spec.id).await {
             return record;
         }

@@ -19,7 +19,7 @@ use std::time::Duration;
 /// Containers that run during all restarts.
 const LASTING: [&str; 3] = ["lasting-0", "lasting-1", "lasting-2"];
 /// How often to check a condition before the test fails, every 20 ms.
-const LOOKS: u32 = 3000;
+const MAX_POLLS: u32 = 3000;
 
 /// An engine with its own containerd, images and containers, and without a network.
 struct Engine {
@@ -82,7 +82,7 @@ impl Engine {
 
     /// Waits until it listens. Fails with its output if it exits instead.
     async fn answers(&mut self) -> io::Result<()> {
-        for _ in 0..LOOKS {
+        for _ in 0..MAX_POLLS {
             if std::os::unix::net::UnixStream::connect(self.socket()).is_ok() {
                 return Ok(());
             }
@@ -193,7 +193,7 @@ async fn an_engine_that_restarts_takes_no_container_with_it() {
         let (word, exit) = (format!("token={name}"), format!("exit={code}"));
         machine.once(&name, &[&word, "wait=/scratch/go", &exit]).await;
         // The engine reports a container as running slightly before its program starts.
-        let mut looks = LOOKS;
+        let mut looks = MAX_POLLS;
         while !runs(&word) {
             assert!(looks > 0, "{name} never runs");
             looks -= 1;

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use std::io;
 
 /// Maximum size of a token server's response in bytes.
-const TOKEN: u64 = 1 << 20;
+const MAX_TOKEN_BYTES: u64 = 1 << 20;
 /// Everything but the unreserved characters of RFC 3986, and the two that separate the parts of a
 /// scope.
 const ESCAPED: &AsciiSet =
@@ -35,7 +35,7 @@ pub(super) struct Realm {
 
 /// Servers use one of these names, or both.
 #[derive(Deserialize)]
-struct Given {
+struct TokenResponse {
     token: Option<String>,
     access_token: Option<String>,
 }
@@ -94,7 +94,7 @@ pub(super) async fn token(
         return Err(io::Error::other("the token server has no TLS, so no password is sent to it"));
     }
     let headers = login.map(|login| (AUTHORIZATION, basic(login))).into_iter().collect();
-    let answer = client.get(url, headers, TOKEN).await?;
+    let answer = client.get(url, headers, MAX_TOKEN_BYTES).await?;
     match answer.status {
         200 => {}
         // The server is overloaded or out of order, which says nothing about the login.
@@ -103,7 +103,7 @@ pub(super) async fn token(
         }
         _ => return Ok(None),
     }
-    let given: Given = serde_json::from_slice(&answer.body)?;
+    let given: TokenResponse = serde_json::from_slice(&answer.body)?;
     Ok(given.token.or(given.access_token).map(|token| format!("Bearer {token}")))
 }
 
@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_challenge_names_who_gives_tokens_and_for_what() {
+    fn a_challenge_yields_the_token_realm_and_scope() {
         let header = r#"Bearer realm="https://auth.example.com/token",service="r.example.com",scope="repository:a/b:pull,push",error="invalid_token""#;
         let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
         let query =

@@ -18,7 +18,7 @@ fn answer(data: &[u8]) {
 }
 
 #[test]
-fn answers_and_their_like_break_no_promise() {
+fn fuzzed_responses_break_no_invariant() {
     let words = [
         "Bearer ",
         "Basic ",

@@ -16,16 +16,16 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 
 /// Time limit for connecting and for the TLS handshake.
-const CONNECT: Duration = Duration::from_secs(30);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a server may send nothing, before its response and within it.
-const SILENCE: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum number of redirects.
-const REDIRECTS: usize = 5;
+const MAX_REDIRECTS: usize = 5;
 
 type Headers = Vec<(HeaderName, String)>;
 
 /// The response of a server.
-pub(super) struct Answer {
+pub(super) struct HttpResponse {
     pub(super) status: u16,
     /// The `WWW-Authenticate` headers.
     pub(super) challenges: Vec<String>,
@@ -59,8 +59,8 @@ impl Client {
         mut url: Uri,
         mut headers: Headers,
         limit: u64,
-    ) -> io::Result<Answer> {
-        for _ in 0..=REDIRECTS {
+    ) -> io::Result<HttpResponse> {
+        for _ in 0..=MAX_REDIRECTS {
             let answer = self.ask(&url, &headers, limit).await?;
             let Some(next) = answer.location.as_deref().filter(|_| is_redirect(answer.status))
             else {
@@ -75,14 +75,14 @@ impl Client {
         Err(io::Error::other("too many redirects"))
     }
 
-    async fn ask(&self, url: &Uri, headers: &Headers, limit: u64) -> io::Result<Answer> {
+    async fn ask(&self, url: &Uri, headers: &Headers, limit: u64) -> io::Result<HttpResponse> {
         let host = url.host().ok_or_else(|| io::Error::other("the URL has no host"))?;
         let host = host.trim_matches(['[', ']']);
         let secure = url.scheme_str() == Some("https");
         let port = url.port_u16().unwrap_or(if secure { 443 } else { 80 });
         let late = || io::Error::new(io::ErrorKind::TimedOut, "timed out connecting");
         let connect = TcpStream::connect((host, port));
-        let stream = timeout(&*self.clock, CONNECT, connect).await.ok_or_else(late)??;
+        let stream = timeout(&*self.clock, CONNECT_TIMEOUT, connect).await.ok_or_else(late)??;
         let request = request(url, headers)?;
         if !secure {
             return self.talk(stream, request, limit).await;
@@ -91,7 +91,7 @@ impl Client {
             Some(path) => Trust::of_file(path)?,
             None => Trust::of_system()?,
         };
-        let shaken = timeout(&*self.clock, CONNECT, trust.shake(host, stream)).await;
+        let shaken = timeout(&*self.clock, CONNECT_TIMEOUT, trust.shake(host, stream)).await;
         self.talk(shaken.ok_or_else(late)??, request, limit).await
     }
 
@@ -100,11 +100,11 @@ impl Client {
         stream: impl Io,
         request: Request<Empty<Bytes>>,
         limit: u64,
-    ) -> io::Result<Answer> {
+    ) -> io::Result<HttpResponse> {
         let silent = || io::Error::new(io::ErrorKind::TimedOut, "timed out waiting for data");
         let pulling = Progress::new(format!("pulling {}", request.uri().path()));
         let mut connection = Connection::http1(stream).await.map_err(io::Error::other)?;
-        let answer = timeout(&*self.clock, SILENCE, connection.send(request)).await;
+        let answer = timeout(&*self.clock, IDLE_TIMEOUT, connection.send(request)).await;
         let answer = answer.ok_or_else(silent)?.map_err(io::Error::other)?;
         let (head, mut body) = answer.into_parts();
         let total = body.size_hint().exact().unwrap_or(0);
@@ -114,7 +114,7 @@ impl Client {
         pulling.set_total(total);
         let mut bytes = Vec::with_capacity(usize::try_from(total).unwrap_or(0));
         while let Some(frame) =
-            timeout(&*self.clock, SILENCE, body.frame()).await.ok_or_else(silent)?
+            timeout(&*self.clock, IDLE_TIMEOUT, body.frame()).await.ok_or_else(silent)?
         {
             let frame = frame.map_err(io::Error::other)?;
             let data = frame.data_ref().map_or(&[][..], |data| &data[..]);
@@ -124,7 +124,7 @@ impl Client {
                 return Err(io::ErrorKind::FileTooLarge.into());
             }
         }
-        Ok(Answer {
+        Ok(HttpResponse {
             status: head.status.as_u16(),
             challenges: texts(&head.headers, &WWW_AUTHENTICATE).collect(),
             location: texts(&head.headers, &LOCATION).next(),
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_too_large_is_not_waited_for() {
+    async fn an_oversized_response_is_rejected_without_reading_it() {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let url = format!("http://{}/", listener.local_addr().unwrap()).parse().unwrap();
         let _announcing = spawn(async move {
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_is_who_somebody_vouches_for() {
+    async fn server_certificates_are_verified() {
         let dir = tempfile::tempdir().unwrap();
         let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
         let authorities = dir.path().join("authorities.pem");

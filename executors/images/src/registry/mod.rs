@@ -12,7 +12,7 @@ mod manifest;
 
 use crate::{Digest, Failure, Remote};
 use auth::Challenge;
-use http::{Answer, Client};
+use http::{Client, HttpResponse};
 use hyper::Uri;
 use hyper::header::{ACCEPT, AUTHORIZATION};
 use quorate_executor::Login;
@@ -22,7 +22,7 @@ use std::path::PathBuf;
 pub(crate) use manifest::{Manifest, Part};
 
 /// Maximum size of a manifest in bytes, the limit of registries.
-const MANIFEST: u64 = 4 << 20;
+const MAX_MANIFEST_BYTES: u64 = 4 << 20;
 
 /// The usual name of Docker Hub, and its actual host.
 const DOCKER: (&str, &str) = ("docker.io", "registry-1.docker.io");
@@ -34,7 +34,7 @@ pub(crate) struct Registries {
 }
 
 /// Access to one repository, with or without credentials.
-pub(crate) struct Visit<'a> {
+pub(crate) struct RepositoryClient<'a> {
     client: &'a Client,
     remote: &'a Remote,
     /// The pod's logins for the registry.
@@ -48,15 +48,19 @@ impl Registries {
         Self { client: Client::new(clock, authorities) }
     }
 
-    pub(crate) fn visit<'a>(&'a self, remote: &'a Remote, logins: &'a [Login]) -> Visit<'a> {
+    pub(crate) fn visit<'a>(
+        &'a self,
+        remote: &'a Remote,
+        logins: &'a [Login],
+    ) -> RepositoryClient<'a> {
         let logins = logins.iter().filter(|login| login.is_for(&remote.registry)).collect();
-        Visit { client: &self.client, remote, logins, authorization: None }
+        RepositoryClient { client: &self.client, remote, logins, authorization: None }
     }
 }
 
 /// The authentication that a registry requests, if it has denied access. If it accepts either,
 /// prefer a token to a password, because a token grants less.
-fn challenge(answer: &Answer) -> Option<Challenge> {
+fn challenge(answer: &HttpResponse) -> Option<Challenge> {
     let headers = answer.challenges.iter().filter(|_| answer.status == 401);
     let challenges = headers.filter_map(|header| auth::parse(header));
     challenges.max_by_key(|one| matches!(one, Challenge::Bearer(_)))
@@ -71,10 +75,10 @@ fn is_local(registry: &str) -> bool {
     host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
 }
 
-impl Visit<'_> {
+impl RepositoryClient<'_> {
     /// The manifest with this digest.
     pub(crate) async fn manifest(&mut self, digest: &Digest) -> Result<Vec<u8>, Failure> {
-        self.fetch("manifests", digest, MANIFEST).await
+        self.fetch("manifests", digest, MAX_MANIFEST_BYTES).await
     }
 
     /// The layer with this digest.
@@ -112,7 +116,7 @@ impl Visit<'_> {
         self.judge(answer, &url)
     }
 
-    async fn ask(&self, url: &Uri, limit: u64) -> std::io::Result<Answer> {
+    async fn ask(&self, url: &Uri, limit: u64) -> std::io::Result<HttpResponse> {
         let mut headers = vec![(ACCEPT, manifest::ACCEPTED.to_owned())];
         headers.extend(self.authorization.clone().map(|value| (AUTHORIZATION, value)));
         self.client.get(url.clone(), headers, limit).await
@@ -134,7 +138,7 @@ impl Visit<'_> {
         }
     }
 
-    fn judge(&self, answer: Answer, url: &Uri) -> Result<Vec<u8>, Failure> {
+    fn judge(&self, answer: HttpResponse, url: &Uri) -> Result<Vec<u8>, Failure> {
         let registry = self.remote.registry.clone();
         match answer.status {
             200 => Ok(answer.body),

@@ -20,22 +20,24 @@ pub(crate) type Answer = Response<Full<Bytes>>;
 
 /// A request: its path with the query, and its credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Asked {
+pub(crate) struct RecordedRequest {
     pub(crate) path: String,
     pub(crate) authorization: Option<String>,
 }
 
 pub(crate) struct Registry {
     pub(crate) address: SocketAddr,
-    asked: Arc<Mutex<Vec<Asked>>>,
+    asked: Arc<Mutex<Vec<RecordedRequest>>>,
     _accepting: Task<()>,
 }
 
 impl Registry {
-    pub(crate) async fn start(answer: impl Fn(&Asked) -> Answer + Send + Sync + 'static) -> Self {
+    pub(crate) async fn start(
+        answer: impl Fn(&RecordedRequest) -> Answer + Send + Sync + 'static,
+    ) -> Self {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
-        let (asked, answer) = (Arc::<Mutex<Vec<Asked>>>::default(), Arc::new(answer));
+        let (asked, answer) = (Arc::<Mutex<Vec<RecordedRequest>>>::default(), Arc::new(answer));
         let log = Arc::clone(&asked);
         let accepting = spawn(async move {
             let connections = TaskSet::new();
@@ -45,7 +47,7 @@ impl Registry {
                     let authorization = request.headers().get(AUTHORIZATION);
                     let authorization =
                         authorization.map(|value| value.to_str().unwrap().to_owned());
-                    let asked = Asked { path: request.uri().to_string(), authorization };
+                    let asked = RecordedRequest { path: request.uri().to_string(), authorization };
                     let said = answer(&asked);
                     log.lock().unwrap().push(asked);
                     async move { Ok::<_, Infallible>(said) }
@@ -66,7 +68,7 @@ impl Registry {
         Self::start(move |asked| held(&content, asked)).await
     }
 
-    pub(crate) fn asked(&self) -> Vec<Asked> {
+    pub(crate) fn asked(&self) -> Vec<RecordedRequest> {
         self.asked.lock().unwrap().clone()
     }
 
@@ -75,7 +77,7 @@ impl Registry {
     }
 }
 
-pub(crate) fn held(content: &[Bytes], asked: &Asked) -> Answer {
+pub(crate) fn held(content: &[Bytes], asked: &RecordedRequest) -> Answer {
     let found = content.iter().find(|bytes| asked.path.ends_with(&Digest::of(bytes).to_string()));
     found.map_or_else(|| status(404), |bytes| Response::new(Full::new(bytes.clone())))
 }

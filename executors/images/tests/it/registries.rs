@@ -17,7 +17,7 @@ fn login(registry: &str, password: &str) -> Pull {
 }
 
 #[tokio::test]
-async fn an_artefact_comes_once_and_stays() {
+async fn an_artefact_is_fetched_once_and_cached() {
     let dir = tempfile::tempdir().unwrap();
     let manifest = manifest(PROGRAM);
     let registry = Registry::of(&[manifest.clone(), Bytes::from_static(PROGRAM)]).await;
@@ -41,7 +41,7 @@ async fn an_artefact_comes_once_and_stays() {
 }
 
 #[tokio::test]
-async fn an_index_leads_to_the_platforms_own() {
+async fn an_index_resolves_to_the_manifest_of_the_platform() {
     let dir = tempfile::tempdir().unwrap();
     let inner = manifest(PROGRAM);
     let digest = Digest::of(&inner);
@@ -54,7 +54,7 @@ async fn an_index_leads_to_the_platforms_own() {
 }
 
 #[tokio::test]
-async fn what_is_not_what_was_named_is_refused() {
+async fn a_digest_mismatch_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let manifest = manifest(PROGRAM);
     let answer = manifest.clone();
@@ -71,7 +71,7 @@ async fn what_is_not_what_was_named_is_refused() {
 }
 
 #[tokio::test]
-async fn a_registry_that_wants_a_token_gets_the_one_that_it_names() {
+async fn a_bearer_challenge_gets_a_token_from_its_realm() {
     let dir = tempfile::tempdir().unwrap();
     let manifest = manifest(PROGRAM);
     let content = [manifest.clone(), Bytes::from_static(PROGRAM)];
@@ -113,7 +113,7 @@ async fn a_registry_that_wants_a_token_gets_the_one_that_it_names() {
 }
 
 #[tokio::test]
-async fn who_is_too_busy_to_give_a_token_has_not_denied_it() {
+async fn an_overloaded_token_server_is_not_a_denial() {
     let dir = tempfile::tempdir().unwrap();
     let tokens = Registry::start(|_| status(429)).await;
     let realm = format!("Bearer realm=\"http://{}/token\"", tokens.address);
@@ -150,7 +150,7 @@ async fn of_several_logins_for_a_registry_each_is_tried() {
 }
 
 #[tokio::test]
-async fn who_asks_is_not_told_to_where_a_registry_sends() {
+async fn credentials_are_not_sent_to_a_redirect_target() {
     let dir = tempfile::tempdir().unwrap();
     let manifest = manifest(PROGRAM);
     let storage = Registry::of(&[Bytes::from_static(PROGRAM)]).await;
@@ -177,7 +177,7 @@ async fn who_asks_is_not_told_to_where_a_registry_sends() {
 }
 
 #[tokio::test]
-async fn of_two_ways_to_be_let_in_the_token_is_taken() {
+async fn bearer_is_preferred_to_basic_authentication() {
     let dir = tempfile::tempdir().unwrap();
     let tokens = Registry::start(|_| Response::new(Bytes::from(r#"{"token":"t1"}"#).into())).await;
     let (content, realm) = ([manifest(PROGRAM), Bytes::from_static(PROGRAM)], tokens.address);
@@ -195,7 +195,7 @@ async fn of_two_ways_to_be_let_in_the_token_is_taken() {
 }
 
 #[tokio::test]
-async fn a_registry_that_is_gone_is_an_accident_and_a_missing_artefact_an_answer() {
+async fn an_unreachable_registry_is_transient_and_a_missing_artefact_is_not() {
     let dir = tempfile::tempdir().unwrap();
     let registry = Registry::of(&[]).await;
     let (images, reference) = (images(dir.path()), registry.reference(b"x"));

@@ -19,7 +19,7 @@ fn with_blobs(dir: &Path) -> Images {
 }
 
 #[tokio::test]
-async fn a_file_is_used_where_it_lies() {
+async fn a_local_file_is_used_in_place() {
     let dir = tempfile::tempdir().unwrap();
     let (path, images) = (dir.path().join("web"), images(dir.path()));
     let reference = Reference::File(path.clone());
@@ -33,7 +33,7 @@ async fn a_file_is_used_where_it_lies() {
 }
 
 #[tokio::test]
-async fn a_blob_is_what_its_digest_says_and_is_kept() {
+async fn a_blob_is_verified_and_cached() {
     let dir = tempfile::tempdir().unwrap();
     let (digest, other) = (Digest::of(b"program"), Digest::of(b"other"));
     std::fs::write(dir.path().join(digest.hex()), "program").unwrap();
@@ -56,7 +56,7 @@ async fn a_blob_is_what_its_digest_says_and_is_kept() {
 }
 
 #[tokio::test]
-async fn what_is_too_large_is_refused() {
+async fn oversized_content_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let digest = Digest::of(&[7; 101]);
     std::fs::write(dir.path().join(digest.hex()), [7; 101]).unwrap();

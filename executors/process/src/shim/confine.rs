@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_added_is_not_dropped() {
+    fn added_capabilities_override_dropped_ones() {
         let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
         let security = Security {
             drop_capabilities: names(&["ALL"]),

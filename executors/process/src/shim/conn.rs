@@ -18,10 +18,10 @@ const MAX_CONNECTIONS: usize = 128;
 const MAX_UNREAD: usize = 16 << 20;
 
 /// Number of unread bytes from which on a task's output waits for an attached client.
-const BEHIND: usize = 256 * 1024;
+const BACKPRESSURE_BYTES: usize = 256 * 1024;
 
 /// How long output waits for a client that does not read, before its connection is closed.
-const PATIENCE: Duration = Duration::from_secs(30);
+const SLOW_CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Identifies a connection.
 pub(super) type ConnId = u64;
@@ -110,22 +110,25 @@ impl Conns {
 
     /// Whether output for this connection has to wait.
     pub(super) fn is_behind(&self, id: ConnId) -> bool {
-        self.open.get(&id).is_some_and(|conn| conn.outbox.len() > BEHIND)
+        self.open.get(&id).is_some_and(|conn| conn.outbox.len() > BACKPRESSURE_BYTES)
     }
 
     /// Closes connections for which output has waited too long.
     pub(super) fn drop_stuck(&mut self, now: Monotonic) {
         self.open.retain(|_, conn| {
-            if conn.outbox.len() <= BEHIND {
+            if conn.outbox.len() <= BACKPRESSURE_BYTES {
                 return true;
             }
-            now - *conn.stuck.get_or_insert(now) < PATIENCE
+            now - *conn.stuck.get_or_insert(now) < SLOW_CLIENT_TIMEOUT
         });
     }
 
     /// The time until [`Conns::drop_stuck`] has to be called again.
-    pub(super) fn patience(&self) -> Option<Duration> {
-        self.open.values().any(|conn| conn.outbox.len() > BEHIND).then_some(PATIENCE / 4)
+    pub(super) fn stall_timeout(&self) -> Option<Duration> {
+        self.open
+            .values()
+            .any(|conn| conn.outbox.len() > BACKPRESSURE_BYTES)
+            .then_some(SLOW_CLIENT_TIMEOUT / 4)
     }
 
     /// Sends a reply together with a descriptor, to a connection without other pending replies.
@@ -189,7 +192,7 @@ impl Conn {
                 Ok((length, descriptors)) => {
                     self.inbox.push(&buffer[..length]);
                     self.descriptors.extend(descriptors);
-                    self.descriptors.truncate(scm_rights::MOST);
+                    self.descriptors.truncate(scm_rights::MAX_DESCRIPTORS);
                 }
                 Err(Errno::AGAIN) => return false,
                 Err(Errno::INTR) => {}

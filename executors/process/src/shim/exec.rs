@@ -27,10 +27,10 @@ use std::time::Duration;
 /// The default permissions of new files, as in a container.
 const UMASK: u32 = 0o022;
 /// Soft and hard limit on the number of open files.
-const FILES: (u64, u64) = (65_536, 1_048_576);
+const NOFILE_LIMITS: (u64, u64) = (65_536, 1_048_576);
 /// The longest pause before retrying a program file that is open for writing; about a second in
 /// total.
-const WRITTEN: Duration = Duration::from_millis(512);
+const MAX_TEXT_BUSY_DELAY: Duration = Duration::from_millis(512);
 
 /// A task's program, ready to be executed. Everything that allocates memory or may fail early has
 /// been done.
@@ -228,7 +228,7 @@ impl Program {
             .map_err(failed(Step::Prepare))
             .and_then(|()| self.join_groups().map_err(failed(Step::Limit)))
             .and_then(|()| self.confinement.apply().map_err(failed(Step::Confine)))
-            .and_then(|()| live_and_die_with(parent).map_err(failed(Step::Prepare)))
+            .and_then(|()| die_with_parent(parent).map_err(failed(Step::Prepare)))
             .and_then(|()| {
                 chdir(&self.cwd).map_err(io::Error::from).map_err(failed(Step::WorkingDir))
             });
@@ -250,11 +250,11 @@ impl Program {
     fn replace_process(&self, open: &[Option<OwnedFd>]) -> io::Error {
         let mut told = io::Error::from_raw_os_error(libc::ENOENT);
         for (at, file) in self.files.iter().enumerate() {
-            let mut error = once_written(|| sys::execve(file, &self.argv, &self.env));
+            let mut error = retry_while_busy(|| sys::execve(file, &self.argv, &self.env));
             if error.kind() == io::ErrorKind::PermissionDenied
                 && let Some(Some(program)) = open.get(at)
             {
-                error = once_written(|| self.execute_open(program));
+                error = retry_while_busy(|| self.execute_open(program));
             }
             match error.raw_os_error() {
                 Some(libc::ENOENT | libc::ENOTDIR) => {}
@@ -322,11 +322,11 @@ fn c_string(bytes: impl Into<Vec<u8>>) -> io::Result<CString> {
 /// Executes a file, and retries if it is busy. This happens if the agent has started another
 /// program while it was writing the file: the new process has a copy of the descriptor until its
 /// own `execve`.
-fn once_written(execute: impl Fn() -> io::Error) -> io::Error {
+fn retry_while_busy(execute: impl Fn() -> io::Error) -> io::Error {
     let mut pause = Duration::from_millis(1);
     loop {
         let error = execute();
-        if error.kind() != io::ErrorKind::ExecutableFileBusy || pause > WRITTEN {
+        if error.kind() != io::ErrorKind::ExecutableFileBusy || pause > MAX_TEXT_BUSY_DELAY {
             return error;
         }
         wait(pause);
@@ -341,7 +341,7 @@ fn wait(pause: Duration) {
 
 /// Raises the limit of open files to what programs expect, regardless of the agent's limit.
 fn limit_files() {
-    let (usual, most) = FILES;
+    let (usual, most) = NOFILE_LIMITS;
     let now = getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX);
     let limit = |maximum: u64| Rlimit { current: Some(usual.min(maximum)), maximum: Some(maximum) };
     // Only privileged processes may raise the hard limit.
@@ -352,7 +352,7 @@ fn limit_files() {
 
 /// Makes the kernel kill this process when its reaper dies. This has to come after the change of
 /// user, which resets it.
-fn live_and_die_with(parent: Pid) -> io::Result<()> {
+fn die_with_parent(parent: Pid) -> io::Result<()> {
     set_parent_process_death_signal(Some(Signal::KILL))?;
     match getppid() == Some(parent) {
         true => Ok(()),

@@ -9,16 +9,16 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 /// Number of bytes of a program to read. Its headers and its first line are shorter.
-const HEAD: u64 = 8 * 1024;
+const HEAD_BYTES: u64 = 8 * 1024;
 
 /// Maximum number of characters of a command and of a `PATH` in messages, because some users
 /// specify a whole script as the program.
-const COMMAND: usize = 200;
-const SEARCHED: usize = 2000;
+const MAX_COMMAND_CHARS: usize = 200;
+const MAX_PATH_CHARS: usize = 2000;
 
 /// Explains an error of `execve`, given the command and the files to which it may refer.
 pub(super) fn reason(error: &io::Error, command: &str, path: &str, files: &[PathBuf]) -> String {
-    let shown = shortened(command, COMMAND);
+    let shown = shortened(command, MAX_COMMAND_CHARS);
     match error.raw_os_error() {
         Some(libc::ENOENT | libc::ENOTDIR) => {
             let lacking = files.iter().find_map(|file| Some((file, interpreter(file)?)));
@@ -29,7 +29,7 @@ pub(super) fn reason(error: &io::Error, command: &str, path: &str, files: &[Path
                     file.display()
                 ),
                 Some((file, needed)) => {
-                    let needed = shortened(&needed, COMMAND);
+                    let needed = shortened(&needed, MAX_COMMAND_CHARS);
                     format!("{} needs {needed}, which does not exist", file.display())
                 }
                 None => missing(command, path),
@@ -45,11 +45,11 @@ pub(super) fn reason(error: &io::Error, command: &str, path: &str, files: &[Path
 
 /// The message for a command that refers to no file.
 pub(super) fn missing(command: &str, path: &str) -> String {
-    let shown = shortened(command, COMMAND);
+    let shown = shortened(command, MAX_COMMAND_CHARS);
     match command.contains('/') {
         true => format!("{shown}: No such file or directory"),
         false => {
-            let path = shortened(path, SEARCHED);
+            let path = shortened(path, MAX_PATH_CHARS);
             format!("{shown}: no executable file of that name in PATH={path}")
         }
     }
@@ -72,7 +72,7 @@ pub(super) fn plain(error: &io::Error) -> String {
 /// The missing file that a program needs: the interpreter of a script, or the loader of a binary.
 fn interpreter(file: &Path) -> Option<String> {
     let mut head = Vec::new();
-    File::open(file).ok()?.take(HEAD).read_to_end(&mut head).ok()?;
+    File::open(file).ok()?.take(HEAD_BYTES).read_to_end(&mut head).ok()?;
     let needed = match head.strip_prefix(b"#!") {
         Some(line) => {
             let line = line.split(|byte| *byte == b'\n').next()?;
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_missing_has_a_name() {
+    fn a_missing_file_is_named() {
         let dir = tempfile::tempdir().unwrap();
         let script = dir.path().join("script");
         std::fs::write(&script, "#! /opt/none/python -u\nprint(1)\n").unwrap();
@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn a_program_names_its_loader() {
         let own = std::fs::read("/proc/self/exe").unwrap();
-        let loader = loader(&own[..usize::try_from(HEAD).unwrap()]).unwrap();
+        let loader = loader(&own[..usize::try_from(HEAD_BYTES).unwrap()]).unwrap();
         assert!(Path::new(&loader).exists(), "{loader}");
         assert_eq!(super::loader(b"text"), None);
     }

@@ -12,7 +12,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// The first version that also restricts truncating files: Linux 6.2.
-const LEAST: ABI = ABI::V3;
+const MIN_ABI: ABI = ABI::V3;
 
 /// Whether this kernel supports it.
 pub(crate) fn is_possible() -> bool {
@@ -25,7 +25,7 @@ pub(super) fn write_only_to(paths: &[PathBuf]) -> io::Result<()> {
     let always = ALWAYS_WRITABLE.into_iter().map(Path::new);
     let paths = always.chain(paths.iter().map(PathBuf::as_path));
     let enclosed = rules().and_then(|rules| {
-        let beneath = path_beneath_rules(paths, AccessFs::from_write(LEAST));
+        let beneath = path_beneath_rules(paths, AccessFs::from_write(MIN_ABI));
         rules.add_rules(beneath)?.restrict_self()
     });
     enclosed.map(drop).map_err(io::Error::other)
@@ -34,7 +34,7 @@ pub(super) fn write_only_to(paths: &[PathBuf]) -> io::Result<()> {
 fn rules() -> Result<RulesetCreated, RulesetError> {
     Ruleset::default()
         .set_compatibility(CompatLevel::HardRequirement)
-        .handle_access(AccessFs::from_write(LEAST))?
+        .handle_access(AccessFs::from_write(MIN_ABI))?
         .create()
 }
 
@@ -45,7 +45,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn only_what_is_named_can_be_written_to() {
+    fn only_listed_paths_are_writable() {
         let Some(()) = require(Need::Platform("Landlock ABI 3"), is_possible()) else { return };
         let dir = tempfile::tempdir().unwrap();
         let (open, closed) = (dir.path().join("open"), dir.path().join("closed"));

@@ -42,7 +42,7 @@ pub(crate) const MARKER: &str = "quorate-shim";
 
 /// Takes the place of the runtime directory if the process should only check whether its user can
 /// have mounts without privileges. The process fails if not.
-pub(crate) const REHEARSAL: &str = "rehearse-view";
+pub(crate) const USERNS_PROBE: &str = "rehearse-view";
 
 /// Paths that stay writable if the root is read-only. As in a container, they are not part of the
 /// root file system.
@@ -56,13 +56,13 @@ pub(crate) const REFUSAL: &str = "cannot become a shim for ";
 const OOM_SCORE: &str = "/proc/self/oom_score_adj";
 
 /// Whether the process was single-threaded when [`maybe_shim`] was first called.
-static IN_TIME: OnceLock<bool> = OnceLock::new();
+static WAS_SINGLE_THREADED: OnceLock<bool> = OnceLock::new();
 
 /// Turns this process into a shim and never returns, if it was started for that purpose; otherwise
 /// returns immediately. Call it as the first statement of `main`, before starting threads or
 /// runtimes and parsing arguments: the shim forks, which is only safe in a single-threaded process.
 pub fn maybe_shim() {
-    IN_TIME.get_or_init(sys::is_single_threaded);
+    WAS_SINGLE_THREADED.get_or_init(sys::is_single_threaded);
     let mut args = std::env::args_os().skip(1);
     if args.next().is_none_or(|marker| marker != MARKER) {
         return;
@@ -81,7 +81,7 @@ pub(crate) enum Call {
 }
 
 pub(crate) fn call() -> Call {
-    match IN_TIME.get() {
+    match WAS_SINGLE_THREADED.get() {
         None => Call::Never,
         Some(false) => Call::TooLate,
         Some(true) => Call::InTime,

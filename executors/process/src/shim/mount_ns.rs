@@ -32,7 +32,7 @@ use std::path::{Path, PathBuf};
 const STAGE: &str = "/proc";
 
 /// An entry of a directory that is mounted again elsewhere.
-enum Piece {
+enum Remount {
     Link(PathBuf),
     Tree { tree: OwnedFd, directory: bool },
 }
@@ -159,7 +159,7 @@ impl Namespace {
         &mut self,
         dir: &Path,
         like: &fs::Metadata,
-        pieces: Vec<(OsString, Piece)>,
+        pieces: Vec<(OsString, Remount)>,
     ) -> io::Result<()> {
         let options = format!("mode={:o}\0", like.mode() & 0o7777);
         let options = CStr::from_bytes_with_nul(options.as_bytes());
@@ -171,8 +171,8 @@ impl Namespace {
         for (name, piece) in pieces {
             let path = dir.join(name);
             match piece {
-                Piece::Link(to) => symlink(to, path)?,
-                Piece::Tree { tree, directory } => {
+                Remount::Link(to) => symlink(to, path)?,
+                Remount::Tree { tree, directory } => {
                     if directory {
                         fs::create_dir(&path)?;
                     } else {
@@ -187,15 +187,15 @@ impl Namespace {
 }
 
 /// All entries of a directory, to be mounted again.
-fn pieces(dir: &Path) -> io::Result<Vec<(OsString, Piece)>> {
+fn pieces(dir: &Path) -> io::Result<Vec<(OsString, Remount)>> {
     let mut pieces = Vec::new();
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
         let piece = match entry.file_type() {
-            Ok(kind) if kind.is_symlink() => fs::read_link(entry.path()).map(Piece::Link),
+            Ok(kind) if kind.is_symlink() => fs::read_link(entry.path()).map(Remount::Link),
             Ok(kind) => {
                 let directory = kind.is_dir();
-                clone(&entry.path(), false).map(|tree| Piece::Tree { tree, directory })
+                clone(&entry.path(), false).map(|tree| Remount::Tree { tree, directory })
             }
             Err(error) => Err(error),
         };

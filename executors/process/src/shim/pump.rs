@@ -11,10 +11,10 @@ use std::path::Path;
 
 /// Maximum number of bytes per turn, so that the other pipes are served, too. This is the usual
 /// capacity of a pipe.
-const TURN: usize = 64 * 1024;
+const READ_BYTES: usize = 64 * 1024;
 
 /// A chunk of output: whether it belongs to standard error, and its bytes.
-pub(super) type Piece = (bool, Vec<u8>);
+pub(super) type Chunk = (bool, Vec<u8>);
 
 /// A task's log file.
 #[derive(Debug)]
@@ -22,7 +22,7 @@ pub(super) struct Log {
     file: LogFile,
     failed: bool,
     /// Output for attached clients until it is sent; `None` if there are none.
-    pub(super) heard: Option<Vec<Piece>>,
+    pub(super) heard: Option<Vec<Chunk>>,
 }
 
 impl Log {
@@ -79,7 +79,7 @@ impl Pump {
 
     /// Copies the available data, up to the limit of a turn.
     pub(super) fn turn(&mut self, log: &mut Log, stamp: &str) -> Flow {
-        let mut buffer = [0; TURN];
+        let mut buffer = [0; READ_BYTES];
         let mut out = Vec::new();
         let flow = match self.pipe.read(&mut buffer) {
             Ok(length @ 1..) => {
@@ -106,7 +106,7 @@ impl Pump {
     /// are dead. The limit only matters if another process still has the other end and keeps
     /// writing.
     pub(super) fn drain(&mut self, log: &mut Log, stamp: &str) {
-        let mut left = rustix::pipe::fcntl_getpipe_size(&self.pipe).unwrap_or(TURN);
+        let mut left = rustix::pipe::fcntl_getpipe_size(&self.pipe).unwrap_or(READ_BYTES);
         while left > 0 {
             match self.turn(log, stamp) {
                 Flow::Open => left = left.saturating_sub(1024),

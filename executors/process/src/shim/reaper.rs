@@ -12,7 +12,7 @@ use super::setup::Inherited;
 use super::sys;
 use super::watchdog::Watchdog;
 use crate::context::Context;
-use crate::exec_request::{ExecRequest, ExecStatus, MAX_ORDER};
+use crate::exec_request::{ExecRequest, ExecStatus, MAX_REQUEST_BYTES};
 use crate::procfs::kill_descendants;
 use crate::scm_rights;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -25,7 +25,7 @@ use std::io::{self, Read};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
 
 /// Interval for checking whether killed processes are gone.
-const LOOK_AGAIN: Timespec = Timespec { tv_sec: 0, tv_nsec: 10_000_000 };
+const EXIT_POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 10_000_000 };
 
 /// The shim's orders to a reaper, which consist of one byte. Longer messages are an
 /// [`ExecRequest`].
@@ -188,7 +188,7 @@ impl<'p> Reaper<'p> {
         let watchdog = self.watchdog.filter(|_| !self.ending);
         let watchdog = watchdog.map(|watchdog| PollFd::new(watchdog, PollFlags::IN));
         fds.extend(control.into_iter().chain(executing).chain(watchdog));
-        match poll(&mut fds, self.ending.then_some(&LOOK_AGAIN)) {
+        match poll(&mut fds, self.ending.then_some(&EXIT_POLL_INTERVAL)) {
             Ok(_) | Err(rustix::io::Errno::INTR) => {}
             Err(errno) => return Err(errno.into()),
         }
@@ -212,7 +212,7 @@ impl<'p> Reaper<'p> {
     }
 
     fn obey(&mut self) {
-        let mut order = vec![0; MAX_ORDER];
+        let mut order = vec![0; MAX_REQUEST_BYTES];
         match scm_rights::receive(&self.control, &mut order) {
             Ok((1, _)) if order[0] == TERMINATE => self.terminate = true,
             Err(rustix::io::Errno::AGAIN | rustix::io::Errno::INTR) => {}

@@ -9,7 +9,7 @@ use rustix::thread::CapabilitySet;
 use seccompiler::{BpfProgram, sock_filter};
 
 /// A system call ABI: its audit architecture, and the numbers of the relevant calls.
-struct Form {
+struct Abi {
     audit: u32,
     clone: i64,
     /// Its flags are in memory, where filters cannot read them. Libraries fall back to `clone` if
@@ -20,9 +20,9 @@ struct Form {
 
 /// Calls that no capability permits: keys, access that bypasses other checks, and new interfaces
 /// whose bugs have allowed programs to escape from containers.
-const NEVER: CapabilitySet = CapabilitySet::empty();
+const ALWAYS_DENIED: CapabilitySet = CapabilitySet::empty();
 
-const NATIVE: Form = Form {
+const NATIVE: Abi = Abi {
     #[cfg(target_arch = "x86_64")]
     audit: 0xc000_003e,
     #[cfg(target_arch = "aarch64")]
@@ -33,7 +33,7 @@ const NATIVE: Form = Form {
     clone3: libc::SYS_clone3,
     refused: &[
         (
-            NEVER,
+            ALWAYS_DENIED,
             &[
                 libc::SYS_add_key,
                 libc::SYS_io_uring_enter,
@@ -90,12 +90,12 @@ const NATIVE: Form = Form {
 
 /// 32-bit programs on x86-64, according to the kernel's `syscall_32.tbl`, in the order above.
 #[cfg(target_arch = "x86_64")]
-const COMPATIBLE: &[Form] = &[Form {
+const COMPATIBLE: &[Abi] = &[Abi {
     audit: 0x4000_0003,
     clone: 120,
     clone3: 435,
     refused: &[
-        (NEVER, &[286, 426, 427, 425, 283, 288, 217, 287, 115, 87, 374]),
+        (ALWAYS_DENIED, &[286, 426, 427, 425, 283, 288, 217, 287, 115, 87, 374]),
         (
             CapabilitySet::SYS_ADMIN,
             &[
@@ -116,7 +116,7 @@ const COMPATIBLE: &[Form] = &[Form {
 }];
 /// On other architectures, the filter only covers the native ABI.
 #[cfg(not(target_arch = "x86_64"))]
-const COMPATIBLE: &[Form] = &[];
+const COMPATIBLE: &[Abi] = &[];
 
 /// Flags of `clone` that create namespaces.
 const NAMESPACES: i32 = libc::CLONE_NEWNS
@@ -128,18 +128,18 @@ const NAMESPACES: i32 = libc::CLONE_NEWNS
     | libc::CLONE_NEWCGROUP;
 
 /// Numbers from here on belong to the x32 ABI on x86-64, which hardly any kernel supports.
-const OTHER_NUMBERS: u32 = 0x4000_0000;
+const X32_SYSCALL_BIT: u32 = 0x4000_0000;
 
 /// Offsets of the number, the architecture and the first argument of a call in the filter's input.
-const NUMBER: u32 = 0;
-const FORM: u32 = 4;
-const FIRST: u32 = 16;
+const NR_OFFSET: u32 = 0;
+const ARCH_OFFSET: u32 = 4;
+const ARG0_OFFSET: u32 = 16;
 
 /// The filters for a task with these additional capabilities. The kernel evaluates all of them for
 /// each call.
 pub(super) fn filters(added: CapabilitySet) -> Vec<BpfProgram> {
     let forms = || std::iter::once(&NATIVE).chain(COMPATIBLE);
-    let mut known = vec![load(FORM)];
+    let mut known = vec![load(ARCH_OFFSET)];
     for form in forms() {
         known.extend([jump(libc::BPF_JEQ, form.audit, 0, 1), answer(libc::SECCOMP_RET_ALLOW)]);
     }
@@ -147,14 +147,14 @@ pub(super) fn filters(added: CapabilitySet) -> Vec<BpfProgram> {
     std::iter::once(known).chain(forms().map(|form| form.filter(added))).collect()
 }
 
-impl Form {
+impl Abi {
     fn filter(&self, added: CapabilitySet) -> BpfProgram {
         let mut program = vec![
-            load(FORM),
+            load(ARCH_OFFSET),
             jump(libc::BPF_JEQ, self.audit, 1, 0),
             answer(libc::SECCOMP_RET_ALLOW),
-            load(NUMBER),
-            jump(libc::BPF_JGE, OTHER_NUMBERS, 0, 1),
+            load(NR_OFFSET),
+            jump(libc::BPF_JGE, X32_SYSCALL_BIT, 0, 1),
             refuse(libc::ENOSYS),
         ];
         let brought = |needed: CapabilitySet| !needed.is_empty() && added.contains(needed);
@@ -167,7 +167,7 @@ impl Form {
             program.extend([jump(libc::BPF_JEQ, word(self.clone3), 0, 1), refuse(libc::ENOSYS)]);
             program.extend([
                 jump(libc::BPF_JEQ, word(self.clone), 0, 3),
-                load(FIRST),
+                load(ARG0_OFFSET),
                 jump(libc::BPF_JSET, NAMESPACES.cast_unsigned(), 0, 1),
                 refuse(libc::EPERM),
             ]);
@@ -245,8 +245,8 @@ mod tests {
     const REFUSED: u32 = libc::SECCOMP_RET_ERRNO | 1;
 
     #[test]
-    fn what_engines_refuse_is_refused_and_nothing_else() {
-        let native = |call, first| asked(NEVER, NATIVE.audit, call, first);
+    fn the_filter_denies_the_same_syscalls_as_container_engines() {
+        let native = |call, first| asked(ALWAYS_DENIED, NATIVE.audit, call, first);
         assert_eq!(native(libc::SYS_mount, 0), REFUSED);
         for allowed in [libc::SYS_read, libc::SYS_clock_adjtime, libc::SYS_process_vm_readv] {
             assert_eq!(native(allowed, 0), ALLOWED, "{allowed}");
@@ -256,18 +256,18 @@ mod tests {
         let administers = CapabilitySet::SYS_ADMIN;
         assert_eq!(asked(administers, NATIVE.audit, libc::SYS_mount, 0), ALLOWED);
         assert_eq!(asked(administers, NATIVE.audit, libc::SYS_reboot, 0), REFUSED);
-        assert_eq!(asked(NEVER, 7, libc::SYS_read, 0), libc::SECCOMP_RET_KILL_PROCESS);
+        assert_eq!(asked(ALWAYS_DENIED, 7, libc::SYS_read, 0), libc::SECCOMP_RET_KILL_PROCESS);
     }
 
     #[test]
     #[cfg(target_arch = "x86_64")]
-    fn a_32_bit_program_runs_and_gets_no_more() {
+    fn a_32_bit_program_gets_the_same_filter() {
         let narrow = COMPATIBLE[0].audit;
         let (read, mount) = (3, 21);
-        assert_eq!(asked(NEVER, narrow, read, 0), ALLOWED);
-        assert_eq!(asked(NEVER, narrow, mount, 0), REFUSED);
+        assert_eq!(asked(ALWAYS_DENIED, narrow, read, 0), ALLOWED);
+        assert_eq!(asked(ALWAYS_DENIED, narrow, mount, 0), REFUSED);
         assert_eq!(
-            asked(NEVER, NATIVE.audit, i64::from(OTHER_NUMBERS) + 165, 0),
+            asked(ALWAYS_DENIED, NATIVE.audit, i64::from(X32_SYSCALL_BIT) + 165, 0),
             libc::SECCOMP_RET_ERRNO | 38
         );
     }

@@ -19,14 +19,14 @@ use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 /// Interval for checking whether the processes of a dead reaper are gone.
-const SWEEP_STEP: Duration = Duration::from_millis(10);
+const SWEEP_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Maximum number of attached sessions per pod, so that connections remain for the agent's
 /// requests.
 const MAX_ATTACHED: usize = 64;
 
 /// Interval for checking whether the runtime directory still exists.
-const LOOK: Duration = Duration::from_secs(5);
+const DIR_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The state of the shim.
 #[derive(Debug)]
@@ -74,7 +74,7 @@ impl Server {
         }
         let (clock, conns) = (SystemClock::shared(), Conns::default());
         rustix::io::ioctl_fionbio(&listener, true)?;
-        let look = clock.now() + LOOK;
+        let look = clock.now() + DIR_CHECK_INTERVAL;
         Ok(Self { records, listener, inherited, clock, conns, tasks, look, done: false })
     }
 
@@ -123,7 +123,7 @@ impl Server {
                 fds.push(PollFd::new(&pump.pipe, PollFlags::IN));
             }
         }
-        match poll(&mut fds, self.patience().as_ref()) {
+        match poll(&mut fds, self.stall_timeout().as_ref()) {
             Ok(_) => {}
             Err(rustix::io::Errno::INTR) => return Ok(Vec::new()),
             Err(errno) => return Err(errno.into()),
@@ -139,7 +139,7 @@ impl Server {
         if now < self.look {
             return Ok(());
         }
-        self.look = now + LOOK;
+        self.look = now + DIR_CHECK_INTERVAL;
         if rustix::fs::fstat(&self.inherited.lock)?.st_nlink > 0 {
             return Ok(());
         }
@@ -148,13 +148,13 @@ impl Server {
     }
 
     /// The maximum time to wait for events.
-    fn patience(&self) -> Option<Timespec> {
+    fn stall_timeout(&self) -> Option<Timespec> {
         let now = self.clock.now();
         let due = self.active().filter_map(|active| {
-            let sweep = active.orphaned.then_some(SWEEP_STEP);
+            let sweep = active.orphaned.then_some(SWEEP_INTERVAL);
             sweep.or_else(|| active.deadline.map(|deadline| deadline - now))
         });
-        let due = due.chain(self.conns.patience()).chain([self.look - now]).min();
+        let due = due.chain(self.conns.stall_timeout()).chain([self.look - now]).min();
         due.and_then(|wait| Timespec::try_from(wait).ok())
     }
 

@@ -5,7 +5,7 @@
 
 use super::sandbox::Sandbox;
 use super::server::Server;
-use super::{OOM_SCORE, REFUSAL, REHEARSAL, mount_ns, sys};
+use super::{OOM_SCORE, REFUSAL, USERNS_PROBE, mount_ns, sys};
 use crate::records::Records;
 use quorate_types::Uid;
 use rustix::io::fcntl_dupfd_cloexec;
@@ -39,7 +39,7 @@ pub(super) fn run(dir: &Path) -> i32 {
         );
         return 2;
     }
-    if dir == Path::new(REHEARSAL) {
+    if dir == Path::new(USERNS_PROBE) {
         let Err(error) = mount_ns::rehearse() else { return 0 };
         complain(&error.to_string());
         return 2;

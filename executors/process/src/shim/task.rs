@@ -3,7 +3,7 @@
 use super::conn::ConnId;
 use super::exec::{Program, Streams};
 use super::explain;
-use super::pump::{Flow, Log, Piece, Pump};
+use super::pump::{Chunk, Flow, Log, Pump};
 use super::reaper::{self, Report, Status};
 use super::setup::Inherited;
 use super::watchdog::Watchdog;
@@ -214,7 +214,7 @@ impl Active {
     }
 
     /// The output for attached clients since the last call.
-    pub(super) fn heard(&mut self) -> Vec<Piece> {
+    pub(super) fn heard(&mut self) -> Vec<Chunk> {
         if self.attached.is_empty() {
             self.log.heard = None;
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 const DAEMON: &str =
     r#"(setsid sh -c 'while :; do sleep 0.05; done' "$0" &); while :; do sleep 0.05; done"#;
 /// Long enough to start a task on a busy machine.
-const SOON: Duration = Duration::from_secs(4);
+const SHORT_DEADLINE: Duration = Duration::from_secs(4);
 
 fn after(time: Duration) -> Duration {
     (SystemClock::shared().boot_time() + time).0
@@ -26,7 +26,7 @@ async fn a_task_and_its_daemons_are_killed_at_the_deadline_while_the_shim_is_sto
     let mut node = Node::new();
     let (pod, token) = (pod(), token());
     let spec = node.marked(&pod, "main", DAEMON, &token);
-    let (_, deadline) = run_until(&node, &spec, SOON).await;
+    let (_, deadline) = run_until(&node, &spec, SHORT_DEADLINE).await;
     until("its daemon runs", || processes(&token).len() >= 2).await;
     let shim = node.shim(&pod);
     signal(shim, Signal::STOP);
@@ -42,7 +42,7 @@ async fn a_task_is_killed_at_the_deadline_while_its_reaper_is_stopped() {
     let node = Node::new();
     let (pod, token) = (pod(), token());
     let spec = node.marked(&pod, "main", DAEMON, &token);
-    let (started, _) = run_until(&node, &spec, SOON).await;
+    let (started, _) = run_until(&node, &spec, SHORT_DEADLINE).await;
     signal(parent_of(i32::try_from(started.pid.unwrap()).unwrap()).unwrap(), Signal::STOP);
     until("all its processes are gone", || processes(&token).is_empty()).await;
     assert_eq!(node.exit(&spec.id).await.signal, Some(9));

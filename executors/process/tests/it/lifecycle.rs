@@ -178,7 +178,7 @@ async fn pods_do_not_share_anything() {
 }
 
 #[tokio::test]
-async fn a_program_that_outlives_a_child_without_memory_ends_as_it_says() {
+async fn an_oom_killed_child_does_not_change_the_programs_exit_code() {
     let node = Node::new();
     let limits_memory = node.executor.capabilities().limits_memory;
     let Some(()) = require(Need::Platform("writable memory cgroups"), limits_memory) else {

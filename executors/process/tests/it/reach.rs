@@ -9,11 +9,11 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::PermissionsExt;
 
 /// A file of the test's user, in a directory that everybody may enter.
-struct Note {
+struct UserFile {
     dir: tempfile::TempDir,
 }
 
-impl Note {
+impl UserFile {
     fn new(mode: u32) -> Self {
         let note = Self { dir: tempfile::tempdir().unwrap() };
         std::fs::write(note.path(), "written\n").unwrap();
@@ -48,8 +48,8 @@ fn own_status(name: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_process_reaches_what_its_user_reaches() {
-    let (note, own) = (Note::new(0o600), std::process::id());
+async fn a_process_has_the_access_of_the_agents_user() {
+    let (note, own) = (UserFile::new(0o600), std::process::id());
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     // In the format of the kernel's list.
     let (host, port) = (u32::from_ne_bytes([127, 0, 0, 1]), listener.local_addr().unwrap().port());
@@ -67,9 +67,9 @@ async fn a_process_reaches_what_its_user_reaches() {
 }
 
 #[tokio::test]
-async fn as_another_user_it_reaches_what_that_one_does() {
+async fn run_as_user_has_only_that_users_access() {
     let Some(()) = require(Need::Privilege("root"), geteuid().is_root()) else { return };
-    let (open, closed, own) = (Note::new(0o644), Note::new(0o600), std::process::id());
+    let (open, closed, own) = (UserFile::new(0o644), UserFile::new(0o600), std::process::id());
     let script = format!(
         "id -u; id -g; cat {}; cat {} 2>/dev/null || echo closed; kill -0 {own} 2>/dev/null || echo may not end it",
         open.path(),
@@ -82,7 +82,7 @@ async fn as_another_user_it_reaches_what_that_one_does() {
 }
 
 #[tokio::test]
-async fn privileged_it_has_no_more_rights_than_its_user() {
+async fn privileged_adds_no_capabilities_beyond_the_agents() {
     let script = "grep Cap /proc/self/status";
     let security = Security { privileged: true, ..Security::default() };
     let Some(privileged) = said(security, script).await else { return };
@@ -90,8 +90,8 @@ async fn privileged_it_has_no_more_rights_than_its_user() {
 }
 
 #[tokio::test]
-async fn with_a_read_only_root_it_reads_as_before() {
-    let note = Note::new(0o600);
+async fn a_read_only_root_denies_writes_and_allows_reads() {
+    let note = UserFile::new(0o600);
     let script = format!(
         "cat {note}; (echo changed >{note}) 2>/dev/null || echo not written; echo >/dev/null && echo dev; \
          echo 500 >/proc/self/oom_score_adj && echo proc",

@@ -79,7 +79,7 @@ async fn a_terminal_controls_its_command_and_has_a_size() {
 }
 
 #[tokio::test]
-async fn a_signal_is_told_as_a_shell_would() {
+async fn a_signal_is_reported_as_128_plus_its_number() {
     let (node, spec) = sleeping().await;
     let mut session =
         node.executor.exec(&spec.id, &shell("echo last; kill -TERM $$")).await.unwrap();
@@ -88,7 +88,7 @@ async fn a_signal_is_told_as_a_shell_would() {
 }
 
 #[tokio::test]
-async fn what_a_command_leaves_running_belongs_to_the_task() {
+async fn background_processes_of_an_exec_end_with_the_task() {
     let (node, spec) = sleeping().await;
     let token = token();
     let script = format!("sh -c 'while :; do sleep 1; done' {token} & echo begun");
@@ -101,7 +101,7 @@ async fn what_a_command_leaves_running_belongs_to_the_task() {
 }
 
 #[tokio::test]
-async fn a_terminal_that_is_left_hangs_up() {
+async fn dropping_a_tty_session_hangs_up_its_command() {
     let (node, spec) = sleeping().await;
     let token = token();
     let exec = ExecSpec { tty: true, stdin: true, ..shell(&format!("echo up; cat; : {token}")) };
@@ -126,7 +126,7 @@ async fn a_program_that_is_not_there_is_named() {
 }
 
 #[tokio::test]
-async fn the_first_who_attaches_brings_the_input_and_its_end() {
+async fn stdin_once_belongs_to_the_first_client_and_closes_with_it() {
     let node = Node::new();
     let console = Console { stdin: true, stdin_once: true, tty: false };
     let script = "while read line; do echo \"got $line\"; echo \"saw $line\" >&2; done; echo over";
@@ -147,7 +147,7 @@ async fn the_first_who_attaches_brings_the_input_and_its_end() {
 }
 
 #[tokio::test]
-async fn however_many_listen_the_agent_is_heard() {
+async fn the_attach_limit_keeps_the_shim_reachable_for_the_agent() {
     let (node, spec) = sleeping().await;
     let mut listening = Vec::new();
     let refused = loop {

@@ -131,7 +131,7 @@ async fn observers_of_a_pod_without_shim_do_not_disturb_each_other() {
 }
 
 #[tokio::test]
-async fn nothing_goes_on_where_the_runtime_directory_was_removed() {
+async fn removing_the_runtime_directory_kills_its_tasks() {
     let node = Node::new();
     let token = token();
     node.run(&node.marked(&pod(), "main", DAEMON, &token)).await;

@@ -86,7 +86,7 @@ async fn a_task_inherits_no_descriptor_and_no_signal_state() {
 }
 
 #[tokio::test]
-async fn images_come_from_the_artefact_directory_and_missing_ones_are_an_answer() {
+async fn images_come_from_the_artefact_directory_or_are_reported_missing() {
     let node = Node::new();
     let pod = pod();
     let mut spec = node.task(&pod, "main", &[]);
@@ -114,7 +114,7 @@ async fn images_come_from_the_artefact_directory_and_missing_ones_are_an_answer(
 }
 
 #[tokio::test]
-async fn a_program_finds_what_it_takes_for_granted_whatever_the_agent_has() {
+async fn umask_priority_and_file_limit_do_not_depend_on_the_agent() {
     let mut node = Node::new();
     // Shims inherit these settings from their agent, which may have been started this way.
     let (shim, strict) =
@@ -141,7 +141,7 @@ async fn a_task_has_the_name_of_its_pod_as_a_host() {
 }
 
 #[tokio::test]
-async fn a_task_ends_for_want_of_memory_as_readily_as_it_is_asked_for() {
+async fn a_task_gets_its_oom_score_adj() {
     let node = Node::new();
     let spec = node.shell(&pod(), "main", "cat /proc/self/oom_score_adj");
     let mut extras = TaskExtras::default();
@@ -188,7 +188,7 @@ async fn a_process_that_the_machine_refuses_is_a_failed_start() {
 }
 
 #[tokio::test]
-async fn a_script_that_cannot_run_names_what_it_lacks() {
+async fn a_missing_interpreter_is_named() {
     let node = Node::new();
     let script = node.dir.path().join("script");
     write_script(&script, "#!/opt/none/python\n");
@@ -198,7 +198,7 @@ async fn a_script_that_cannot_run_names_what_it_lacks() {
 }
 
 #[tokio::test]
-async fn a_program_that_is_open_for_writing_a_moment_longer_runs() {
+async fn a_start_retries_while_the_program_file_is_busy() {
     let node = Node::new();
     let script = node.dir.path().join("script");
     write_script(&script, "#!/bin/sh\nwhile :; do sleep 1; done\n");
@@ -234,7 +234,7 @@ async fn a_script_runs_as_another_user_where_only_root_may_go() {
 }
 
 #[tokio::test]
-async fn a_program_is_found_in_what_the_task_sees() {
+async fn a_command_is_looked_up_in_the_tasks_mount_namespace() {
     let node = Node::new();
     let mounts = node.executor.capabilities().mounts;
     let Some(()) = require(Need::Privilege("mount namespaces"), mounts) else { return };
@@ -250,7 +250,7 @@ async fn a_program_is_found_in_what_the_task_sees() {
 }
 
 #[tokio::test]
-async fn what_a_plain_process_cannot_have_is_refused() {
+async fn unsupported_and_invalid_specs_are_rejected() {
     let node = Node::new();
     let pod = pod();
     let mut filtered = node.shell(&pod, "main", "true");
@@ -279,7 +279,7 @@ async fn a_runtime_directory_may_have_a_path_longer_than_any_socket_address() {
 }
 
 #[test]
-fn a_program_that_cannot_become_a_shim_says_what_to_do() {
+fn a_program_without_maybe_shim_gets_an_error_with_a_remedy() {
     let dir = tempfile::tempdir().unwrap();
     let options = ProcessOptions::new(dir.path().join("run"));
     let error = ProcessExecutor::new(options, Seams::system()).unwrap_err().to_string();

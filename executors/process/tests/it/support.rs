@@ -88,7 +88,7 @@ impl Node {
 
     /// Waits for a task's exit.
     pub(crate) async fn exit(&self, task: &TaskId) -> ExitRecord {
-        for _ in 0..STEPS {
+        for _ in 0..MAX_POLLS {
             if let Observed::Exited(record) = self.executor.observe(task).await {
                 return record;
             }
@@ -150,7 +150,7 @@ pub(crate) fn token() -> String {
     format!("token-{:032x}", OsRandom.next_u128())
 }
 
-const STEPS: usize = 3000;
+const MAX_POLLS: usize = 3000;
 
 async fn pause() {
     SystemClock::shared().sleep(Duration::from_millis(10)).await;
@@ -158,7 +158,7 @@ async fn pause() {
 
 /// Waits until a condition holds.
 pub(crate) async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    for _ in 0..STEPS {
+    for _ in 0..MAX_POLLS {
         if is_so() {
             return;
         }

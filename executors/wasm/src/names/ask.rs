@@ -16,7 +16,7 @@ const UDP_BYTES: usize = 4096;
 
 /// Why a query failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Trouble {
+enum QueryError {
     /// The servers respond with an error.
     Failed,
     /// No server responds.
@@ -43,8 +43,8 @@ pub(super) async fn resolve(
         match four.and(six) {
             Ok(_) => {}
             // The servers may know the next name.
-            Err(Trouble::Failed) => reason = Unresolved::Unanswered,
-            Err(Trouble::Silent) => return Err(Unresolved::Unanswered),
+            Err(QueryError::Failed) => reason = Unresolved::Unanswered,
+            Err(QueryError::Silent) => return Err(Unresolved::Unanswered),
         }
     }
     Err(reason)
@@ -52,7 +52,11 @@ pub(super) async fn resolve(
 
 /// Asks the servers in order, and returns the first definite result. It is empty if the name or
 /// record does not exist.
-async fn ask(question: Query, settings: &Settings, seams: &Seams) -> Result<Vec<IpAddr>, Trouble> {
+async fn ask(
+    question: Query,
+    settings: &Settings,
+    seams: &Seams,
+) -> Result<Vec<IpAddr>, QueryError> {
     let [high, low, ..] = seams.random.next_u64().to_be_bytes();
     let id = u16::from_be_bytes([high, low]);
     let mut request = Message::new(id, MessageType::Query, OpCode::Query);
@@ -72,10 +76,10 @@ async fn ask(question: Query, settings: &Settings, seams: &Seams) -> Result<Vec<
             heard = true;
         }
         if heard {
-            return Err(Trouble::Failed);
+            return Err(QueryError::Failed);
         }
     }
-    Err(Trouble::Silent)
+    Err(QueryError::Silent)
 }
 
 async fn exchange(server: SocketAddr, request: &Message) -> io::Result<Message> {

@@ -26,10 +26,10 @@ use tokio::sync::Semaphore;
 const MACHINE_HOSTS: &str = "/etc/hosts";
 
 /// Maximum number of concurrent lookups per task; others wait. Each uses a few sockets.
-const AT_A_TIME: usize = 16;
+const MAX_CONCURRENT_LOOKUPS: usize = 16;
 
 /// Maximum number of addresses per name. A DNS server can return thousands.
-const MOST_ADDRESSES: usize = 512;
+const MAX_ADDRESSES: usize = 512;
 
 /// Why a name has no address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,22 +46,22 @@ pub(crate) enum Unresolved {
 
 /// The name resolution of one task.
 #[derive(Debug)]
-pub(crate) struct Names {
+pub(crate) struct Resolver {
     pod_dir: PathBuf,
     seams: Seams,
     turns: Semaphore,
 }
 
-impl Names {
+impl Resolver {
     /// For the pod with this directory.
     pub(crate) fn of(pod_dir: &Path, seams: Seams) -> Self {
-        Self { pod_dir: pod_dir.to_owned(), seams, turns: Semaphore::new(AT_A_TIME) }
+        Self { pod_dir: pod_dir.to_owned(), seams, turns: Semaphore::new(MAX_CONCURRENT_LOOKUPS) }
     }
 
     /// The addresses of a host, in the order in which to try them.
     pub(crate) async fn look_up(&self, host: &str) -> Result<Vec<IpAddr>, Unresolved> {
         let mut found = self.find(host).await?;
-        found.truncate(MOST_ADDRESSES);
+        found.truncate(MAX_ADDRESSES);
         found.shrink_to_fit();
         Ok(found)
     }
@@ -107,14 +107,14 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_name_has_only_so_many_addresses() {
+    async fn addresses_per_name_are_limited() {
         let pod = tempfile::tempdir().unwrap();
         let hosts: String =
             (0..2000).map(|at| format!("10.0.{}.{} web\n", at / 250, at % 250)).collect();
         std::fs::write(pod.path().join(TaskSpec::HOSTS), hosts).unwrap();
-        let found = Names::of(pod.path(), Seams::system()).look_up("web").await.unwrap();
-        assert_eq!(found.len(), MOST_ADDRESSES);
-        assert!(found.capacity() < 2 * MOST_ADDRESSES, "the rest is not kept either");
+        let found = Resolver::of(pod.path(), Seams::system()).look_up("web").await.unwrap();
+        assert_eq!(found.len(), MAX_ADDRESSES);
+        assert!(found.capacity() < 2 * MAX_ADDRESSES, "the rest is not kept either");
         assert_eq!(found[0].to_string(), "10.0.0.0");
     }
 }

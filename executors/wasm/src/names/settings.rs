@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 /// Maximum number of servers.
-const MOST_SERVERS: usize = 3;
+const MAX_SERVERS: usize = 3;
 /// The default port of DNS.
 const PORT: u16 = 53;
 
@@ -61,7 +61,7 @@ impl Settings {
                 _ => {}
             }
         }
-        read.servers.truncate(MOST_SERVERS);
+        read.servers.truncate(MAX_SERVERS);
         read
     }
 
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_looked_for_where_the_settings_say() {
+    fn names_are_expanded_by_search_domains_and_ndots() {
         let text = "nameserver 10.20.1.1 # the node's\nnameserver none\nsearch old.test\n\
                     search shop.svc.cluster.local office.test\noptions ndots:2 edns0 timeout:99\n";
         let settings = Settings::parse(text);

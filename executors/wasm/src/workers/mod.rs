@@ -22,7 +22,7 @@ use crate::WasmExecutor;
 use crate::executor::{KIND, done};
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use orders::{Order, Orders, State};
+use orders::{State, WorkerDirs, WorkerSpec};
 use quorate_executor::{
     Capabilities, Error, Event, Executor, ExitCause, ExitRecord, Found, Health, Observed, Pull,
     Security, SharedExecutor, Started, Stop, TaskId, TaskSpec, Usage,
@@ -38,10 +38,10 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 use worker::MARKER;
 
 /// Interval between two checks whether a guest is running.
-const LOOK: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Number of locks that serialize the creation of tasks. The task's id selects the lock.
-const TURNS: u64 = 64;
+const LOCK_STRIPES: u64 = 64;
 
 /// Runs tasks as WebAssembly, each in its own process.
 #[derive(Debug)]
@@ -49,7 +49,7 @@ pub struct WasmWorkers {
     compiler: Arc<WasmExecutor>,
     processes: SharedExecutor,
     program: PathBuf,
-    orders: Orders,
+    orders: WorkerDirs,
     turns: Vec<Arc<Mutex<()>>>,
 }
 
@@ -66,9 +66,9 @@ impl WasmWorkers {
         processes: SharedExecutor,
     ) -> Result<Arc<Self>, Error> {
         let dir = compiler.options().dir.join("workers");
-        let orders = Orders::open(dir)
+        let orders = WorkerDirs::open(dir)
             .map_err(|error| Error::io("opening the directory of the workers", error))?;
-        let turns = (0..TURNS).map(|_| Arc::default()).collect();
+        let turns = (0..LOCK_STRIPES).map(|_| Arc::default()).collect();
         Ok(Arc::new(Self { compiler, processes, program: program.into(), orders, turns }))
     }
 
@@ -90,20 +90,20 @@ impl WasmWorkers {
         }
     }
 
-    async fn order(&self, spec: &TaskSpec) -> Result<Order, Error> {
+    async fn order(&self, spec: &TaskSpec) -> Result<WorkerSpec, Error> {
         let mut spec = spec.clone();
         if !spec.image.is_empty() {
             let file = self.compiler.file(&spec.image).await?;
             spec.image = format!("file://{}", file.display());
         }
-        Ok(Order::new(spec, self.compiler.options()))
+        Ok(WorkerSpec::new(spec, self.compiler.options()))
     }
 
     /// Writes the order for a worker, unless a concurrent creation has already led to one. The next
     /// creation of this task waits until the returned guard is dropped.
-    async fn give(&self, order: Order) -> Result<OwnedMutexGuard<()>, Error> {
+    async fn give(&self, order: WorkerSpec) -> Result<OwnedMutexGuard<()>, Error> {
         let task = &order.spec.id;
-        let chosen = BuildHasherDefault::<DefaultHasher>::default().hash_one(task) % TURNS;
+        let chosen = BuildHasherDefault::<DefaultHasher>::default().hash_one(task) % LOCK_STRIPES;
         let chosen = usize::try_from(chosen).unwrap_or_default();
         let turn = Arc::clone(&self.turns[chosen]).lock_owned().await;
         if self.processes.observe(task).await != Observed::Absent {
@@ -214,7 +214,7 @@ impl Executor for WasmWorkers {
                 None if !works => return Ok(started),
                 None => {}
             }
-            self.compiler.clock().sleep(LOOK).await;
+            self.compiler.clock().sleep(POLL_INTERVAL).await;
         }
     }
 

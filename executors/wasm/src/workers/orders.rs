@@ -17,7 +17,7 @@ const POOL: u32 = 128;
 
 /// What a worker has to run, and its settings.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Order {
+pub(super) struct WorkerSpec {
     pub(super) spec: TaskSpec,
     /// The directory with the node's compiled programs.
     pub(super) programs: PathBuf,
@@ -35,7 +35,7 @@ pub(super) enum State {
     Ended(ExitRecord),
 }
 
-impl Order {
+impl WorkerSpec {
     pub(super) fn new(spec: TaskSpec, options: &WasmOptions) -> Self {
         Self {
             spec,
@@ -64,11 +64,11 @@ impl Order {
 
 /// The directories of all workers.
 #[derive(Clone, Debug)]
-pub(super) struct Orders {
+pub(super) struct WorkerDirs {
     dir: PathBuf,
 }
 
-impl Orders {
+impl WorkerDirs {
     pub(super) fn open(dir: PathBuf) -> io::Result<Self> {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
         Ok(Self { dir })
@@ -80,7 +80,7 @@ impl Orders {
     }
 
     /// Writes the order for a task, in place of any earlier files.
-    pub(super) fn write(&self, order: &Order) -> io::Result<()> {
+    pub(super) fn write(&self, order: &WorkerSpec) -> io::Result<()> {
         self.remove(&order.spec.id)?;
         let dir = self.dir(&order.spec.id);
         fs::create_dir(&dir)?;
@@ -107,7 +107,7 @@ impl Orders {
 }
 
 /// Reads the order in a worker's directory.
-pub(super) fn read(dir: &Path) -> io::Result<Order> {
+pub(super) fn read(dir: &Path) -> io::Result<WorkerSpec> {
     let path = dir.join("order");
     let order = fs::read(&path).and_then(|bytes| record::decode(&bytes));
     order.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
@@ -126,7 +126,7 @@ mod tests {
     #[test]
     fn states_are_read_with_and_without_a_checksum_unless_they_are_damaged() {
         let root = tempfile::tempdir().unwrap();
-        let orders = Orders::open(root.path().to_owned()).unwrap();
+        let orders = WorkerDirs::open(root.path().to_owned()).unwrap();
         let task = TaskId { pod: Uid::from_stored("pod"), name: "web".into(), attempt: 0 };
         let (dir, file) = (orders.dir(&task), orders.dir(&task).join("state"));
         fs::create_dir(&dir).unwrap();

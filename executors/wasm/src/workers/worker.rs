@@ -3,7 +3,7 @@
 //! It translates SIGTERM to a graceful stop without a time limit, because the sender follows up
 //! with SIGKILL after the grace period.
 
-use super::orders::{Order, State, read, tell};
+use super::orders::{State, WorkerSpec, read, tell};
 use crate::WasmExecutor;
 use crate::output::Sink;
 use futures::StreamExt;
@@ -19,7 +19,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 pub(super) const MARKER: &str = "quorate-wasm-worker";
 
 /// Longer than any grace period: a year.
-const FOR_EVER: Duration = Duration::from_secs(365 * 24 * 3600);
+const UNLIMITED_GRACE: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// If this process was started as a worker, runs it and never returns; otherwise returns
 /// immediately. Call it first in `main`.
@@ -52,7 +52,7 @@ fn work(dir: &Path) -> io::Result<i32> {
     Ok(code)
 }
 
-async fn run(dir: &Path, order: &Order, mut terminated: Signal) -> Result<ExitRecord, Error> {
+async fn run(dir: &Path, order: &WorkerSpec, mut terminated: Signal) -> Result<ExitRecord, Error> {
     let (options, programs) = (order.options(dir), order.programs.clone());
     let executor = WasmExecutor::with(options, programs, Sink::Streams, Seams::system())?;
     let (spec, task) = (&order.spec, &order.spec.id);
@@ -68,7 +68,7 @@ async fn run(dir: &Path, order: &Order, mut terminated: Signal) -> Result<ExitRe
         tokio::select! {
             _ = events.next() => {}
             _ = terminated.recv() => {
-                executor.stop(task, Stop::Graceful { grace: FOR_EVER }).await?;
+                executor.stop(task, Stop::Graceful { grace: UNLIMITED_GRACE }).await?;
             }
         }
     }

@@ -70,7 +70,7 @@ async fn another_nodes_entry_is_never_run() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restarted_executor_finds_what_was_compiled() {
+async fn a_restarted_executor_reuses_compiled_programs() {
     let bench = Bench::new();
     let image = bench.wat("ok.wasm", &start(""));
     bench.executor.prepare(&image).await.unwrap();
@@ -83,7 +83,7 @@ async fn a_restarted_executor_finds_what_was_compiled() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_blob_is_what_its_digest_says() {
+async fn a_blob_is_verified_against_its_digest() {
     let blobs = tempfile::tempdir().unwrap();
     let module = wat::parse_str(start("")).unwrap();
     let (digest, other) = (hex(&module), hex(b"other"));

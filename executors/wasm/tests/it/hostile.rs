@@ -166,7 +166,7 @@ fn unlinked() -> Vec<Bad> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_run_is_refused_with_the_cause() {
+async fn invalid_modules_are_rejected_with_the_cause() {
     let bench = Bench::new();
     let all = [no_webassembly(), malformed(), excessive(), unlinked()];
     let mut count = 0;
@@ -189,7 +189,7 @@ async fn what_cannot_run_is_refused_with_the_cause() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_beginning_of_a_module_runs_and_no_flipped_bit_harms() {
+async fn truncated_and_corrupted_modules_do_no_harm() {
     let bench = Bench::new();
     let whole = wat::parse_str(SLEEPER).unwrap();
     for length in 0..whole.len() {
@@ -213,7 +213,7 @@ async fn no_beginning_of_a_module_runs_and_no_flipped_bit_harms() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_no_file_is_refused() {
+async fn invalid_image_references_are_rejected() {
     let bench = Bench::new();
     let dir = format!("file://{}", bench.dir.path().display());
     for (image, why) in [
@@ -396,7 +396,7 @@ fn lies() -> Vec<Ends> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_harms_ends_with_the_cause() {
+async fn faulting_modules_exit_with_the_cause() {
     let bench = Bench::new();
     let mut count = 0;
     for Ends(name, text, expected) in faults().into_iter().chain(lies()) {
@@ -423,7 +423,7 @@ async fn what_harms_ends_with_the_cause() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_never_ends_is_ended() {
+async fn endless_modules_can_be_killed() {
     let bench = Bench::new();
     let write = r#"(module
       (import "wasi_snapshot_preview1" "fd_write" (func $w (param i32 i32 i32 i32) (result i32)))

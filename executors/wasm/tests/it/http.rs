@@ -51,7 +51,7 @@ async fn nobody_is_there(bench: &Bench, spec: &TaskSpec) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_request_has_a_guest_that_goes_with_its_answer() {
+async fn each_request_gets_an_instance_that_ends_with_its_response() {
     let bench = Bench::new();
     let (spec, address) = serving(&bench, |_| {}).await;
     assert_eq!(bench.executor.usage(&spec.id).await.unwrap().memory_bytes, 0);
@@ -68,7 +68,7 @@ async fn each_request_has_a_guest_that_goes_with_its_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_one_request_does_wrong_harms_no_other() {
+async fn a_failing_request_does_not_affect_others() {
     let bench = Bench::new();
     let limit = Some(2 << 20);
     let (spec, address) = serving(&bench, |spec| spec.resources.memory_bytes = limit).await;
@@ -114,7 +114,7 @@ async fn all_guests_of_a_task_share_its_cpu_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_service_leaves_by_itself_and_gives_its_port_back() {
+async fn a_service_stops_gracefully_and_releases_its_port() {
     let bench = Bench::new();
     let (spec, address) = serving(&bench, |_| {}).await;
     assert_eq!(get(address, "/").await.0, "200");

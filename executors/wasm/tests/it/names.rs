@@ -63,7 +63,7 @@ async fn server() -> io::Result<(IpAddr, TaskSet)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_guest_finds_whom_a_process_of_its_pod_would_find() {
+async fn a_guest_resolves_names_like_a_process_of_its_pod() {
     let Some((server, _answering)) = require(Need::Privilege("port 53"), server().await) else {
         return;
     };
@@ -86,7 +86,7 @@ async fn a_guest_finds_whom_a_process_of_its_pod_would_find() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_guest_that_may_connect_nowhere_is_told_of_nobody() {
+async fn a_guest_without_network_access_resolves_no_names() {
     let bench = Bench::new();
     std::fs::write(bench.path("etc-hosts"), "10.1.2.3 old\n").unwrap();
     let mut spec = bench.task(&bench.wat("names.wasm", GUEST));

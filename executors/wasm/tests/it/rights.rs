@@ -57,7 +57,7 @@ async fn no_path_leads_out_of_a_mount() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_read_only_directory_takes_nothing() {
+async fn a_read_only_mount_rejects_writes() {
     for form in [Wasi::P1, Wasi::P2] {
         let bench = Bench::new();
         let volume = bench.path("volume");
@@ -71,7 +71,7 @@ async fn a_read_only_directory_takes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_guest_has_no_rights_to_gain_and_none_to_lose() {
+async fn privileges_are_rejected_and_restrictions_have_no_effect() {
     let bench = Bench::new();
     let mut more = bench.task(&bench.wat("ok.wasm", r#"(module (func (export "_start")))"#));
     let raw = vec!["NET_RAW".to_owned()];

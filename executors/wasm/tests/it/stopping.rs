@@ -4,11 +4,11 @@ use crate::support::{Bench, SLEEPER, start};
 use quorate_executor::{Executor, ExitCause, Stop};
 use std::time::Duration;
 
-const EVER: Stop = Stop::Graceful { grace: Duration::from_secs(3600) };
+const LONG_GRACE: Stop = Stop::Graceful { grace: Duration::from_secs(3600) };
 
 /// Checks for a stop request, prints a line, repeats the check until there is one, and exits with
 /// code 5.
-const ASKS: &str = r#"(module
+const HANDLES_STOP: &str = r#"(module
   (import "quorate:task/control@0.1.0" "stop-requested" (func $asked (result i32)))
   (import "wasi_snapshot_preview1" "proc_exit" (func $exit (param i32)))
   (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
@@ -22,21 +22,21 @@ const ASKS: &str = r#"(module
     (call $exit (i32.const 5))))"#;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_asks_leaves_by_itself() {
+async fn a_guest_that_polls_for_stop_exits_by_itself() {
     let bench = Bench::new();
-    let spec = bench.task(&bench.wat("asks.wasm", ASKS));
+    let spec = bench.task(&bench.wat("asks.wasm", HANDLES_STOP));
     bench.run(&spec).await;
     bench.said(&spec, "asked").await;
-    bench.executor.stop(&spec.id, EVER).await.unwrap();
+    bench.executor.stop(&spec.id, LONG_GRACE).await.unwrap();
     let record = bench.exit(&spec.id).await;
     assert_eq!((record.code, record.signal), (Some(5), None));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_never_asked_ends_at_once_whatever_it_does() {
+async fn a_guest_that_never_polls_for_stop_ends_at_once() {
     let bench = Bench::new();
     for (name, text) in [("sleeps", SLEEPER.to_owned()), ("spins", start("(loop (br 0))"))] {
-        for (how, signal) in [(EVER, 15), (Stop::Kill, 9)] {
+        for (how, signal) in [(LONG_GRACE, 15), (Stop::Kill, 9)] {
             let spec = bench.task(&bench.wat(name, &text));
             bench.run(&spec).await;
             bench.executor.stop(&spec.id, how).await.unwrap();

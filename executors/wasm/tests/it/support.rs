@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 /// Time limit for a condition that must become true.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) struct Bench {
     pub(crate) dir: tempfile::TempDir,
@@ -123,7 +123,7 @@ pub(crate) async fn exit(executor: &dyn Executor, task: &TaskId) -> ExitRecord {
 /// Polls until there is a result.
 pub(crate) async fn until<T>(mut look: impl AsyncFnMut() -> Option<T>) -> T {
     let clock = SystemClock::shared();
-    let end = clock.now() + PATIENCE;
+    let end = clock.now() + WAIT_TIMEOUT;
     loop {
         if let Some(found) = look().await {
             return found;

@@ -7,7 +7,7 @@ use quorate_types::{GroupKind, ObjectKey};
 
 /// Page size of these reads. The store answers reads of this size inline; larger ones go to another
 /// thread, which costs more than the read.
-const FEW: usize = 100;
+const PAGE_SIZE: usize = 100;
 
 /// All objects of a kind, in one namespace or all; empty if the kind is not registered.
 pub(crate) async fn list(
@@ -19,7 +19,7 @@ pub(crate) async fn list(
         return Ok(Vec::new());
     }
     let mut request = PageRequest::new(kind, namespace);
-    (request.consistency, request.limit) = (Consistency::Serializable, FEW);
+    (request.consistency, request.limit) = (Consistency::Serializable, PAGE_SIZE);
     let mut found = Vec::new();
     loop {
         let page = objects.page(request.clone()).await?;
@@ -36,7 +36,7 @@ pub(crate) async fn list_with(
     text: &str,
 ) -> Result<Vec<Object>, Error> {
     let Some(info) = objects.registry().kind(&kind) else { return Ok(Vec::new()) };
-    let mut request = RangeRequest::prefix(info.storage_prefix()).limit(FEW);
+    let mut request = RangeRequest::prefix(info.storage_prefix()).limit(PAGE_SIZE);
     request.consistency = Consistency::Serializable;
     let found = objects.store().range(request).await?;
     if found.more {

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 /// The runtime classes of the built-in executors. They are always accepted, because a node that has
 /// one may still register.
-const USUAL_CLASSES: &[&str] = &["docker", "process", "wasm"];
+const BUILT_IN_CLASSES: &[&str] = &["docker", "process", "wasm"];
 /// Prefix of the labels with which nodes offer runtime classes.
 const RUNTIME_LABEL: &str = "quorate.dev/runtime-";
 /// How many nodes are checked for a runtime class. In a larger cluster the check is left to the
@@ -89,7 +89,7 @@ fn text<'o>(pod: &'o Object, pointer: &str) -> &'o str {
 /// Whether a runtime class is known, or may become known once the first node registers.
 async fn is_offered(objects: &Objects, class: &str) -> Result<bool, Error> {
     let key = ObjectKey::cluster(class);
-    if USUAL_CLASSES.contains(&class)
+    if BUILT_IN_CLASSES.contains(&class)
         || local_read::exists(objects, &RuntimeClass::group_kind(), &key).await?
     {
         return Ok(true);

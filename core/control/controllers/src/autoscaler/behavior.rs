@@ -11,11 +11,11 @@ use quorate_seams::Monotonic;
 use std::time::Duration;
 
 /// The default stabilization window for scaling down, in seconds.
-const DOWN_WINDOW: i32 = 300;
+const SCALE_DOWN_WINDOW_SECS: i32 = 300;
 
 /// Recent proposals and changes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Memory {
+pub(super) struct ScaleHistory {
     proposals: Vec<(Monotonic, i32)>,
     /// Replicas that were added; negative if they were removed.
     changes: Vec<(Monotonic, i32)>,
@@ -56,7 +56,7 @@ impl Rules {
 
     fn down(behavior: Option<&HorizontalPodAutoscalerBehavior>) -> Self {
         let given = behavior.and_then(|behavior| behavior.scale_down.as_ref());
-        Self::new(given, DOWN_WINDOW, vec![policy("Percent", 100)])
+        Self::new(given, SCALE_DOWN_WINDOW_SECS, vec![policy("Percent", 100)])
     }
 
     /// How long proposals and changes have to be kept.
@@ -68,7 +68,7 @@ impl Rules {
 
 /// The number of replicas to set, and what has limited it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Paced {
+pub(super) struct Normalized {
     pub(super) replicas: i32,
     /// The number proposed by the metrics alone.
     pub(super) proposed: i32,
@@ -80,12 +80,12 @@ pub(super) struct Paced {
 
 /// Applies windows and policies to a proposal.
 pub(super) fn limit(
-    memory: &mut Memory,
+    memory: &mut ScaleHistory,
     behavior: Option<&HorizontalPodAutoscalerBehavior>,
     current: i32,
     proposed: i32,
     now: Monotonic,
-) -> Paced {
+) -> Normalized {
     let (up, down) = (Rules::up(behavior), Rules::down(behavior));
     let is_first = memory.proposals.is_empty();
     memory.forget(up.memory().max(down.memory()), now);
@@ -107,10 +107,10 @@ pub(super) fn limit(
         std::cmp::Ordering::Less => stable.max(memory.floor(&down, current, now)),
         std::cmp::Ordering::Equal => stable,
     };
-    Paced { replicas, proposed, stabilised: stable != proposed, limited: replicas != stable }
+    Normalized { replicas, proposed, stabilised: stable != proposed, limited: replicas != stable }
 }
 
-impl Memory {
+impl ScaleHistory {
     /// Records a change.
     pub(super) fn changed(&mut self, by: i32, now: Monotonic) {
         if by != 0 {

@@ -13,16 +13,16 @@ use thiserror::Error;
 
 /// Why a metric gives no result.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub(super) enum Unmeasured {
+pub(super) enum MetricFailure {
     #[error(transparent)]
     Source(#[from] MetricsError),
     #[error("{0}")]
-    Figures(String),
+    MetricValues(String),
 }
 
 /// The scaled object and the data about it.
 #[derive(Debug)]
-pub(super) struct Subject<'a> {
+pub(super) struct ScaleTarget<'a> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) namespace: &'a str,
     pub(super) selector: &'a Selector,
@@ -64,10 +64,10 @@ fn resource_name(resource: &str, target: &MetricTarget) -> String {
 /// Reads a metric and proposes a number of replicas.
 pub(super) async fn measure(
     metrics: &dyn Metrics,
-    subject: &Subject<'_>,
+    subject: &ScaleTarget<'_>,
     spec: &MetricSpec,
-) -> Result<Measured, Unmeasured> {
-    let Subject { snapshot, namespace, selector, .. } = *subject;
+) -> Result<Measured, MetricFailure> {
+    let ScaleTarget { snapshot, namespace, selector, .. } = *subject;
     if let Some(source) = &spec.resource {
         let samples = metrics.resource(snapshot, namespace, selector, &source.name, None);
         let samples = samples.await?;
@@ -112,39 +112,39 @@ pub(super) async fn measure(
             json!({ "metric": source.metric }),
         ));
     }
-    Err(Unmeasured::Figures(format!("unknown metric source type {:?}", spec.type_)))
+    Err(MetricFailure::Figures(format!("unknown metric source type {:?}", spec.type_)))
 }
 
 /// A proposal, and the values that it is based on.
 #[derive(Clone, Debug)]
-struct Figures {
+struct MetricValues {
     proposal: Proposal,
     current: Value,
 }
 
-impl Figures {
+impl MetricValues {
     fn shown(self, name: String, kind: &str, field: &str, mut source: Value) -> Measured {
         source["current"] = self.current;
         Measured { proposal: self.proposal, name, shown: json!({ "type": kind, field: source }) }
     }
 }
 
-impl Subject<'_> {
+impl ScaleTarget<'_> {
     /// For metrics that have a value for each pod.
     fn usage(
         &self,
         samples: &BTreeMap<String, PodSample>,
         target: &MetricTarget,
         (resource, container): (&str, Option<&str>),
-    ) -> Result<Figures, Unmeasured> {
+    ) -> Result<MetricValues, MetricFailure> {
         let groups = group(self.pods, samples, resource == "cpu", self.now);
         let load = match target.average_utilization {
             Some(percent) => by_request(self.pods, samples, (resource, container), percent)
-                .map_err(Unmeasured::Figures)?,
+                .map_err(MetricFailure::Figures)?,
             None => by_amount(self.pods, samples, parsed(target.average_value.as_ref())?),
         };
         let none = || {
-            Unmeasured::Figures(
+            MetricFailure::Figures(
                 "did not receive metrics for targeted pods (pods might be unready)".to_owned(),
             )
         };
@@ -155,17 +155,17 @@ impl Subject<'_> {
             let share = proposal.ratio * f64::from(percent);
             current["averageUtilization"] = json!(replicas::rounded(share));
         }
-        Ok(Figures { proposal, current })
+        Ok(MetricValues { proposal, current })
     }
 
     /// For metrics that have one value for all pods.
-    fn whole(&self, value: Quantity, target: &MetricTarget) -> Result<Figures, Unmeasured> {
+    fn whole(&self, value: Quantity, target: &MetricTarget) -> Result<MetricValues, MetricFailure> {
         if target.average_value.is_some() {
             let each = parsed(target.average_value.as_ref())?;
             let proposal =
                 replicas::by_share(self.current, float(value), float(each), self.tolerance);
             let average = quantity(float(value) / f64::from(self.current.max(1)));
-            return Ok(Figures {
+            return Ok(MetricValues {
                 proposal,
                 current: json!({ "averageValue": average.to_string() }),
             });
@@ -175,15 +175,17 @@ impl Subject<'_> {
             self.pods.iter().filter(|pod| crate::objects::pods::says_ready(&pod.object)).count();
         let value_float = float(value);
         let proposal = replicas::by_value(self.current, ready, value_float, wanted, self.tolerance);
-        Ok(Figures { proposal, current: json!({ "value": value.to_string() }) })
+        Ok(MetricValues { proposal, current: json!({ "value": value.to_string() }) })
     }
 }
 
-fn parsed(text: Option<&QuantityText>) -> Result<Quantity, Unmeasured> {
+fn parsed(text: Option<&QuantityText>) -> Result<Quantity, MetricFailure> {
     let parsed = text.and_then(|text| text.0.parse::<Quantity>().ok());
     let positive = parsed.filter(|amount| *amount > Quantity::ZERO);
     positive.ok_or_else(|| {
-        Unmeasured::Figures("the target of the metric must be a quantity greater than 0".to_owned())
+        MetricFailure::Figures(
+            "the target of the metric must be a quantity greater than 0".to_owned(),
+        )
     })
 }
 

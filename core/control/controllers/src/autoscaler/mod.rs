@@ -18,15 +18,15 @@ pub use metrics::{AgentMetrics, Metrics, MetricsError, PodSample};
 use crate::budget;
 use crate::objects::edit;
 use async_trait::async_trait;
-use behavior::{Memory, Paced, limit};
-use measure::{Measured, Subject, Unmeasured, measure};
+use behavior::{Normalized, ScaleHistory, limit};
+use measure::{Measured, MetricFailure, ScaleTarget, measure};
 use quorate_kinds::{HorizontalPodAutoscaler, LabelSelector, Pod};
 use quorate_reconcile::{CacheChange, Context, Error, EventType, Next, Reconciler, Watch};
 use quorate_resources::{Change, Object, Typed};
 use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey, Selector};
 use serde_json::{Value, json};
-use status::Report;
+use status::StatusBuilder;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -34,7 +34,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The shortest time between two evaluations, whatever the source of metrics specifies.
-const SHORTEST_PERIOD: Duration = Duration::from_secs(1);
+const MIN_SYNC_PERIOD: Duration = Duration::from_secs(1);
 /// How far the ratio may deviate from 1 before the number of replicas changes.
 const TOLERANCE: f64 = 0.1;
 
@@ -46,7 +46,7 @@ pub(crate) fn autoscaler(metrics: Arc<dyn Metrics>) -> Arc<dyn Reconciler> {
 #[derive(Debug)]
 struct Autoscalers {
     metrics: Arc<dyn Metrics>,
-    memories: Mutex<BTreeMap<ObjectKey, Memory>>,
+    memories: Mutex<BTreeMap<ObjectKey, ScaleHistory>>,
 }
 
 /// The scaled object.
@@ -94,7 +94,7 @@ impl Reconciler for Autoscalers {
         if scaler.object.metadata.is_deleting() {
             return Ok(Next::Done);
         }
-        let mut report = Report::new(&scaler.object, cx.now());
+        let mut report = StatusBuilder::new(&scaler.object, cx.now());
         match target(cx, &scaler) {
             Ok(target) => {
                 let evaluation = Evaluation { cx, key, scaler: &scaler, target: &target };
@@ -107,12 +107,12 @@ impl Reconciler for Autoscalers {
                 cx.event(&scaler.object, EventType::Warning, "FailedGetScale", message).await;
             }
         }
-        Ok(Next::After(self.metrics.period().max(SHORTEST_PERIOD)))
+        Ok(Next::After(self.metrics.period().max(MIN_SYNC_PERIOD)))
     }
 }
 
 impl Autoscalers {
-    async fn step(&self, this: &Evaluation<'_>, report: &mut Report) -> Result<(), Error> {
+    async fn step(&self, this: &Evaluation<'_>, report: &mut StatusBuilder) -> Result<(), Error> {
         let able = "the HPA controller was able to get the target's current scale";
         report.able(true, "SucceededGetScale", able);
         let decision = self.decide(this, report).await;
@@ -127,7 +127,7 @@ impl Autoscalers {
     async fn rescale(
         &self,
         this: &Evaluation<'_>,
-        report: &mut Report,
+        report: &mut StatusBuilder,
         decision: &Decision,
     ) -> Result<(), Error> {
         let Evaluation { cx, key, scaler, target } = this;
@@ -159,7 +159,7 @@ impl Autoscalers {
     }
 
     /// The number of replicas that the target should have now.
-    async fn decide(&self, this: &Evaluation<'_>, report: &mut Report) -> Decision {
+    async fn decide(&self, this: &Evaluation<'_>, report: &mut StatusBuilder) -> Decision {
         let (spec, current) = (&this.scaler.spec, this.target.current);
         let (least, most) = (spec.min_replicas.unwrap_or(1), spec.max_replicas);
         let stay = |replicas| Decision { replicas, reason: String::new() };
@@ -186,9 +186,13 @@ impl Autoscalers {
     }
 
     /// The number of replicas that the metrics require; `None` if it cannot be determined.
-    async fn proposed(&self, this: &Evaluation<'_>, report: &mut Report) -> Option<Decision> {
+    async fn proposed(
+        &self,
+        this: &Evaluation<'_>,
+        report: &mut StatusBuilder,
+    ) -> Option<Decision> {
         let Evaluation { cx, key, scaler, target } = this;
-        let subject = Subject {
+        let subject = ScaleTarget {
             snapshot: cx.snapshot(),
             namespace: key.namespace.as_deref().unwrap_or_default(),
             selector: &target.selector,
@@ -197,7 +201,7 @@ impl Autoscalers {
             now: cx.now().as_secs(),
             tolerance: TOLERANCE,
         };
-        let (mut found, mut failed) = (Vec::<Measured>::new(), None::<(&str, Unmeasured)>);
+        let (mut found, mut failed) = (Vec::<Measured>::new(), None::<(&str, MetricFailure)>);
         for metric in scaler.spec.metrics.iter().flatten() {
             match measure(&*self.metrics, &subject, metric).await {
                 Ok(measured) => found.push(measured),
@@ -241,7 +245,12 @@ fn wants_something_else(change: &CacheChange) -> bool {
 }
 
 /// Limits the result of the scaling behavior to the bounds, and reports what has limited it.
-fn bounded(paced: Paced, current: i32, bounds: RangeInclusive<i32>, report: &mut Report) -> i32 {
+fn bounded(
+    paced: Normalized,
+    current: i32,
+    bounds: RangeInclusive<i32>,
+    report: &mut StatusBuilder,
+) -> i32 {
     if paced.stabilised {
         let (reason, others, applied) = match paced.proposed >= current {
             true => ("ScaleUpStabilized", "lower", "lowest"),

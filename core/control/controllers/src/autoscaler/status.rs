@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 /// A status that is being built.
 #[derive(Clone, Debug)]
-pub(super) struct Report {
+pub(super) struct StatusBuilder {
     status: Value,
     conditions: Vec<Value>,
     now: String,
 }
 
-impl Report {
+impl StatusBuilder {
     /// Starts with the fields that do not depend on metrics.
     pub(super) fn new(scaler: &Object, now: WallTime) -> Self {
         let before = scaler.body.get("status").unwrap_or(&Value::Null);

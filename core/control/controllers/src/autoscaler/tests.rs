@@ -22,7 +22,7 @@ fn load(used: &[(&str, f64)], all: &[&str]) -> Load {
 }
 
 #[test]
-fn replicas_follow_the_ratio_and_nobody_knows_better_about_those_without_figures() {
+fn replicas_follow_the_usage_ratio_and_missing_metrics_dampen_it() {
     let two = [("a", 1.0), ("b", 1.0)];
     let all = ["a", "b", "c", "d"];
     let groups = |ready: &[&str], unready: &[&str], missing: &[&str]| Groups {
@@ -78,7 +78,7 @@ fn replicas_follow_the_ratio_and_nobody_knows_better_about_those_without_figures
 }
 
 #[test]
-fn nothing_to_do_needs_nobody_and_the_least_to_do_somebody() {
+fn zero_load_scales_to_zero_and_any_load_to_at_least_one() {
     for (current, amount, expected) in
         [(2, 0.0, 0), (0, 0.0, 0), (0, 20.0, 1), (0, 1.0, 1), (0, 50.0, 3)]
     {
@@ -117,8 +117,8 @@ fn behaviour(value: Value) -> HorizontalPodAutoscalerBehavior {
 }
 
 #[test]
-fn up_is_quick_and_down_waits_for_five_minutes() {
-    let mut memory = Memory::default();
+fn scale_up_is_immediate_and_scale_down_is_stabilized_for_five_minutes() {
+    let mut memory = ScaleHistory::default();
     let mut step = |current, proposed, second| {
         let paced = limit(&mut memory, None, current, proposed, at(second));
         memory.changed(paced.replicas - current, at(second));
@@ -143,7 +143,7 @@ fn policies_bound_each_period() {
             { "type": "Percent", "value": 50, "periodSeconds": 60 },
         ] },
     }));
-    let mut memory = Memory::default();
+    let mut memory = ScaleHistory::default();
     let mut step = |current, proposed, second| {
         let paced = limit(&mut memory, Some(&rules), current, proposed, at(second));
         memory.changed(paced.replicas - current, at(second));
@@ -155,20 +155,20 @@ fn policies_bound_each_period() {
     assert_eq!(step(6, 20, 70), 6, "less was wanted within the last minute");
     assert_eq!(step(6, 20, 121), 9, "half as many again");
     let off = behaviour(json!({ "scaleDown": { "selectPolicy": "Disabled" } }));
-    let mut memory = Memory::default();
+    let mut memory = ScaleHistory::default();
     for second in [0, 400, 800] {
         assert_eq!(limit(&mut memory, Some(&off), 5, 1, at(second)).replicas, 5);
     }
 }
 
 #[test]
-fn a_window_that_is_shorter_than_the_time_between_evaluations_holds_up_only_the_first() {
+fn a_short_stabilization_window_delays_only_the_first_evaluation() {
     let rules = behaviour(json!({
         "scaleUp": { "stabilizationWindowSeconds": 15 },
         "scaleDown": { "stabilizationWindowSeconds": 10 },
     }));
     for proposed in [1, 6] {
-        let mut memory = Memory::default();
+        let mut memory = ScaleHistory::default();
         let mut step = |second| limit(&mut memory, Some(&rules), 5, proposed, at(second)).replicas;
         assert_eq!([step(0), step(16)], [5, proposed]);
     }
@@ -176,10 +176,10 @@ fn a_window_that_is_shorter_than_the_time_between_evaluations_holds_up_only_the_
 
 /// Metrics that are set by the test.
 #[derive(Debug, Default)]
-struct Table(Mutex<BTreeMap<String, Quantity>>, Mutex<bool>);
+struct FakeMetrics(Mutex<BTreeMap<String, Quantity>>, Mutex<bool>);
 
 #[async_trait]
-impl Metrics for Table {
+impl Metrics for FakeMetrics {
     async fn resource(
         &self,
         _: &Snapshot,
@@ -198,7 +198,7 @@ impl Metrics for Table {
     }
 }
 
-impl Table {
+impl FakeMetrics {
     fn all_use(&self, snapshot: &Snapshot, milli: i128) {
         let value = Quantity::from_milli(milli);
         *self.0.lock() =
@@ -218,10 +218,12 @@ fn scaler(spec: Value) -> Object {
 }
 
 #[test]
-fn what_holds_a_change_back_is_said_as_in_kubernetes() {
-    let free = |proposed| Paced { replicas: proposed, proposed, stabilised: false, limited: false };
-    let stabilised = |replicas, proposed| Paced { replicas, stabilised: true, ..free(proposed) };
-    let limited = |replicas, proposed| Paced { replicas, limited: true, ..free(proposed) };
+fn conditions_give_kubernetes_reasons_for_limited_scaling() {
+    let free =
+        |proposed| Normalized { replicas: proposed, proposed, stabilised: false, limited: false };
+    let stabilised =
+        |replicas, proposed| Normalized { replicas, stabilised: true, ..free(proposed) };
+    let limited = |replicas, proposed| Normalized { replicas, limited: true, ..free(proposed) };
     let (ready, within) = ("ReadyForNewScale", "DesiredWithinRange");
     let table = [
         (free(5), 5, ready, within),
@@ -234,7 +236,7 @@ fn what_holds_a_change_back_is_said_as_in_kubernetes() {
     ];
     let scaler = Arc::new(scaler(json!({})));
     for (paced, replicas, able, bound) in table {
-        let mut report = Report::new(&scaler, quorate_seams::WallTime::default());
+        let mut report = StatusBuilder::new(&scaler, quorate_seams::WallTime::default());
         assert_eq!(bounded(paced, 4, 1..=8, &mut report), replicas, "{paced:?}");
         let Some(Change::UpdateStatus { object, .. }) = report.change(&scaler) else {
             panic!("{paced:?}: the status is new")
@@ -256,7 +258,7 @@ async fn world() -> World {
     world
 }
 
-fn controllers(table: Arc<Table>) -> Vec<Arc<dyn Reconciler>> {
+fn controllers(table: Arc<FakeMetrics>) -> Vec<Arc<dyn Reconciler>> {
     vec![
         Arc::new(crate::deployment::Deployments::default()),
         Arc::new(crate::replicaset::ReplicaSets::default()),
@@ -289,7 +291,7 @@ async fn settle(world: &World) {
 #[tokio::test]
 async fn a_deployment_grows_with_its_load_and_shrinks_after_it() {
     let world = world().await;
-    let table = Arc::new(Table::default());
+    let table = Arc::new(FakeMetrics::default());
     let _running = world.start(controllers(table.clone()));
     settle(&world).await;
     table.all_use(&world.settled().await, 800);
@@ -308,9 +310,9 @@ async fn a_deployment_grows_with_its_load_and_shrinks_after_it() {
 }
 
 #[tokio::test]
-async fn without_figures_nothing_is_done_and_it_says_so() {
+async fn missing_metrics_set_scaling_active_to_false() {
     let world = world().await;
-    let table = Arc::new(Table::default());
+    let table = Arc::new(FakeMetrics::default());
     *table.1.lock() = true;
     let _running = world.start(controllers(table));
     world.create(scaler(json!({}))).await;

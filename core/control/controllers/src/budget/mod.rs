@@ -11,7 +11,7 @@ mod selected_pods;
 use crate::objects::condition::Condition;
 use crate::objects::{condition, edit, select};
 use crate::workload::cache::WorkloadCache;
-use crate::workload::pod_view::{PodView, Seen};
+use crate::workload::pod_view::{CachedPods, PodView};
 use async_trait::async_trait;
 use plan::Counts;
 use quorate_kinds::{LabelSelector, PodDisruptionBudget, label_selector};
@@ -28,7 +28,7 @@ use std::sync::Arc;
 /// The controller.
 #[derive(Debug, Default)]
 pub(crate) struct Budgets {
-    pods: WorkloadCache<Seen<SelectedPods>>,
+    pods: WorkloadCache<CachedPods<SelectedPods>>,
 }
 
 #[async_trait]

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// How many levels of owners are searched. A pod of a deployment has two.
-const DEPTH: usize = 8;
+const MAX_OWNER_DEPTH: usize = 8;
 
 /// The data needed to evaluate pods.
 #[derive(Clone, Copy, Debug)]
@@ -58,7 +58,7 @@ impl PodView for View<'_> {
         self.selector.map(all).unwrap_or_default().into_iter()
     }
 
-    fn look_at(&self, pod: &Arc<Object>, _before: Option<&SelectedPod>) -> Option<SelectedPod> {
+    fn evaluate(&self, pod: &Arc<Object>, _before: Option<&SelectedPod>) -> Option<SelectedPod> {
         self.selector.filter(|selector| selector.matches_map(&pod.metadata.labels))?;
         let controller = pod.metadata.controller().map(|owner| owner.uid.clone());
         let is_healthy = pods::is_active(pod) && pods::is_ready(self.snapshot, pod);
@@ -115,7 +115,7 @@ impl Totals for SelectedPods {
 fn scale_of(snapshot: &Snapshot, registry: &Registry, controller: &Uid) -> Option<(Uid, i64)> {
     let mut found = None;
     let mut next = Some(controller.clone());
-    for _ in 0..DEPTH {
+    for _ in 0..MAX_OWNER_DEPTH {
         let Some(object) = next.take().and_then(|uid| snapshot.by_uid(&uid)) else { break };
         let paths = registry.kind(&object.group_kind()).and_then(|info| info.scale.as_ref());
         if let (Some(paths), Some(uid)) = (paths, &object.metadata.uid) {

@@ -8,7 +8,7 @@ use quorate_resources::Kind;
 use quorate_types::Uid;
 
 #[test]
-fn a_budget_comes_to_what_the_table_says() {
+fn disruptions_allowed_follows_min_available_and_max_unavailable() {
     // (minAvailable, maxUnavailable, pods, scale, healthy) -> (expected, desired, allowed)
     let none = Value::Null;
     let table = [
@@ -60,7 +60,7 @@ async fn a_budget_follows_its_pods_and_their_owner() {
 }
 
 #[tokio::test]
-async fn pods_without_an_owner_are_not_expected_and_those_of_one_without_a_scale_allow_no_share() {
+async fn unmanaged_pods_are_not_expected_and_an_owner_without_scale_fails_the_sync() {
     let world = World::new().await;
     let _running = world.start(vec![Arc::new(Budgets::default())]);
     world.create(pod("alone", "web")).await;
@@ -80,7 +80,7 @@ proptest! {
 
     /// Compares incremental updates with a full evaluation.
     #[test]
-    fn a_look_at_the_pods_that_have_changed_is_enough(
+    fn incremental_evaluation_equals_full_evaluation(
         events in prop::collection::vec(
             (0u8..4, any::<bool>(), any::<bool>(), 0u8..3, any::<bool>()),
             1..40,
@@ -110,8 +110,8 @@ proptest! {
             }
             let snapshot = cache.snapshot();
             let view = View { snapshot: &snapshot, budget: &budget, selector: selector.as_ref() };
-            view.look_again(&mut known, [name].into());
-            prop_assert_eq!(&known, &view.look_at_all(&mut SelectedPods::default()));
+            view.reevaluate(&mut known, [name].into());
+            prop_assert_eq!(&known, &view.evaluate_all(&mut SelectedPods::default()));
         }
     }
 }

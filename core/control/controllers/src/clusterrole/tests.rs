@@ -27,7 +27,7 @@ fn resources(snapshot: &Snapshot, name: &str) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn a_role_shows_what_it_gathers_through_steps_and_loses_what_goes() {
+async fn an_aggregated_cluster_role_gains_and_loses_rules_transitively() {
     let world = World::new().await;
     world.create(role("admin", "none", Some("admin"), "stale")).await;
     world.create(role("edit", "admin", Some("edit"), "stale")).await;

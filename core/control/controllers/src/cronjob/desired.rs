@@ -11,7 +11,7 @@ use std::sync::Arc;
 /// The annotation with a job's scheduled time.
 const SCHEDULED: &str = "batch.kubernetes.io/cronjob-scheduled-timestamp";
 /// The annotation of jobs that were created manually from a cron job.
-const BY_HAND: &str = "cronjob.kubernetes.io/instantiate";
+const INSTANTIATE: &str = "cronjob.kubernetes.io/instantiate";
 
 /// The name of the job for a scheduled time. It is always the same, so that the job is created once.
 pub(super) fn job_name(cron: &Object, time: i64) -> String {
@@ -67,7 +67,7 @@ impl Jobs {
                 jobs.complete.push(job);
             } else if job::finished_at(status).is_some() {
                 jobs.failed.push(job);
-            } else if !job.metadata.annotations.contains_key(BY_HAND) {
+            } else if !job.metadata.annotations.contains_key(INSTANTIATE) {
                 jobs.active.push(job);
             }
         }

@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_each_job_is_told() {
+    fn each_finished_job_gets_an_event() {
         let active = ["runs", "done", "lost", "gone"];
         let active = active.map(|name| json!({ "name": name, "uid": name }));
         let jobs = Jobs::sort(vec![

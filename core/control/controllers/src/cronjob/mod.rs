@@ -28,7 +28,7 @@ use times::due;
 
 /// The longest wait, in seconds. Waits stand still while the machine is suspended, and do not follow
 /// a clock that is set.
-const LONGEST_WAIT: i64 = 60;
+const MAX_REQUEUE_SECS: i64 = 60;
 
 /// The controller.
 #[derive(Clone, Copy, Debug)]
@@ -132,7 +132,7 @@ fn plan(
     }
     let due = due(schedule, since(cron, spec, schedule, now), now);
     let left = due.next.map(|next| (next - now).max(1));
-    let mut plan = Plan { wait: left.map(|left| left.min(LONGEST_WAIT)), ..Plan::default() };
+    let mut plan = Plan { wait: left.map(|left| left.min(MAX_REQUEUE_SECS)), ..Plan::default() };
     let Some(time) = due.latest else {
         plan.event = missed(cron, spec, schedule, now);
         return plan;

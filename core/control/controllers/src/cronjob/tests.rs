@@ -85,7 +85,7 @@ async fn end(world: &World, name: &str, how: &str) {
 }
 
 #[tokio::test]
-async fn jobs_are_made_when_they_are_due_and_old_ones_go() {
+async fn jobs_are_created_on_schedule_and_pruned_to_the_history_limit() {
     let (world, _running) = start(json!({ "successfulJobsHistoryLimit": 1 })).await;
     world.pass(9 * MINUTE + Duration::from_secs(59)).await;
     assert!(jobs(&world.settled().await).is_empty(), "nothing is due yet");
@@ -113,7 +113,7 @@ async fn jobs_are_made_when_they_are_due_and_old_ones_go() {
 }
 
 #[tokio::test]
-async fn what_was_missed_is_made_up_for_once_and_not_too_late() {
+async fn missed_schedules_start_one_job_within_the_starting_deadline() {
     let world = World::new().await;
     world.create(cron(json!({}))).await;
     world.clock.advance(65 * MINUTE);
@@ -145,17 +145,17 @@ fn the_time_of_day_is_checked_while_nothing_is_due() {
     let schedule = Schedule::parse(&daily.spec.schedule, None).unwrap();
     let now = at("2026-01-01T12:00:00Z");
     let plan = plan(&daily, &daily.spec, &schedule, &Jobs::default(), now);
-    assert_eq!((plan.start, plan.wait), (None, Some(LONGEST_WAIT)));
+    assert_eq!((plan.start, plan.wait), (None, Some(MAX_REQUEUE_SECS)));
 }
 
 #[tokio::test]
-async fn old_jobs_go_even_if_no_new_one_can_be_created() {
+async fn history_is_pruned_even_if_job_creation_fails() {
     let mut world = World::new().await;
     let cron = world.create(cron(json!({ "successfulJobsHistoryLimit": 0 }))).await;
     let schedule = Schedule::parse("*/10 * * * *", None).unwrap();
     let old = world.create(desired::job(&cron, &schedule, at("2026-01-01T00:00:00Z"))).await;
     end(&world, &old.metadata.name, "Complete").await;
-    let refusing = crate::testing::Refusing(|new, _| new.kind == "Job", true.into());
+    let refusing = crate::testing::DenyingAdmission(|new, _| new.kind == "Job", true.into());
     world.objects = world.objects.clone().with_admission(Arc::new(refusing));
     world.clock.advance(11 * MINUTE);
     let _running = world.start(vec![Arc::new(CronJobs)]);
@@ -163,7 +163,7 @@ async fn old_jobs_go_even_if_no_new_one_can_be_created() {
 }
 
 #[tokio::test]
-async fn two_at_once_are_forbidden_or_replaced_as_it_says() {
+async fn concurrency_policy_forbids_or_replaces_jobs() {
     let (world, _running) = start(json!({ "concurrencyPolicy": "Forbid" })).await;
     world.pass(21 * MINUTE).await;
     let all = jobs(&world.settled().await);
@@ -184,7 +184,7 @@ async fn two_at_once_are_forbidden_or_replaced_as_it_says() {
 }
 
 #[tokio::test]
-async fn a_suspended_schedule_makes_nothing() {
+async fn a_suspended_cron_job_creates_no_jobs() {
     let (world, _running) = start(json!({ "suspend": true })).await;
     world.pass(25 * MINUTE).await;
     assert!(jobs(&world.settled().await).is_empty());

@@ -3,7 +3,7 @@
 use quorate_kinds::cron::Schedule;
 
 /// This many missed times indicate a wrong clock, or a long time without a controller.
-const MANY: i64 = 100;
+const MAX_MISSED_SCHEDULES: i64 = 100;
 
 /// The times of a schedule around now, in seconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,5 +34,5 @@ pub(super) fn due(schedule: &Schedule, since: i64, now: i64) -> Due {
     while let Some(later) = next.filter(|at| *at <= now) {
         (latest, next) = (later, schedule.next_after(later));
     }
-    Due { latest: Some(latest), next, many: missed > MANY }
+    Due { latest: Some(latest), next, many: missed > MAX_MISSED_SCHEDULES }
 }

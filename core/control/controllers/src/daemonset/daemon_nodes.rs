@@ -1,7 +1,7 @@
 //! The nodes of a daemon set with its pods, and totals over them.
 
 use super::desired::{self, ShouldRun};
-use super::plan::{Daemon, NodePlan, NodePods, Turn, Update};
+use super::plan::{Daemon, NodePlan, NodePods, Update, UpdateStep};
 use super::status::Counts;
 use crate::objects::seconds::seconds;
 use crate::objects::{nodes, pods};
@@ -199,8 +199,8 @@ impl DaemonNodes {
         }
         for name in self.waiting.iter().take(places.saturating_sub(self.disturbed)) {
             match self.nodes.get(name).and_then(|daemon_node| daemon_node.plan.turn.as_ref()) {
-                Some(Turn::Delete(pod)) => plan.delete.extend([pod.clone()]),
-                Some(Turn::Create) => plan.create.push(name.clone()),
+                Some(UpdateStep::Delete(pod)) => plan.delete.extend([pod.clone()]),
+                Some(UpdateStep::Create) => plan.create.push(name.clone()),
                 None => continue,
             }
             plan.nodes.insert(name.clone());

@@ -38,7 +38,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Back-off before ended pods are replaced.
-const REPLACE: Backoff = Backoff { base: Duration::from_secs(1), limit: Duration::from_secs(900) };
+const FAILED_POD_BACKOFF: Backoff =
+    Backoff { base: Duration::from_secs(1), limit: Duration::from_secs(900) };
 
 /// The controller.
 #[derive(Debug, Default)]
@@ -141,7 +142,7 @@ impl DaemonSets {
         let mut written = pod_writes::write(cx, set, groups).await?;
         if replacing {
             self.replaced(key, view.now);
-            tell_of_ended(cx, set, plan, &mut written);
+            record_ended_pods(cx, set, plan, &mut written);
         }
         let status =
             edit::status(set, status::status(daemon_nodes.counts, set.metadata.generation));
@@ -157,7 +158,7 @@ impl DaemonSets {
         let mut retries = self.retries.lock();
         let retry = retries.entry(key.clone()).or_default();
         retry.replaced = retry.replaced.saturating_add(1);
-        retry.next = now + REPLACE.ceiling(retry.replaced);
+        retry.next = now + FAILED_POD_BACKOFF.ceiling(retry.replaced);
     }
 
     /// How long ended pods must wait to be replaced. Once all nodes have a ready pod, the next one
@@ -238,7 +239,7 @@ fn groups(
 
 /// Records events about ended pods that are replaced: one for each way to end, with the first such
 /// pod.
-fn tell_of_ended(cx: &Context, set: &Object, plan: &Plan, written: &mut Written) {
+fn record_ended_pods(cx: &Context, set: &Object, plan: &Plan, written: &mut Written) {
     let ended = plan.ended.iter().take(BATCH);
     let ended: Vec<Arc<Object>> =
         ended.filter_map(|key| cx.snapshot().object(&pod_kind(), key)).collect();

@@ -51,7 +51,7 @@ pub(super) enum Update {
 
 /// The next step of an update on a node whose pod is available.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Turn {
+pub(super) enum UpdateStep {
     /// Delete the old pod.
     Delete(ObjectKey),
     /// Create the new pod.
@@ -71,7 +71,7 @@ pub(super) struct NodePlan {
     /// surge, two.
     pub(super) disturbed: bool,
     /// The next step of the update, once its limit allows it.
-    pub(super) turn: Option<Turn>,
+    pub(super) turn: Option<UpdateStep>,
 }
 
 impl NodePlan {
@@ -125,7 +125,7 @@ impl NodePlan {
         } else if let [pod] = running
             && !pod.current
         {
-            self.turn = Some(Turn::Delete(pod.key.clone()));
+            self.turn = Some(UpdateStep::Delete(pod.key.clone()));
         }
     }
 
@@ -141,7 +141,7 @@ impl NodePlan {
             None if !self.ended.is_empty() => self.disturbed = true,
             // A node without an available pod does not count towards the surge.
             None if old.iter().all(|pod| !pod.available) => self.create = true,
-            None => self.turn = Some(Turn::Create),
+            None => self.turn = Some(UpdateStep::Create),
         }
     }
 }

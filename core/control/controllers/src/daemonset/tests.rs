@@ -41,10 +41,10 @@ fn complete(status: &Value, count: i64) -> bool {
 }
 
 #[tokio::test]
-async fn a_pod_that_is_refused_holds_up_no_other() {
+async fn a_rejected_pod_does_not_block_other_nodes() {
     let mut world = World::with_nodes(&["n1", "n2", "n3"]).await;
     let on_n1 = |pod: &Object, _| pod.pointer("/spec/nodeName") == Some(&json!("n1"));
-    let refusing = crate::testing::Refusing(on_n1, true.into());
+    let refusing = crate::testing::DenyingAdmission(on_n1, true.into());
     world.objects = world.objects.clone().with_admission(Arc::new(refusing));
     let _running = world.start(vec![Arc::new(DaemonSets::default())]);
     world.create(daemon_set(&json!({}))).await;
@@ -159,7 +159,7 @@ async fn an_update_leaves_one_node_at_a_time_without_a_pod() {
 }
 
 #[tokio::test]
-async fn a_surge_has_the_new_pod_serve_before_the_old_one_goes() {
+async fn max_surge_makes_the_new_pod_ready_before_the_old_one_is_deleted() {
     let strategy = json!({ "updateStrategy": { "type": "RollingUpdate",
         "rollingUpdate": { "maxSurge": 1, "maxUnavailable": 0 } } });
     let (world, _running) = start(&["n1", "n2"], &strategy).await;
@@ -182,7 +182,7 @@ async fn a_surge_has_the_new_pod_serve_before_the_old_one_goes() {
 }
 
 #[tokio::test]
-async fn what_is_updated_on_deletion_waits_for_it() {
+async fn on_delete_updates_a_pod_only_when_it_is_deleted() {
     let (world, _running) =
         start(&["n1"], &json!({ "updateStrategy": { "type": "OnDelete" } })).await;
     let _fleet = world.fleet(&["n1"]);
@@ -196,7 +196,7 @@ async fn what_is_updated_on_deletion_waits_for_it() {
 }
 
 #[tokio::test]
-async fn a_pod_that_ended_is_replaced_ever_more_slowly() {
+async fn failed_daemon_pods_are_replaced_with_backoff() {
     let (world, _running) = start(&["n1", "n2"], &json!({})).await;
     let first = world.pods_when("on both", |pods| nodes_of(pods) == ["n1", "n2"]).await;
     // That the others are ready does not shorten the wait.

@@ -13,7 +13,7 @@ use quorate_types::ObjectKey;
 use std::time::Duration;
 
 /// How often it checks whether objects with finalizers are gone.
-const PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The controller.
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ impl Reconciler for Definitions {
         commit_separately(cx, deletions(cx, &definition)).await?;
         // This only removes the definition once the store has no more objects of its kind.
         let left = committed_objects(cx, vec![deletion_of_any_version(&definition)]).await?;
-        Ok(if left.is_empty() { Next::Done } else { Next::After(PAUSE) })
+        Ok(if left.is_empty() { Next::Done } else { Next::After(POLL_INTERVAL) })
     }
 }
 
@@ -96,7 +96,7 @@ mod tests {
         world.edit(site, held, |site| site.metadata.finalizers.clear()).await;
         let key = ObjectKey::cluster("sites.example.com");
         while world.settled().await.contains(&definition_kind(), &key) {
-            world.pass(PAUSE).await;
+            world.pass(POLL_INTERVAL).await;
         }
         let left = world.store.range(RangeRequest::prefix("/registry/example.com/")).await.unwrap();
         assert!(left.kvs.is_empty(), "{left:?}");

@@ -17,7 +17,7 @@ pub(crate) const REVISION: &str = "deployment.kubernetes.io/revision";
 /// resized them. It is current on all that have pods.
 const DESIRED: &str = "deployment.kubernetes.io/desired-replicas";
 /// Annotations that are not copied from the deployment to replica sets.
-const OWN: [&str; 4] = [
+const UNCOPIED_ANNOTATIONS: [&str; 4] = [
     "kubectl.kubernetes.io/last-applied-configuration",
     "deprecated.deployment.rollback.to",
     REVISION,
@@ -96,8 +96,11 @@ pub(super) fn replica_set(deployment: &Object, hash: &str, revision: i64, replic
 /// replicas, and the deployment's annotations, such as the change cause. As in Kubernetes,
 /// annotations that the deployment no longer has are kept, because they belong to the history.
 pub(super) fn annotate(set: &mut Object, deployment: &Object, revision: i64) {
-    let copied =
-        deployment.metadata.annotations.iter().filter(|(name, _)| !OWN.contains(&name.as_str()));
+    let copied = deployment
+        .metadata
+        .annotations
+        .iter()
+        .filter(|(name, _)| !UNCOPIED_ANNOTATIONS.contains(&name.as_str()));
     let copied = copied.map(|(name, text)| (name.clone(), text.clone()));
     set.metadata.annotations.extend(copied);
     set.metadata.annotations.insert(REVISION.to_owned(), revision.to_string());

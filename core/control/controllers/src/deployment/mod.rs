@@ -33,7 +33,7 @@ use std::time::Duration;
 /// Kubernetes' default of `progressDeadlineSeconds`.
 const PROGRESS_DEADLINE: i32 = 600;
 /// Kubernetes' default of `revisionHistoryLimit`.
-const HISTORY: i32 = 10;
+const REVISION_HISTORY_LIMIT: i32 = 10;
 
 /// The controller.
 #[derive(Debug, Default)]
@@ -96,7 +96,7 @@ impl Deployments {
         if !changes.is_empty() {
             let scalings = events::scalings(&changes);
             if let Err(error) = cx.commit(changes).await {
-                tell_of_refusal(cx, rollout, &error).await?;
+                record_rejection(cx, rollout, &error).await?;
                 return Err(error);
             }
             for message in scalings {
@@ -137,7 +137,7 @@ impl Deployments {
 }
 
 /// Reports that the replica set of the current template could not be created, and why.
-async fn tell_of_refusal(cx: &Context, rollout: &Rollout, error: &Error) -> Result<(), Error> {
+async fn record_rejection(cx: &Context, rollout: &Rollout, error: &Error) -> Result<(), Error> {
     let passes = error.is_stale() || error.is_unavailable() || error.is_fenced();
     if passes || rollout.sets.new.is_some() {
         return Ok(());
@@ -272,7 +272,7 @@ impl Rollout {
 
     fn history(&self) -> usize {
         let limit = self.deployment.spec.revision_history_limit;
-        usize::try_from(limit.unwrap_or(HISTORY)).unwrap_or(0)
+        usize::try_from(limit.unwrap_or(REVISION_HISTORY_LIMIT)).unwrap_or(0)
     }
 
     fn progress_deadline(&self) -> Duration {

@@ -49,7 +49,7 @@ fn size(wanted: i64, existing: i64, available: i64) -> Size {
 }
 
 #[test]
-fn a_rolling_step_does_what_the_table_says() {
+fn a_rolling_step_respects_max_surge_and_max_unavailable() {
     let empty = Size::default();
     // (new, old, limits) -> (new, old)
     let table = vec![
@@ -262,7 +262,7 @@ proptest! {
 
     /// Even if old pods never become ready again.
     #[test]
-    fn a_rollout_arrives((mut sets, limits) in world(), old_recover: bool) {
+    fn a_rollout_always_completes((mut sets, limits) in world(), old_recover: bool) {
         for _ in 0..80 {
             step(&mut sets, limits);
             sets.iter_mut().for_each(Model::reconcile);
@@ -342,14 +342,14 @@ fn pods_that_fail_after_a_rollout_are_no_rollout() {
 }
 
 #[test]
-fn a_status_that_says_the_same_is_the_same() {
+fn an_unchanged_status_keeps_its_timestamps() {
     let facts = facts(size(3, 3, 3), vec![]);
     let first = status(&facts, None, "t1");
     assert_eq!(status(&facts, Some(&first), "t2"), first);
 }
 
 #[test]
-fn a_failure_to_create_pods_is_told_until_it_is_over() {
+fn replica_failure_is_reported_until_pods_can_be_created() {
     let mut failing = facts(size(3, 1, 1), vec![]);
     let message = "Error creating: no room".to_owned();
     failing.failure = Some(Failure { reason: "FailedCreate".to_owned(), message });
@@ -418,7 +418,7 @@ fn deployment(image: &str) -> Object {
 }
 
 #[test]
-fn a_template_has_one_hash_and_another_template_another() {
+fn the_template_hash_is_stable_and_distinguishes_templates() {
     let hash = |image, collisions| desired::template_hash(&deployment(image), collisions);
     assert_eq!(hash("web:1", 0), hash("web:1", 0));
     assert_ne!(hash("web:1", 0), hash("web:2", 0));

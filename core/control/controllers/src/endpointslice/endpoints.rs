@@ -10,10 +10,10 @@ use std::sync::Arc;
 /// The value of the managed-by label for slices that mirror `Endpoints`.
 pub(super) const MIRROR: &str = "endpointslicemirroring-controller.k8s.io";
 /// The label that prevents mirroring.
-const SKIP: &str = "endpointslice.kubernetes.io/skip-mirror";
+const SKIP_MIRROR: &str = "endpointslice.kubernetes.io/skip-mirror";
 
 /// The most addresses in an `Endpoints` object, as in Kubernetes.
-pub(super) const MOST: usize = 1000;
+pub(super) const MAX_ADDRESSES: usize = 1000;
 /// The annotation that marks truncated `Endpoints`.
 const OVER_CAPACITY: &str = "endpoints.kubernetes.io/over-capacity";
 
@@ -56,7 +56,7 @@ pub(super) fn of_slices<'s>(
 
 /// Removes the addresses beyond the limit. Returns whether there were any.
 fn truncate(subsets: &mut [Subset]) -> bool {
-    let (mut room, mut truncated) = (MOST, false);
+    let (mut room, mut truncated) = (MAX_ADDRESSES, false);
     let mut shorten = |addresses: &mut Vec<Value>| {
         truncated |= addresses.len() > room;
         addresses.truncate(room);
@@ -146,7 +146,7 @@ pub(super) fn change(existing: Option<Arc<Object>>, wanted: Object) -> Option<Ch
 
 /// The slices that mirror the `Endpoints` of a service without a selector.
 pub(super) fn slices(service: &Object, endpoints: &Object) -> Vec<Object> {
-    if endpoints.metadata.labels.get(SKIP).is_some_and(|value| value == "true") {
+    if endpoints.metadata.labels.get(SKIP_MIRROR).is_some_and(|value| value == "true") {
         return Vec::new();
     }
     let subsets = endpoints.pointer("/subsets").and_then(Value::as_array);
@@ -180,7 +180,7 @@ fn mirrored(service: &Object, subset: &Value) -> Vec<Object> {
     };
     let mut slices = Vec::new();
     for (family, addresses) in [("IPv4", four), ("IPv6", six)] {
-        let parts = addresses.chunks(layout::MOST).enumerate();
+        let parts = addresses.chunks(layout::MAX_ADDRESSES).enumerate();
         slices.extend(parts.map(|(number, part)| slice(family, number, part)));
     }
     slices

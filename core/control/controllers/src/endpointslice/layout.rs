@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The most endpoints in a slice, as in Kubernetes by default.
-pub(super) const MOST: usize = 100;
+pub(super) const MAX_ENDPOINTS_PER_SLICE: usize = 100;
 
 /// The new endpoints of each affected slice, by pod name.
 type Edits = BTreeMap<Arc<str>, BTreeMap<String, Value>>;
@@ -30,12 +30,12 @@ pub(super) struct Layout {
     /// The slice of each pod.
     homes: BTreeMap<String, Arc<str>>,
     /// The data from which the older `Endpoints` object was made.
-    pub(super) older: Option<Older>,
+    pub(super) older: Option<LegacyEndpoints>,
 }
 
 /// The slices that an `Endpoints` object includes, and its own revision.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Older {
+pub(super) struct LegacyEndpoints {
     pub(super) slices: BTreeSet<Arc<str>>,
     pub(super) version: Option<Revision>,
 }
@@ -180,7 +180,8 @@ impl Layout {
     /// A slice with room for another endpoint of a group. The slice of the last endpoint is tried
     /// first, which avoids a search for each endpoint.
     fn room(&mut self, service: &Object, group: &Group, last: &str) -> Arc<str> {
-        let has_room = |slice: &Slice| slice.size < MOST && slice.group == *group;
+        let has_room =
+            |slice: &Slice| slice.size < MAX_ENDPOINTS_PER_SLICE && slice.group == *group;
         let last = self.slices.get_key_value(last).filter(|(_, slice)| has_room(slice));
         let found = last.or_else(|| self.slices.iter().find(|(_, slice)| has_room(slice)));
         if let Some((name, _)) = found {
@@ -223,7 +224,7 @@ impl Layout {
         for is_ready in [true, false] {
             for (name, slice) in &self.slices {
                 let addresses = if is_ready { slice.ready } else { slice.waiting };
-                if addresses > 0 && count <= endpoints::MOST {
+                if addresses > 0 && count <= endpoints::MAX_ENDPOINTS_PER_SLICE {
                     count += addresses;
                     shown.insert(Arc::clone(name));
                 }

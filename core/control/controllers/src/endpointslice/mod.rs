@@ -22,7 +22,7 @@ use crate::workload::outdated::Outdated;
 use crate::workload::owned;
 use async_trait::async_trait;
 use desired::{Backend, MANAGED_BY, MANAGER, SERVICE_NAME};
-use layout::{Layout, Older, Revised};
+use layout::{Layout, LegacyEndpoints, Revised};
 use quorate_kinds::Service;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
@@ -176,7 +176,7 @@ impl View<'_> {
     fn older(&self, layout: &mut Layout, revised: &Revised) -> Option<Change> {
         let (kind, key) = (endpoints_kind(), self.service.object.key());
         let version = self.snapshot.version(&kind, &key);
-        let older = Older { slices: layout.shown(), version };
+        let older = LegacyEndpoints { slices: layout.shown(), version };
         let name = |slice: &Object| slice.metadata.name.clone();
         let changed = revised.desired.iter().map(|slice| (name(slice), slice));
         let changed: Vec<(String, &Object)> =

@@ -48,7 +48,7 @@ fn conditions(slice: &Object, at: usize) -> (bool, bool, bool) {
 }
 
 #[test]
-fn an_endpoint_says_whether_its_pod_serves_and_whether_it_ends() {
+fn endpoint_conditions_are_ready_serving_and_terminating() {
     let table = [
         (true, false, (true, true, false)),
         (false, false, (false, false, false)),
@@ -159,7 +159,7 @@ fn many_pods_share_slices_and_one_that_changes_changes_one_of_them() {
 }
 
 #[test]
-fn one_pod_of_thousands_takes_a_look_at_one_slice() {
+fn a_change_of_one_pod_reads_one_slice() {
     let service = typed(service("web"));
     let pods: Vec<Backend> = (0..3000).map(|at| backend(&format!("p{at}"), 8080)).collect();
     let (mut layout, all) = Layout::build(&service, pods, &[]);
@@ -181,7 +181,7 @@ proptest! {
     /// Compares incremental updates with a full evaluation. A pod is deleted, or serves or not, on
     /// one of two ports.
     #[test]
-    fn a_look_at_the_pods_that_have_changed_is_enough(
+    fn incremental_evaluation_equals_full_evaluation(
         others in prop_oneof![Just(0usize), Just(198)],
         events in prop::collection::vec((0u8..5, prop::option::of((any::<bool>(), 0i32..2))), 1..16),
     ) {
@@ -215,7 +215,7 @@ proptest! {
 }
 
 #[tokio::test]
-async fn only_the_slice_of_a_pod_that_has_changed_is_looked_at_until_somebody_changes_another() {
+async fn only_the_changed_slice_is_evaluated_unless_another_is_modified() {
     let (world, slices) = (World::new().await, EndpointSlices::default());
     let watches = slices.watches();
     world.create(service("web")).await;
@@ -253,7 +253,7 @@ async fn only_the_slice_of_a_pod_that_has_changed_is_looked_at_until_somebody_ch
 }
 
 #[test]
-fn the_older_form_has_a_thousand_addresses_at_most_and_says_so() {
+fn legacy_endpoints_are_truncated_at_1000_addresses() {
     let service = typed(service("web"));
     let mut pods: Vec<Backend> = (0..1100).map(|at| backend(&format!("p{at}"), 8080)).collect();
     pods.iter_mut().take(300).for_each(|pod| pod.serving = false);
@@ -266,7 +266,7 @@ fn the_older_form_has_a_thousand_addresses_at_most_and_says_so() {
 }
 
 #[test]
-fn only_what_differs_is_written() {
+fn only_changed_slices_are_written() {
     let service = typed(service("web"));
     let desired = || slices(&service, &[backend("a", 8080)]);
     let existing: Vec<Arc<Object>> = desired().into_iter().map(Arc::new).collect();
@@ -368,7 +368,7 @@ async fn a_service_without_a_selector_is_left_alone() {
 }
 
 #[test]
-fn the_older_form_has_the_same_endpoints() {
+fn legacy_endpoints_match_the_slices() {
     let waiting = Backend { serving: false, ..backend("bb", 8080) };
     let ending = Backend { terminating: true, ..backend("ccc", 8080) };
     let service = typed(service("web"));
@@ -386,7 +386,7 @@ fn the_older_form_has_the_same_endpoints() {
 }
 
 #[tokio::test]
-async fn endpoints_that_somebody_has_written_become_slices() {
+async fn manual_endpoints_are_mirrored_to_slices() {
     let world = World::new().await;
     let _running = world.start(vec![Arc::new(EndpointSlices::default())]);
     world.create(without_selector("db")).await;

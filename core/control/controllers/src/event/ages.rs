@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_come_first_whatever_happens_to_them() {
+    fn events_stay_ordered_by_age_across_updates() {
         let key = ObjectKey::cluster;
         let mut ages = Ages::default();
         assert!(ages.note(&key("a"), Some(5)));

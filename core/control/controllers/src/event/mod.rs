@@ -18,9 +18,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How long events are kept, in seconds.
-const KEPT: i64 = 3600;
+const EVENT_TTL_SECS: i64 = 3600;
 /// The most events that are deleted in one call.
-const PORTION: usize = 2048;
+const DELETE_BATCH_SIZE: usize = 2048;
 
 /// The controller.
 #[derive(Debug, Default)]
@@ -45,21 +45,22 @@ impl Reconciler for Events {
 
     async fn reconcile(&self, cx: &Context, _: &ObjectKey) -> Result<Next, Error> {
         let (now, kind) = (cx.now().as_secs(), Event::group_kind());
-        let due = self.ages.lock().until(now - KEPT, PORTION);
+        let due = self.ages.lock().until(now - EVENT_TTL_SECS, DELETE_BATCH_SIZE);
         let mut changes = Vec::new();
         for key in &due {
             // The event may have been seen again or deleted, which is not reported yet.
             let event = cx.snapshot().object(&kind, key);
             let seen = event.as_deref().map(seen);
             self.ages.lock().note(key, seen);
-            let ended = event.filter(|_| seen.is_some_and(|seen| seen <= now - KEPT));
+            let ended = event.filter(|_| seen.is_some_and(|seen| seen <= now - EVENT_TTL_SECS));
             changes.extend(ended.map(|event| edit::deletion(&event)));
         }
         commit_separately(cx, changes).await?;
-        if due.len() == PORTION {
+        if due.len() == DELETE_BATCH_SIZE {
             return Ok(Next::After(Duration::ZERO));
         }
-        let next = self.ages.lock().after(now - KEPT).map(|seen| seen + KEPT - now);
+        let next =
+            self.ages.lock().after(now - EVENT_TTL_SECS).map(|seen| seen + EVENT_TTL_SECS - now);
         let next = next.and_then(|left| u64::try_from(left).ok());
         Ok(next.map_or(Next::Done, |left| Next::After(Duration::from_secs(left))))
     }
@@ -95,7 +96,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn events_go_an_hour_after_they_were_last_seen() {
+    async fn events_expire_an_hour_after_they_were_last_seen() {
         let world = World::new().await;
         create(&world, "old", 3590).await;
         create(&world, "new", 0).await;

@@ -23,10 +23,10 @@ use std::sync::Arc;
 
 /// The controller.
 #[derive(Debug, Default)]
-pub(crate) struct Garbage;
+pub(crate) struct GarbageCollector;
 
 #[async_trait]
-impl Reconciler for Garbage {
+impl Reconciler for GarbageCollector {
     fn name(&self) -> &'static str {
         "garbage"
     }
@@ -42,14 +42,14 @@ impl Reconciler for Garbage {
             cx.snapshot().owned_objects(&uid).into_iter().partition(|dependent| {
                 found.as_ref().is_some_and(|owner| means(dependent, &uid, owner))
             });
-        let mut known = Known::default();
+        let mut known = OwnerCache::default();
         let mut orphans = Vec::new();
         for dependent in strangers {
             let reference = references(&dependent).find(|reference| reference.uid == uid);
             let Some(reference) = reference else { continue };
             if known.presence(cx, &dependent, reference).await? == Presence::Gone {
                 if found.is_some() {
-                    tell_of_wrong_owner(cx, &dependent, reference).await;
+                    record_invalid_owner(cx, &dependent, reference).await;
                 }
                 orphans.push(dependent);
             }
@@ -76,7 +76,7 @@ impl Reconciler for Garbage {
 
 /// Records an event that the uid of a reference belongs to a different object, mostly one of the
 /// same name in another namespace.
-async fn tell_of_wrong_owner(cx: &Context, dependent: &Object, reference: &OwnerReference) {
+async fn record_invalid_owner(cx: &Context, dependent: &Object, reference: &OwnerReference) {
     let OwnerReference { api_version, kind, name, uid, .. } = reference;
     let namespace = dependent.metadata.namespace.as_deref().unwrap_or_default();
     let message = format!(
@@ -95,9 +95,9 @@ enum Presence {
 
 /// The owners checked so far, identified by all fields of a reference.
 #[derive(Debug, Default)]
-struct Known(BTreeMap<(GroupKind, ObjectKey, Uid), Presence>);
+struct OwnerCache(BTreeMap<(GroupKind, ObjectKey, Uid), Presence>);
 
-impl Known {
+impl OwnerCache {
     fn id(dependent: &Object, reference: &OwnerReference) -> (GroupKind, ObjectKey, Uid) {
         let group = reference.api_version.rsplit_once('/').map_or("", |(group, _)| group);
         let namespace = dependent.metadata.namespace.clone();

@@ -1,7 +1,5 @@
 use super::*;
-use crate::testing::{
-    World, config_map, deployment, key, kind, pod, pod_on, pods, replica_set,
-};
+use crate::testing::{World, config_map, deployment, key, kind, pod, pod_on, pods, replica_set};
 use quorate_resources::Propagation;
 use serde_json::json;
 
@@ -22,7 +20,7 @@ fn maps(snapshot: &Snapshot) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn dependents_go_when_their_last_owner_is_gone() {
+async fn dependents_are_deleted_with_their_last_owner() {
     let world = World::new().await;
     let (one, two) = (world.create(owned("one", &[])).await, world.create(owned("two", &[])).await);
     world.create(owned("of-one", &[&one])).await;
@@ -30,7 +28,7 @@ async fn dependents_go_when_their_last_owner_is_gone() {
     world.create(owned("of-none", &[])).await;
     let of_one = world.objects.get(&kind("/ConfigMap"), &key("of-one")).await.unwrap();
     world.create(owned("grandchild", &[&of_one])).await;
-    let _running = world.start(vec![Arc::new(Garbage)]);
+    let _running = world.start(vec![Arc::new(GarbageCollector)]);
     world.delete("/ConfigMap", Some("shop"), "one").await;
     let expected = ["of-both", "of-none", "two"];
     world.wait("dependents of one are gone", |s| maps(s) == expected).await;
@@ -51,7 +49,7 @@ async fn an_owner_of_the_same_name_is_not_the_same_owner() {
     world.delete("/ConfigMap", Some("shop"), "one").await;
     world.create(owned("one", &[])).await;
     world.create(owned("child", &[&first])).await;
-    let _running = world.start(vec![Arc::new(Garbage)]);
+    let _running = world.start(vec![Arc::new(GarbageCollector)]);
     world.wait("the child of the first is gone", |s| maps(s) == ["one"]).await;
 }
 
@@ -66,7 +64,7 @@ async fn an_owner_of_an_unknown_kind_counts_as_being_there() {
     world.delete("/ConfigMap", Some("shop"), "gone").await;
     world.create(owned("of-stranger", &[&stranger])).await;
     world.create(owned("of-gone", &[&gone])).await;
-    let _running = world.start(vec![Arc::new(Garbage)]);
+    let _running = world.start(vec![Arc::new(GarbageCollector)]);
     world.wait("one is collected", |s| maps(s) == ["of-stranger"]).await;
     assert_eq!(maps(&world.settled().await), ["of-stranger"]);
 }
@@ -81,7 +79,7 @@ async fn a_foreground_deletion_ends_with_the_owner() {
 
         world.create(pod).await;
     }
-    let _running = world.start(vec![Arc::new(Garbage)]);
+    let _running = world.start(vec![Arc::new(GarbageCollector)]);
     world.delete_as("apps/ReplicaSet", Some("shop"), "web", Propagation::Foreground).await;
 
     world
@@ -105,17 +103,17 @@ async fn objects_that_own_each_other_do_not_wait_for_each_other() {
     let two = world.create(owned("two", &[&one])).await;
     let refer = |one: &mut Object| one.metadata.owner_references.push(two.owner_reference());
     world.edit("/ConfigMap", one.key(), refer).await;
-    let _running = world.start(vec![Arc::new(Garbage)]);
+    let _running = world.start(vec![Arc::new(GarbageCollector)]);
     world.delete_as("/ConfigMap", Some("shop"), "one", Propagation::Foreground).await;
     world.wait("both are gone", |s| maps(s).is_empty()).await;
 }
 
 #[tokio::test]
-async fn orphans_are_left_behind_and_forget_their_owner() {
+async fn orphan_deletion_keeps_dependents_and_removes_their_owner_reference() {
     let world = World::new().await;
     let owner = world.create(deployment("web", 0)).await;
     world.create(owned("child", &[&owner])).await;
-    let _running = world.start(vec![Arc::new(Garbage)]);
+    let _running = world.start(vec![Arc::new(GarbageCollector)]);
     world.delete_as("apps/Deployment", Some("shop"), "web", Propagation::Orphan).await;
     world
         .until("the owner is gone and the child is free", |snapshot| {
@@ -127,7 +125,7 @@ async fn orphans_are_left_behind_and_forget_their_owner() {
 }
 
 #[tokio::test]
-async fn a_reference_means_an_owner_by_kind_name_and_namespace_too() {
+async fn an_owner_reference_must_match_kind_name_and_namespace() {
     let world = World::new().await;
     let one = world.create(owned("one", &[])).await;
     let two = world.create(replica_set("web", 0)).await;
@@ -140,7 +138,7 @@ async fn a_reference_means_an_owner_by_kind_name_and_namespace_too() {
     for object in [elsewhere, renamed, of_another_kind, owned("right", &[&one])] {
         world.create(object).await;
     }
-    let _running = world.start(vec![Arc::new(Garbage)]);
+    let _running = world.start(vec![Arc::new(GarbageCollector)]);
     world.wait("only the right one stays", |s| maps(s) == ["one", "right"]).await;
     let there = |snapshot: &Snapshot| {
         snapshot.object(&kind("/ConfigMap"), &ObjectKey::namespaced("default", "elsewhere"))
@@ -149,7 +147,7 @@ async fn a_reference_means_an_owner_by_kind_name_and_namespace_too() {
 }
 
 #[tokio::test]
-async fn a_status_of_a_dependent_concerns_no_owner() {
+async fn a_status_update_of_a_dependent_enqueues_no_owner() {
     let world = World::new().await;
     let set = world.create(replica_set("web", 0)).await;
     let mut dependent = pod("a", "web");

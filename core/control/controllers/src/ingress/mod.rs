@@ -12,7 +12,7 @@ use serde_json::json;
 /// The annotation of the default class.
 const IS_DEFAULT: &str = "ingressclass.kubernetes.io/is-default-class";
 /// The annotation that named the class before there was a field for it.
-const FORMER: &str = "kubernetes.io/ingress.class";
+const LEGACY_CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
 
 /// Sets the default class of new Ingresses that name none.
 #[derive(Clone, Copy, Debug, Default)]
@@ -32,7 +32,7 @@ impl Admission for DefaultIngressClass {
         _old: Option<&Object>,
     ) -> Result<Claims, Error> {
         let named = object.pointer("/spec/ingressClassName").is_some_and(|name| !name.is_null())
-            || object.metadata.annotations.contains_key(FORMER);
+            || object.metadata.annotations.contains_key(LEGACY_CLASS_ANNOTATION);
         if operation == Operation::Create && object.group_kind() == Ingress::group_kind() && !named
         {
             let classes = local_read::list(objects, IngressClass::group_kind(), None).await?;
@@ -77,6 +77,6 @@ mod tests {
         create("IngressClass", "other", (IS_DEFAULT, "false"), spec).await;
         assert_eq!(class("without", ("x", ""), None).await.as_deref(), Some("main"));
         assert_eq!(class("with", ("x", ""), Some("other")).await.as_deref(), Some("other"));
-        assert_eq!(class("formerly", (FORMER, "other"), None).await, None);
+        assert_eq!(class("formerly", (LEGACY_CLASS_ANNOTATION, "other"), None).await, None);
     }
 }

@@ -27,11 +27,11 @@ use crate::objects::seconds::seconds;
 use crate::objects::separate_commits::commit_separately;
 use crate::objects::{condition, edit, namespaces, select};
 use crate::workload::cache::WorkloadCache;
-use crate::workload::pod_view::{PodView, Seen};
+use crate::workload::pod_view::{CachedPods, PodView};
 use crate::workload::slow_start::SlowStart;
 use crate::workload::{owned, pod_writes};
 use async_trait::async_trait;
-use owned_pods::{Held, OwnedPods, View};
+use owned_pods::{AwaitingReplacement, OwnedPods, View};
 use plan::{ObservedJob, Plan};
 use quorate_kinds::{Job, JobSpec};
 use quorate_reconcile::{
@@ -50,7 +50,7 @@ const NAME_LABEL: &str = "batch.kubernetes.io/job-name";
 /// The controller.
 #[derive(Debug, Default)]
 pub(crate) struct Jobs {
-    pods: WorkloadCache<Seen<OwnedPods>>,
+    pods: WorkloadCache<CachedPods<OwnedPods>>,
     retries: Retries,
     slow: SlowStart,
 }
@@ -119,7 +119,7 @@ impl Jobs {
         let frozen = view.job.object.metadata.is_deleting()
             || namespaces::is_terminating(cx.snapshot(), namespace);
         // Pods that are not replaced need not be held back.
-        let held = if frozen { Held::default() } else { pods.held(view.job) };
+        let held = if frozen { AwaitingReplacement::default() } else { pods.held(view.job) };
         let delays = self.retries.delays(key, &held.failures, cx.clock().now());
         let (now, most) = (cx.now().as_secs(), self.slow.limit(key));
         ObservedJob { view, now, held, delays, frozen, most }
@@ -138,7 +138,7 @@ impl Jobs {
         if plan.deletes() {
             // Which pods are deleted depends on all of them, including changes that are not
             // reported yet: a pod that has ended must be counted.
-            pods = view.look_at_all(&mut pods);
+            pods = view.evaluate_all(&mut pods);
             seen = self.see(cx, key, view, &pods);
             plan = plan::plan(&seen, &pods);
         }

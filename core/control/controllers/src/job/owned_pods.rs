@@ -49,7 +49,7 @@ pub(super) struct OwnedPod {
 /// Failed pods that are not counted before another pod has replaced them: until then only they
 /// record how often their completion indexes have failed. At most one for each index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Held {
+pub(super) struct AwaitingReplacement {
     pub(super) pods: BTreeSet<String>,
     /// The number of failures of each index.
     pub(super) failures: BTreeMap<i32, u32>,
@@ -127,7 +127,7 @@ impl PodView for View<'_> {
         owned::candidates(self.snapshot, job, self.selector).chain(kept)
     }
 
-    fn look_at(&self, pod: &Arc<Object>, _before: Option<&OwnedPod>) -> Option<OwnedPod> {
+    fn evaluate(&self, pod: &Arc<Object>, _before: Option<&OwnedPod>) -> Option<OwnedPod> {
         let claim = claim::claim(&self.job.object, self.selector, pod);
         if claim == Claim::Ignore && !is_stray(pod, &self.job.object.key(), Some(self.job)) {
             return None;
@@ -176,8 +176,8 @@ pub(super) fn kept(snapshot: &Snapshot, key: &ObjectKey) -> Vec<Arc<Object>> {
 impl OwnedPods {
     /// The failed pods that are not counted yet because their completion index has no other pod so
     /// far.
-    pub(super) fn held(&self, job: &Job) -> Held {
-        let mut held = Held::default();
+    pub(super) fn held(&self, job: &Job) -> AwaitingReplacement {
+        let mut held = AwaitingReplacement::default();
         if self.retried.is_empty() {
             return held;
         }

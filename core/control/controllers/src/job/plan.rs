@@ -1,7 +1,7 @@
 //! The next step of a job: which pods to create and delete, and the status. Pure.
 
-use super::outcome::{End, outcome};
-use super::owned_pods::{Held, OwnedPods, View};
+use super::outcome::{JobOutcome, outcome};
+use super::owned_pods::{AwaitingReplacement, OwnedPods, View};
 use super::pod_counts::{PodCounts, is_indexed};
 use super::pods;
 use super::policy::{self, FailureAction};
@@ -27,7 +27,7 @@ pub(super) struct ObservedJob<'a> {
     /// The current time, in seconds since the Unix epoch.
     pub(super) now: i64,
     /// Failed pods that are not counted yet.
-    pub(super) held: Held,
+    pub(super) held: AwaitingReplacement,
     /// How long to wait after failures.
     pub(super) delays: Delays,
     /// Whether no pod may be created any more, because the job or its namespace is being deleted.
@@ -50,14 +50,14 @@ pub(super) struct Plan {
     /// When to check again.
     pub(super) wait: Option<Duration>,
     /// The outcome, once it is decided.
-    decided: Option<End>,
+    decided: Option<JobOutcome>,
     /// Whether no pod is running any more, and all are counted.
     over: bool,
 }
 
 impl Plan {
     /// The outcome, once the job has finished.
-    pub(super) fn end(&self) -> Option<&End> {
+    pub(super) fn end(&self) -> Option<&JobOutcome> {
         self.decided.as_ref().filter(|_| self.over)
     }
 
@@ -113,7 +113,7 @@ pub(super) fn plan(seen: &ObservedJob<'_>, owned: &OwnedPods) -> Plan {
     let end = outcome(seen, owned, &pod_counts);
     if end.is_some() && !seen.held.pods.is_empty() {
         // No index will be retried, so all pods are counted.
-        pod_counts = PodCounts::new(view, owned, &Held::default());
+        pod_counts = PodCounts::new(view, owned, &AwaitingReplacement::default());
     }
     let over = !pod_counts.partial && owned.active.is_empty() && owned.ending == 0;
     let mut plan = Plan { pod_counts, over, ..Plan::default() };
@@ -189,7 +189,7 @@ fn status(
     seen: &ObservedJob<'_>,
     owned: &OwnedPods,
     plan: &Plan,
-    end: Option<&End>,
+    end: Option<&JobOutcome>,
     over: bool,
 ) -> Value {
     let spec = seen.view.spec;
@@ -232,7 +232,12 @@ fn status(
     status
 }
 
-fn conditions(seen: &ObservedJob<'_>, end: Option<&End>, over: bool, now: &str) -> Vec<Value> {
+fn conditions(
+    seen: &ObservedJob<'_>,
+    end: Option<&JobOutcome>,
+    over: bool,
+    now: &str,
+) -> Vec<Value> {
     let mut conditions = condition::list(seen.status());
     if let Some(end) = end {
         let mut say = |kind| {

@@ -3,7 +3,7 @@
 //! Each finished pod is counted once: its finalizer is removed in the transaction that stores the
 //! count. Pods that do not fit into one transaction are counted by the next calls.
 
-use super::owned_pods::{Held, OwnedPods, View};
+use super::owned_pods::{AwaitingReplacement, OwnedPods, View};
 use super::pods::{self, JobPod, PodState};
 use super::policy::{self, FailureAction};
 use crate::objects::edit;
@@ -15,9 +15,9 @@ use quorate_seams::bug;
 use std::sync::Arc;
 
 /// The most pods that are counted at once. Every store accepts a transaction with this many.
-const MOST: usize = 100;
+const MAX_PODS_PER_TXN: usize = 100;
 /// The most bytes of these pods as JSON, which leaves room for the job in the same transaction.
-const MOST_BYTES: usize = 768 * 1024;
+const MAX_TXN_BYTES: usize = 768 * 1024;
 
 /// The updated counts.
 #[derive(Clone, Debug, Default)]
@@ -45,7 +45,7 @@ pub(super) fn is_indexed(spec: &JobSpec) -> bool {
 }
 
 impl PodCounts {
-    pub(super) fn new(view: View<'_>, owned: &OwnedPods, held: &Held) -> Self {
+    pub(super) fn new(view: View<'_>, owned: &OwnedPods, held: &AwaitingReplacement) -> Self {
         let (job, spec) = (view.job, view.spec);
         let (mut pod_counts, mut bytes) = (Self::stored(job), 0);
         let ended = owned.ended.iter().filter(|name| !held.pods.contains(*name));
@@ -53,7 +53,8 @@ impl PodCounts {
         for pod in ended.filter(|pod| pods::is_tracked(pod)) {
             let pod = JobPod::new(job, pod);
             bytes += edit::size(&pod.object);
-            if !pod_counts.ends.is_empty() && (pod_counts.ends.len() >= MOST || bytes > MOST_BYTES)
+            if !pod_counts.ends.is_empty()
+                && (pod_counts.ends.len() >= MAX_PODS_PER_TXN || bytes > MAX_TXN_BYTES)
             {
                 pod_counts.partial = true;
                 break;

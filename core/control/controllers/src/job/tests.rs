@@ -1,5 +1,5 @@
 use super::*;
-use crate::garbage::Garbage;
+use crate::garbage::GarbageCollector;
 use crate::testing::{World, kind, object, pod, pods as all_pods, report_changes, with_spec};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -57,7 +57,7 @@ fn tracked(pods: &[Arc<Object>]) -> usize {
 }
 
 #[tokio::test]
-async fn a_job_runs_so_many_pods_and_counts_each_once() {
+async fn a_job_respects_parallelism_and_counts_each_pod_once() {
     let (world, _running) = start(json!({ "completions": 3, "parallelism": 2 })).await;
     let two = world.pods_when("two", |pods| active(pods).len() == 2).await;
     assert_eq!(tracked(&two), 2, "kept until they are counted");
@@ -78,13 +78,13 @@ async fn a_job_runs_so_many_pods_and_counts_each_once() {
 }
 
 /// A controller that sees changes only when the test passes them on.
-struct Told {
+struct ManualController {
     world: World,
     jobs: Jobs,
     watches: Vec<Watch>,
 }
 
-impl Told {
+impl ManualController {
     /// A job whose first pods have been created.
     async fn start(spec: Value) -> (Self, Vec<Arc<Object>>) {
         let (world, jobs) = (World::new().await, Jobs::default());
@@ -115,8 +115,8 @@ impl Told {
 }
 
 #[tokio::test]
-async fn only_pods_that_have_changed_are_looked_at_again() {
-    let (told, pods) = Told::start(json!({ "completions": 9, "parallelism": 3 })).await;
+async fn only_changed_pods_are_reevaluated() {
+    let (told, pods) = ManualController::start(json!({ "completions": 9, "parallelism": 3 })).await;
     assert_eq!(pods.len(), 3);
     end(&told.world, &pods[1], "Succeeded").await;
     assert_eq!(told.succeeded().await, None, "nobody has told it");
@@ -127,18 +127,19 @@ async fn only_pods_that_have_changed_are_looked_at_again() {
 }
 
 #[tokio::test]
-async fn before_pods_go_those_that_have_ended_are_counted() {
+async fn finished_pods_are_counted_before_pods_are_deleted() {
     let policy = json!({ "rules": [{ "succeededCount": 1 }] });
-    let (told, pods) = Told::start(json!({ "completionMode": "Indexed", "completions": 3,
+    let (told, pods) =
+        ManualController::start(json!({ "completionMode": "Indexed", "completions": 3,
         "parallelism": 3, "successPolicy": policy }))
-    .await;
+        .await;
     end(&told.world, &pods[0], "Succeeded").await;
     told.end(&pods[1]).await;
     assert_eq!(told.succeeded().await, Some(json!(2)), "also the one that it has not heard of");
 }
 
 #[tokio::test]
-async fn after_failures_it_waits_and_at_the_limit_it_gives_up() {
+async fn failures_back_off_and_the_backoff_limit_fails_the_job() {
     let (world, _running) =
         start(json!({ "backoffLimit": 1, "completions": 5, "parallelism": 2 })).await;
     let first = world.pods_when("two", |pods| active(pods).len() == 2).await;
@@ -224,7 +225,7 @@ async fn an_index_that_fails_too_often_is_given_up_and_the_others_go_on() {
 }
 
 #[tokio::test]
-async fn with_a_limit_for_each_index_one_that_fails_holds_up_no_other() {
+async fn backoff_limit_per_index_does_not_delay_other_indexes() {
     let (world, _running) = start(json!({ "completionMode": "Indexed", "completions": 3,
         "parallelism": 1, "backoffLimitPerIndex": 5 }))
     .await;
@@ -265,7 +266,7 @@ async fn an_index_is_not_given_up_for_failures_that_are_ignored() {
 }
 
 #[tokio::test]
-async fn an_index_has_failed_as_often_if_somebody_deletes_the_pod() {
+async fn the_failure_count_of_an_index_survives_pod_deletion() {
     let (world, _running) = start(json!({ "completionMode": "Indexed", "completions": 1,
         "backoffLimitPerIndex": 1 }))
     .await;
@@ -306,7 +307,7 @@ async fn a_pod_that_comes_to_fit_the_selector_is_adopted_and_counted() {
 }
 
 #[tokio::test]
-async fn rules_say_what_a_failure_means() {
+async fn pod_failure_policy_ignores_failures_or_fails_the_job() {
     let rules = json!({ "backoffLimit": 0, "podFailurePolicy": { "rules": [
         { "action": "Ignore", "onExitCodes": { "operator": "In", "values": [7] } },
         { "action": "Ignore", "onPodConditions": [{ "type": "DisruptionTarget" }] },
@@ -357,10 +358,10 @@ async fn a_suspended_job_has_no_pods_and_those_it_gives_up_do_not_count() {
 }
 
 #[tokio::test]
-async fn a_job_that_takes_too_long_fails_and_goes_after_its_time() {
+async fn active_deadline_fails_a_job_and_the_ttl_deletes_it() {
     let world = World::new().await;
     world.create(job(&json!({ "activeDeadlineSeconds": 60, "ttlSecondsAfterFinished": 30 }))).await;
-    let _running = world.start(vec![Arc::new(Jobs::default()), Arc::new(Garbage)]);
+    let _running = world.start(vec![Arc::new(Jobs::default()), Arc::new(GarbageCollector)]);
     let _fleet = world.fleet(&["n1"]);
     world.status_when("batch/Job", "work", |s| s["ready"] == 1).await;
     world.pass(Duration::from_secs(55)).await;
@@ -379,7 +380,7 @@ async fn a_job_that_takes_too_long_fails_and_goes_after_its_time() {
 }
 
 #[tokio::test]
-async fn a_queue_of_work_is_done_when_one_finds_it_empty() {
+async fn a_work_queue_job_starts_no_pods_after_the_first_success() {
     let (world, _running) = start(json!({ "parallelism": 2 })).await;
     let pods = world.pods_when("two", |pods| active(pods).len() == 2).await;
     end(&world, &pods[0], "Succeeded").await;
@@ -392,10 +393,10 @@ async fn a_queue_of_work_is_done_when_one_finds_it_empty() {
 }
 
 #[tokio::test]
-async fn what_a_deleted_job_leaves_is_kept_by_nobody() {
+async fn pods_of_a_deleted_job_lose_the_tracking_finalizer() {
     let world = World::new().await;
     world.create(job(&json!({ "parallelism": 2, "completions": 2 }))).await;
-    let _running = world.start(vec![Arc::new(Jobs::default()), Arc::new(Garbage)]);
+    let _running = world.start(vec![Arc::new(Jobs::default()), Arc::new(GarbageCollector)]);
     let _fleet = world.fleet(&["n1"]);
     world.status_when("batch/Job", "work", |s| s["ready"] == 2).await;
     world.delete("batch/Job", Some("shop"), "work").await;

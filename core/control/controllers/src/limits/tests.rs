@@ -17,7 +17,7 @@ async fn made(limits: Value, resources: Value) -> Result<Object, String> {
 }
 
 #[tokio::test]
-async fn what_is_left_out_is_filled_in() {
+async fn default_requests_and_limits_are_applied() {
     let limits = json!([{ "type": "Container", "default": { "cpu": "2", "memory": "1Gi" },
         "defaultRequest": { "cpu": "500m" } }]);
     let pod = made(limits, json!({ "limits": { "cpu": "1" } })).await.unwrap();
@@ -27,7 +27,7 @@ async fn what_is_left_out_is_filled_in() {
 }
 
 #[tokio::test]
-async fn what_is_out_of_bounds_is_refused() {
+async fn resources_outside_the_limit_range_are_rejected() {
     let bounds = |kind: &str| {
         json!([{ "type": kind, "min": { "cpu": "250m" }, "max": { "cpu": "1" },
             "maxLimitRequestRatio": { "cpu": "2" } }])

@@ -19,9 +19,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How often the conditions of a waiting namespace are updated.
-const REFRESH: Duration = Duration::from_secs(10);
+const STATUS_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of objects that are deleted at a time.
-const PORTION: usize = 4096;
+const DELETE_BATCH_SIZE: usize = 4096;
 
 /// The controller.
 #[derive(Debug, Default)]
@@ -46,7 +46,7 @@ impl Reconciler for Namespaces {
         }
         if let Some((remaining, refused)) = delete_all(cx, &key.name).await? {
             update_conditions(cx, &namespace, &remaining).await?;
-            return refused.map_or(Ok(Next::After(REFRESH)), Err);
+            return refused.map_or(Ok(Next::After(STATUS_INTERVAL)), Err);
         }
         if let Some(prefix) = occupied(cx, &key.name).await? {
             let reason = format!(
@@ -88,9 +88,9 @@ async fn delete_all(
     for kind in &kinds {
         let keys: Vec<ObjectKey> = cx.snapshot().keys_in(kind, namespace).cloned().collect();
         any |= !keys.is_empty();
-        for portion in keys.chunks(PORTION) {
+        for portion in keys.chunks(DELETE_BATCH_SIZE) {
             let objects = portion.iter().filter_map(|key| cx.snapshot().object(kind, key));
-            let (left, error) = delete_portion(cx, objects.collect()).await?;
+            let (left, error) = delete_batch(cx, objects.collect()).await?;
             remaining.add(cx.snapshot().registry(), &left);
             refused = refused.or(error);
         }
@@ -102,7 +102,7 @@ async fn delete_all(
 }
 
 /// The same for one portion.
-async fn delete_portion(
+async fn delete_batch(
     cx: &Context,
     objects: Vec<Arc<Object>>,
 ) -> Result<(Vec<Arc<Object>>, Option<Error>), Error> {

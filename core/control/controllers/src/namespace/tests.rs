@@ -63,7 +63,7 @@ async fn a_deleted_namespace_takes_everything_with_it_but_waits_for_pods_to_end(
 }
 
 #[tokio::test]
-async fn a_namespace_with_an_unreadable_object_is_not_let_go() {
+async fn an_unreadable_object_blocks_namespace_deletion() {
     let world = World::new().await;
     world
         .store
@@ -86,7 +86,7 @@ fn condition(snapshot: &Snapshot, kind: &str) -> Option<(String, String)> {
 }
 
 #[tokio::test]
-async fn a_namespace_says_what_holds_it() {
+async fn conditions_name_the_remaining_content_and_finalizers() {
     let world = World::new().await;
     let mut held = service("held");
     held.metadata.finalizers.push("example.com/cleanup".to_owned());
@@ -107,7 +107,7 @@ async fn a_namespace_says_what_holds_it() {
 }
 
 #[tokio::test]
-async fn many_objects_go_in_few_calls() {
+async fn many_objects_are_deleted_in_few_reconciles() {
     let world = World::new().await;
     let create = |at: usize| vec![Change::Create(config_map(&format!("m{at}")))];
     let made = world.objects.commit_each((0..5000).map(create).collect()).await.unwrap();

@@ -117,7 +117,7 @@ mod tests {
     use crate::testing::{World, pod, pods};
 
     #[tokio::test]
-    async fn many_large_pods_are_evicted_and_one_that_has_changed_holds_nobody_back() {
+    async fn a_conflict_on_one_pod_does_not_block_a_large_eviction() {
         let world = World::new().await;
         for number in 0..40 {
             let mut large = pod(&format!("pod-{number:02}"), "web");

@@ -68,7 +68,7 @@ impl Nodes {
         // Each of these writes triggers the next call.
         let mut outcome = Ok(next.map_or(Next::Done, Next::After));
         for (step, pods) in steps {
-            let done = carry_out(cx, name, lease.as_deref(), step, pods).await;
+            let done = execute(cx, name, lease.as_deref(), step, pods).await;
             outcome = done.and(outcome);
         }
         outcome
@@ -89,7 +89,7 @@ impl Nodes {
     }
 }
 
-async fn carry_out(
+async fn execute(
     cx: &Context,
     node: &str,
     lease: Option<&Object>,

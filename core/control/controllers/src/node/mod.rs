@@ -214,7 +214,7 @@ fn marks(node: &Arc<Object>, lost: bool, now: &str) -> Option<Change> {
     if let Some(status) = desired::status(node, lost, now) {
         return edit::status(node, status);
     }
-    edit::update(node, taints::brought_up_to_date(node, now)?)
+    edit::update(node, taints::reconciled(node, now)?)
 }
 
 async fn announce(cx: &Context, node: &Object, lost: bool) {

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How long to wait for the deletion.
-const PATIENCE: Duration = Duration::from_secs(120);
+const DELETION_TIMEOUT: Duration = Duration::from_secs(120);
 /// The reason for pods that their node terminates. How long that takes is up to the pod.
 const BY_NODE: &str = "TerminationByKubelet";
 
@@ -68,7 +68,7 @@ impl StaleDisruptions {
         if seen.0 != pod.metadata.uid {
             *seen = (pod.metadata.uid.clone(), now);
         }
-        (seen.1 + PATIENCE) - now
+        (seen.1 + DELETION_TIMEOUT) - now
     }
 }
 
@@ -98,7 +98,7 @@ mod tests {
     use serde_json::json;
 
     #[tokio::test]
-    async fn a_pod_that_is_not_deleted_is_no_target_any_more() {
+    async fn a_stale_disruption_target_condition_is_cleared() {
         let world = World::new().await;
         let _running = world.start(vec![Arc::new(StaleDisruptions::default())]);
         let table = [

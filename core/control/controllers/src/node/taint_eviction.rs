@@ -24,13 +24,13 @@ use std::time::Duration;
 
 /// The time since which each pod has been on a node with a taint that it tolerates only
 /// temporarily.
-type Since = BTreeMap<ObjectKey, (Option<Uid>, Monotonic)>;
+type TaintedSince = BTreeMap<ObjectKey, (Option<Uid>, Monotonic)>;
 
 /// The controller. Its keys are those of pods.
 #[derive(Debug)]
 pub(crate) struct TaintEvictions {
     default: Duration,
-    since: Arc<Mutex<Since>>,
+    since: Arc<Mutex<TaintedSince>>,
 }
 
 #[async_trait]

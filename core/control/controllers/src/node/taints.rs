@@ -32,9 +32,9 @@ const BY_CONDITION: &[(&str, &str, &str)] = &[
 ];
 
 /// Key and effect of a taint.
-type Mark<'a> = (&'a str, &'a str);
+type TaintId<'a> = (&'a str, &'a str);
 
-fn mark(taint: &Value) -> Mark<'_> {
+fn mark(taint: &Value) -> TaintId<'_> {
     let text = |name: &str| taint.get(name).and_then(Value::as_str).unwrap_or_default();
     (text("key"), text("effect"))
 }
@@ -45,7 +45,7 @@ fn taints(node: &Object) -> impl Iterator<Item = &Value> {
 
 /// The taints that follow from a node's conditions and from `spec.unschedulable`. Those of a node
 /// that is not ready also evict pods.
-fn wanted(node: &Object) -> Vec<Mark<'static>> {
+fn wanted(node: &Object) -> Vec<TaintId<'static>> {
     let conditions = node.pointer("/status/conditions").and_then(Value::as_array);
     let conditions: Vec<&Value> = conditions.into_iter().flatten().collect();
     let holds = |kind: &str, status: &str| {
@@ -65,7 +65,7 @@ fn wanted(node: &Object) -> Vec<Mark<'static>> {
 }
 
 /// Whether a taint is managed by this controller, so that users cannot set or remove it.
-fn is_ours((key, effect): Mark<'_>) -> bool {
+fn is_ours((key, effect): TaintId<'_>) -> bool {
     let by_condition = BY_CONDITION.iter().any(|(_, _, own)| *own == key);
     let evicts = matches!(key, NOT_READY | UNREACHABLE);
     match effect {
@@ -77,11 +77,11 @@ fn is_ours((key, effect): Mark<'_>) -> bool {
 
 /// The node with the taints that follow from its state; `None` if it already has them. Other taints
 /// are left alone.
-pub(super) fn brought_up_to_date(node: &Object, now: &str) -> Option<Object> {
+pub(super) fn reconciled(node: &Object, now: &str) -> Option<Object> {
     let wanted = wanted(node);
     let stays = |taint: &&Value| !is_ours(mark(taint)) || wanted.contains(&mark(taint));
-    let has = |one: &Mark<'_>| taints(node).any(|taint| mark(taint) == *one);
-    let missing: Vec<&Mark<'_>> = wanted.iter().filter(|one| !has(one)).collect();
+    let has = |one: &TaintId<'_>| taints(node).any(|taint| mark(taint) == *one);
+    let missing: Vec<&TaintId<'_>> = wanted.iter().filter(|one| !has(one)).collect();
     if missing.is_empty() && taints(node).all(|taint| stays(&taint)) {
         return None;
     }

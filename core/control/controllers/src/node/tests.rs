@@ -5,65 +5,65 @@ use crate::testing::{World, at, object, pod_on};
 use quorate_kinds::Toleration;
 use serde_json::{Value, json};
 
-const LIMIT: Duration = Duration::from_secs(40);
+const GRACE: Duration = Duration::from_secs(40);
 
 #[test]
 fn a_node_is_lost_once_its_renewal_has_not_changed_for_too_long() {
     let mut health = Health::default();
     let heard = |seconds| NodeHealth::Healthy(Duration::from_secs(seconds));
-    assert_eq!(health.observe("n", Some("r1"), LIMIT, false, at(0)), heard(40));
-    assert_eq!(health.observe("n", Some("r1"), LIMIT, false, at(39)), heard(1));
-    assert_eq!(health.observe("n", Some("r2"), LIMIT, false, at(39)), heard(40));
+    assert_eq!(health.observe("n", Some("r1"), GRACE, false, at(0)), heard(40));
+    assert_eq!(health.observe("n", Some("r1"), GRACE, false, at(39)), heard(1));
+    assert_eq!(health.observe("n", Some("r2"), GRACE, false, at(39)), heard(40));
     assert!(!health.is_overdue("n", Some("r2"), at(78)));
     assert!(health.is_overdue("n", Some("r2"), at(79)));
     assert!(!health.is_overdue("n", Some("r3"), at(79)), "it has just renewed");
-    assert_eq!(health.observe("n", Some("r2"), LIMIT, false, at(79)), NodeHealth::Lost(at(79)));
-    assert_eq!(health.observe("n", Some("r2"), LIMIT, true, at(90)), NodeHealth::Lost(at(79)));
-    assert_eq!(health.observe("n", Some("r3"), LIMIT, true, at(91)), heard(40));
+    assert_eq!(health.observe("n", Some("r2"), GRACE, false, at(79)), NodeHealth::Lost(at(79)));
+    assert_eq!(health.observe("n", Some("r2"), GRACE, true, at(90)), NodeHealth::Lost(at(79)));
+    assert_eq!(health.observe("n", Some("r3"), GRACE, true, at(91)), heard(40));
 }
 
 #[test]
-fn a_renewal_is_taken_note_of_without_a_look_at_the_node_unless_there_is_more_to_do() {
+fn a_routine_lease_renewal_needs_no_reconcile() {
     let mut health = Health::default();
-    assert!(!health.renew("n", "r1", LIMIT, at(0)), "it is not known yet");
-    health.observe("n", Some("r1"), LIMIT, false, at(0));
-    assert!(health.renew("n", "r2", LIMIT, at(30)) && health.renew("n", "r2", LIMIT, at(35)));
+    assert!(!health.renew("n", "r1", GRACE, at(0)), "it is not known yet");
+    health.observe("n", Some("r1"), GRACE, false, at(0));
+    assert!(health.renew("n", "r2", GRACE, at(30)) && health.renew("n", "r2", GRACE, at(35)));
     assert_eq!((health.silent(at(69)), health.silent(at(70))), ((0, 1), (1, 1)));
-    assert!(!health.renew("n", "r3", LIMIT / 2, at(36)), "it promises something else");
+    assert!(!health.renew("n", "r3", GRACE / 2, at(36)), "it promises something else");
     let left = NodeHealth::Healthy(Duration::from_secs(30));
-    assert_eq!(health.observe("n", Some("r2"), LIMIT, false, at(40)), left);
-    assert_eq!(health.observe("n", Some("r2"), LIMIT, false, at(70)), NodeHealth::Lost(at(70)));
-    assert!(!health.renew("n", "r4", LIMIT, at(71)), "it comes back");
+    assert_eq!(health.observe("n", Some("r2"), GRACE, false, at(40)), left);
+    assert_eq!(health.observe("n", Some("r2"), GRACE, false, at(70)), NodeHealth::Lost(at(70)));
+    assert!(!health.renew("n", "r4", GRACE, at(71)), "it comes back");
 }
 
 #[test]
 fn silent_nodes_are_those_that_are_lost_or_late() {
     let mut health = Health::default();
     for (name, marked) in [("a", false), ("b", false), ("lost", true), ("gone", false)] {
-        health.observe(name, Some("r1"), LIMIT, marked, at(0));
+        health.observe(name, Some("r1"), GRACE, marked, at(0));
     }
     health.forget("gone");
     assert_eq!(health.silent(at(39)), (1, 3));
-    health.observe("b", Some("r2"), LIMIT, false, at(39));
+    health.observe("b", Some("r2"), GRACE, false, at(39));
     assert_eq!(health.silent(at(40)), (2, 3), "a is late");
-    health.observe("a", Some("r1"), LIMIT, false, at(41));
+    health.observe("a", Some("r1"), GRACE, false, at(41));
     assert_eq!(health.silent(at(41)), (2, 3), "and then lost");
     for name in ["a", "lost"] {
-        health.observe(name, Some("r3"), LIMIT, true, at(42));
+        health.observe(name, Some("r3"), GRACE, true, at(42));
     }
     assert_eq!(health.silent(at(42)), (0, 3));
 }
 
 #[test]
-fn a_new_leader_believes_the_marks_until_the_node_renews() {
+fn a_new_leader_keeps_a_node_unreachable_until_it_renews() {
     let mut health = Health::default();
-    assert_eq!(health.observe("n", Some("r1"), LIMIT, true, at(5)), NodeHealth::Lost(at(5)));
-    let heard = health.observe("n", Some("r2"), LIMIT, true, at(6));
-    assert_eq!(heard, NodeHealth::Healthy(LIMIT));
+    assert_eq!(health.observe("n", Some("r1"), GRACE, true, at(5)), NodeHealth::Lost(at(5)));
+    let heard = health.observe("n", Some("r2"), GRACE, true, at(6));
+    assert_eq!(heard, NodeHealth::Healthy(GRACE));
 }
 
 #[test]
-fn the_brake_holds_when_most_nodes_are_silent() {
+fn eviction_pauses_when_most_nodes_are_unreachable() {
     use super::health::is_disrupted;
     let table = [
         ((0, 3), false),
@@ -133,9 +133,9 @@ fn node(status: &str, reason: &str) -> Object {
 }
 
 #[test]
-fn the_marks_come_and_go_and_leave_everything_else_alone() {
+fn unreachable_condition_and_taint_are_set_and_cleared_alone() {
     let healthy = node("True", "AgentReady");
-    assert_eq!(taints::brought_up_to_date(&healthy, "t"), None);
+    assert_eq!(taints::reconciled(&healthy, "t"), None);
     assert_eq!(desired::status(&healthy, false, "t"), None);
     let unknown = desired::status(&healthy, true, "t").unwrap();
     assert_eq!(unknown["conditions"][1]["status"], "Unknown");
@@ -143,13 +143,13 @@ fn the_marks_come_and_go_and_leave_everything_else_alone() {
     let mut marked = healthy.clone();
     marked.body.insert("status".into(), unknown);
     assert_eq!(desired::status(&marked, true, "later"), None);
-    let mut lost = taints::brought_up_to_date(&marked, "t").unwrap();
+    let mut lost = taints::reconciled(&marked, "t").unwrap();
     assert!(taints::is_unreachable(&lost));
-    assert_eq!(taints::brought_up_to_date(&lost, "later"), None, "the time of the first stays");
+    assert_eq!(taints::reconciled(&lost, "later"), None, "the time of the first stays");
     let back = desired::status(&marked, false, "t").unwrap();
     assert_eq!(back["conditions"][1]["status"], "True");
     lost.body.insert("status".into(), back);
-    let spec = taints::brought_up_to_date(&lost, "t").unwrap().body["spec"].clone();
+    let spec = taints::reconciled(&lost, "t").unwrap().body["spec"].clone();
     assert_eq!(spec, healthy.body["spec"]);
     let own = node("Unknown", "SaidByTheAgent");
     assert_eq!(desired::status(&own, false, "t"), None, "only its own word");
@@ -176,23 +176,23 @@ fn nodes_are_tainted_by_condition() {
         let mut node = node("True", "AgentReady");
         let condition = json!({ "type": kind, "status": status });
         edit::set_field(&mut node, &["status", "conditions"], json!([condition]));
-        let tainted = taints::brought_up_to_date(&node, "t").unwrap();
+        let tainted = taints::reconciled(&node, "t").unwrap();
         let key = format!("node.kubernetes.io/{key}");
         let mut expected = vec!["own:NoSchedule".to_owned(), format!("{key}:NoSchedule")];
         expected.extend(evicts.then(|| format!("{key}:NoExecute")));
         assert_eq!(shown(&tainted), expected, "{kind} {status}");
-        assert_eq!(taints::brought_up_to_date(&tainted, "later"), None, "{kind} {status}");
+        assert_eq!(taints::reconciled(&tainted, "later"), None, "{kind} {status}");
         let mut over = tainted;
         edit::set_field(&mut over, &["status", "conditions"], json!([]));
-        let over = taints::brought_up_to_date(&over, "t").unwrap();
+        let over = taints::reconciled(&over, "t").unwrap();
         assert_eq!(shown(&over), ["own:NoSchedule"], "{kind} {status}");
     }
     let mut cordoned = node("True", "AgentReady");
     edit::set_field(&mut cordoned, &["spec", "unschedulable"], json!(true));
-    let mut cordoned = taints::brought_up_to_date(&cordoned, "t").unwrap();
+    let mut cordoned = taints::reconciled(&cordoned, "t").unwrap();
     assert_eq!(shown(&cordoned), ["own:NoSchedule", "node.kubernetes.io/unschedulable:NoSchedule"]);
     edit::set_field(&mut cordoned, &["spec", "unschedulable"], json!(false));
-    assert_eq!(shown(&taints::brought_up_to_date(&cordoned, "t").unwrap()), ["own:NoSchedule"]);
+    assert_eq!(shown(&taints::reconciled(&cordoned, "t").unwrap()), ["own:NoSchedule"]);
 }
 
 fn options() -> NodeLifecycleOptions {

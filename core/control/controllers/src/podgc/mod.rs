@@ -23,7 +23,7 @@ use std::sync::Arc;
 /// How many ended pods are kept: the default of `--terminated-pod-gc-threshold`.
 pub(crate) const THRESHOLD: usize = 12_500;
 /// The most pods that are deleted in one call.
-const PORTION: usize = 2048;
+const DELETE_BATCH_SIZE: usize = 2048;
 
 /// The controller. All pods share one key.
 #[derive(Debug)]
@@ -56,7 +56,7 @@ impl Reconciler for PodGarbageCollector {
     }
 
     async fn reconcile(&self, cx: &Context, _: &ObjectKey) -> Result<Next, Error> {
-        let surplus = self.ended.lock().surplus(self.threshold, PORTION);
+        let surplus = self.ended.lock().surplus(self.threshold, DELETE_BATCH_SIZE);
         let kind = Pod::group_kind();
         // A pod may have been deleted or replaced by another of its name, which is not reported yet.
         let pods = surplus.iter().filter_map(|key| cx.snapshot().object(&kind, key));

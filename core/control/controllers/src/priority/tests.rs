@@ -44,7 +44,7 @@ async fn a_pod_gets_the_priority_of_its_class_or_of_the_default() {
 }
 
 #[tokio::test]
-async fn the_systems_classes_are_there_and_come_back() {
+async fn system_priority_classes_are_created_and_recreated() {
     let world = World::new().await;
     let _running = world.start(vec![Arc::new(SystemClasses)]);
     let names = |snapshot: &Snapshot| {

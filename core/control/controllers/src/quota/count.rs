@@ -9,7 +9,7 @@ use quorate_types::Quantity;
 use serde_json::Value;
 
 /// Kinds that are also counted under their plain plural name.
-const PLAIN: &[&str] = &[
+const LEGACY_COUNTED_KINDS: &[&str] = &[
     "configmaps",
     "persistentvolumeclaims",
     "pods",
@@ -118,7 +118,7 @@ fn usage(info: &KindInfo, object: &Object) -> Amounts {
     // A pod that has ended still exists, but uses nothing. One that is terminating on a lost node must
     // not keep its replacement from being created.
     let ended = pods::is_terminal(object) || pods::is_stranded(object);
-    if PLAIN.contains(&info.plural.as_str()) && !(info.kind == "Pod" && ended) {
+    if LEGACY_COUNTED_KINDS.contains(&info.plural.as_str()) && !(info.kind == "Pod" && ended) {
         usage.insert(info.plural.clone(), one);
     }
     match info.kind.as_str() {

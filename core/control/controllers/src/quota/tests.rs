@@ -22,7 +22,7 @@ async fn world(spec: Value) -> (World, quorate_reconcile::Running) {
 }
 
 #[tokio::test]
-async fn nothing_beyond_the_quota_is_created_and_what_goes_makes_room() {
+async fn a_quota_rejects_excess_and_deletion_frees_it() {
     let (world, _running) =
         world(json!({ "hard": { "pods": "2", "requests.cpu": "1", "count/configmaps": "1" } }))
             .await;
@@ -50,7 +50,7 @@ async fn nothing_beyond_the_quota_is_created_and_what_goes_makes_room() {
 }
 
 #[tokio::test]
-async fn many_at_once_never_get_more_than_there_is() {
+async fn concurrent_creates_never_exceed_the_quota() {
     let (world, _running) = world(json!({ "hard": { "pods": "5" } })).await;
     let create = |index: usize| {
         let objects = world.objects.clone();
@@ -72,7 +72,7 @@ async fn many_at_once_never_get_more_than_there_is() {
 }
 
 #[tokio::test]
-async fn what_admission_has_added_stays_until_the_controller_has_heard_of_it() {
+async fn usage_charged_by_admission_stays_until_the_controller_observes_it() {
     let world = World::new().await.with_admission(Arc::new(Quotas));
     let (usage, key) = (Usage::default(), ObjectKey::namespaced("shop", "small"));
     let watches = usage.watches();
@@ -110,7 +110,7 @@ async fn quotas_count_each_other() {
 }
 
 #[tokio::test]
-async fn what_a_pod_requests_as_a_whole_is_what_it_uses() {
+async fn pod_level_resources_count_against_the_quota() {
     let (world, _running) =
         world(json!({ "hard": { "requests.cpu": "2", "limits.cpu": "4" } })).await;
     let whole = |name: &str, resources: Value| {
@@ -131,7 +131,7 @@ async fn what_a_pod_requests_as_a_whole_is_what_it_uses() {
 }
 
 #[tokio::test]
-async fn what_starts_beside_a_sidecar_counts_with_it() {
+async fn an_init_container_counts_together_with_earlier_sidecars() {
     let (world, _running) = world(json!({ "hard": { "requests.cpu": "4" } })).await;
     let sidecar = json!({ "name": "log", "image": "log:1", "restartPolicy": "Always",
         "resources": { "requests": { "cpu": "1" } } });
@@ -148,7 +148,7 @@ async fn what_starts_beside_a_sidecar_counts_with_it() {
 }
 
 #[tokio::test]
-async fn a_scope_chooses_what_counts() {
+async fn a_scope_selects_the_pods_that_count() {
     let (world, _running) =
         world(json!({ "hard": { "pods": "1" }, "scopes": ["BestEffort"] })).await;
     world.objects.create(requesting("a", "1")).await.unwrap();
@@ -158,7 +158,7 @@ async fn a_scope_chooses_what_counts() {
 }
 
 #[tokio::test]
-async fn a_set_that_is_refused_says_so_and_goes_on_when_there_is_room() {
+async fn a_replica_set_over_quota_reports_it_and_recovers() {
     let world = World::new().await.with_admission(Arc::new(Quotas));
     let _running = world.start(all(ControllerOptions::default()));
     world.create(quota(json!({ "hard": { "pods": "1" } }))).await;

@@ -17,7 +17,7 @@ mod timing;
 
 use crate::objects::{edit, namespaces, select};
 use crate::workload::cache::WorkloadCache;
-use crate::workload::pod_view::{PodView, Seen};
+use crate::workload::pod_view::{CachedPods, PodView};
 use crate::workload::pod_writes::{self, Written};
 use crate::workload::slow_start::{BATCH, SlowStart};
 use crate::workload::{owned, template};
@@ -38,7 +38,7 @@ use timing::Timing;
 /// The controller.
 #[derive(Debug, Default)]
 pub(crate) struct ReplicaSets {
-    pods: WorkloadCache<Seen<OwnedPods>>,
+    pods: WorkloadCache<CachedPods<OwnedPods>>,
     timing: Mutex<BTreeMap<ObjectKey, Timing>>,
     slow: SlowStart,
 }
@@ -93,7 +93,7 @@ impl ReplicaSets {
         let mut written = match pod_writes::write(cx, &set.object, step.changes(&set)).await {
             Ok(written) => written,
             Err(error) => {
-                self.pods.keep(key, Seen::stale(pods), []);
+                self.pods.keep(key, CachedPods::stale(pods), []);
                 return Err(error);
             }
         };
@@ -129,7 +129,7 @@ impl ReplicaSets {
         if pods.active > wanted(view.set) {
             // Which pods are deleted depends on all of them, including changes that are not
             // reported yet.
-            *pods = view.look_at_all(pods);
+            *pods = view.evaluate_all(pods);
         }
         let (claims, metadata) = (view.claims(pods), view.set.metadata());
         let namespace = metadata.namespace.as_deref().unwrap_or_default();
@@ -153,7 +153,7 @@ impl ReplicaSets {
         let set = &view.set.object;
         done.removed.iter().for_each(|name| pods.dismiss(name));
         if pods.ended.is_empty() && pods.ready >= wanted(view.set) {
-            self.with(&set.key(), Timing::all_well);
+            self.with(&set.key(), Timing::reset_backoff);
         }
         let (available, next) = pods.available(view.now);
         let counts = Counts {

@@ -108,7 +108,7 @@ impl PodView for View<'_> {
     }
 
     /// The time since which a pod has been ready is taken from its last evaluation.
-    fn look_at(&self, pod: &Arc<Object>, before: Option<&OwnedPod>) -> Option<OwnedPod> {
+    fn evaluate(&self, pod: &Arc<Object>, before: Option<&OwnedPod>) -> Option<OwnedPod> {
         let claim = claim::claim(&self.set.object, self.selector, pod);
         let state = match claim {
             Claim::Ignore => return None,

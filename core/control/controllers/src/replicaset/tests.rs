@@ -1,7 +1,7 @@
 use super::plan::{Candidate, Phase, Scale};
 use super::timing::Timing;
 use super::*;
-use crate::testing::{Refusing, World, at, calls, deployment, pod, replica_set};
+use crate::testing::{DenyingAdmission, World, at, calls, deployment, pod, replica_set};
 use proptest::prelude::*;
 use quorate_seams::Monotonic;
 use serde_json::json;
@@ -25,7 +25,7 @@ fn scale(pods: &[Candidate], wanted: usize, limit: usize) -> Scale {
 }
 
 #[test]
-fn the_pod_that_is_missed_least_goes_first() {
+fn scale_down_deletes_the_least_valuable_pod_first() {
     let healthy = candidate("healthy");
     let table = [
         ("unassigned", Candidate { node: None, ..candidate("x") }),
@@ -66,7 +66,7 @@ fn a_step_is_no_larger_than_its_limit() {
 
 proptest! {
     #[test]
-    fn scaling_down_keeps_what_serves_and_spreads_it(
+    fn scale_down_keeps_ready_pods(
         pods in prop::collection::vec((0u8..4, any::<bool>()), 0..40),
         wanted in 0usize..40,
     ) {
@@ -96,19 +96,19 @@ proptest! {
 }
 
 #[test]
-fn pods_that_end_again_and_again_are_replaced_ever_more_slowly() {
+fn repeatedly_failing_pods_are_replaced_with_backoff() {
     let mut timing = Timing::default();
     assert_eq!(timing.may_replace(at(0)), Ok(()));
     timing.replaced(at(0));
     assert_eq!(timing.may_replace(at(0)), Err(Duration::from_secs(1)));
     timing.replaced(at(1));
     assert_eq!(timing.may_replace(at(1)), Err(Duration::from_secs(2)));
-    timing.all_well();
+    timing.reset_backoff();
     assert_eq!(timing.may_replace(at(1)), Ok(()));
 }
 
 #[test]
-fn a_set_whose_status_takes_long_to_write_is_left_alone_for_a_while() {
+fn slow_status_writes_delay_the_next_reconcile() {
     let at = |millis: u64| Monotonic(Duration::from_millis(millis));
     let mut timing = Timing::default();
     assert_eq!(timing.rest(at(0)), None);
@@ -142,7 +142,7 @@ async fn a_set_makes_its_pods_in_one_transaction() {
 }
 
 #[tokio::test]
-async fn orphans_are_adopted_and_strangers_let_go() {
+async fn orphans_are_adopted_and_mismatching_pods_released() {
     let world = World::new().await;
     let orphan = world.create(pod("orphan", "web")).await;
     world.create(replica_set("web", 2)).await;
@@ -188,7 +188,7 @@ async fn nothing_is_made_in_a_namespace_that_is_being_deleted() {
     let set = snapshot.get::<ReplicaSet>(&set.key()).unwrap();
     let selector = select::from_spec(&set.spec.selector).unwrap();
     let view = View { snapshot: &snapshot, set: &set, selector: &selector, now: at(0) };
-    let mut owned = view.look_at_all(&mut OwnedPods::default());
+    let mut owned = view.evaluate_all(&mut OwnedPods::default());
     let step = ReplicaSets::default().step(&set.object.key(), view, &mut owned);
     assert_eq!(step.create, 0, "{step:?}");
 }
@@ -226,9 +226,10 @@ fn failure(status: &serde_json::Value) -> Option<String> {
 }
 
 #[tokio::test]
-async fn a_set_whose_pods_are_refused_says_so_and_does_not_run_hot() {
+async fn rejected_pods_set_replica_failure_without_a_hot_loop() {
     let mut world = World::new().await;
-    let refusing = Arc::new(Refusing(|new, refuse| refuse && new.kind == "Pod", true.into()));
+    let refusing =
+        Arc::new(DenyingAdmission(|new, refuse| refuse && new.kind == "Pod", true.into()));
     world.objects = world.objects.clone().with_admission(refusing.clone());
     let controllers: Vec<Arc<dyn Reconciler>> =
         vec![Arc::new(ReplicaSets::default()), Arc::new(crate::deployment::Deployments::default())];

@@ -8,13 +8,14 @@ use quorate_seams::Monotonic;
 use std::time::Duration;
 
 /// Back-off before ended pods are replaced. The first one is replaced at once.
-const REPLACE: Backoff = Backoff { base: Duration::from_secs(1), limit: Duration::from_secs(120) };
+const FAILED_POD_BACKOFF: Backoff =
+    Backoff { base: Duration::from_secs(1), limit: Duration::from_secs(120) };
 
 /// After a call that has only written the status, the next one waits for this multiple of the
 /// call's duration.
-const REST: u32 = 4;
+const STATUS_DELAY_FACTOR: u32 = 4;
 /// The upper bound of that wait.
-const LONGEST_REST: Duration = Duration::from_millis(50);
+const MAX_STATUS_DELAY: Duration = Duration::from_millis(50);
 
 /// The times of one replica set.
 #[derive(Clone, Debug, Default)]
@@ -34,14 +35,14 @@ impl Timing {
     /// Records that ended pods were replaced.
     pub(super) fn replaced(&mut self, now: Monotonic) {
         self.replaced = self.replaced.saturating_add(1);
-        self.next_replacement = now + REPLACE.ceiling(self.replaced);
+        self.next_replacement = now + FAILED_POD_BACKOFF.ceiling(self.replaced);
     }
 
     /// Records a call that has only written the status. Without a pause, the status would be
     /// written for every few pods while thousands of them start, and the store would be busy with
     /// little else.
     pub(super) fn status_written(&mut self, begun: Monotonic, ended: Monotonic) {
-        self.next_reconcile = ended + ((ended - begun) * REST).min(LONGEST_REST);
+        self.next_reconcile = ended + ((ended - begun) * STATUS_DELAY_FACTOR).min(MAX_STATUS_DELAY);
     }
 
     /// How long not to reconcile the set.
@@ -50,7 +51,7 @@ impl Timing {
     }
 
     /// Resets the back-off once all pods are ready: the next one that ends is replaced at once.
-    pub(super) fn all_well(&mut self) {
+    pub(super) fn reset_backoff(&mut self) {
         self.replaced = 0;
         self.next_replacement = Monotonic::default();
     }

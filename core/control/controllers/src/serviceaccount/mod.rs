@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_namespace_has_its_account_until_it_goes() {
+    async fn every_active_namespace_has_a_default_service_account() {
         let world = World::new().await;
         let _running =
             world.start(vec![Arc::new(ServiceAccounts), Arc::new(crate::namespace::Namespaces)]);

@@ -18,7 +18,7 @@ use crate::objects::separate_commits::commit_separately;
 use crate::objects::{edit, namespaces, pods, select};
 use crate::workload::cache::WorkloadCache;
 use crate::workload::indexes::Indexes;
-use crate::workload::pod_view::{PodView, Seen};
+use crate::workload::pod_view::{CachedPods, PodView};
 use crate::workload::revision::{self, History};
 use crate::workload::share::{Round, resolve};
 use crate::workload::slow_start::BATCH;
@@ -39,7 +39,7 @@ use std::collections::BTreeSet;
 /// The controller.
 #[derive(Debug, Default)]
 pub(crate) struct StatefulSets {
-    pods: WorkloadCache<Seen<OwnedPods>>,
+    pods: WorkloadCache<CachedPods<OwnedPods>>,
 }
 
 /// A set and its history at one moment.
@@ -99,13 +99,13 @@ impl Reconciler for StatefulSets {
             commit_separately(cx, claims.into_iter().chain(history.changes).collect()).await?;
             return Ok(Next::Done);
         }
-        let next = pods.ripen(view.now);
+        let next = pods.update_availability(view.now);
         let seen = see(view, history);
         let mut plan = plan::plan(&pods, &seen.wanted);
         shorten(&mut plan, view);
         let written = plan.create.iter().chain(&plan.delete).copied().chain(pods.lacking.iter());
         let written: Vec<String> = written.map(|ordinal| view.name(ordinal)).collect();
-        let done = carry_out(cx, &seen, &mut pods, plan).await;
+        let done = execute(cx, &seen, &mut pods, plan).await;
         self.pods.keep(key, view.seen(pods), &written);
         done?;
         Ok(next.map_or(Next::Done, Next::After))
@@ -147,7 +147,7 @@ fn shorten(plan: &mut Plan, view: View<'_>) {
 }
 
 /// Makes the changes of a plan, and writes the resulting status.
-async fn carry_out(
+async fn execute(
     cx: &Context,
     seen: &ObservedSet<'_>,
     pods: &mut OwnedPods,

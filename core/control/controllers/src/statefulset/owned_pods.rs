@@ -147,7 +147,7 @@ impl PodView for View<'_> {
     }
 
     /// The time since which a pod has been ready is taken from its last evaluation.
-    fn look_at(&self, pod: &Arc<Object>, before: Option<&OwnedPod>) -> Option<OwnedPod> {
+    fn evaluate(&self, pod: &Arc<Object>, before: Option<&OwnedPod>) -> Option<OwnedPod> {
         let claim = self.claim(pod);
         if claim == Claim::Ignore {
             return None;
@@ -173,7 +173,7 @@ impl PodView for View<'_> {
 impl OwnedPods {
     /// Counts pods as available that have now been ready for long enough. Returns when the next one
     /// will be.
-    pub(super) fn ripen(&mut self, now: Monotonic) -> Option<Duration> {
+    pub(super) fn update_availability(&mut self, now: Monotonic) -> Option<Duration> {
         let available = self.fresh.iter().take_while(|(since, _)| *since + self.minimum <= now);
         let available: Vec<String> = available.map(|(_, name)| name.clone()).collect();
         for name in available {

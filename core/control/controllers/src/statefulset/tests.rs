@@ -1,6 +1,6 @@
 use super::owned_pods::OwnedPod;
 use super::*;
-use crate::garbage::Garbage;
+use crate::garbage::GarbageCollector;
 use crate::testing::{
     World, object, pod, pods as all_pods, report_changes, running_status, with_spec,
 };
@@ -41,7 +41,7 @@ fn wanted(ordered: bool, partition: Option<i32>, replicas: i32) -> DesiredSet {
 type Case = (&'static str, bool, Option<i32>, i32, Vec<OwnedPod>, &'static [i32], &'static [i32]);
 
 #[test]
-fn a_step_does_what_the_table_says() {
+fn a_step_creates_and_deletes_the_expected_pods() {
     let (new, old) = (|at| serving(at, "new"), |at| serving(at, "old"));
     let (down, going) = (|at| faulty(at, "new"), |at| ending(at, "new"));
     let ended = OwnedPod { has_ended: true, ..down(0) };
@@ -101,7 +101,7 @@ fn a_step_does_what_the_table_says() {
 proptest! {
     /// Whatever fails meanwhile, an ordered update never makes a second pod unavailable.
     #[test]
-    fn an_exchange_ends_and_never_has_two_down(
+    fn a_rolling_update_completes_with_at_most_one_pod_unavailable(
         count in 1i32..6,
         partition in 0i32..6,
         faults in prop::collection::vec(any::<u8>(), 0..40),
@@ -193,7 +193,7 @@ async fn start(replicas: i32, spec: &Value) -> (World, quorate_reconcile::Runnin
 }
 
 #[tokio::test]
-async fn pods_come_one_after_another_and_go_the_other_way() {
+async fn ordered_pods_start_in_order_and_terminate_in_reverse() {
     let (world, _running) = start(3, &json!({})).await;
     let first = world.pods_when("the first", |pods| names(pods) == ["db-0"]).await;
     for (pointer, value) in [("/spec/hostname", "db-0"), ("/spec/subdomain", "db")] {
@@ -217,7 +217,7 @@ async fn pods_come_one_after_another_and_go_the_other_way() {
 }
 
 #[tokio::test]
-async fn only_pods_that_have_changed_are_looked_at_again() {
+async fn only_changed_pods_are_reevaluated() {
     let (world, sets) = (World::new().await, StatefulSets::default());
     let watches = sets.watches();
     world.create(stateful_set(2, &json!({ "podManagementPolicy": "Parallel" }))).await;
@@ -255,7 +255,7 @@ async fn a_pod_is_adopted_if_it_has_a_name_of_the_set() {
 #[tokio::test]
 async fn pods_that_a_former_set_has_left_are_not_replaced() {
     let world = World::new().await;
-    let _running = world.start(vec![Arc::new(StatefulSets::default()), Arc::new(Garbage)]);
+    let _running = world.start(vec![Arc::new(StatefulSets::default()), Arc::new(GarbageCollector)]);
     let _fleet = world.fleet(&["n1"]);
     let done = |status: &Value| status["readyReplicas"] == 2 && status["updatedReplicas"] == 2;
     let uids = async || {
@@ -271,7 +271,7 @@ async fn pods_that_a_former_set_has_left_are_not_replaced() {
 }
 
 #[tokio::test]
-async fn a_pod_that_waits_gets_a_claim_that_is_gone_anew() {
+async fn a_deleted_claim_of_a_pending_pod_is_recreated() {
     let policy = json!({ "whenScaled": "Retain", "whenDeleted": "Retain" });
     let (world, _running) = start(1, &with_claims(&policy)).await;
     let claim = ObjectKey::namespaced("shop", "data-db-0");
@@ -297,13 +297,13 @@ async fn a_partition_counts_from_the_first_ordinal() {
 }
 
 #[tokio::test]
-async fn in_parallel_nobody_waits() {
+async fn parallel_pod_management_creates_all_pods_at_once() {
     let (world, _running) = start(3, &json!({ "podManagementPolicy": "Parallel" })).await;
     world.pods_when("all", |pods| names(pods) == ["db-0", "db-1", "db-2"]).await;
 }
 
 #[tokio::test]
-async fn a_template_is_exchanged_down_to_the_partition() {
+async fn a_rolling_update_stops_at_the_partition() {
     let (world, _running) = start(3, &json!({})).await;
     let _fleet = world.fleet(&["n1"]);
     world.status_when("apps/StatefulSet", "db", |status| status["readyReplicas"] == 3).await;
@@ -345,7 +345,7 @@ async fn a_template_is_exchanged_down_to_the_partition() {
 }
 
 #[tokio::test]
-async fn a_pod_finds_its_claims_again_and_they_go_as_the_set_says() {
+async fn claims_survive_pod_replacement_and_follow_when_scaled() {
     let world = World::new().await;
     let policy = json!({ "whenScaled": "Delete", "whenDeleted": "Retain" });
     world.create(stateful_set(2, &with_claims(&policy))).await;
@@ -369,7 +369,7 @@ async fn a_pod_finds_its_claims_again_and_they_go_as_the_set_says() {
 }
 
 #[tokio::test]
-async fn claims_go_with_the_set_if_it_says_so() {
+async fn claims_are_deleted_with_the_set_under_when_deleted() {
     let world = World::new().await;
     let policy = json!({ "whenScaled": "Retain", "whenDeleted": "Delete" });
     world.create(stateful_set(2, &with_claims(&policy))).await;
@@ -384,7 +384,7 @@ async fn claims_go_with_the_set_if_it_says_so() {
 }
 
 #[tokio::test]
-async fn no_second_pod_of_a_name_while_nobody_knows_what_became_of_the_first() {
+async fn a_pod_is_not_replaced_until_its_termination_is_confirmed() {
     let world = World::with_nodes(&["n1"]).await;
     world.create(stateful_set(1, &json!({}))).await;
     let _running = world.start(vec![Arc::new(StatefulSets::default())]);

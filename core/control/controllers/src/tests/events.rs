@@ -3,7 +3,7 @@
 
 use crate::objects::edit;
 use crate::testing::{
-    Refusing, World, config_map, deployment, kind, manifest, object, pod, service,
+    DenyingAdmission, World, config_map, deployment, kind, manifest, object, pod, service,
 };
 use crate::{ControllerOptions, all};
 use async_trait::async_trait;
@@ -81,14 +81,14 @@ async fn world() -> World {
         let made = ["ReplicaSet", "EndpointSlice", "Job"].contains(&new.kind.as_str());
         made && new.metadata.name.starts_with("refused-")
     };
-    let refusing = Arc::new(Refusing(refused, true.into()));
+    let refusing = Arc::new(DenyingAdmission(refused, true.into()));
     world.objects = world.objects.clone().with_admission(refusing).with_admission(Arc::new(Fixed));
     world.node("n1").await;
     world
 }
 
 #[tokio::test]
-async fn what_cannot_be_done_is_told_on_the_object_that_asks_for_it() {
+async fn failures_are_recorded_as_events_of_the_responsible_object() {
     let world = world().await;
     let _running = world.start(all(ControllerOptions::default()));
     world.create(pod("alone", "alone")).await;
@@ -121,7 +121,7 @@ async fn what_cannot_be_done_is_told_on_the_object_that_asks_for_it() {
 }
 
 #[tokio::test]
-async fn jobs_that_do_not_begin_are_told_on_their_cron_job() {
+async fn jobs_that_do_not_start_are_events_of_their_cron_job() {
     let world = world().await;
     let _running = world.start(all(ControllerOptions::default()));
     // The clock starts at the beginning of 2026.
@@ -151,7 +151,7 @@ async fn jobs_that_do_not_begin_are_told_on_their_cron_job() {
 }
 
 #[tokio::test]
-async fn pods_that_ended_are_told_where_they_are_replaced() {
+async fn replaced_pods_are_events_of_their_workload() {
     let world = world().await;
     let _running = world.start(all(ControllerOptions::default()));
     let template = json!({ "metadata": { "labels": { "app": "set" } },
@@ -184,7 +184,7 @@ async fn pods_that_ended_are_told_where_they_are_replaced() {
 }
 
 #[tokio::test]
-async fn an_owner_in_another_namespace_is_told() {
+async fn a_cross_namespace_owner_reference_gets_a_warning_event() {
     let world = world().await;
     let _running = world.start(all(ControllerOptions::default()));
     let mut owner = config_map("owner");

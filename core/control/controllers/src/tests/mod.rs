@@ -111,7 +111,7 @@ async fn a_rollout_never_has_too_few_serving_or_too_many_pods() {
 }
 
 #[tokio::test]
-async fn another_time_that_pods_have_to_be_ready_is_no_rollout_and_counts_at_once() {
+async fn changing_min_ready_seconds_updates_the_replica_set_without_a_rollout() {
     let (world, _running, _fleet) = deployed(&["n1"], deployment("web", 2)).await;
     world.set_spec("apps/Deployment", "web", &["minReadySeconds"], json!(30)).await;
     let number = world
@@ -314,7 +314,7 @@ async fn heartbeats_in_time_call_no_controller() {
 }
 
 #[tokio::test]
-async fn controllers_go_on_where_the_new_leader_is() {
+async fn controllers_resume_after_a_leader_change() {
     use quorate_store::MemoryStore;
     use quorate_types::Term;
     let (world, _running, _fleet) = deployed(&["n1"], deployment("web", 3)).await;

@@ -20,7 +20,7 @@ fn typed<K: Kind>(object: Object) -> Typed<K> {
 }
 
 #[test]
-fn a_claim_gets_the_smallest_volume_that_has_what_it_asks_for() {
+fn a_claim_binds_the_smallest_matching_volume() {
     let cases = [
         ("1Gi", "", Some("small")),
         ("2Gi", "", Some("large")),
@@ -40,7 +40,7 @@ fn a_claim_gets_the_smallest_volume_that_has_what_it_asks_for() {
 }
 
 #[test]
-fn a_volume_kept_for_a_claim_is_its_alone() {
+fn a_prebound_volume_binds_only_its_claim() {
     let mut kept = volume("kept", "5Gi", "");
     let reference = json!({ "namespace": "shop", "name": "data" });
     edit::set_field(&mut kept, &["spec", "claimRef"], reference);
@@ -231,7 +231,7 @@ async fn a_claim_grows_if_its_class_allows_volume_expansion() {
 }
 
 #[test]
-fn a_released_volume_is_reclaimed_by_who_has_made_it() {
+fn a_released_volume_is_left_to_its_provisioner() {
     let mut disk = volume("disk", "1Gi", "");
     let mut data = claim("data", "1Gi", "");
     data.metadata.uid = Some(quorate_types::Uid::from_stored("u1"));

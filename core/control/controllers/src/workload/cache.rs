@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_written_counts_as_changed_until_it_is_looked_at() {
+    fn written_pods_count_as_changed_until_reevaluated() {
         let (cache, key) = (WorkloadCache::default(), ObjectKey::namespaced("shop", "web"));
         let outdated = cache.restart();
         outdated.add(std::slice::from_ref(&key), [&"a".to_owned()]);

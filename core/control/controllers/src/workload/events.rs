@@ -5,7 +5,7 @@ use quorate_resources::{Change, Object};
 use serde_json::Value;
 
 /// The most names in one message. The others are only counted.
-const NAMED: usize = 5;
+const MAX_LISTED_NAMES: usize = 5;
 
 /// The effect of a change on pods.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,10 +34,10 @@ impl PodChange {
 pub(crate) fn pods(verb: &str, names: &[String]) -> String {
     match names {
         [one] => format!("{verb} pod: {one}"),
-        many if many.len() <= NAMED => format!("{verb} pods: {}", many.join(", ")),
+        many if many.len() <= MAX_LISTED_NAMES => format!("{verb} pods: {}", many.join(", ")),
         many => {
-            let more = many.len() - NAMED;
-            format!("{verb} pods: {} and {more} more", many[..NAMED].join(", "))
+            let more = many.len() - MAX_LISTED_NAMES;
+            format!("{verb} pods: {} and {more} more", many[..MAX_LISTED_NAMES].join(", "))
         }
     }
 }
@@ -72,7 +72,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn few_are_named_and_many_counted() {
+    fn a_message_names_few_pods_and_counts_the_rest() {
         let names = |text: &str| text.chars().map(String::from).collect::<Vec<_>>();
         assert_eq!(pods("Created", &names("a")), "Created pod: a");
         assert_eq!(pods("Deleted", &names("ab")), "Deleted pods: a, b");

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The data kept for one pod.
-type Known<V> = <<V as PodView>::Pods as Totals>::Item;
+type CachedPod<V> = <<V as PodView>::Pods as Totals>::Item;
 
 /// A workload at one moment, with everything that determines how it sees its pods.
 pub(crate) trait PodView: Copy {
@@ -32,25 +32,29 @@ pub(crate) trait PodView: Copy {
 
     /// Evaluates a pod; `None` if it does not belong to the workload. `before` is the result of its
     /// last evaluation.
-    fn look_at(&self, pod: &Arc<Object>, before: Option<&Known<Self>>) -> Option<Known<Self>>;
+    fn evaluate(
+        &self,
+        pod: &Arc<Object>,
+        before: Option<&CachedPod<Self>>,
+    ) -> Option<CachedPod<Self>>;
 
     /// Evaluates all pods.
-    fn look_at_all(&self, before: &mut Self::Pods) -> Self::Pods {
+    fn evaluate_all(&self, before: &mut Self::Pods) -> Self::Pods {
         let mut all = self.none();
         for pod in self.candidates() {
             let name = pod.metadata.name.clone();
-            let known = self.look_at(&pod, before.items().get(&name));
+            let known = self.evaluate(&pod, before.items().get(&name));
             all.put(name, known);
         }
         all
     }
 
     /// Evaluates the pods with these names again.
-    fn look_again(&self, pods: &mut Self::Pods, names: BTreeSet<String>) {
+    fn reevaluate(&self, pods: &mut Self::Pods, names: BTreeSet<String>) {
         let mut found = self.pods(&names).into_iter().peekable();
         for name in names {
             let pod = found.next_if(|pod| pod.metadata.name == name);
-            let known = pod.and_then(|pod| self.look_at(&pod, pods.items().get(&name)));
+            let known = pod.and_then(|pod| self.evaluate(&pod, pods.items().get(&name)));
             pods.put(name, known);
         }
     }
@@ -61,35 +65,35 @@ pub(crate) trait PodView: Copy {
     }
 
     /// The pods, in the form that a [`WorkloadCache`] keeps.
-    fn seen(&self, pods: Self::Pods) -> Seen<Self::Pods> {
-        Seen { version: Version::of(self.workload()), pods }
+    fn seen(&self, pods: Self::Pods) -> CachedPods<Self::Pods> {
+        CachedPods { version: Version::of(self.workload()), pods }
     }
 }
 
 /// Pods, and the version of the workload for which they were evaluated.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Seen<P> {
+pub(crate) struct CachedPods<P> {
     version: Version,
     pods: P,
 }
 
-impl<P> Seen<P> {
+impl<P> CachedPods<P> {
     /// Pods after writes with an unknown outcome: all will be evaluated again.
     pub(crate) fn stale(pods: P) -> Self {
         Self { version: Version::default(), pods }
     }
 }
 
-impl<P: Totals + Default> WorkloadCache<Seen<P>> {
+impl<P: Totals + Default> WorkloadCache<CachedPods<P>> {
     /// The current pods of a workload. All of them are evaluated only if the workload itself has
     /// changed.
     pub(crate) fn look<V: PodView<Pods = P>>(&self, key: &ObjectKey, view: V) -> P {
         let (known, changed) = self.take(key);
-        let Seen { version, mut pods } = known.unwrap_or_default();
+        let CachedPods { version, mut pods } = known.unwrap_or_default();
         if version != Version::of(view.workload()) {
-            return view.look_at_all(&mut pods);
+            return view.evaluate_all(&mut pods);
         }
-        view.look_again(&mut pods, changed);
+        view.reevaluate(&mut pods, changed);
         pods
     }
 }

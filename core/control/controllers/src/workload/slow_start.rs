@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn after_a_refusal_the_number_grows_from_one() {
+    fn slow_start_doubles_the_batch_after_a_rejection() {
         let (slow, key) = (SlowStart::default(), ObjectKey::namespaced("shop", "web"));
         assert_eq!(slow.limit(&key), BATCH);
         slow.note(&key, 300, true);

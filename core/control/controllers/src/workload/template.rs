@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 /// The name of a pod is also a host name of at most 63 characters, of which the random suffix takes
 /// five.
-const NAME_ROOM: usize = 58;
+const MAX_NAME_PREFIX: usize = 58;
 
 /// A pod from the owner's template. Its name gets a random suffix.
 pub(crate) fn pod(owner: &Object) -> Object {
@@ -18,7 +18,7 @@ pub(crate) fn pod(owner: &Object) -> Object {
 
 /// Shortens a text, so that a random suffix can follow.
 pub(crate) fn prefix(text: &str) -> String {
-    text.get(..NAME_ROOM).map_or(text, |cut| cut).to_owned()
+    text.get(..MAX_NAME_PREFIX).map_or(text, |cut| cut).to_owned()
 }
 
 /// A pod from a current or former template of the owner, without a name.

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reader_gets_what_it_has_missed_or_hears_that_it_must_look_anew() {
+    fn a_reader_gets_missed_changes_or_must_resync() {
         let mut log = ChangeLog::default();
         let start = log.next();
         log.add(3, NodeChange::Pods, 8);

@@ -8,7 +8,7 @@ use super::Domains;
 use std::sync::Arc;
 
 /// The most nodes in a section. Small in tests, so that small clusters have several sections.
-const SIZE: usize = if cfg!(test) { 2 } else { 64 };
+const MAX_SECTION_NODES: usize = if cfg!(test) { 2 } else { 64 };
 
 /// Some nodes of one zone.
 #[derive(Debug)]
@@ -37,11 +37,11 @@ impl Sections {
         for (at, &zone) in zones.of.iter().enumerate() {
             let section = open[zone].unwrap_or(all.len());
             if section == all.len() {
-                all.push(Section { zone, nodes: Vec::with_capacity(SIZE) });
+                all.push(Section { zone, nodes: Vec::with_capacity(MAX_SECTION_NODES) });
             }
             all[section].nodes.push(at);
             of.push(section);
-            open[zone] = Some(section).filter(|_| all[section].nodes.len() < SIZE);
+            open[zone] = Some(section).filter(|_| all[section].nodes.len() < MAX_SECTION_NODES);
         }
         Self { zones, all, of }
     }

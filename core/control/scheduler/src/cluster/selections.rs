@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 /// Number of cached selections.
-const KEPT: usize = 10_000;
+const CACHE_CAPACITY: usize = 10_000;
 
 /// The rules that select other pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -51,7 +51,7 @@ impl Selections {
     }
 
     pub(super) fn keep(&mut self, group: Signature, pod_rule: PodRule, answer: Arc<[Selected]>) {
-        if self.0.len() >= KEPT {
+        if self.0.len() >= CACHE_CAPACITY {
             self.forget();
         }
         self.0.insert((group, pod_rule), answer);

@@ -66,7 +66,7 @@ fn the_order_of_events_does_not_matter() {
 }
 
 #[test]
-fn what_was_added_can_be_taken_away() {
+fn removal_undoes_addition() {
     let mut cluster = Cluster::default();
     cluster.put_node(node("a", "x"), NodeExtra::default());
     let empty = counted(&cluster);
@@ -100,7 +100,7 @@ fn a_heartbeat_is_no_change_and_a_new_label_is() {
 }
 
 #[test]
-fn rules_look_again_when_a_class_of_pods_appears_or_goes() {
+fn selections_are_recomputed_when_a_pod_class_appears_or_disappears() {
     let mut cluster = Cluster::default();
     cluster.put_node(node("a", "x"), NodeExtra::default());
     let asking = pod("new", "web");
@@ -121,7 +121,7 @@ fn rules_look_again_when_a_class_of_pods_appears_or_goes() {
 }
 
 #[test]
-fn a_controller_knows_how_its_pods_are_spread_whatever_happens_to_them_and_to_nodes() {
+fn replica_counts_stay_correct_across_pod_and_node_changes() {
     let in_zone = |name: &str, zone: &str| NodeInfo {
         labels: [(ZONE.to_owned(), zone.to_owned())].into(),
         ..node(name, "x")

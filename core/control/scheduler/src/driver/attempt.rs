@@ -7,7 +7,7 @@ use super::status::{self, PendingStatus, UNSCHEDULABLE};
 use crate::Nomination;
 use crate::entry::PodEntry;
 use crate::framework::PodView;
-use crate::planner::{Outcome, Verdict};
+use crate::planner::{FitError, Outcome};
 use crate::queue::Order;
 use quorate_reconcile::EventRecorder;
 use quorate_resources::{Change, timestamp};
@@ -30,7 +30,7 @@ pub(super) struct Attempt {
 #[derive(Debug)]
 pub(super) struct Waiting {
     pub(super) pod: Arc<PodEntry>,
-    pub(super) verdict: Arc<Verdict>,
+    pub(super) verdict: Arc<FitError>,
     /// The node on which pods are evicted for it; it already counts there.
     pub(super) nomination: Option<Nomination>,
     /// Writes that are needed before it can run there.
@@ -38,7 +38,7 @@ pub(super) struct Waiting {
 }
 
 impl Waiting {
-    pub(super) fn new(pod: Arc<PodEntry>, verdict: Arc<Verdict>) -> Self {
+    pub(super) fn new(pod: Arc<PodEntry>, verdict: Arc<FitError>) -> Self {
         Self { pod, verdict, nomination: None, changes: Vec::new() }
     }
 }
@@ -131,7 +131,7 @@ impl SchedulerState {
                 return Err(Waiting {
                     nomination: Some(Nomination { node, victims: Vec::new() }),
                     changes: steps.changes,
-                    ..Waiting::new(pod, Verdict::of("VolumeBinding", reason))
+                    ..Waiting::new(pod, FitError::of("VolumeBinding", reason))
                 });
             }
             volumes.assume(&steps.changes);
@@ -153,7 +153,7 @@ impl SchedulerState {
             Err((plugin, why)) => {
                 self.cluster.remove_pod(&binding.pod.info.key);
                 self.revert_assumed(&binding.changes);
-                Err(Waiting::new(binding.pod, Verdict::of(plugin, why.0)))
+                Err(Waiting::new(binding.pod, FitError::of(plugin, why.0)))
             }
         }
     }

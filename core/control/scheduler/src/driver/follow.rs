@@ -6,7 +6,7 @@ use super::status::{self, GATED, PendingStatus, UNSCHEDULABLE};
 use crate::PodInfo;
 use crate::cluster::{Cluster, ClusterEvent};
 use crate::framework::PodView;
-use crate::planner::Verdict;
+use crate::planner::FitError;
 use crate::queue::Order;
 use crate::state::{bound_node, has_ended, text};
 use quorate_reconcile::{CacheChange, Update};
@@ -96,7 +96,7 @@ impl SchedulerState {
         let pod = Arc::new(lane.planner.profile.read(PodInfo::decode(&object)?));
         if let Some(reason) = lane.planner.profile.gate(&pod) {
             lane.queue.remove(key);
-            let verdict = Verdict::of("SchedulingGates", reason);
+            let verdict = FitError::of("SchedulingGates", reason);
             self.pending_statuses.push_back(PendingStatus {
                 pod,
                 reason: GATED,

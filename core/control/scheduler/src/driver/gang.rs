@@ -6,7 +6,7 @@
 use super::attempt::{Attempt, Waiting};
 use super::state::SchedulerState;
 use crate::entry::PodEntry;
-use crate::planner::Verdict;
+use crate::planner::FitError;
 use crate::{Nomination, Unschedulable};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ impl SchedulerState {
         let (name, size) = (&member.gang.name, member.gang.size);
         if self.cluster.members(member.id) + pods.len() < size {
             let reason = format!("gang {name:?} has fewer than {size} pods");
-            return all_wait(pods, &Verdict::of(PLUGIN, reason));
+            return all_wait(pods, &FitError::of(PLUGIN, reason));
         }
         let attempt = self.place(lane, pods);
         let promised = attempt.waiting.iter().filter(|one| one.nomination.is_some()).count();
@@ -49,7 +49,7 @@ impl SchedulerState {
 
     /// Used when some pods of a gang have to wait for evictions or volumes on their nodes. The
     /// other pods keep their nodes and wait with them.
-    fn hold(&mut self, attempt: Attempt, verdict: &Arc<Verdict>) -> Attempt {
+    fn hold(&mut self, attempt: Attempt, verdict: &Arc<FitError>) -> Attempt {
         let mut waiting = attempt.waiting;
         for binding in attempt.reserved {
             let node = binding.node.clone();
@@ -67,17 +67,17 @@ impl SchedulerState {
     }
 }
 
-fn all_wait(pods: Vec<Arc<PodEntry>>, verdict: &Arc<Verdict>) -> Attempt {
+fn all_wait(pods: Vec<Arc<PodEntry>>, verdict: &Arc<FitError>) -> Attempt {
     let wait = |pod| Waiting::new(pod, Arc::clone(verdict));
     Attempt { reserved: Vec::new(), waiting: pods.into_iter().map(wait).collect() }
 }
 
 /// Combines the verdicts of a gang's pods: an event that can help any of them can help the gang.
-fn together(waiting: &[Waiting], reason: &str) -> Arc<Verdict> {
+fn together(waiting: &[Waiting], reason: &str) -> Arc<FitError> {
     let verdicts = || waiting.iter().map(|one| &one.verdict);
     let plugins: BTreeSet<&'static str> =
         verdicts().flat_map(|verdict| verdict.plugins.iter().copied()).collect();
     let message = verdicts().next().map(|verdict| verdict.message()).unwrap_or_default();
     let why = Unschedulable { nodes: 0, reasons: BTreeMap::new() };
-    Arc::new(Verdict { why, plugins, other: Some(format!("{reason}: {message}")) })
+    Arc::new(FitError { why, plugins, other: Some(format!("{reason}: {message}")) })
 }

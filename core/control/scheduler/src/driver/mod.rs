@@ -5,7 +5,7 @@
 //! profiles of one loop, so that they never plan for the same resources at the same time.
 //!
 //! Invariants: a pod that is being bound counts on its node from the moment it is planned; if the
-//! write fails it no longer counts, and its newest version is planned again; at most [`WRITES`]
+//! write fails it no longer counts, and its newest version is planned again; at most [`MAX_WRITES_IN_FLIGHT`]
 //! transactions are in flight; while nothing can be written, the loop sleeps.
 
 mod attempt;
@@ -28,7 +28,7 @@ use std::sync::Arc;
 use tokio::task::yield_now;
 
 /// The most transactions in flight.
-const WRITES: usize = 4;
+const MAX_WRITES_IN_FLIGHT: usize = 4;
 
 /// Settings of a scheduler.
 #[derive(Clone, Debug)]
@@ -96,7 +96,7 @@ impl Scheduler {
                 let Some(update) = update else { return Session::Over };
                 state.follow(&update);
             }
-            if writes.len() < WRITES
+            if writes.len() < MAX_WRITES_IN_FLIGHT
                 && let Some(batch) = state.plan(events)
             {
                 writes.push(spawn(batch.write(self.objects.clone())).join());
@@ -104,7 +104,7 @@ impl Scheduler {
                 yield_now().await;
             } else {
                 // Planning waits while no further transaction may start.
-                let due = state.next_due().filter(|_| writes.len() < WRITES);
+                let due = state.next_due().filter(|_| writes.len() < MAX_WRITES_IN_FLIGHT);
                 tokio::select! {
                     biased;
                     Some(written) = writes.next() => match written {

@@ -5,7 +5,7 @@ use super::gang;
 use crate::Refusal;
 use crate::cluster::Cluster;
 use crate::framework::{Permit, PodView, SchedulerProfile};
-use crate::planner::Verdict;
+use crate::planner::FitError;
 use crate::signature::Signature;
 use quorate_resources::Object;
 use quorate_seams::Monotonic;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The longest wait for permission, whatever a plugin returns.
-const LONGEST: Duration = Duration::from_secs(24 * 60 * 60);
+const MAX_PERMIT_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Pods that wait for permission.
 #[derive(Debug, Default)]
@@ -25,16 +25,16 @@ pub(super) struct Permits {
 
 /// A pod that loses its reserved node.
 #[derive(Debug)]
-pub(super) struct Refused {
+pub(super) struct RejectedPod {
     pub(super) binding: Binding,
-    pub(super) verdict: Arc<Verdict>,
+    pub(super) verdict: Arc<FitError>,
     /// Whether it is tried again even if nothing in the cluster changes.
     pub(super) again: bool,
 }
 
-impl Refused {
+impl RejectedPod {
     fn by(plugin: &'static str, why: Refusal, binding: Binding) -> Self {
-        Self { binding, verdict: Verdict::of(plugin, why.0), again: false }
+        Self { binding, verdict: FitError::of(plugin, why.0), again: false }
     }
 }
 
@@ -70,24 +70,27 @@ impl Permits {
         profiles: &[&SchedulerProfile],
         cluster: &Cluster,
         now: Monotonic,
-    ) -> (Vec<Binding>, Vec<Refused>) {
+    ) -> (Vec<Binding>, Vec<RejectedPod>) {
         let (mut allowed, mut waiting, mut refused) = (Vec::new(), Vec::new(), Vec::new());
         for mut binding in std::mem::take(&mut self.waiting).into_values() {
             if let Some((plugin, why)) = loss(&binding, cluster) {
-                let by = Refused::by(plugin, Refusal(why.to_owned()), binding);
-                refused.push(Refused { again: true, ..by });
+                let by = RejectedPod::by(plugin, Refusal(why.to_owned()), binding);
+                refused.push(RejectedPod { again: true, ..by });
                 continue;
             }
             match permit(profiles[binding.lane], &mut binding) {
                 (_, Permit::Allow) => allowed.push(binding),
-                (plugin, Permit::Deny(why)) => refused.push(Refused::by(plugin, why, binding)),
+                (plugin, Permit::Deny(why)) => refused.push(RejectedPod::by(plugin, why, binding)),
                 (plugin, Permit::Wait(limit)) => {
-                    let until = *binding.until.get_or_insert(now + limit.min(LONGEST));
+                    let until = *binding.until.get_or_insert(now + limit.min(MAX_PERMIT_TIMEOUT));
                     if until <= now {
                         let why = Refusal(format!(
                             "rejected due to timeout after waiting at plugin {plugin}"
                         ));
-                        refused.push(Refused { again: true, ..Refused::by(plugin, why, binding) });
+                        refused.push(RejectedPod {
+                            again: true,
+                            ..RejectedPod::by(plugin, why, binding)
+                        });
                     } else {
                         waiting.push(binding);
                     }
@@ -104,7 +107,7 @@ impl Permits {
         for mut binding in allowed {
             match prepare(profiles[binding.lane], &mut binding) {
                 Ok(()) => ready.push(binding),
-                Err((plugin, why)) => refused.push(Refused::by(plugin, why, binding)),
+                Err((plugin, why)) => refused.push(RejectedPod::by(plugin, why, binding)),
             }
         }
         (refuse_whole_gangs(ready, &mut refused), refused)
@@ -123,14 +126,15 @@ fn loss(binding: &Binding, cluster: &Cluster) -> Option<(&'static str, &'static 
 }
 
 /// If one pod of a gang loses its node, all of them do. Returns the other bindings.
-fn refuse_whole_gangs(bindings: Vec<Binding>, refused: &mut Vec<Refused>) -> Vec<Binding> {
-    let reason = |one: &Refused| Some((one.binding.gang()?, (Arc::clone(&one.verdict), one.again)));
-    let reasons: HashMap<Signature, (Arc<Verdict>, bool)> =
+fn refuse_whole_gangs(bindings: Vec<Binding>, refused: &mut Vec<RejectedPod>) -> Vec<Binding> {
+    let reason =
+        |one: &RejectedPod| Some((one.binding.gang()?, (Arc::clone(&one.verdict), one.again)));
+    let reasons: HashMap<Signature, (Arc<FitError>, bool)> =
         refused.iter().filter_map(reason).collect();
     let mut kept = Vec::with_capacity(bindings.len());
     for binding in bindings {
         match binding.gang().and_then(|gang| reasons.get(&gang).cloned()) {
-            Some((verdict, again)) => refused.push(Refused { binding, verdict, again }),
+            Some((verdict, again)) => refused.push(RejectedPod { binding, verdict, again }),
             None => kept.push(binding),
         }
     }

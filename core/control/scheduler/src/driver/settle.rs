@@ -1,12 +1,12 @@
 //! The last steps of a pod that has a node: it is bound, or it loses the node.
 
 use super::binding::{Batch, Binding, Written};
-use super::permits::{self, Refused};
+use super::permits::{self, RejectedPod};
 use super::state::SchedulerState;
 use super::status::{self, PendingStatus, UNSCHEDULABLE};
 use crate::entry::PodEntry;
 use crate::framework::PodView;
-use crate::planner::Verdict;
+use crate::planner::FitError;
 use crate::queue::Order;
 use crate::{PodInfo, SchedulerProfile};
 use quorate_kinds::Pod;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Pause after no write at all succeeded.
-const RETRY: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl SchedulerState {
     /// Binds the pods that all plugins permit by now.
@@ -30,11 +30,11 @@ impl SchedulerState {
     }
 
     /// Releases pods that do not get their nodes after all, and parks them.
-    fn requeue_refused(&mut self, refused: Vec<Refused>) {
+    fn requeue_refused(&mut self, refused: Vec<RejectedPod>) {
         if refused.is_empty() {
             return;
         }
-        let release = |Refused { binding, verdict, again }: Refused| {
+        let release = |RejectedPod { binding, verdict, again }: RejectedPod| {
             let (lane, failures) = (binding.lane, binding.failures);
             (lane, failures, self.release(binding), verdict, again)
         };
@@ -96,7 +96,7 @@ impl SchedulerState {
     pub(super) fn settle(&mut self, written: Written, events: &EventRecorder) {
         let failed = written.failed;
         if failed {
-            self.pause = Some(self.clock.now() + RETRY);
+            self.pause = Some(self.clock.now() + RETRY_DELAY);
         }
         let (mut refused, mut lost) = (Vec::new(), false);
         for (mut binding, result) in written.bindings {
@@ -128,7 +128,12 @@ impl SchedulerState {
 
     /// Handles a failed binding: its reservations are released, and the pod is planned again.
     /// Returns the pod if it has to wait first.
-    fn not_bound(&mut self, mut binding: Binding, error: &Error, failed: bool) -> Option<Refused> {
+    fn not_bound(
+        &mut self,
+        mut binding: Binding,
+        error: &Error,
+        failed: bool,
+    ) -> Option<RejectedPod> {
         let key = binding.pod.info.key.clone();
         tracing::debug!(%key, %error, "cannot bind pod");
         if !self.binding.contains(&key) {
@@ -152,8 +157,8 @@ impl SchedulerState {
             // Otherwise the pod has changed, and the cache will deliver the change.
             return None;
         }
-        let verdict = Verdict::of("Binding", error.to_string());
-        Some(Refused { binding, verdict, again: true })
+        let verdict = FitError::of("Binding", error.to_string());
+        Some(RejectedPod { binding, verdict, again: true })
     }
 
     /// Handles a status, a claim or an eviction that was not written.

@@ -18,7 +18,7 @@ use std::collections::{HashSet, VecDeque};
 use tokio::task::yield_now;
 
 /// After retries without success, groups rest for this multiple of the time that the retries took.
-const REST: u32 = 3;
+const RETRY_DELAY_FACTOR: u32 = 3;
 
 /// The fields that the scheduler reads of pods on nodes, besides their metadata.
 const POD_FIELDS: Excerpt = {
@@ -29,7 +29,7 @@ const POD_FIELDS: Excerpt = {
 
 /// The pending pods of one profile, and its planner.
 #[derive(Debug)]
-pub(super) struct Lane {
+pub(super) struct ProfileQueue {
     pub(super) planner: Planner,
     pub(super) queue: Queue,
 }
@@ -40,7 +40,7 @@ pub(super) struct SchedulerState {
     pub(super) clock: SharedClock,
     pub(super) snapshot: Snapshot,
     pub(super) cluster: Cluster,
-    pub(super) lanes: Vec<Lane>,
+    pub(super) lanes: Vec<ProfileQueue>,
     /// Pods that count on their node though the cache does not show them there yet.
     pub(super) binding: HashSet<ObjectKey>,
     pub(super) permits: Permits,
@@ -66,11 +66,11 @@ impl SchedulerState {
         batch: usize,
         clock: SharedClock,
     ) -> Self {
-        let lane = |profile: &SchedulerProfile| Lane {
+        let lane = |profile: &SchedulerProfile| ProfileQueue {
             planner: Planner::new(profile.clone()),
             queue: Queue::default(),
         };
-        let lanes: Vec<Lane> = profiles.iter().map(lane).collect();
+        let lanes: Vec<ProfileQueue> = profiles.iter().map(lane).collect();
         let has_plugins = profiles.iter().any(SchedulerProfile::has_plugins);
         let mut state = Self {
             clock,
@@ -132,7 +132,7 @@ impl SchedulerState {
         }
         if again > 0 && self.binding.len() == placed {
             let end = self.clock.now();
-            let until = end + (end - now) * REST;
+            let until = end + (end - now) * RETRY_DELAY_FACTOR;
             self.lanes.iter_mut().for_each(|lane| lane.queue.rest(until));
         }
         self.ask_permits(&mut batch);
@@ -178,7 +178,7 @@ impl SchedulerState {
 }
 
 /// Reads a pod that is on a node. It counts towards its gang, whichever profile defines that.
-pub(super) fn read_bound(lanes: &[Lane], pod: PodInfo) -> PodEntry {
+pub(super) fn read_bound(lanes: &[ProfileQueue], pod: PodInfo) -> PodEntry {
     let pod = PodEntry::new(pod);
     let gang = lanes.iter().find_map(|lane| lane.planner.profile.gang(&pod));
     pod.in_gang(gang)

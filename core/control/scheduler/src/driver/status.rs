@@ -2,7 +2,7 @@
 
 use crate::PodInfo;
 use crate::entry::PodEntry;
-use crate::planner::Verdict;
+use crate::planner::FitError;
 use quorate_reconcile::{EventRecorder, EventType};
 use quorate_resources::{Change, Object};
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ pub(super) struct PendingStatus {
     pub(super) pod: Arc<PodEntry>,
     /// The condition's `reason`: one word, for programs.
     pub(super) reason: &'static str,
-    pub(super) verdict: Arc<Verdict>,
+    pub(super) verdict: Arc<FitError>,
     /// The node nominated for it.
     pub(super) node: Option<String>,
 }

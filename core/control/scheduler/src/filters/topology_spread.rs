@@ -23,14 +23,14 @@ impl PreFilter for TopologySpread {
         let policies = Demand::read(&pod.object).policies;
         let policies = policies.into_iter().chain(iter::repeat(NodePolicy::default()));
         let rules = rules.iter().zip(policies);
-        let counted: Vec<Counted<'a>> =
+        let counted: Vec<DomainCounts<'a>> =
             rules.map(|(rule, policy)| count(rule, policy, pod, state)).collect();
         Some(Box::new(move |node| counted.iter().try_for_each(|counted| counted.filter(node))))
     }
 }
 
 /// The number of matching pods in each topology domain.
-struct Counted<'a> {
+struct DomainCounts<'a> {
     rule: &'a SpreadRule,
     pods: BTreeMap<&'a str, i64>,
     fewest: i64,
@@ -43,7 +43,7 @@ fn count<'a>(
     policy: NodePolicy,
     pod: &PodInfo,
     state: &'a ClusterState,
-) -> Counted<'a> {
+) -> DomainCounts<'a> {
     let alike = |other: &PodInfo| {
         let labels = &other.object.metadata.labels;
         other.key.namespace == pod.key.namespace
@@ -68,10 +68,10 @@ fn count<'a>(
         true => 0,
         false => pods.values().copied().min().unwrap_or(0),
     };
-    Counted { rule, pods, fewest, more: i64::from(alike(pod)) }
+    DomainCounts { rule, pods, fewest, more: i64::from(alike(pod)) }
 }
 
-impl Counted<'_> {
+impl DomainCounts<'_> {
     fn filter(&self, node: &NodeInfo) -> Result<(), Refusal> {
         let refuse = |reason: &str| Err(Refusal(format!("node(s) didn't match {reason}")));
         let Some(value) = node.labels.get(&self.rule.topology) else {

@@ -13,7 +13,7 @@ use std::any::TypeId;
 use std::sync::Arc;
 
 /// The largest absolute weight, so that sums of scores cannot overflow.
-const HEAVIEST: i64 = 1_000_000;
+const MAX_WEIGHT: i64 = 1_000_000;
 
 /// The weights of the built-in scores; 0 switches one off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -183,7 +183,7 @@ impl SchedulerProfile {
         mut self,
         resources: impl IntoIterator<Item = (S, i64)>,
     ) -> Self {
-        let entry = |(name, weight): (S, i64)| (name.into(), weight.clamp(0, HEAVIEST));
+        let entry = |(name, weight): (S, i64)| (name.into(), weight.clamp(0, MAX_WEIGHT));
         self.resources = resources.into_iter().map(entry).collect();
         self
     }
@@ -309,7 +309,7 @@ impl SchedulerProfile {
 }
 
 fn limited(weight: i64) -> i64 {
-    weight.clamp(-HEAVIEST, HEAVIEST)
+    weight.clamp(-MAX_WEIGHT, MAX_WEIGHT)
 }
 
 impl Default for SchedulerProfile {

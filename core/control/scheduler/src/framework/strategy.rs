@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_strategy_prefers_what_its_name_says() {
+    fn each_strategy_scores_nodes_by_allocation() {
         let curve = ScoringStrategy::RequestedToCapacityRatio(vec![(0, 0), (50, 100), (100, 20)]);
         let cases = [
             (ScoringStrategy::LeastAllocated, [100, 75, 0]),

@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_operator_means_what_it_does_in_kubernetes() {
+    fn node_selector_operators_match_as_in_kubernetes() {
         let labels = [("zone", "a"), ("cores", "8")].map(|(k, v)| (k.to_owned(), v.to_owned()));
         let node = NodeInfo { name: "n1".into(), labels: labels.into(), ..NodeInfo::default() };
         let matches = |key: &str, operator: &str, values: &[&str]| {

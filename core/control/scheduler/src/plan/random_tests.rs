@@ -229,7 +229,7 @@ fn for_spreading_pods_on_nodes_that_the_selector_leaves_out_do_not_count() {
 }
 
 #[test]
-fn for_affinity_pods_on_nodes_without_the_label_are_no_company() {
+fn affinity_ignores_pods_on_nodes_without_the_topology_key() {
     let nodes = vec![node(0, (5, 3, true, 9)), node(1, (5, 0, true, 9))];
     let near = json!([{ "labelSelector": selector(0), "topologyKey": "zone" }]);
     let near = json!({ "requiredDuringSchedulingIgnoredDuringExecution": near });
@@ -280,7 +280,7 @@ proptest! {
 
     /// Pods are evicted if and only if that makes room for a pod of higher priority.
     #[test]
-    fn room_is_made_wherever_evictions_can_make_it(nodes in nodes(), pods in pods(), order in 0u64..) {
+    fn preemption_succeeds_whenever_evictions_can_make_room(nodes in nodes(), pods in pods(), order in 0u64..) {
         let mut state = ClusterState { nodes, ..ClusterState::default() };
         for (number, mut pod) in pods.into_iter().enumerate() {
             pod.priority = i32::from((order >> (number % 60)) & 1 == 1);

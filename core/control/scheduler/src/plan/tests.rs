@@ -77,7 +77,7 @@ fn a_batch_does_not_overcommit_and_says_why() {
 }
 
 #[test]
-fn each_filter_refuses_what_it_names() {
+fn each_filter_rejects_with_its_own_reason() {
     let cordoned = NodeInfo { unschedulable: true, ..node("a", 1000) };
     assert!(decide_one(cordoned, pod("p", 1)).unwrap_err().contains("unschedulable"));
     let silent = NodeInfo { ready: false, ..node("a", 1000) };
@@ -178,7 +178,7 @@ fn node_affinity_requires_and_prefers() {
 }
 
 #[test]
-fn pods_keep_apart_and_together_also_within_one_batch() {
+fn pod_affinity_and_anti_affinity_hold_within_one_batch() {
     let required = "requiredDuringSchedulingIgnoredDuringExecution";
     let apart =
         serde_json::json!({"affinity": {"podAntiAffinity": {required: term("db", "zone")}}});
@@ -229,7 +229,7 @@ fn a_pod_runs_where_its_volume_is() {
 }
 
 #[test]
-fn room_is_made_where_the_least_important_pods_are_and_no_more_than_needed() {
+fn preemption_evicts_the_fewest_pods_of_the_lowest_priority() {
     let mut state = ClusterState {
         nodes: ["a", "b"].map(|name| node(name, 300)).to_vec(),
         ..ClusterState::default()

@@ -4,7 +4,7 @@
 //! listed.
 
 use super::local::REFUSED;
-use super::rule::Reach;
+use super::rule::AffectedNodes;
 use crate::Refusal;
 use crate::cluster::Domains;
 use std::sync::Arc;
@@ -53,16 +53,16 @@ impl AntiAffinity {
     }
 
     /// Records that a pod of the group was placed on a node. Returns which nodes are refused since.
-    pub(super) fn placed(&mut self, at: usize) -> Reach {
+    pub(super) fn placed(&mut self, at: usize) -> AffectedNodes {
         let domain = self.domains.of[at];
         if !self.own || domain == self.domains.count {
-            return Reach::Nobody;
+            return AffectedNodes::Nobody;
         }
         match self.taken.binary_search(&domain) {
-            Ok(_) => Reach::Nobody,
+            Ok(_) => AffectedNodes::Nobody,
             Err(place) => {
                 self.taken.insert(place, domain);
-                Reach::Domain
+                AffectedNodes::Domain
             }
         }
     }

@@ -1,13 +1,13 @@
 //! Groups of interchangeable pods, and the nodes' points for them.
 
-use super::Verdict;
+use super::FitError;
 use super::anti_affinity::AntiAffinity;
 use super::inter_pod::InterPodPoints;
-use super::local::{self, POINT, Refused, is_feasible};
+use super::local::{self, POINT, RejectedPod, is_feasible};
 use super::node_scores::NodeScores;
-use super::peaks::TooMany;
+use super::peaks::VisitLimitExceeded;
 use super::ranking::{OwnPoints, Ranking};
-use super::rule::{Reach, Rule};
+use super::rule::{AffectedNodes, Rule};
 use super::siblings::Siblings;
 use super::topology;
 use crate::cluster::{Cluster, Domains, Sections};
@@ -19,8 +19,8 @@ use std::sync::Arc;
 
 /// For each group, this many nodes may be looked at one by one, plus one of every this many nodes.
 /// Beyond that, scoring all nodes at once is as fast.
-const LOOKS: usize = if cfg!(test) { 2 } else { 32 };
-const OF_NODES: usize = 32;
+const BASE_NODE_VISITS: usize = if cfg!(test) { 2 } else { 32 };
+const NODES_PER_EXTRA_VISIT: usize = 32;
 
 /// What is computed once for all pods of a group while they are placed.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ pub(crate) struct Group {
     sections: Arc<Sections>,
     /// By node: whether the claims can be satisfied there. Empty if they are satisfied everywhere,
     /// or there are none.
-    claims: Vec<Result<(), Refused>>,
+    claims: Vec<Result<(), RejectedPod>>,
     /// How many nodes may still be looked at one by one.
     looks: usize,
     /// The points of all nodes, once they were scored together.
@@ -39,7 +39,7 @@ pub(crate) struct Group {
     /// By node: its own points plus those of the rules, once they were added up.
     totals: Vec<i64>,
     /// Refusals by the application's plugins, by node.
-    refused: BTreeMap<usize, Refused>,
+    refused: BTreeMap<usize, RejectedPod>,
     /// Scores of the application's plugins.
     scored: Scored,
 }
@@ -70,7 +70,7 @@ impl Group {
             siblings,
             sections: cluster.sections(),
             claims: claims(cluster, profile, pod),
-            looks: LOOKS + nodes.len() / OF_NODES,
+            looks: BASE_NODE_VISITS + nodes.len() / NODES_PER_EXTRA_VISIT,
             node_scores: None,
             totals: Vec::new(),
             refused: BTreeMap::new(),
@@ -124,10 +124,10 @@ impl Group {
         let (mut node_scores, mut looks) = (self.node_scores.take(), self.looks);
         let inter_pod = self.inter_pod(cluster);
         let quickly = match node_scores.is_some() {
-            true => Err(TooMany),
+            true => Err(VisitLimitExceeded),
             false => ranking.best(&inter_pod, &mut looks),
         };
-        let found = quickly.unwrap_or_else(|TooMany| {
+        let found = quickly.unwrap_or_else(|VisitLimitExceeded| {
             let own = &ranking.points;
             let node_scores =
                 node_scores.get_or_insert_with(|| NodeScores::new(cluster, &inter_pod, own));
@@ -188,7 +188,7 @@ impl Group {
         profile: &SchedulerProfile,
         pod: &PodEntry,
         at: usize,
-    ) -> Option<Refused> {
+    ) -> Option<RejectedPod> {
         let (node, extra) = (&cluster.state.nodes[at], &cluster.extras[at]);
         let local = local::check_node(profile, &pod.info, node)
             .and_then(|()| local::check_free(profile, pod, node, extra));
@@ -209,14 +209,14 @@ impl Group {
         cluster: &Cluster,
         profile: &SchedulerProfile,
         pod: &PodEntry,
-    ) -> Verdict {
+    ) -> FitError {
         let nodes = cluster.state.nodes.len();
         let (mut reasons, mut plugins) = (BTreeMap::new(), BTreeSet::new());
         for (plugin, why) in (0..nodes).filter_map(|at| self.refusal(cluster, profile, pod, at)) {
             *reasons.entry(why).or_insert(0) += 1;
             plugins.insert(plugin);
         }
-        Verdict { why: Unschedulable { nodes, reasons }, plugins, other: None }
+        FitError { why: Unschedulable { nodes, reasons }, plugins, other: None }
     }
 
     /// The points of a node that depend on other pods, and those of the application's plugins.
@@ -236,11 +236,11 @@ impl Group {
 }
 
 /// Whether the change of a rule affects only the node that a pod went to, or whole zones.
-fn stays_there(reach: Reach, domains: &Arc<Domains>, zones: &Arc<Domains>) -> bool {
+fn stays_there(reach: AffectedNodes, domains: &Arc<Domains>, zones: &Arc<Domains>) -> bool {
     let within = match reach {
-        Reach::Nobody => true,
-        Reach::Domain => domains.are_nodes(),
-        Reach::All => false,
+        AffectedNodes::Nobody => true,
+        AffectedNodes::Domain => domains.are_nodes(),
+        AffectedNodes::All => false,
     };
     within || Arc::ptr_eq(domains, zones)
 }
@@ -251,7 +251,7 @@ fn claims(
     cluster: &Cluster,
     profile: &SchedulerProfile,
     pod: &PodEntry,
-) -> Vec<Result<(), Refused>> {
+) -> Vec<Result<(), RejectedPod>> {
     if !profile.enabled.volumes || pod.info.placement.claims.is_empty() {
         return Vec::new();
     }

@@ -20,10 +20,10 @@ pub(crate) const fn is_feasible(points: i64) -> bool {
 pub(crate) const POINT: i64 = 100;
 
 /// The range of image sizes over which the score grows, in bytes per container.
-const IMAGE: (i64, i64) = (23 << 20, 1000 << 20);
+const IMAGE_SIZE_RANGE: (i64, i64) = (23 << 20, 1000 << 20);
 
 /// Numbers of this many bits still fit into 32 bits after a multiplication by 100.
-const SHORT: u32 = 25;
+const NARROW_BITS: u32 = 25;
 
 /// A refusal and the plugin that it comes from.
 pub(crate) type Refused = (&'static str, Refusal);
@@ -115,7 +115,7 @@ fn image_points(pod: &PodEntry, extra: &NodeExtra) -> i64 {
     let images = &pod.demand.images;
     let sizes = images.iter().filter_map(|image| extra.images.get(image));
     let containers = i64::try_from(images.len()).unwrap_or(1).max(1);
-    let (least, most) = (IMAGE.0, IMAGE.1 * containers);
+    let (least, most) = (IMAGE_SIZE_RANGE.0, IMAGE_SIZE_RANGE.1 * containers);
     (sizes.sum::<i64>().clamp(least, most) - least) * 100 / (most - least)
 }
 
@@ -163,7 +163,7 @@ pub(crate) fn free_points(
 /// the lowest bits are dropped first; the result is then off by at most one, which is corrected.
 #[inline]
 fn percent(part: i64, whole: i64) -> i64 {
-    let cut = (i64::BITS - whole.leading_zeros()).saturating_sub(SHORT);
+    let cut = (i64::BITS - whole.leading_zeros()).saturating_sub(NARROW_BITS);
     let near = (part >> cut) * 100 / (whole >> cut);
     let rest = part * 100 - near * whole;
     near + i64::from(rest >= whole) - i64::from(rest < 0)
@@ -187,11 +187,12 @@ fn average(points: impl Iterator<Item = (i64, i64)>) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::amounts::LARGEST;
+    use crate::amounts::MAX_AMOUNT;
 
     #[test]
     fn hundredths_are_exact_however_long_the_numbers_are() {
-        let wholes = [1, 3, 100, 32_000, (1 << SHORT) - 1, 1 << SHORT, 128 << 30, LARGEST];
+        let wholes =
+            [1, 3, 100, 32_000, (1 << NARROW_BITS) - 1, 1 << NARROW_BITS, 128 << 30, MAX_AMOUNT];
         for whole in wholes.into_iter().flat_map(|whole| [whole, whole + 1]) {
             for hundredths in 0..=100 {
                 let part = whole * hundredths / 100;

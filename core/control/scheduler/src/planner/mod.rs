@@ -40,12 +40,12 @@ pub(crate) enum Outcome {
         states: Vec<CycleState>,
     },
     /// No node can take it now.
-    Nowhere { verdict: Arc<Verdict>, nomination: Option<Nomination> },
+    Nowhere { verdict: Arc<FitError>, nomination: Option<Nomination> },
 }
 
 /// Why no node can take the pods of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Verdict {
+pub(crate) struct FitError {
     pub(crate) why: Unschedulable,
     /// The plugins that have refused nodes.
     pub(crate) plugins: BTreeSet<&'static str>,
@@ -53,7 +53,7 @@ pub(crate) struct Verdict {
     pub(crate) other: Option<String>,
 }
 
-impl Verdict {
+impl FitError {
     /// A verdict for pods that wait for something other than a node.
     pub(crate) fn of(plugin: &'static str, reason: String) -> Arc<Self> {
         let why = Unschedulable { nodes: 0, reasons: BTreeMap::new() };
@@ -86,7 +86,7 @@ impl Planner {
     ) -> Vec<(Arc<PodEntry>, Outcome)> {
         let Some(first) = pods.first().cloned() else { return Vec::new() };
         let mut group = self.group(cluster, &first);
-        let mut nowhere: Option<Arc<Verdict>> = None;
+        let mut nowhere: Option<Arc<FitError>> = None;
         let mut preempting = true;
         let mut decided = Vec::with_capacity(pods.len());
         let last = pods.len() - 1;
@@ -168,7 +168,7 @@ impl Planner {
 
     /// Why no node can take a pod. Cached, so that many pods that differ only in their labels cost
     /// one look at the nodes.
-    fn verdict(&mut self, cluster: &Cluster, group: &Group, pod: &PodEntry) -> Arc<Verdict> {
+    fn verdict(&mut self, cluster: &Cluster, group: &Group, pod: &PodEntry) -> Arc<FitError> {
         if let Some(last) = self.failed_attempt(cluster, group, pod) {
             return Arc::clone(&last.verdict);
         }

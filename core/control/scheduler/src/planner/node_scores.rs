@@ -6,14 +6,14 @@
 //! its own node and seldom those of others.
 
 use super::inter_pod::InterPodPoints;
-use super::peaks::{Peaks, TooMany};
+use super::peaks::{ScoreBounds, VisitLimitExceeded};
 use crate::cluster::Cluster;
 
 /// The points, kept from one pod of the group to the next.
 #[derive(Debug)]
 pub(super) struct NodeScores {
     points: Vec<i64>,
-    peaks: Peaks,
+    peaks: ScoreBounds,
     /// Changes of nodes before this number are included.
     seen: u64,
     /// The most siblings on any node; the points of all nodes are relative to it.
@@ -27,7 +27,7 @@ impl NodeScores {
     pub(super) fn new(cluster: &Cluster, inter_pod: &InterPodPoints<'_>, own: &[i64]) -> Self {
         Self {
             points: inter_pod.within_zones(own),
-            peaks: Peaks::default(),
+            peaks: ScoreBounds::default(),
             seen: cluster.log.next(),
             most: inter_pod.siblings.as_ref().map_or(0, |siblings| siblings.most),
             is_stale: false,
@@ -63,8 +63,9 @@ impl NodeScores {
     /// The best node.
     pub(super) fn best(&mut self, inter_pod: &InterPodPoints<'_>) -> Option<usize> {
         let (zones, points) = (inter_pod.by_zone(), &self.points);
-        let total =
-            |at: usize, zone: usize| -> Result<i64, TooMany> { Ok(points[at] + zones[zone]) };
+        let total = |at: usize, zone: usize| -> Result<i64, VisitLimitExceeded> {
+            Ok(points[at] + zones[zone])
+        };
         self.peaks.best(inter_pod.sections, points, &zones, total).ok().flatten()
     }
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 /// An upper bound of the points in each section.
 #[derive(Debug, Default)]
-pub(super) struct Peaks {
+pub(super) struct ScoreBounds {
     /// `None` if nothing is known.
     sections: Option<Arc<Sections>>,
     /// By section. May be too high after points have dropped; searching the section corrects it.
@@ -20,9 +20,9 @@ pub(super) struct Peaks {
 
 /// So many nodes had to be looked at one by one that scoring all of them together is faster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct TooMany;
+pub(super) struct VisitLimitExceeded;
 
-impl Peaks {
+impl ScoreBounds {
     /// Records the new points of a node.
     pub(super) fn changed(&mut self, at: usize, points: i64) {
         if let Some(sections) = &self.sections {
@@ -58,8 +58,8 @@ impl Peaks {
         sections: &Arc<Sections>,
         points: &[i64],
         more: &[i64],
-        mut total: impl FnMut(usize, usize) -> Result<i64, TooMany>,
-    ) -> Result<Option<usize>, TooMany> {
+        mut total: impl FnMut(usize, usize) -> Result<i64, VisitLimitExceeded>,
+    ) -> Result<Option<usize>, VisitLimitExceeded> {
         self.follow(sections, points);
         let promising = |(number, section): (usize, &Section)| {
             let most = self.points[number] + more[section.zone];

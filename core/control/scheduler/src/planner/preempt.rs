@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The most nodes on which evictions are tried out. Enough to find a good one in a large cluster.
-const CANDIDATES: usize = 100;
+const MAX_CANDIDATE_NODES: usize = 100;
 
 /// A PodDisruptionBudget.
 #[derive(Clone, Debug)]
@@ -58,7 +58,7 @@ pub(super) fn nominate(
     if !may_evict || !cluster.has_weaker(pod.info.priority) {
         return None;
     }
-    let trial = Trial::new(cluster, profile, pod);
+    let trial = DryRun::new(cluster, profile, pod);
     let mut best = None;
     let mut tried = 0;
     for at in 0..cluster.state.nodes.len() {
@@ -71,7 +71,7 @@ pub(super) fn nominate(
             best = Some((rank, nomination));
         }
         tried += 1;
-        if tried == CANDIDATES {
+        if tried == MAX_CANDIDATE_NODES {
             break;
         }
     }
@@ -94,7 +94,7 @@ fn could_fit(cluster: &Cluster, profile: &SchedulerProfile, pod: &PodEntry, at: 
         && local::check_node(profile, &pod.info, node).is_ok()
 }
 
-fn nominate_at(cluster: &mut Cluster, trial: &Trial<'_>, at: usize) -> Option<Nomination> {
+fn nominate_at(cluster: &mut Cluster, trial: &DryRun<'_>, at: usize) -> Option<Nomination> {
     let victims = match trial.needs_only_resources() {
         true => victims_for_resources(cluster, trial, at)?,
         false => victims_among_all(cluster, trial, at)?,
@@ -105,7 +105,7 @@ fn nominate_at(cluster: &mut Cluster, trial: &Trial<'_>, at: usize) -> Option<No
 /// The pods of a node with a lower priority than the pod that is tried.
 fn weaker<'c>(
     cluster: &'c Cluster,
-    trial: &'c Trial<'_>,
+    trial: &'c DryRun<'_>,
     at: usize,
 ) -> impl Iterator<Item = &'c ObjectKey> {
     let others = cluster.state.nodes[at].pods.iter();
@@ -116,7 +116,7 @@ fn weaker<'c>(
 /// a hundred nodes are tried for each, so only the sums of the node are recomputed.
 fn victims_for_resources(
     cluster: &Cluster,
-    trial: &Trial<'_>,
+    trial: &DryRun<'_>,
     at: usize,
 ) -> Option<Vec<Arc<PodInfo>>> {
     let others: Vec<Arc<PodEntry>> =
@@ -142,7 +142,7 @@ fn victims_for_resources(
 /// evaluated each time.
 fn victims_among_all(
     cluster: &mut Cluster,
-    trial: &Trial<'_>,
+    trial: &DryRun<'_>,
     at: usize,
 ) -> Option<Vec<Arc<PodInfo>>> {
     let others: Vec<ObjectKey> = weaker(cluster, trial, at).cloned().collect();
@@ -193,7 +193,7 @@ impl FreeResources {
         self.extra.remove(pod);
     }
 
-    fn suits(&self, trial: &Trial<'_>) -> bool {
+    fn suits(&self, trial: &DryRun<'_>) -> bool {
         local::check_free(trial.profile, trial.pod, &self.node, &self.extra).is_ok()
     }
 }
@@ -225,14 +225,14 @@ fn by_importance(cluster: &Cluster, mut pods: Vec<Arc<PodEntry>>) -> Vec<Arc<Pod
 }
 
 /// A pod that is tried on nodes with some of their pods removed.
-struct Trial<'t> {
+struct DryRun<'t> {
     profile: &'t SchedulerProfile,
     pod: &'t PodEntry,
     /// The nodes' own points for it; `None` if no rule about other pods or claims applies to it.
     nodes: Option<Vec<OwnPoints>>,
 }
 
-impl<'t> Trial<'t> {
+impl<'t> DryRun<'t> {
     fn new(cluster: &Cluster, profile: &'t SchedulerProfile, pod: &'t PodEntry) -> Self {
         let rules = &pod.info.placement;
         let alone = rules.spread.is_empty()

@@ -3,10 +3,10 @@
 //! Only nodes that have changed since are scored again. This is why a pod costs microseconds even
 //! with thousands of nodes.
 
-use super::Verdict;
+use super::FitError;
 use super::inter_pod::InterPodPoints;
 use super::local::{self, REFUSED};
-use super::peaks::{Peaks, TooMany};
+use super::peaks::{ScoreBounds, VisitLimitExceeded};
 use crate::cluster::{Cluster, NodeChange};
 use crate::entry::PodEntry;
 use crate::framework::SchedulerProfile;
@@ -16,7 +16,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 /// How many points are kept in total, over all shapes: 16 bytes each.
-const KEPT: usize = 8 << 20;
+const MAX_CACHED_SCORES: usize = 8 << 20;
 
 /// The points of a node for a pod, without regard to the pods on the node.
 #[derive(Clone, Copy, Debug)]
@@ -34,7 +34,7 @@ pub(crate) struct Ranking {
     pub(crate) own: Vec<OwnPoints>,
     /// [`REFUSED`] for nodes that cannot take the pod.
     pub(crate) points: Vec<i64>,
-    peaks: Peaks,
+    peaks: ScoreBounds,
     /// Changes before this number are included.
     seen: u64,
     used: u64,
@@ -48,7 +48,7 @@ pub(crate) struct Ranking {
 pub(crate) struct FailedAttempt {
     /// The number of the next change of the nodes.
     pub(crate) at: u64,
-    pub(crate) verdict: Arc<Verdict>,
+    pub(crate) verdict: Arc<FitError>,
     /// The priority for which preemption does not help either.
     pub(crate) priority: Option<i32>,
 }
@@ -87,11 +87,11 @@ impl Ranking {
         &mut self,
         inter_pod: &InterPodPoints<'_>,
         looks: &mut usize,
-    ) -> Result<Option<usize>, TooMany> {
+    ) -> Result<Option<usize>, VisitLimitExceeded> {
         let (zones, highest, points) = (inter_pod.by_zone(), inter_pod.highest(), &self.points);
         let more: Vec<i64> = zones.iter().map(|zone| zone + highest).collect();
-        let total = |at: usize, zone: usize| -> Result<i64, TooMany> {
-            *looks = looks.checked_sub(1).ok_or(TooMany)?;
+        let total = |at: usize, zone: usize| -> Result<i64, VisitLimitExceeded> {
+            *looks = looks.checked_sub(1).ok_or(VisitLimitExceeded)?;
             Ok(inter_pod.within_zone(at, points[at]) + zones[zone])
         };
         self.peaks.best(inter_pod.sections, points, &more, total)
@@ -168,7 +168,7 @@ impl Rankings {
 
     /// Drops the least recently used rankings.
     fn make_room(&mut self, nodes: usize) {
-        let most = (KEPT / nodes.max(1)).max(2);
+        let most = (MAX_CACHED_SCORES / nodes.max(1)).max(2);
         if self.by_shape.len() < most {
             return;
         }

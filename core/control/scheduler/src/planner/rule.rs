@@ -25,7 +25,7 @@ pub(crate) enum Kind {
 
 /// Which nodes' points have changed after a pod was placed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reach {
+pub(super) enum AffectedNodes {
     Nobody,
     /// The nodes of the domain that the pod went to.
     Domain,
@@ -164,11 +164,11 @@ impl Rule {
 
     /// Records that a pod of the group was placed on a node. Returns which nodes' points have
     /// changed.
-    pub(super) fn placed(&mut self, at: usize) -> Reach {
+    pub(super) fn placed(&mut self, at: usize) -> AffectedNodes {
         let domain = self.domains.of[at];
         let counts = self.eligible.as_ref().is_none_or(|eligible| eligible[at]);
         if self.own == 0 || domain == self.domains.count || !counts {
-            return Reach::Nobody;
+            return AffectedNodes::Nobody;
         }
         let before = present(self.counts[domain]);
         let now = before + self.own;
@@ -185,13 +185,13 @@ impl Rule {
             self.measure();
             if extremes != (self.least, self.most) {
                 self.apply();
-                return Reach::All;
+                return AffectedNodes::All;
             }
         }
         let effect = self.effect_of(now);
         self.effects[domain] = effect;
         self.highest = self.highest.max(effect);
-        Reach::Domain
+        AffectedNodes::Domain
     }
 
     pub(super) fn domains(&self) -> &Arc<Domains> {

@@ -5,8 +5,8 @@
 //! together.
 //!
 //! Invariants: a pod is in at most one group; a parked group is tried again after its back-off once
-//! an event can help it, and otherwise after [`FLUSH`]; writing the status of a parked pod does not
-//! make it ready; ready pods are sorted by [`Order`]; new pods wait for at most [`PORTION`] groups
+//! an event can help it, and otherwise after [`MAX_UNSCHEDULABLE_DURATION`]; writing the status of a parked pod does not
+//! make it ready; ready pods are sorted by [`Order`]; new pods wait for at most [`RETRY_BATCH_SIZE`] groups
 //! that are tried again.
 
 mod order;
@@ -16,7 +16,7 @@ pub(crate) use order::Order;
 
 use crate::cluster::ClusterEvent;
 use crate::entry::PodEntry;
-use crate::planner::Verdict;
+use crate::planner::FitError;
 use crate::signature::Signature;
 use quorate_reconcile::Backoff;
 use quorate_seams::Monotonic;
@@ -30,9 +30,9 @@ use unschedulable::UnschedulableGroups;
 const BACKOFF: Backoff =
     Backoff { base: Duration::from_millis(100), limit: Duration::from_secs(10) };
 /// After this time pods are tried again even without an event.
-const FLUSH: Duration = Duration::from_secs(300);
+const MAX_UNSCHEDULABLE_DURATION: Duration = Duration::from_secs(300);
 /// How many parked groups are tried again together.
-const PORTION: usize = 16;
+const RETRY_BATCH_SIZE: usize = 16;
 
 /// Interchangeable pods, or those of a gang.
 #[derive(Debug, Default)]
@@ -45,7 +45,7 @@ struct Group {
 
 #[derive(Debug)]
 struct Parked {
-    verdict: Arc<Verdict>,
+    verdict: Arc<FitError>,
     /// End of the back-off: no attempt before.
     until: Monotonic,
     /// Time of the next attempt: the end of the back-off if an event can help, otherwise much
@@ -70,7 +70,7 @@ pub(crate) struct Queue {
 impl Queue {
     /// Adds or replaces a pod. If interchangeable pods are parked, it joins them, and their verdict
     /// is returned.
-    pub(crate) fn put(&mut self, pod: Arc<PodEntry>, order: Order) -> Option<Arc<Verdict>> {
+    pub(crate) fn put(&mut self, pod: Arc<PodEntry>, order: Order) -> Option<Arc<FitError>> {
         if let Some(group) = self.known_as(&pod, &order) {
             group.pods.insert(order, pod);
             return group.parked.as_ref().map(|parked| Arc::clone(&parked.verdict));
@@ -185,7 +185,7 @@ impl Queue {
         &mut self,
         signature: Signature,
         pods: Vec<(Arc<PodEntry>, Order)>,
-        verdict: Arc<Verdict>,
+        verdict: Arc<FitError>,
         now: Monotonic,
     ) -> Vec<Arc<PodEntry>> {
         let group = self.groups.entry(signature).or_default();
@@ -204,7 +204,7 @@ impl Queue {
             group.pods.insert(order, pod);
         }
         let until = now + BACKOFF.ceiling(group.failures);
-        let due = now + FLUSH;
+        let due = now + MAX_UNSCHEDULABLE_DURATION;
         self.unschedulable.add(signature, &verdict);
         group.parked = Some(Parked { verdict, until, due });
         self.due.insert((due, signature));
@@ -243,7 +243,7 @@ impl Queue {
 
     /// Makes a limited number of due groups ready, and returns how many.
     pub(crate) fn flush_backoff(&mut self, now: Monotonic) -> usize {
-        for released in 0..PORTION {
+        for released in 0..RETRY_BATCH_SIZE {
             let due = self.due.first().copied().filter(|(due, _)| self.rest.max(*due) <= now);
             let Some((_, signature)) = due else { return released };
             self.due.pop_first();
@@ -255,7 +255,7 @@ impl Queue {
                 self.active.insert((first.clone(), signature));
             }
         }
-        PORTION
+        RETRY_BATCH_SIZE
     }
 }
 

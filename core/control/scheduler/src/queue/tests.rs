@@ -19,7 +19,7 @@ fn order(pod: &Arc<PodEntry>) -> Order {
     Order::of(PodView::new(pod), &SchedulerProfile::from(Profile::default()))
 }
 
-fn put(queue: &mut Queue, pod: &Arc<PodEntry>) -> Option<Arc<Verdict>> {
+fn put(queue: &mut Queue, pod: &Arc<PodEntry>) -> Option<Arc<FitError>> {
     queue.put(Arc::clone(pod), order(pod))
 }
 
@@ -27,9 +27,9 @@ fn names(pods: &[Arc<PodEntry>]) -> Vec<&str> {
     pods.iter().map(|pod| pod.info.key.name.as_str()).collect()
 }
 
-fn too_full() -> Arc<Verdict> {
+fn too_full() -> Arc<FitError> {
     let why = Unschedulable { nodes: 1, reasons: BTreeMap::new() };
-    Arc::new(Verdict { why, plugins: ["NodeResourcesFit"].into(), other: None })
+    Arc::new(FitError { why, plugins: ["NodeResourcesFit"].into(), other: None })
 }
 
 const fn at(millis: u64) -> Monotonic {
@@ -37,7 +37,7 @@ const fn at(millis: u64) -> Monotonic {
 }
 
 #[test]
-fn pods_come_by_priority_then_name_and_alike_ones_together() {
+fn pods_are_ordered_by_priority_and_name_with_equivalent_ones_batched() {
     let mut queue = Queue::default();
     for (name, app, priority) in
         [("d", "web", 0), ("a", "web", 0), ("b", "web", 0), ("c", "db", 0), ("z", "db", 9)]
@@ -53,7 +53,7 @@ fn pods_come_by_priority_then_name_and_alike_ones_together() {
 }
 
 #[test]
-fn parked_pods_wait_for_what_can_help_them_and_for_their_back_off() {
+fn unschedulable_pods_wait_for_a_relevant_event_and_their_backoff() {
     let mut queue = Queue::default();
     let (first, second) = (pod("a", "web", 0), pod("b", "web", 0));
     put(&mut queue, &first);
@@ -108,7 +108,7 @@ fn a_removed_pod_leaves_nothing_behind() {
 }
 
 #[test]
-fn however_many_are_tried_again_a_new_pod_waits_for_few() {
+fn retries_do_not_starve_a_new_pod() {
     let mut queue = Queue::default();
     for number in 0..1000 {
         let old = pod(&format!("old-{number}"), &number.to_string(), 0);
@@ -119,7 +119,7 @@ fn however_many_are_tried_again_a_new_pod_waits_for_few() {
     put(&mut queue, &pod("young", "web", 0));
     let before =
         std::iter::from_fn(|| queue.next(1).pop()).take_while(|one| one.info.key.name != "young");
-    assert_eq!(before.count(), PORTION);
+    assert_eq!(before.count(), RETRY_BATCH_SIZE);
     queue.rest(at(200));
     queue.flush_backoff(at(199));
     assert_eq!((queue.first(), queue.next_due()), (None, Some(at(200))), "they were tried in vain");

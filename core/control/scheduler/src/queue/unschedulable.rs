@@ -3,7 +3,7 @@
 //! So an event costs work only for the groups that it can help, and only once for each.
 
 use crate::cluster::ClusterEvent;
-use crate::planner::Verdict;
+use crate::planner::FitError;
 use crate::signature::Signature;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,11 +11,11 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct UnschedulableGroups(BTreeMap<BTreeSet<&'static str>, BTreeSet<Signature>>);
 
 impl UnschedulableGroups {
-    pub(super) fn add(&mut self, group: Signature, verdict: &Verdict) {
+    pub(super) fn add(&mut self, group: Signature, verdict: &FitError) {
         self.0.entry(verdict.plugins.clone()).or_default().insert(group);
     }
 
-    pub(super) fn remove(&mut self, group: Signature, verdict: &Verdict) {
+    pub(super) fn remove(&mut self, group: Signature, verdict: &FitError) {
         if let Some(alike) = self.0.get_mut(&verdict.plugins) {
             alike.remove(&group);
             if alike.is_empty() {

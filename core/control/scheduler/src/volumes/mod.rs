@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, HashMap};
 /// The provisioner of classes whose volumes are created by hand.
 const NO_PROVISIONER: &str = "kubernetes.io/no-provisioner";
 /// The labels for the zone and the region of volumes and nodes, each with its former name.
-const PLACES: [[&str; 2]; 2] = [
+const TOPOLOGY_LABELS: [[&str; 2]; 2] = [
     ["topology.kubernetes.io/zone", "failure-domain.beta.kubernetes.io/zone"],
     ["topology.kubernetes.io/region", "failure-domain.beta.kubernetes.io/region"],
 ];
@@ -46,7 +46,7 @@ struct Volume {
     object: Typed<PersistentVolume>,
     /// `None` if every node can access it.
     nodes: Option<Vec<NodeTerm>>,
-    /// Whether it has one of the labels in [`PLACES`].
+    /// Whether it has one of the labels in [`TOPOLOGY_LABELS`].
     has_place: bool,
 }
 
@@ -74,11 +74,11 @@ impl Volume {
         if !self.has_place {
             return true;
         }
-        let there = PLACES.map(|labels| place(&node.labels, labels));
+        let there = TOPOLOGY_LABELS.map(|labels| place(&node.labels, labels));
         if there.iter().all(Option::is_none) {
             return true;
         }
-        let own = PLACES.map(|labels| place(&self.object.metadata().labels, labels));
+        let own = TOPOLOGY_LABELS.map(|labels| place(&self.object.metadata().labels, labels));
         own.into_iter().zip(there).all(|(own, there)| {
             own.is_none_or(|own| there.is_some_and(|there| own.split("__").any(|one| one == there)))
         })
@@ -91,7 +91,7 @@ fn place<'l>(labels: &'l BTreeMap<String, String>, names: [&str; 2]) -> Option<&
 
 /// What one claim requires of the node.
 #[derive(Debug)]
-enum Need<'v> {
+enum ClaimRequirement<'v> {
     /// The node must have access to this volume.
     Reach(&'v Volume),
     /// The node must have access to one of these volumes, or a new one must be provisioned there.
@@ -124,7 +124,7 @@ impl Volumes {
         let affinity = object.spec.as_ref().and_then(|spec| spec.node_affinity.as_ref());
         let nodes = affinity.and_then(|affinity| affinity.required.as_ref()).map(node_terms);
         let labels = &object.metadata().labels;
-        let has_place = PLACES.into_iter().any(|names| place(labels, names).is_some());
+        let has_place = TOPOLOGY_LABELS.into_iter().any(|names| place(labels, names).is_some());
         let name = object.metadata().name.clone();
         self.volumes.insert(name, Volume { object, nodes, has_place });
     }
@@ -176,9 +176,9 @@ impl Volumes {
     /// Whether the pod's claims are satisfied on every node, as with most network storage, so that
     /// no node has to be checked.
     pub(crate) fn are_met_everywhere(&self, pod: &PodInfo) -> bool {
-        let is_everywhere = |need: &Need<'_>| match need {
-            Need::Reach(volume) => volume.nodes.is_none() && !volume.has_place,
-            Need::Choose(..) => false,
+        let is_everywhere = |need: &ClaimRequirement<'_>| match need {
+            ClaimRequirement::Reach(volume) => volume.nodes.is_none() && !volume.has_place,
+            ClaimRequirement::Choose(..) => false,
         };
         !self.has_limits() && self.needs(pod).is_ok_and(|needs| needs.iter().all(is_everywhere))
     }
@@ -191,11 +191,11 @@ impl Volumes {
         }
     }
 
-    fn needs(&self, pod: &PodInfo) -> Result<Vec<Need<'_>>, Refusal> {
+    fn needs(&self, pod: &PodInfo) -> Result<Vec<ClaimRequirement<'_>>, Refusal> {
         claims(pod).map(|key| self.need(&key)).collect()
     }
 
-    fn need(&self, key: &ObjectKey) -> Result<Need<'_>, Refusal> {
+    fn need(&self, key: &ObjectKey) -> Result<ClaimRequirement<'_>, Refusal> {
         let name = &key.name;
         let Some(claim) = self.claims.get(key) else {
             return Err(Refusal(format!("persistentvolumeclaim {name:?} not found")));
@@ -205,13 +205,15 @@ impl Volumes {
         }
         let Some(volume) = volume_name(claim) else {
             return if self.waits_for_consumer(claim) {
-                Ok(Need::Choose(claim, self.free(claim)))
+                Ok(ClaimRequirement::Choose(claim, self.free(claim)))
             } else {
                 unbound()
             };
         };
         match self.volumes.get(volume) {
-            Some(volume) if is_bound_to(&volume.object, claim) => Ok(Need::Reach(volume)),
+            Some(volume) if is_bound_to(&volume.object, claim) => {
+                Ok(ClaimRequirement::Reach(volume))
+            }
             Some(_) => unbound(),
             None => {
                 let reason = format!(
@@ -232,22 +234,22 @@ impl Volumes {
         mode == Some("WaitForFirstConsumer")
     }
 
-    fn check_node(&self, needs: &[Need<'_>], node: &NodeInfo) -> Result<(), Refusal> {
+    fn check_node(&self, needs: &[ClaimRequirement<'_>], node: &NodeInfo) -> Result<(), Refusal> {
         let mut taken = Vec::new();
         for need in needs {
             match need {
-                Need::Reach(volume) if !volume.is_reached_from(node) => {
+                ClaimRequirement::Reach(volume) if !volume.is_reached_from(node) => {
                     return Err(Refusal("node(s) had volume node affinity conflict".to_owned()));
                 }
-                Need::Reach(volume) if !volume.is_in_place(node) => {
+                ClaimRequirement::Reach(volume) if !volume.is_in_place(node) => {
                     return Err(Refusal("node(s) had no available volume zone".to_owned()));
                 }
-                Need::Reach(_) => {}
+                ClaimRequirement::Reach(_) => {}
                 // A volume may be in the process of being provisioned there.
-                Need::Choose(claim, _) if steps::is_selected_elsewhere(claim, node) => {
+                ClaimRequirement::Choose(claim, _) if steps::is_selected_elsewhere(claim, node) => {
                     return unavailable();
                 }
-                Need::Choose(claim, free) => match free.best(node, &taken) {
+                ClaimRequirement::Choose(claim, free) => match free.best(node, &taken) {
                     Some(volume) => taken.push(volume.name()),
                     None if self.can_provision(claim, node) => {}
                     None => return unavailable(),

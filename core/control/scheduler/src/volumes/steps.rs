@@ -1,6 +1,6 @@
 //! What has to be written so that a pod's claims are satisfied on the chosen node.
 
-use super::{Need, Volume, Volumes};
+use super::{ClaimRequirement, Volume, Volumes};
 use crate::{NodeInfo, PodInfo};
 use quorate_kinds::PersistentVolumeClaim;
 use quorate_resources::{Change, Object, Typed};
@@ -15,7 +15,7 @@ const CHOSEN: &str = "pv.kubernetes.io/bound-by-controller";
 
 /// The writes for the claims of one pod.
 #[derive(Debug, Default)]
-pub(crate) struct Steps {
+pub(crate) struct ClaimWrites {
     pub(crate) changes: Vec<Change>,
     /// Whether a volume has yet to be provisioned, so that the pod cannot be bound with these
     /// writes.
@@ -24,11 +24,11 @@ pub(crate) struct Steps {
 
 impl Volumes {
     /// What to write if the pod runs on this node.
-    pub(crate) fn steps(&self, pod: &PodInfo, node: &NodeInfo) -> Steps {
-        let mut steps = Steps::default();
+    pub(crate) fn steps(&self, pod: &PodInfo, node: &NodeInfo) -> ClaimWrites {
+        let mut steps = ClaimWrites::default();
         let mut taken = Vec::new();
         for need in self.needs(pod).unwrap_or_default() {
-            let Need::Choose(claim, free) = need else { continue };
+            let ClaimRequirement::Choose(claim, free) = need else { continue };
             if let Some(volume) = free.best(node, &taken) {
                 taken.push(volume.name());
                 steps.changes.extend(bind(claim, volume));

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 #[tokio::test]
-async fn what_is_impossible_says_why_and_holds_nobody_up() {
+async fn unschedulable_pods_get_a_reason_and_block_no_others() {
     let world = World::new(&[node("a", json!({}))]).await;
     let amounts = |amounts: Value| json!({ "containers": requests(amounts) });
     let term =
@@ -56,7 +56,7 @@ async fn what_is_impossible_says_why_and_holds_nobody_up() {
 }
 
 #[tokio::test]
-async fn what_was_in_vain_for_one_pod_is_looked_at_again_after_a_change() {
+async fn a_cached_failure_is_reevaluated_after_a_cluster_change() {
     let (world, _scheduler) = World::single_node(SchedulerProfile::default()).await;
     let huge = |name: &str| requesting(name, "9");
     for name in ["first", "second"] {
@@ -159,7 +159,7 @@ impl Plugin for Bomb {
 }
 
 #[tokio::test]
-async fn a_plugin_that_panics_refuses_the_pod_or_has_no_say() {
+async fn a_plugin_panic_rejects_the_pod_or_is_ignored() {
     let refusing = ["pre_enqueue", "pre_filter", "filter", "reserve", "permit", "pre_bind", "bind"];
     let others = ["sign", "gang", "queue_sort", "pre_score", "score", "normalize", "post_bind"];
     for point in refusing.into_iter().chain(others) {
@@ -195,7 +195,7 @@ impl Filter for Fragile {
 }
 
 #[test]
-fn what_was_refused_before_a_panic_keeps_its_reason() {
+fn nodes_rejected_before_a_panic_keep_their_reason() {
     let cluster = ["a", "b", "c"].map(|name| node(name, json!({})));
     let profile = SchedulerProfile::from(Profile::default().with_filter(Fragile));
     let found = examine(&cluster, &pod("new", json!({})), &profile);
@@ -265,7 +265,7 @@ impl Plugin for Nonsense {
 }
 
 #[tokio::test]
-async fn a_plugin_that_answers_nonsense_keeps_nobody_busy() {
+async fn invalid_plugin_results_cause_no_hot_loop() {
     for point in ["filter", "post_filter", "reserve", "permit", "bind"] {
         let world = World::new(&[node("a", json!({}))]).await;
         let plugin = Nonsense { point, asked: Arc::default() };
@@ -330,7 +330,7 @@ async fn a_thousand_pods_that_fit_nowhere_are_one_attempt() {
 }
 
 #[tokio::test]
-async fn a_thousand_different_pods_that_fit_nowhere_keep_nobody_busy() {
+async fn a_thousand_distinct_unschedulable_pods_cause_no_hot_loop() {
     let world = World::new(&[node("a", json!({}))]).await;
     let many = (0..1000).map(|number| {
         let spec = json!({ "priority": 9, "containers": requests(json!({ "cpu": "99" })) });
@@ -358,7 +358,7 @@ async fn a_thousand_different_pods_that_fit_nowhere_keep_nobody_busy() {
 }
 
 #[tokio::test]
-async fn pods_of_a_megabyte_hold_up_nobody() {
+async fn pods_of_a_megabyte_block_no_others() {
     let world = World::new(&[node("a", json!({}))]).await;
     let large = |name: &str, cpu: &str| {
         let mut containers = requests(json!({ "cpu": cpu }));

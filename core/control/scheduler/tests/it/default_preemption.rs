@@ -41,7 +41,7 @@ fn preempted(pods: Vec<Value>, pod: &Value) -> String {
 }
 
 #[test]
-fn the_fewest_and_least_important_pods_have_to_go() {
+fn victims_are_the_fewest_pods_of_the_lowest_priority() {
     let a = |name: &str, priority, cores| on("a", important(name, priority, cores));
     let b = |name: &str, priority, cores| on("b", important(name, priority, cores));
     let table = [
@@ -84,7 +84,7 @@ fn the_fewest_and_least_important_pods_have_to_go() {
 }
 
 #[test]
-fn only_what_eviction_can_change_is_a_reason_for_it() {
+fn preemption_happens_only_if_eviction_resolves_the_failure() {
     let there = || vec![on("a", important("x", 1, 4)), on("b", important("y", 1, 4))];
     let new = |spec: Value| with(important("new", 9, 2), json!({ "spec": spec }));
     let term =
@@ -138,7 +138,7 @@ impl Plugin for Last {
 }
 
 #[test]
-fn a_plugin_that_makes_room_knows_what_it_has_looked_up() {
+fn post_filter_sees_the_state_of_pre_filter() {
     let cluster = ["a", "b"].map(|name| node(name, json!({})));
     let profile = SchedulerProfile::default().plugin(Last);
     let found = examine(&cluster, &important("new", 0, 99), &profile);
@@ -146,7 +146,7 @@ fn a_plugin_that_makes_room_knows_what_it_has_looked_up() {
 }
 
 #[test]
-fn nobody_on_another_node_has_to_go() {
+fn preemption_never_crosses_nodes() {
     let there = [on("a", important("x", 1, 4)), on("b", important("y", 1, 1))];
     let cluster: Vec<Value> =
         [in_zone("a", "z"), in_zone("b", "z")].into_iter().chain(there).collect();
@@ -163,7 +163,7 @@ fn nobody_on_another_node_has_to_go() {
 }
 
 #[tokio::test]
-async fn room_goes_to_the_most_important_pod_that_waits_for_it() {
+async fn freed_resources_go_to_the_nominated_pod_of_highest_priority() {
     let (world, _scheduler) = World::single_node(SchedulerProfile::default()).await;
     world.create(on("a", important("old", 0, 4))).await;
     world.create(important("middle", 5, 4)).await;
@@ -197,7 +197,7 @@ async fn preempting() -> (World, Task<()>, (&'static str, &'static str), &'stati
 }
 
 #[tokio::test]
-async fn while_its_victims_end_a_pod_evicts_nobody_else() {
+async fn a_pod_does_not_preempt_again_while_its_victims_terminate() {
     let (world, _scheduler, (node, victim), other) = preempting().await;
     for _ in 0..5 {
         // It is tried again after each change.

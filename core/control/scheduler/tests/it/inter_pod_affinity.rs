@@ -50,7 +50,7 @@ fn affinity_and_anti_affinity_hold_within_a_topology_domain() {
 }
 
 #[test]
-fn the_anti_affinity_of_pods_that_are_there_keeps_others_away() {
+fn anti_affinity_of_existing_pods_repels_new_pods() {
     let shy = on("x1", pod("db", affinity("podAntiAffinity", json!([app("web", "zone")]))));
     let cluster = cluster(&[shy]);
     assert_eq!(fitting(&cluster, &pod("web", json!({}))), "y nowhere ");
@@ -58,7 +58,7 @@ fn the_anti_affinity_of_pods_that_are_there_keeps_others_away() {
 }
 
 #[test]
-fn the_first_pod_of_those_that_want_to_be_together_runs_on_any_node_with_the_label() {
+fn the_first_pod_with_self_affinity_fits_any_node_with_the_topology_key() {
     let together = |topologies: &[&str]| {
         let terms = topologies.iter().map(|topology| app("web", topology)).collect();
         pod("web", affinity("podAffinity", terms))
@@ -79,7 +79,7 @@ fn the_first_pod_of_those_that_want_to_be_together_runs_on_any_node_with_the_lab
 }
 
 #[test]
-fn a_pod_is_company_only_if_it_matches_all_terms() {
+fn an_existing_pod_satisfies_affinity_only_if_it_matches_all_terms() {
     let mut terms = [app("db", "zone"), app("db", "zone")];
     terms[1]["labelSelector"] = json!({ "matchLabels": { "tier": "fast" } });
     let web = pod("web", affinity("podAffinity", json!(terms)));
@@ -143,7 +143,7 @@ fn match_label_keys_compare_with_the_labels_of_the_pod_itself() {
 }
 
 #[tokio::test]
-async fn pods_keep_apart_from_nobody_once_the_node_of_the_others_is_gone() {
+async fn anti_affinity_ignores_pods_of_a_deleted_node() {
     let zone = json!({ "metadata": { "labels": { "zone": "x" } } });
     let world = World::new(&[node("a", zone.clone()), node("b", zone)]).await;
     world.create(on("a", pod("db", json!({})))).await;

@@ -63,7 +63,7 @@ fn containers_count_together_and_init_containers_one_by_one() {
 }
 
 #[test]
-fn what_a_pod_requests_as_a_whole_counts_in_place_of_its_containers() {
+fn pod_level_resources_replace_those_of_containers() {
     let (half, nothing) = (json!({ "cpu": "500m" }), json!({}));
     let table = [
         ("as much as there is", json!({ "requests": { "cpu": "1" } }), &half, ""),

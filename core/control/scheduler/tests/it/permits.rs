@@ -13,16 +13,16 @@ use std::time::Duration;
 
 /// Pods with the label `wait` are never permitted. Counts what is reserved and the attempts.
 #[derive(Clone, Debug, Default)]
-struct Patience {
+struct NeverPermit {
     reserved: Arc<AtomicUsize>,
     attempts: Arc<AtomicUsize>,
 }
 
-impl Plugin for Patience {
+impl Plugin for NeverPermit {
     type State = ();
 
     fn name(&self) -> &'static str {
-        "Patience"
+        "NeverPermit"
     }
 
     fn reserve(&self, (): &mut (), _: PodView<'_>, _: &str) -> Result<(), Refusal> {
@@ -49,8 +49,8 @@ fn large(name: &str, labels: Value) -> Value {
 }
 
 /// A node whose only pod, `slow`, is never permitted.
-async fn with_waiting_pod() -> (World, Task<()>, Patience) {
-    let plugin = Patience::default();
+async fn with_waiting_pod() -> (World, Task<()>, NeverPermit) {
+    let plugin = NeverPermit::default();
     let profile = SchedulerProfile::default().plugin(plugin.clone());
     let (world, scheduler) = World::single_node(profile).await;
     world.create(large("slow", json!({ "wait": "yes" }))).await;
@@ -70,7 +70,7 @@ async fn a_pod_that_is_not_permitted_in_time_lets_others_go_first() {
 }
 
 #[tokio::test]
-async fn the_pause_between_attempts_grows() {
+async fn backoff_grows_between_permit_timeouts() {
     let (world, _scheduler, plugin) = with_waiting_pod().await;
     let mut times = Vec::new();
     for attempt in 1..=6 {

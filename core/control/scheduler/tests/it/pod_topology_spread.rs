@@ -81,7 +81,7 @@ fn match_label_keys_count_only_pods_with_the_same_values() {
 }
 
 #[test]
-fn node_policies_say_which_nodes_are_domains_and_whose_pods_count() {
+fn node_inclusion_policies_select_domains_and_counted_pods() {
     // Zone `z` is not eligible, and `x1` has a pod that counts only if the node does.
     let mut cluster = cluster(&["x1", "y"]);
     for at in [0, 3] {
@@ -105,7 +105,7 @@ fn node_policies_say_which_nodes_are_domains_and_whose_pods_count() {
 }
 
 #[test]
-fn pods_that_are_going_and_those_of_other_namespaces_do_not_count() {
+fn terminating_pods_and_other_namespaces_do_not_count() {
     let mut going = web_on(&["x1"]).remove(0);
     going["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
     let mut other = web_on(&["x1"]).remove(0);

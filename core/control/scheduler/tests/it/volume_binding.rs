@@ -140,7 +140,7 @@ fn a_node_has_no_more_volumes_of_a_driver_than_that_allows() {
 }
 
 #[test]
-fn a_more_important_pod_takes_the_place_of_the_one_that_has_its_claim() {
+fn a_higher_priority_pod_preempts_the_user_of_its_claim() {
     let modes = json!({ "spec": { "accessModes": ["ReadWriteOncePod"] } });
     let cluster = cluster(&[claim("made", modes), on("a", user("first"))]);
     let urgent = with(user("second"), json!({ "spec": { "priority": 9 } }));

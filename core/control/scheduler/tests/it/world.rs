@@ -23,9 +23,9 @@ const TERM: Term = Term(1);
 const STEP: Duration = Duration::from_millis(20);
 /// The most steps that a test waits: enough for everything that must happen, and less than the time
 /// after which pods are tried again without an event.
-const STEPS: usize = 10_000;
+const MAX_STEPS: usize = 10_000;
 /// How often all tasks may run before time passes.
-const TURNS: usize = 30;
+const YIELDS_PER_STEP: usize = 30;
 
 /// A clock that counts how often it is read.
 #[derive(Debug)]
@@ -171,7 +171,7 @@ impl World {
     /// Runs all tasks that can proceed without time passing. Returns how often the clock was read.
     pub(crate) async fn idle(&self) -> usize {
         let before = self.counted.asked.load(Ordering::Relaxed);
-        for _ in 0..20 * TURNS {
+        for _ in 0..20 * YIELDS_PER_STEP {
             yield_now().await;
         }
         self.counted.asked.load(Ordering::Relaxed) - before
@@ -179,8 +179,8 @@ impl World {
 
     /// Lets time pass until the function returns a value.
     pub(crate) async fn until<T>(&self, f: impl Fn(&Snapshot) -> Option<T>) -> T {
-        for _ in 0..STEPS {
-            for _ in 0..TURNS {
+        for _ in 0..MAX_STEPS {
+            for _ in 0..YIELDS_PER_STEP {
                 if let Some(found) = f(&self.cache.snapshot()) {
                     return found;
                 }

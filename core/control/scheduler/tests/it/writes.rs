@@ -32,7 +32,7 @@ async fn the_loop_sleeps_while_nothing_can_be_written() {
 }
 
 #[tokio::test]
-async fn a_pod_says_since_when_it_waits_whatever_for() {
+async fn pod_scheduled_keeps_its_transition_time_when_the_message_changes() {
     let (world, _scheduler) = World::single_node(SchedulerProfile::default()).await;
     world.create(requesting("huge", "99")).await;
     let since = |snapshot: &Snapshot| {
@@ -111,23 +111,23 @@ async fn evictions_that_were_not_written_are_asked_for_again() {
 
 /// Refuses the first node that a pod gets, at one of the extension points.
 #[derive(Debug)]
-struct SecondTime {
+struct RejectOnce {
     point: &'static str,
     asked: AtomicUsize,
 }
 
-impl SecondTime {
+impl RejectOnce {
     fn refuses(&self, point: &str) -> Option<Refusal> {
         let first = point == self.point && self.asked.fetch_add(1, Ordering::Relaxed) == 0;
         first.then(|| Refusal("not the first time".to_owned()))
     }
 }
 
-impl Plugin for SecondTime {
+impl Plugin for RejectOnce {
     type State = ();
 
     fn name(&self) -> &'static str {
-        "SecondTime"
+        "RejectOnce"
     }
 
     fn reserve(&self, (): &mut (), _: PodView<'_>, _: &str) -> Result<(), Refusal> {
@@ -140,7 +140,7 @@ impl Plugin for SecondTime {
 }
 
 #[tokio::test]
-async fn a_pod_that_gives_its_node_up_gives_its_volumes_back() {
+async fn unreserving_a_pod_releases_its_volumes() {
     for point in ["reserve", "permit"] {
         let world = World::new(&[node("a", json!({}))]).await;
         let class = class("disks", "kubernetes.io/no-provisioner", "WaitForFirstConsumer");
@@ -156,7 +156,7 @@ async fn a_pod_that_gives_its_node_up_gives_its_volumes_back() {
             }))
             .await;
         world.create(volume_claim("data", "disks")).await;
-        let plugin = SecondTime { point, asked: AtomicUsize::new(0) };
+        let plugin = RejectOnce { point, asked: AtomicUsize::new(0) };
         let _scheduler = world.schedule(SchedulerProfile::default().plugin(plugin));
         let claim = json!({ "claimName": "data" });
         let volumes = json!([{ "name": "data", "persistentVolumeClaim": claim }]);
@@ -174,7 +174,7 @@ async fn a_pod_that_gives_its_node_up_gives_its_volumes_back() {
 }
 
 #[tokio::test]
-async fn events_about_very_many_pods_leave_the_store_to_the_pods() {
+async fn events_are_rate_limited_and_do_not_delay_bindings() {
     let world = World::new(&[node("a", json!({})), node("b", json!({}))]).await;
     let many = (0..200).map(|number| {
         let pod = Object::from_value(pod(&format!("many-{number}"), json!({})));

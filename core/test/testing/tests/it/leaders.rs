@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-const LIMIT: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const MAP: &str = "round";
 
 /// Number of leader changes. The promise is tested with `QUORATE_LEADER_CHANGES=1000`.
@@ -57,7 +57,10 @@ async fn reflectors_survive_leader_changes_without_a_relist() {
         for (_, seen) in &reflectors {
             let mut seen = seen.clone();
             let there = seen.wait_for(|seen| seen.round >= changes);
-            timeout(&*clock, LIMIT, there).await.expect("every reflector sees the write").unwrap();
+            timeout(&*clock, WAIT_TIMEOUT, there)
+                .await
+                .expect("every reflector sees the write")
+                .unwrap();
         }
     }
     for (_, seen) in &reflectors {
@@ -90,7 +93,7 @@ async fn members(root: &Path) -> Vec<Member> {
         members.push(Member::start(options, Seams::system()).await.unwrap());
     }
     for member in &members {
-        member.wait_ready(LIMIT).await.unwrap();
+        member.wait_ready(WAIT_TIMEOUT).await.unwrap();
     }
     members
 }
@@ -150,7 +153,7 @@ async fn leader(members: &[Member], clock: &SharedClock, wanted: Option<MemberId
             Some(leader) if wanted == Some(leader) || !patient => return leader,
             _ => clock.sleep(Duration::from_millis(2)).await,
         }
-        assert!(clock.now() - start < LIMIT, "nobody leads");
+        assert!(clock.now() - start < WAIT_TIMEOUT, "nobody leads");
     }
 }
 
@@ -164,7 +167,7 @@ async fn write(client: &Client, clock: &SharedClock, round: u32) {
     let start = clock.now();
     let apply = PatchParams::apply("test").force();
     while let Err(error) = maps.patch(MAP, &apply, &Patch::Apply(map.clone())).await {
-        assert!(clock.now() - start < LIMIT, "{error}");
+        assert!(clock.now() - start < WAIT_TIMEOUT, "{error}");
         clock.sleep(Duration::from_millis(5)).await;
     }
 }

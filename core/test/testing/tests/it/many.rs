@@ -47,7 +47,7 @@ async fn a_dropped_control_plane_leaves_nothing_behind() {
 }
 
 #[tokio::test]
-async fn control_planes_side_by_side_know_nothing_of_each_other() {
+async fn concurrent_control_planes_are_isolated() {
     let planes = (0..20).map(|_| ControlPlane::start());
     let planes = futures::future::try_join_all(planes).await.unwrap();
     for (number, plane) in planes.iter().enumerate() {

@@ -14,7 +14,7 @@ fn pod(name: &str, cpu: &str, priority: Option<&str>) -> Pod {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_pod_takes_the_place_of_less_important_ones_and_of_no_more_than_needed() {
+async fn a_pod_preempts_only_as_many_lower_priority_pods_as_needed() {
     // One node of 16 cores.
     let plane = ControlPlane::builder().nodes(1).start().await.unwrap();
     let client = plane.client();

@@ -100,7 +100,7 @@ async fn passes_every_hour(plane: &ControlPlane) {
 }
 
 #[tokio::test]
-async fn a_controllers_own_timers_follow() {
+async fn a_controllers_timers_follow_the_advanced_clock() {
     passes_every_hour(&ControlPlane::start().await.unwrap()).await;
 }
 
@@ -110,7 +110,7 @@ async fn a_test_may_have_paused_time_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_time_of_several_threads_cannot_be_turned() {
+async fn advancing_time_fails_on_a_multi_thread_runtime() {
     let plane = ControlPlane::start().await.unwrap();
     assert!(matches!(plane.settle().await, Err(Error::ManyThreads)));
 }

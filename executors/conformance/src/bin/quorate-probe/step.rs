@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// Interval between two checks of a condition.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How to continue after a step.
 pub(crate) enum Next {
@@ -70,7 +70,7 @@ fn number<T: std::str::FromStr>(text: &str) -> Result<T, String> {
 
 #[allow(clippy::disallowed_methods, reason = "a program of its own, outside any simulated world")]
 fn pause() {
-    std::thread::sleep(LOOK);
+    std::thread::sleep(POLL_INTERVAL);
 }
 
 fn hang() -> ! {

@@ -12,14 +12,14 @@ const TERM: i32 = 15;
 
 /// The reaction to a stop request: none, because the program does not ask; ignore it; or exit with
 /// a code.
-static MINDS: AtomicI32 = AtomicI32::new(NEVER_ASKED);
-const NEVER_ASKED: i32 = -2;
-const STAYS: i32 = -1;
+static ON_STOP: AtomicI32 = AtomicI32::new(UNHANDLED);
+const UNHANDLED: i32 = -2;
+const IGNORED: i32 = -1;
 
 /// Interval between two checks for a stop request.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long to sleep if the program does not check for stop requests.
-const LONG: Duration = Duration::from_secs(3600);
+const IDLE_SLEEP: Duration = Duration::from_secs(3600);
 
 #[link(wasm_import_module = "quorate:task/control@0.1.0")]
 unsafe extern "C" {
@@ -65,7 +65,7 @@ pub(crate) fn exit(code: i32) -> ! {
 /// Ignores stop requests. SIGTERM is the only signal that has an equivalent here.
 pub(crate) fn ignore(number: i32) {
     if number == TERM {
-        mind(STAYS);
+        mind(IGNORED);
     }
 }
 
@@ -77,15 +77,15 @@ pub(crate) fn trap(number: i32, code: i32) {
 }
 
 fn mind(answer: i32) {
-    MINDS.store(answer, Ordering::SeqCst);
+    ON_STOP.store(answer, Ordering::SeqCst);
     heed();
 }
 
 /// Reacts to a stop request, if there is one.
 pub(crate) fn heed() {
-    let answer = MINDS.load(Ordering::SeqCst);
+    let answer = ON_STOP.load(Ordering::SeqCst);
     // SAFETY: the host returns a number without accessing this program's memory.
-    if answer != NEVER_ASKED && unsafe { stop_requested() } != 0 && answer != STAYS {
+    if answer != UNHANDLED && unsafe { stop_requested() } != 0 && answer != IGNORED {
         exit(answer);
     }
 }
@@ -93,8 +93,8 @@ pub(crate) fn heed() {
 /// Sleeps until the next check for a stop request.
 #[allow(clippy::disallowed_methods, reason = "a program of its own, outside any simulated world")]
 pub(crate) fn rest() {
-    let asked = MINDS.load(Ordering::SeqCst) != NEVER_ASKED;
-    std::thread::sleep(if asked { LOOK } else { LONG });
+    let asked = ON_STOP.load(Ordering::SeqCst) != UNHANDLED;
+    std::thread::sleep(if asked { POLL_INTERVAL } else { IDLE_SLEEP });
     heed();
 }
 

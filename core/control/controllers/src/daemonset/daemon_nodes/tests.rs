@@ -41,7 +41,7 @@ type Case = (
 );
 
 #[test]
-fn a_step_does_what_the_table_says() {
+fn a_step_creates_and_deletes_the_expected_pods() {
     use ShouldRun::{No, Stays, Yes};
     use Update::{Exchange, OnDelete, Surge};
     let (old, new) = (daemon("0", false, true), daemon("1", true, true));
@@ -190,7 +190,7 @@ proptest! {
 
     /// Compares incremental updates with a full evaluation.
     #[test]
-    fn a_look_at_what_has_changed_is_enough(
+    fn incremental_evaluation_equals_full_evaluation(
         events in prop::collection::vec(event(), 1..40),
         surges: bool,
     ) {

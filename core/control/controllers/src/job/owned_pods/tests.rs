@@ -65,7 +65,7 @@ proptest! {
 
     /// Compares incremental updates with a full evaluation.
     #[test]
-    fn a_look_at_the_pods_that_have_changed_is_enough(
+    fn incremental_evaluation_equals_full_evaluation(
         events in prop::collection::vec((some_pod(), 0u8..4), 1..40),
         replaces in prop_oneof![Just("Failed"), Just("TerminatingOrFailed")],
     ) {
@@ -83,8 +83,8 @@ proptest! {
             }
             let snapshot = cache.snapshot();
             let view = View { snapshot: &snapshot, job: &job, spec, selector: &selector };
-            view.look_again(&mut owned, BTreeSet::from([name]));
-            prop_assert_eq!(&owned, &view.look_at_all(&mut OwnedPods::default()));
+            view.reevaluate(&mut owned, BTreeSet::from([name]));
+            prop_assert_eq!(&owned, &view.evaluate_all(&mut OwnedPods::default()));
         }
     }
 }
@@ -107,7 +107,7 @@ fn pods_that_are_counted_are_forgotten_and_their_indexes_are_passed_over() {
     }
     let snapshot = cache.snapshot();
     let view = View { snapshot: &snapshot, job: &job, spec, selector: &selector };
-    let owned = view.look_at_all(&mut OwnedPods::default());
+    let owned = view.evaluate_all(&mut OwnedPods::default());
     assert_eq!(owned.pods.keys().collect::<Vec<_>>(), ["p3", "p4", "p5"]);
     let pod_counts = PodCounts {
         done: Indexes::parse("0-2"),

@@ -51,7 +51,7 @@ fn enforced() -> Value {
 }
 
 #[tokio::test]
-async fn the_pod_of_a_stateful_set_has_no_successor_until_one_of_three_things_happens() {
+async fn a_stateful_pod_is_replaced_only_after_confirmation_node_deletion_or_out_of_service() {
     for (way_out, grace) in [("confirms", 30), ("deleted", 30), ("out of service", 0)] {
         let (world, _running, old) = with_database(json!({}), grace).await;
         pass(&world, 120, OTHERS).await;

@@ -2,7 +2,7 @@ use super::*;
 use crate::objects::edit;
 use crate::testing::{at, pod, replica_set, running_status};
 use crate::workload::cache::WorkloadCache;
-use crate::workload::pod_view::Seen;
+use crate::workload::pod_view::CachedPods;
 use proptest::prelude::*;
 use quorate_kinds::Pod;
 use quorate_reconcile::{Cache, Feeder};
@@ -64,7 +64,7 @@ proptest! {
 
     /// Compares incremental updates with a full evaluation.
     #[test]
-    fn a_look_at_the_pods_that_have_changed_is_enough(
+    fn incremental_evaluation_equals_full_evaluation(
         events in prop::collection::vec(event(), 1..40),
         minimum in 0u64..3,
     ) {
@@ -80,10 +80,10 @@ proptest! {
             let (snapshot, now) = (cache.snapshot(), Monotonic(Duration::from_secs(second)));
             let view = View { snapshot: &snapshot, set: &set, selector: &selector, now };
             if second == 0 {
-                owned = view.look_at_all(&mut owned);
+                owned = view.evaluate_all(&mut owned);
             }
-            view.look_again(&mut owned, name.into_iter().collect());
-            let mut all = view.look_at_all(&mut owned);
+            view.reevaluate(&mut owned, name.into_iter().collect());
+            let mut all = view.evaluate_all(&mut owned);
             prop_assert_eq!(owned.available(now), all.available(now));
             prop_assert_eq!(&owned, &all, "after {:?}", event);
         }
@@ -111,14 +111,14 @@ fn pods_are_available_once_they_have_been_ready_long_enough() {
 }
 
 #[test]
-fn after_a_write_that_failed_it_is_still_known_since_when_pods_are_ready() {
+fn readiness_times_survive_a_failed_write() {
     let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
     let mut set = replica_set("web", 1);
     set.metadata.uid = Some(Uid::from_stored("set"));
     edit::set_field(&mut set, &["spec", "minReadySeconds"], json!(10));
     let set = Typed::<ReplicaSet>::decode(set).unwrap();
     let selector = crate::objects::select::from_spec(&set.spec.selector).unwrap();
-    let (known, key) = (WorkloadCache::<Seen<OwnedPods>>::default(), set.object.key());
+    let (known, key) = (WorkloadCache::<CachedPods<OwnedPods>>::default(), set.object.key());
     let look = |now| {
         let snapshot = cache.snapshot();
         known.look(&key, View { snapshot: &snapshot, set: &set, selector: &selector, now })
@@ -132,7 +132,7 @@ fn after_a_write_that_failed_it_is_still_known_since_when_pods_are_ready() {
     let before = look(Monotonic::default());
     // This change is not reported.
     start(1);
-    known.keep(&key, Seen::stale(before), []);
+    known.keep(&key, CachedPods::stale(before), []);
     let minimum = Duration::from_secs(10);
     let mut after = look(Monotonic(minimum));
     assert_eq!(after.active, 2, "all pods are looked at");

@@ -50,7 +50,7 @@ proptest! {
 
     /// Compares incremental updates with a full evaluation.
     #[test]
-    fn a_look_at_the_pods_that_have_changed_is_enough(
+    fn incremental_evaluation_equals_full_evaluation(
         events in prop::collection::vec(some_pod(), 1..40),
         minimum in 0u64..4,
     ) {
@@ -68,12 +68,12 @@ proptest! {
             let (snapshot, now) = (cache.snapshot(), Monotonic(Duration::from_secs(second)));
             let view = View { snapshot: &snapshot, set: &set, selector: &selector, now };
             if second == 0 {
-                owned = view.look_at_all(&mut owned);
+                owned = view.evaluate_all(&mut owned);
             }
-            view.look_again(&mut owned, BTreeSet::from([name]));
-            let next = owned.ripen(now);
-            let mut all = view.look_at_all(&mut owned);
-            prop_assert_eq!(next, all.ripen(now));
+            view.reevaluate(&mut owned, BTreeSet::from([name]));
+            let next = owned.update_availability(now);
+            let mut all = view.evaluate_all(&mut owned);
+            prop_assert_eq!(next, all.update_availability(now));
             prop_assert_eq!(&owned, &all);
         }
     }
@@ -91,7 +91,7 @@ fn pods_are_available_once_they_have_been_ready_long_enough() {
     for (now, available, down, next) in
         [(6, 0, "0,1", Some(4)), (10, 1, "1", Some(6)), (16, 2, "", None)]
     {
-        assert_eq!(owned.ripen(at(now)), next.map(Duration::from_secs));
+        assert_eq!(owned.update_availability(at(now)), next.map(Duration::from_secs));
         assert_eq!((owned.ready, owned.available), (2, available));
         assert_eq!(owned.down.to_string(), down);
     }

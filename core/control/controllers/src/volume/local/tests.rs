@@ -109,7 +109,7 @@ async fn a_claim_whose_selected_node_is_gone_is_given_back_to_the_scheduler() {
 }
 
 #[test]
-fn what_a_directory_cannot_do_is_refused() {
+fn unsupported_modes_and_selectors_are_rejected() {
     let class = object(json!({
         "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": { "name": "local" },
         "provisioner": PROVISIONER_NAME, "reclaimPolicy": "Retain",

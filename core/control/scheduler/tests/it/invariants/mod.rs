@@ -24,15 +24,15 @@ use std::time::Duration;
 use tokio::task::yield_now;
 
 /// A cluster in which nothing has happened for this many rounds is idle.
-const QUIET: usize = 5;
+const IDLE_ROUNDS: usize = 5;
 /// By this round it must be idle.
-const ROUNDS: usize = 500;
+const MAX_ROUNDS: usize = 500;
 
 /// Where pods were bound, by their uids.
 #[derive(Default)]
-struct Places(BTreeMap<String, String>);
+struct Bindings(BTreeMap<String, String>);
 
-impl Places {
+impl Bindings {
     /// Checks all changes that the cache has delivered so far.
     fn follow(&mut self, changes: &mut Changes) {
         while let Some(update) = changes.next().now_or_never().flatten() {
@@ -68,15 +68,15 @@ async fn end_all(world: &World) -> bool {
 
 /// Waits until the cluster is idle. Then no pod is pending that fits somewhere, even if only by
 /// preemption.
-async fn rest(world: &World, changes: &mut Changes, places: &mut Places) {
+async fn rest(world: &World, changes: &mut Changes, places: &mut Bindings) {
     let mut quiet = 0;
-    for _ in 0..ROUNDS {
+    for _ in 0..MAX_ROUNDS {
         let bound = places.0.len();
         world.idle().await;
         places.follow(changes);
         let is_quiet = !end_all(world).await && places.0.len() == bound;
         quiet = if is_quiet { quiet + 1 } else { 0 };
-        if quiet == QUIET {
+        if quiet == IDLE_ROUNDS {
             let snapshot = world.cache.snapshot();
             let rules = Rules::new(&snapshot);
             for pod in snapshot.objects(&Pod::group_kind()).filter(|pod| rules::node(pod).is_none())
@@ -95,7 +95,7 @@ async fn rest(world: &World, changes: &mut Changes, places: &mut Places) {
 async fn check_each(seed: u64) {
     let dice = Dice::new(seed);
     let world = random::world(7, &dice).await;
-    let (mut changes, mut places) = (world.cache.changes(), Places::default());
+    let (mut changes, mut places) = (world.cache.changes(), Bindings::default());
     let _scheduler = world.schedule(SchedulerProfile::default());
     for number in 0..70 {
         let pod = random::pod(&world, number, 1, &dice).await;
@@ -121,7 +121,7 @@ async fn check_each(seed: u64) {
 async fn check_all(seed: u64, nodes: u64, pods: u64) {
     let dice = Dice::new(seed);
     let world = random::world(nodes, &dice).await;
-    let (mut changes, mut places) = (world.cache.changes(), Places::default());
+    let (mut changes, mut places) = (world.cache.changes(), Bindings::default());
     let _scheduler = world.schedule(SchedulerProfile::default());
     for number in 0..pods {
         let pod = random::pod(&world, number, 3, &dice).await;
@@ -141,20 +141,20 @@ async fn check_all(seed: u64, nodes: u64, pods: u64) {
 }
 
 #[tokio::test]
-async fn each_pod_goes_where_trying_every_node_would_put_it() {
+async fn each_binding_agrees_with_a_naive_scheduler() {
     for seed in 1..=4 {
         check_each(seed).await;
     }
 }
 
 #[tokio::test]
-async fn at_every_revision_no_rule_is_broken_and_in_the_end_nobody_waits_who_fits() {
+async fn no_revision_breaks_a_rule_and_no_schedulable_pod_stays_pending() {
     for seed in 1..=3 {
         check_all(seed, 12, 150).await;
     }
 }
 
 #[tokio::test]
-async fn the_same_holds_for_a_hundred_nodes() {
+async fn the_invariants_hold_for_a_hundred_nodes() {
     check_all(4, 100, 450).await;
 }

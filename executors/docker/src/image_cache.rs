@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 /// Precision of the recorded time of use. Without it, every start of a container would write the
 /// file.
-const EXACT_MS: i64 = 60_000;
+const LAST_USED_PRECISION_MS: i64 = 60_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Entry {
@@ -24,12 +24,12 @@ struct Entry {
 
 /// The pulled images by name.
 #[derive(Debug)]
-pub(crate) struct Stock {
+pub(crate) struct ImageCache {
     path: PathBuf,
     images: Mutex<BTreeMap<String, Entry>>,
 }
 
-impl Stock {
+impl ImageCache {
     /// Reads the records of an earlier agent, if there are any.
     pub(crate) fn open(dir: &Path) -> Self {
         let path = dir.join("images.json");
@@ -48,7 +48,7 @@ impl Stock {
     pub(crate) fn used(&self, image: &str, now_ms: i64) {
         let mut images = self.images.lock();
         let Some(entry) = images.get_mut(image) else { return };
-        if now_ms - entry.used_ms >= EXACT_MS {
+        if now_ms - entry.used_ms >= LAST_USED_PRECISION_MS {
             entry.used_ms = now_ms;
             self.note(&images);
         }
@@ -84,34 +84,34 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_used_longest_ago_makes_room_also_after_a_restart() {
+    fn least_recently_used_images_are_evicted_also_after_a_restart() {
         let dir = tempfile::tempdir().unwrap();
-        let stock = Stock::open(dir.path());
+        let image_cache = ImageCache::open(dir.path());
         for (at, image) in (0..).zip(["a:1", "b:1", "c:1"]) {
-            stock.fetched(image, 10, at * EXACT_MS);
+            image_cache.fetched(image, 10, at * LAST_USED_PRECISION_MS);
         }
-        stock.used("a:1", 9 * EXACT_MS);
-        stock.used("somebody's:1", 9 * EXACT_MS);
-        let stock = Stock::open(dir.path());
+        image_cache.used("a:1", 9 * LAST_USED_PRECISION_MS);
+        image_cache.used("somebody's:1", 9 * LAST_USED_PRECISION_MS);
+        let image_cache = ImageCache::open(dir.path());
         let excess = |limit: u64, kept: &[&str]| {
-            stock.excess(limit, &kept.iter().copied().map(str::to_owned).collect())
+            image_cache.excess(limit, &kept.iter().copied().map(str::to_owned).collect())
         };
         assert_eq!(excess(30, &[]), None);
         assert_eq!(excess(20, &[]).as_deref(), Some("b:1"));
         assert_eq!(excess(20, &["b:1"]).as_deref(), Some("c:1"));
         assert_eq!(excess(0, &["a:1", "b:1", "c:1"]), None);
-        stock.gone("b:1");
+        image_cache.gone("b:1");
         assert_eq!(excess(20, &[]), None);
     }
 
     #[test]
-    fn a_flipped_bit_does_not_name_an_image_of_somebody_else() {
+    fn a_corrupt_record_never_names_a_foreign_image() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("images.json");
-        let next = || Stock::open(dir.path()).excess(0, &BTreeSet::new());
+        let next = || ImageCache::open(dir.path()).excess(0, &BTreeSet::new());
         std::fs::write(&path, r#"{"app:2":{"bytes":10,"used_ms":0}}"#).unwrap();
         assert_eq!(next().as_deref(), Some("app:2"), "earlier releases wrote no checksum");
-        Stock::open(dir.path()).used("app:2", EXACT_MS);
+        ImageCache::open(dir.path()).used("app:2", LAST_USED_PRECISION_MS);
         assert_eq!(next().as_deref(), Some("app:2"));
         let text = std::fs::read_to_string(&path).unwrap();
         std::fs::write(&path, text.replace("app:2", "app:3")).unwrap();

@@ -9,8 +9,8 @@
 //! fills the disk.
 
 use crate::calls::{Calls, unreachable};
-use crate::engine::Fault;
-use crate::journal::{Journal, Note};
+use crate::engine::EngineError;
+use crate::journal::{Journal, StopRecord};
 use crate::names;
 use crate::signal::{KILL, TERM, to_stop};
 use quorate_executor::{Error, Stop, TaskId};
@@ -18,17 +18,17 @@ use quorate_seams::TaskSet;
 use std::time::Duration;
 
 /// Interval at which SIGKILL is repeated if the engine does not respond.
-const AGAIN: Duration = Duration::from_secs(1);
+const KILL_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Stops the tasks of a node.
 #[derive(Debug)]
-pub(crate) struct Ladder {
+pub(crate) struct Stopper {
     calls: Calls,
     journal: Journal,
     timers: TaskSet,
 }
 
-impl Ladder {
+impl Stopper {
     pub(crate) fn new(calls: Calls, journal: Journal) -> Self {
         Self { calls, journal, timers: TaskSet::new() }
     }
@@ -84,7 +84,7 @@ impl Ladder {
         self.timers.spawn(async move {
             calls.clock.sleep(grace).await;
             while kill(&calls, &journal, &task).await.is_err() {
-                calls.clock.sleep(AGAIN).await;
+                calls.clock.sleep(KILL_RETRY_INTERVAL).await;
             }
         });
     }
@@ -105,7 +105,7 @@ async fn kill(calls: &Calls, journal: &Journal, task: &TaskId) -> Result<(), Err
 
 /// Updates the record of a task, if possible. Without it, the exit shows a code instead of the
 /// signal.
-fn record(journal: &Journal, task: &TaskId, change: impl FnOnce(&mut Note)) {
+fn record(journal: &Journal, task: &TaskId, change: impl FnOnce(&mut StopRecord)) {
     if let Err(error) = journal.note(task, change) {
         tracing::warn!(%task, %error, "cannot record the signal to a container");
     }
@@ -113,7 +113,7 @@ fn record(journal: &Journal, task: &TaskId, change: impl FnOnce(&mut Note)) {
 
 async fn send(calls: &Calls, task: &TaskId, signal: i32) -> Result<(), Error> {
     match calls.ask(calls.engine.kill(&names::container(task), signal)).await {
-        Ok(()) | Err(Fault::Missing(_) | Fault::Conflict(_)) => Ok(()),
+        Ok(()) | Err(EngineError::Missing(_) | EngineError::Conflict(_)) => Ok(()),
         Err(fault) => Err(unreachable(&format!("stopping task {task} by signal {signal}"), &fault)),
     }
 }
