@@ -1,6 +1,6 @@
 //! What a case works with: an executor, its own tasks, and ways to wait for them.
 
-use crate::failure::Failure;
+use crate::failure::{Failure, holds};
 use crate::log::{self, Line};
 use crate::{Subject, Verdict};
 use quorate_executor::{
@@ -137,6 +137,36 @@ impl<'s> Bench<'s> {
     pub(crate) async fn run_out(&self, spec: &TaskSpec) -> Result<ExitRecord, Failure> {
         self.run(spec).await?;
         self.exit(&spec.id).await
+    }
+
+    /// The task `main` with these steps, created.
+    pub(crate) async fn created(&self, steps: &[&str]) -> Result<TaskSpec, Failure> {
+        let spec = self.task("main", steps);
+        self.create(&spec).await.map(|()| spec)
+    }
+
+    /// The task `main` with these steps, once it has printed `up`.
+    pub(crate) async fn running(&self, steps: &[&str]) -> Result<TaskSpec, Failure> {
+        let spec = self.task("main", steps);
+        self.run_up(&spec).await.map(|_| spec)
+    }
+
+    /// The task `main` with these steps, once it has exited.
+    pub(crate) async fn finished(&self, steps: &[&str]) -> Result<TaskSpec, Failure> {
+        let spec = self.task("main", steps);
+        self.run_out(&spec).await.map(|_| spec)
+    }
+
+    /// Kills a task and waits for its exit.
+    pub(crate) async fn kill(&self, task: &TaskId) -> Result<ExitRecord, Failure> {
+        self.stop(task, Stop::Kill).await?;
+        self.exit(task).await
+    }
+
+    /// Fails with this description unless the task is running.
+    pub(crate) async fn still_runs(&self, what: &str, task: &TaskId) -> Verdict {
+        let observed = self.observe(task).await;
+        holds(what, matches!(observed, Observed::Running(_)), observed)
     }
 
     pub(crate) async fn observe(&self, task: &TaskId) -> Observed {

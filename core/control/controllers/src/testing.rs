@@ -489,6 +489,19 @@ pub(crate) fn config_map(name: &str) -> Object {
     object(json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata }))
 }
 
+/// The definition of the kind `example.com/Site`.
+pub(crate) fn site_definition(scope: &str) -> Object {
+    object(json!({
+        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+        "metadata": { "name": "sites.example.com" },
+        "spec": {
+            "group": "example.com", "scope": scope,
+            "names": { "plural": "sites", "kind": "Site" },
+            "versions": [{ "name": "v1", "served": true, "storage": true }],
+        },
+    }))
+}
+
 /// A claim without a storage class.
 pub(crate) fn volume_claim(name: &str, size: &str) -> Object {
     let resources = json!({ "requests": { "storage": size } });

@@ -8,17 +8,12 @@ use futures::stream::StreamExt;
 use quorate_executor::{Console, Error, ExecEvent, ExecSession, Stop, TaskSpec};
 
 pub(super) const CASES: &[Case] = &[
-    offered("attach.input_arrives_and_ends_with_the_first_session", |b| Box::pin(input(b))),
-    offered("attach.a_terminal_answers", |b| Box::pin(terminal(b))),
-    offered("attach.a_session_ends_with_its_task", |b| Box::pin(ends(b))),
-    offered("attach.leaving_leaves_the_task_alone", |b| Box::pin(leaving(b))),
-    Case::new("attach.when_not_offered_it_is_unsupported", |b| Box::pin(not_offered(b)))
-        .without(Need::Attach),
+    case!("attach.input_arrives_and_ends_with_the_first_session", input, [Attach]),
+    case!("attach.a_terminal_answers", terminal, [Attach]),
+    case!("attach.a_session_ends_with_its_task", ends, [Attach]),
+    case!("attach.leaving_leaves_the_task_alone", leaving, [Attach]),
+    case!("attach.when_not_offered_it_is_unsupported", not_offered).without(Need::Attach),
 ];
-
-const fn offered(name: &'static str, action: crate::case::Action) -> Case {
-    Case::new(name, action).with(&[Need::Attach])
-}
 
 async fn running(
     b: &Bench<'_>,
@@ -94,8 +89,7 @@ async fn leaving(b: &Bench<'_>) -> Verdict {
 }
 
 async fn not_offered(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["out=up", "hang"]);
-    b.run_up(&spec).await?;
+    let spec = b.running(&["out=up", "hang"]).await?;
     let answer = b.executor().attach(&spec.id, false).await;
     holds("it is unsupported", matches!(answer, Err(Error::Unsupported { .. })), &answer)
 }

@@ -6,15 +6,10 @@ use quorate_executor::{Error, Observed, TaskSpec};
 use std::time::Duration;
 
 pub(super) const CASES: &[Case] = &[
-    Case::new("deadlines.a_task_is_killed_at_its_deadline", |b| Box::pin(killed(b)))
-        .with(&[Need::Deadlines]),
-    Case::new("deadlines.a_deadline_is_postponed_but_never_brought_forward", |b| {
-        Box::pin(postponed(b))
-    })
-    .with(&[Need::Deadlines]),
-    Case::new("deadlines.a_task_does_not_start_after_its_deadline", |b| Box::pin(too_late(b)))
-        .with(&[Need::Deadlines]),
-    Case::new("deadlines.none_is_promised_for_a_task_without_one", |b| Box::pin(unsupported(b))),
+    case!("deadlines.a_task_is_killed_at_its_deadline", killed, [Deadlines]),
+    case!("deadlines.a_deadline_is_postponed_but_never_brought_forward", postponed, [Deadlines]),
+    case!("deadlines.a_task_does_not_start_after_its_deadline", too_late, [Deadlines]),
+    case!("deadlines.none_is_promised_for_a_task_without_one", unsupported),
 ];
 
 /// Long enough to start a task on a busy machine.
@@ -55,13 +50,11 @@ async fn postponed(b: &Bench<'_>) -> Verdict {
     let other = b.task_of(&b.another_pod(), "main", &IGNORE_SIGTERM);
     run(b, &other).await?;
     b.exit(&other.id).await?;
-    let observed = b.observe(&kept.id).await;
-    holds("it outlives its first deadline", matches!(observed, Observed::Running(_)), observed)
+    b.still_runs("it outlives its first deadline", &kept.id).await
 }
 
 async fn too_late(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &IGNORE_SIGTERM);
-    b.create(&spec).await?;
+    let spec = b.created(&IGNORE_SIGTERM).await?;
     let started = b.executor().start_until(&spec.id, after(b, Duration::ZERO)).await;
     holds("the start fails", matches!(started, Err(Error::Start { .. })), started)
 }

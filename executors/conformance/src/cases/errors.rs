@@ -5,20 +5,20 @@ use crate::{Bench, Case, Failure, Verdict};
 use quorate_executor::{Error, ExitCause, Observed, Stop, TaskSpec};
 
 pub(super) const CASES: &[Case] = &[
-    Case::new("errors.a_missing_image_is_an_answer", |b| Box::pin(image(b))),
-    Case::new("errors.a_task_of_a_missing_image_is_not_created", |b| Box::pin(image_task(b))),
-    Case::new("errors.a_missing_program_is_a_failed_start", |b| Box::pin(program(b))),
-    Case::new("errors.a_failed_start_fails_the_same_way_again", |b| Box::pin(fails_again(b))),
-    Case::new("errors.a_failed_start_can_be_removed", |b| Box::pin(fails_removed(b))),
-    Case::new("errors.an_unknown_task_cannot_be_started", |b| Box::pin(unknown_start(b))),
-    Case::new("errors.an_unknown_task_needs_no_stop_and_no_removal", |b| Box::pin(unknown(b))),
-    Case::new("errors.a_removed_task_cannot_be_started", |b| Box::pin(removed_start(b))),
-    Case::new("errors.a_name_with_a_slash_is_refused", |b| Box::pin(slash(b))),
-    Case::new("errors.an_empty_name_is_refused", |b| Box::pin(empty(b))),
-    Case::new("errors.a_zero_byte_is_refused", |b| Box::pin(zero(b))),
-    Case::new("errors.a_variable_with_an_equals_sign_is_refused", |b| Box::pin(variable(b))),
-    Case::new("errors.a_relative_log_is_refused", |b| Box::pin(relative(b))),
-    Case::new("errors.an_odd_identity_is_no_panic", |b| Box::pin(odd(b))),
+    case!("errors.a_missing_image_is_an_answer", image),
+    case!("errors.a_task_of_a_missing_image_is_not_created", image_task),
+    case!("errors.a_missing_program_is_a_failed_start", program),
+    case!("errors.a_failed_start_fails_the_same_way_again", fails_again),
+    case!("errors.a_failed_start_can_be_removed", fails_removed),
+    case!("errors.an_unknown_task_cannot_be_started", unknown_start),
+    case!("errors.an_unknown_task_needs_no_stop_and_no_removal", unknown),
+    case!("errors.a_removed_task_cannot_be_started", removed_start),
+    case!("errors.a_name_with_a_slash_is_refused", slash),
+    case!("errors.an_empty_name_is_refused", empty),
+    case!("errors.a_zero_byte_is_refused", zero),
+    case!("errors.a_variable_with_an_equals_sign_is_refused", variable),
+    case!("errors.a_relative_log_is_refused", relative),
+    case!("errors.an_odd_identity_is_no_panic", odd),
 ];
 
 async fn image(b: &Bench<'_>) -> Verdict {
@@ -94,8 +94,7 @@ async fn unknown(b: &Bench<'_>) -> Verdict {
 }
 
 async fn removed_start(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["out=ran"]);
-    b.create(&spec).await?;
+    let spec = b.created(&["out=ran"]).await?;
     b.remove(&spec.id).await?;
     let answer = b.executor().start(&spec.id).await;
     holds("it is absent", matches!(answer, Err(Error::Absent(_))), &answer)

@@ -3,17 +3,16 @@
 use crate::failure::holds;
 use crate::{Bench, Case, Failure, Need, Verdict};
 use futures::stream::{BoxStream, StreamExt};
-use quorate_executor::{Event, Observed, Stop, TaskId};
+use quorate_executor::{Event, Observed, Stop, TaskId, TaskSpec};
 
 pub(super) const CASES: &[Case] = &[
-    Case::new("events.an_end_is_hinted", |b| Box::pin(end(b))),
-    Case::new("events.every_end_is_hinted", |b| Box::pin(every_end(b))),
-    Case::new("events.a_start_is_hinted_no_later_than_the_end", |b| Box::pin(start(b))),
-    Case::new("events.hints_are_about_tasks_that_exist", |b| Box::pin(known(b))),
-    Case::new("events.hints_are_few", |b| Box::pin(few(b))),
-    Case::new("events.everyone_who_listens_is_told", |b| Box::pin(everyone(b))),
-    Case::new("events.a_new_agent_is_told", |b| Box::pin(new_agent(b)))
-        .with(&[Need::SurvivesAgent]),
+    case!("events.an_end_is_hinted", end),
+    case!("events.every_end_is_hinted", every_end),
+    case!("events.a_start_is_hinted_no_later_than_the_end", start),
+    case!("events.hints_are_about_tasks_that_exist", known),
+    case!("events.hints_are_few", few),
+    case!("events.everyone_who_listens_is_told", everyone),
+    case!("events.a_new_agent_is_told", new_agent, [SurvivesAgent]),
 ];
 
 /// Maximum number of hints for one run of a task: created, started and exited, each twice, and some
@@ -40,10 +39,16 @@ async fn end_hint(
     .await?
 }
 
-async fn end(b: &Bench<'_>) -> Verdict {
-    let mut events = b.executor().events();
+/// Subscribes to the hints, and then starts a task that exits at once.
+async fn watched_run(b: &Bench<'_>) -> Result<(BoxStream<'static, Event>, TaskSpec), Failure> {
+    let events = b.executor().events();
     let spec = b.task("main", &["exit=0"]);
     b.run(&spec).await?;
+    Ok((events, spec))
+}
+
+async fn end(b: &Bench<'_>) -> Verdict {
+    let (mut events, spec) = watched_run(b).await?;
     end_hint(b, &mut events, &spec.id).await.map(drop)
 }
 
@@ -59,9 +64,7 @@ async fn every_end(b: &Bench<'_>) -> Verdict {
 }
 
 async fn start(b: &Bench<'_>) -> Verdict {
-    let mut events = b.executor().events();
-    let spec = b.task("main", &["exit=0"]);
-    b.run(&spec).await?;
+    let (mut events, spec) = watched_run(b).await?;
     // Hints about other tasks that have just been removed may come first.
     b.answer("a hint comes", async {
         while let Some(event) = events.next().await {
@@ -75,9 +78,7 @@ async fn start(b: &Bench<'_>) -> Verdict {
 }
 
 async fn known(b: &Bench<'_>) -> Verdict {
-    let mut events = b.executor().events();
-    let spec = b.task("main", &["exit=0"]);
-    b.run(&spec).await?;
+    let (mut events, spec) = watched_run(b).await?;
     let seen = end_hint(b, &mut events, &spec.id).await?;
     let foreign: Vec<_> = seen
         .iter()
@@ -87,9 +88,7 @@ async fn known(b: &Bench<'_>) -> Verdict {
 }
 
 async fn few(b: &Bench<'_>) -> Verdict {
-    let mut events = b.executor().events();
-    let spec = b.task("main", &["exit=0"]);
-    b.run(&spec).await?;
+    let (mut events, spec) = watched_run(b).await?;
     let mut seen = end_hint(b, &mut events, &spec.id).await?;
     // The exit of a second task comes after all hints about the first one.
     let marker = b.task("marker", &["exit=0"]);
@@ -111,8 +110,7 @@ async fn everyone(b: &Bench<'_>) -> Verdict {
 }
 
 async fn new_agent(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["out=up", "hang"]);
-    b.run_up(&spec).await?;
+    let spec = b.running(&["out=up", "hang"]).await?;
     b.restart().await?;
     let mut events = b.executor().events();
     b.executor().adopt().await.map_err(Failure::call("adopting"))?;

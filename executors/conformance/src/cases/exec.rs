@@ -8,25 +8,19 @@ use futures::stream::StreamExt;
 use quorate_executor::{Error, ExecEvent, ExecSession, ExecSpec, Observed, Stop, TaskSpec};
 
 pub(super) const CASES: &[Case] = &[
-    offered("exec.a_command_runs_and_its_end_is_told", |b| Box::pin(runs(b))),
-    offered("exec.streams_are_apart", |b| Box::pin(streams(b))),
-    offered("exec.every_byte_of_output_comes", |b| Box::pin(every_byte(b))),
-    offered("exec.input_arrives_and_ends", |b| Box::pin(input(b))),
-    offered("exec.without_input_it_ends_at_once", |b| Box::pin(no_input(b))),
-    offered("exec.a_terminal_has_one_stream", |b| Box::pin(terminal(b))),
-    offered("exec.it_runs_beside_the_task_and_leaves_it_alone", |b| Box::pin(beside(b))),
-    offered("exec.its_output_is_not_in_the_log", |b| Box::pin(not_logged(b))),
-    offered("exec.it_ends_with_its_task", |b| Box::pin(ends(b)))
-        .with(&[Need::Exec, Need::Processes]),
-    offered("exec.what_does_not_run_has_no_commands", |b| Box::pin(ended(b))),
-    offered("exec.a_missing_program_is_told", |b| Box::pin(missing(b))),
-    Case::new("exec.when_not_offered_it_is_unsupported", |b| Box::pin(not_offered(b)))
-        .without(Need::Exec),
+    case!("exec.a_command_runs_and_its_end_is_told", runs, [Exec]),
+    case!("exec.streams_are_apart", streams, [Exec]),
+    case!("exec.every_byte_of_output_comes", every_byte, [Exec]),
+    case!("exec.input_arrives_and_ends", input, [Exec]),
+    case!("exec.without_input_it_ends_at_once", no_input, [Exec]),
+    case!("exec.a_terminal_has_one_stream", terminal, [Exec]),
+    case!("exec.it_runs_beside_the_task_and_leaves_it_alone", beside, [Exec]),
+    case!("exec.its_output_is_not_in_the_log", not_logged, [Exec]),
+    case!("exec.it_ends_with_its_task", ends, [Exec, Processes]),
+    case!("exec.what_does_not_run_has_no_commands", ended, [Exec]),
+    case!("exec.a_missing_program_is_told", missing, [Exec]),
+    case!("exec.when_not_offered_it_is_unsupported", not_offered).without(Need::Exec),
 ];
-
-const fn offered(name: &'static str, action: crate::case::Action) -> Case {
-    Case::new(name, action).with(&[Need::Exec])
-}
 
 /// The output of a command.
 #[derive(Debug, Default, PartialEq)]
@@ -34,13 +28,6 @@ struct ExecOutput {
     stdout: Vec<u8>,
     stderr: Vec<u8>,
     code: Option<i32>,
-}
-
-/// Runs a task in which commands can be executed.
-async fn host(b: &Bench<'_>) -> Result<TaskSpec, Failure> {
-    let spec = b.task("main", &["out=up", "hang"]);
-    b.run_up(&spec).await?;
-    Ok(spec)
 }
 
 fn command(b: &Bench<'_>, spec: &TaskSpec, steps: &[&str]) -> ExecSpec {
@@ -79,7 +66,7 @@ async fn ask(b: &Bench<'_>, spec: &TaskSpec, steps: &[&str]) -> Result<ExecOutpu
 }
 
 async fn runs(b: &Bench<'_>) -> Verdict {
-    let spec = host(b).await?;
+    let spec = b.running(&["out=up", "hang"]).await?;
     for code in [0, 3, 200] {
         let said = ask(b, &spec, &["out=hello", &format!("exit={code}")]).await?;
         let expected =
@@ -90,14 +77,14 @@ async fn runs(b: &Bench<'_>) -> Verdict {
 }
 
 async fn streams(b: &Bench<'_>) -> Verdict {
-    let spec = host(b).await?;
+    let spec = b.running(&["out=up", "hang"]).await?;
     let said = ask(b, &spec, &["out=one", "err=two", "part=three"]).await?;
     let (stdout, stderr) = (b"one\nthree".to_vec(), b"two\n".to_vec());
     same("what it said", ExecOutput { stdout, stderr, code: Some(0) }, said)
 }
 
 async fn every_byte(b: &Bench<'_>) -> Verdict {
-    let spec = host(b).await?;
+    let spec = b.running(&["out=up", "hang"]).await?;
     let said = ask(b, &spec, &["bytes", "flood=200000", "lines=5000"]).await?;
     let lines: usize = (0..5000).map(|at| format!("line {at} of 5000\n").len()).sum();
     same("how many bytes it said", 256 + 200_000 + lines, said.stdout.len())?;
@@ -105,7 +92,7 @@ async fn every_byte(b: &Bench<'_>) -> Verdict {
 }
 
 async fn input(b: &Bench<'_>) -> Verdict {
-    let spec = host(b).await?;
+    let spec = b.running(&["out=up", "hang"]).await?;
     let exec = ExecSpec { stdin: true, ..command(b, &spec, &["echo", "exit=5"]) };
     let mut session = open(b, &spec, &exec).await?;
     for piece in ["first ", "second\n"] {
@@ -119,12 +106,12 @@ async fn input(b: &Bench<'_>) -> Verdict {
 }
 
 async fn no_input(b: &Bench<'_>) -> Verdict {
-    let spec = host(b).await?;
+    let spec = b.running(&["out=up", "hang"]).await?;
     same("what it said", b"end of input\n".to_vec(), ask(b, &spec, &["echo"]).await?.stdout)
 }
 
 async fn terminal(b: &Bench<'_>) -> Verdict {
-    let spec = host(b).await?;
+    let spec = b.running(&["out=up", "hang"]).await?;
     let exec = ExecSpec { tty: true, ..command(b, &spec, &["out=one", "err=two", "exit=3"]) };
     let mut session = open(b, &spec, &exec).await?;
     let said = listen(b, &mut session).await?;
@@ -133,27 +120,25 @@ async fn terminal(b: &Bench<'_>) -> Verdict {
 }
 
 async fn beside(b: &Bench<'_>) -> Verdict {
-    let spec = host(b).await?;
+    let spec = b.running(&["out=up", "hang"]).await?;
     let before = b.observe(&spec.id).await;
     ask(b, &spec, &["exit=1"]).await?;
     same("the task", before, b.observe(&spec.id).await)
 }
 
 async fn not_logged(b: &Bench<'_>) -> Verdict {
-    let spec = host(b).await?;
+    let spec = b.running(&["out=up", "hang"]).await?;
     ask(b, &spec, &["out=secret"]).await?;
-    b.stop(&spec.id, Stop::Kill).await?;
-    b.exit(&spec.id).await?;
+    b.kill(&spec.id).await?;
     same("the task's output", vec!["up".to_owned()], b.texts(&spec)?)
 }
 
 async fn ends(b: &Bench<'_>) -> Verdict {
-    let spec = host(b).await?;
+    let spec = b.running(&["out=up", "hang"]).await?;
     let mut session = open(b, &spec, &command(b, &spec, &["out=running", "hang"])).await?;
     let first = b.answer("the command says something", session.events.next()).await?;
     holds("it runs", matches!(first, Some(Ok(ExecEvent::Stdout(_)))), &first)?;
-    b.stop(&spec.id, Stop::Kill).await?;
-    b.exit(&spec.id).await?;
+    b.kill(&spec.id).await?;
     b.deserted("after its end")
 }
 
@@ -167,7 +152,7 @@ async fn ended(b: &Bench<'_>) -> Verdict {
 }
 
 async fn missing(b: &Bench<'_>) -> Verdict {
-    let spec = host(b).await?;
+    let spec = b.running(&["out=up", "hang"]).await?;
     let exec = ExecSpec { command: vec!["/nonexistent/program".into()], ..ExecSpec::default() };
     let told = match b.executor().exec(&spec.id, &exec).await {
         Err(_) => true,
@@ -176,12 +161,11 @@ async fn missing(b: &Bench<'_>) -> Verdict {
         }
     };
     holds("it does not succeed", told, "success")?;
-    let observed = b.observe(&spec.id).await;
-    holds("the task runs on", matches!(observed, Observed::Running(_)), observed)
+    b.still_runs("the task runs on", &spec.id).await
 }
 
 async fn not_offered(b: &Bench<'_>) -> Verdict {
-    let spec = host(b).await?;
+    let spec = b.running(&["out=up", "hang"]).await?;
     let answer = b.executor().exec(&spec.id, &command(b, &spec, &["exit=0"])).await;
     holds("it is unsupported", matches!(answer, Err(Error::Unsupported { .. })), &answer)
 }

@@ -5,20 +5,22 @@ use crate::{Bench, Case, Need, Verdict};
 use quorate_executor::{ExitCause, Stop};
 
 pub(super) const CASES: &[Case] = &[
-    Case::new("exit.codes_are_kept", |b| Box::pin(codes(b))),
-    Case::new("exit.only_zero_is_success", |b| Box::pin(success(b))),
-    Case::new("exit.a_large_code_is_not_lost", |b| Box::pin(large(b))),
-    Case::new("exit.signals_are_kept", |b| Box::pin(signals(b)))
-        .with(&[Need::ExitSignals, Need::Unix]),
-    Case::new("exit.a_code_above_128_is_no_signal", |b| Box::pin(no_signal(b)))
-        .with(&[Need::ExitSignals]),
-    Case::new("exit.a_kill_is_a_signal", |b| Box::pin(killed(b))),
-    Case::new("exit.an_ordinary_end_has_an_ordinary_cause", |b| Box::pin(cause(b))),
+    case!("exit.codes_are_kept", codes),
+    case!("exit.only_zero_is_success", success),
+    case!("exit.a_large_code_is_not_lost", large),
+    case!("exit.signals_are_kept", signals, [ExitSignals, Unix]),
+    case!("exit.a_code_above_128_is_no_signal", no_signal, [ExitSignals]),
+    case!("exit.a_kill_is_a_signal", killed),
+    case!("exit.an_ordinary_end_has_an_ordinary_cause", cause),
 ];
 
 async fn codes(b: &Bench<'_>) -> Verdict {
+    keeps_codes(b, &[0, 1, 7, 42, 127]).await
+}
+
+async fn keeps_codes(b: &Bench<'_>, codes: &[i32]) -> Verdict {
     let mut spec = b.task("main", &["exit=0"]);
-    for code in [0, 1, 7, 42, 127] {
+    for &code in codes {
         spec = b.next(&spec, &[&format!("exit={code}")]);
         let record = b.run_out(&spec).await?;
         same("code and signal", (Some(code), None), (record.code, record.signal))?;
@@ -50,20 +52,12 @@ async fn signals(b: &Bench<'_>) -> Verdict {
 }
 
 async fn no_signal(b: &Bench<'_>) -> Verdict {
-    let mut spec = b.task("main", &["exit=0"]);
-    for code in [129, 137, 143] {
-        spec = b.next(&spec, &[&format!("exit={code}")]);
-        let record = b.run_out(&spec).await?;
-        same("code and signal", (Some(code), None), (record.code, record.signal))?;
-    }
-    Ok(())
+    keeps_codes(b, &[129, 137, 143]).await
 }
 
 async fn killed(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["out=up", "hang"]);
-    b.run_up(&spec).await?;
-    b.stop(&spec.id, Stop::Kill).await?;
-    let record = b.exit(&spec.id).await?;
+    let spec = b.running(&["out=up", "hang"]).await?;
+    let record = b.kill(&spec.id).await?;
     same("code and signal", (None, Some(9)), (record.code, record.signal))
 }
 

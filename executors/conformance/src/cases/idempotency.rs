@@ -10,25 +10,24 @@ use std::task::Poll;
 use std::time::Duration;
 
 pub(super) const CASES: &[Case] = &[
-    Case::new("idempotency.creating_twice", |b| Box::pin(create_twice(b))),
-    Case::new("idempotency.creating_twice_at_once", |b| Box::pin(create_at_once(b))),
-    Case::new("idempotency.starting_twice_runs_once", |b| Box::pin(start_twice(b))),
-    Case::new("idempotency.starting_twice_at_once_runs_once", |b| Box::pin(start_at_once(b))),
-    Case::new("idempotency.creating_a_running_task_again", |b| Box::pin(create_running(b))),
-    Case::new("idempotency.creating_an_ended_task_keeps_its_end", |b| Box::pin(create_ended(b))),
-    Case::new("idempotency.an_ended_task_is_not_started_again", |b| Box::pin(start_ended(b))),
-    Case::new("idempotency.stopping_twice", |b| Box::pin(stop_twice(b))),
-    Case::new("idempotency.stopping_an_ended_task_keeps_its_end", |b| Box::pin(stop_ended(b))),
-    Case::new("idempotency.removing_twice", |b| Box::pin(remove_twice(b))),
-    Case::new("idempotency.freeing_a_pod_twice", |b| Box::pin(free_twice(b))),
-    Case::new("idempotency.a_creation_that_was_given_up", |b| Box::pin(create_cancelled(b))),
-    Case::new("idempotency.a_start_that_was_given_up", |b| Box::pin(start_cancelled(b))),
-    Case::new("idempotency.a_removal_that_was_given_up", |b| Box::pin(remove_cancelled(b))),
+    case!("idempotency.creating_twice", create_twice),
+    case!("idempotency.creating_twice_at_once", create_at_once),
+    case!("idempotency.starting_twice_runs_once", start_twice),
+    case!("idempotency.starting_twice_at_once_runs_once", start_at_once),
+    case!("idempotency.creating_a_running_task_again", create_running),
+    case!("idempotency.creating_an_ended_task_keeps_its_end", create_ended),
+    case!("idempotency.an_ended_task_is_not_started_again", start_ended),
+    case!("idempotency.stopping_twice", stop_twice),
+    case!("idempotency.stopping_an_ended_task_keeps_its_end", stop_ended),
+    case!("idempotency.removing_twice", remove_twice),
+    case!("idempotency.freeing_a_pod_twice", free_twice),
+    case!("idempotency.a_creation_that_was_given_up", create_cancelled),
+    case!("idempotency.a_start_that_was_given_up", start_cancelled),
+    case!("idempotency.a_removal_that_was_given_up", remove_cancelled),
 ];
 
 async fn create_twice(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["out=ran", "exit=6"]);
-    b.create(&spec).await?;
+    let spec = b.created(&["out=ran", "exit=6"]).await?;
     b.create(&spec).await?;
     same("the code", Some(6), b.run_out(&spec).await?.code)?;
     same("its output", vec!["ran".to_owned()], b.texts(&spec)?)
@@ -51,8 +50,7 @@ async fn start_twice(b: &Bench<'_>) -> Verdict {
 }
 
 async fn start_at_once(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["out=up", "trap=15:7", "out=trapped", "hang"]);
-    b.create(&spec).await?;
+    let spec = b.created(&["out=up", "trap=15:7", "out=trapped", "hang"]).await?;
     let (first, second) = join(b.start(&spec.id), b.start(&spec.id)).await;
     same("the two answers", first?, second?)?;
     b.said(&spec, "trapped").await?;
@@ -94,11 +92,9 @@ async fn start_ended(b: &Bench<'_>) -> Verdict {
 }
 
 async fn stop_twice(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["out=up", "hang"]);
-    b.run_up(&spec).await?;
+    let spec = b.running(&["out=up", "hang"]).await?;
     b.stop(&spec.id, Stop::Kill).await?;
-    b.stop(&spec.id, Stop::Kill).await?;
-    b.exit(&spec.id).await.map(drop)
+    b.kill(&spec.id).await.map(drop)
 }
 
 async fn stop_ended(b: &Bench<'_>) -> Verdict {
@@ -112,15 +108,13 @@ async fn stop_ended(b: &Bench<'_>) -> Verdict {
 }
 
 async fn remove_twice(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["exit=0"]);
-    b.run_out(&spec).await?;
+    let spec = b.finished(&["exit=0"]).await?;
     b.remove(&spec.id).await?;
     b.remove(&spec.id).await
 }
 
 async fn free_twice(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["exit=0"]);
-    b.run_out(&spec).await?;
+    let spec = b.finished(&["exit=0"]).await?;
     b.remove(&spec.id).await?;
     for _ in 0..2 {
         let freed = b.executor().remove_pod(&spec.id.pod).await;

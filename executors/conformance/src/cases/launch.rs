@@ -4,16 +4,14 @@ use crate::failure::{holds, same};
 use crate::{Bench, Case, Failure, Need, Verdict};
 
 pub(super) const CASES: &[Case] = &[
-    Case::new("launch.arguments_arrive_as_they_are", |b| Box::pin(arguments(b))),
-    Case::new("launch.variables_arrive_as_they_are", |b| Box::pin(variables(b))),
-    Case::new("launch.nothing_of_the_agents_environment_leaks", |b| Box::pin(no_leak(b))),
-    Case::new("launch.a_working_directory_is_entered", |b| Box::pin(working_dir(b)))
-        .with(&[Need::Files, Need::Unix]),
-    Case::new("launch.a_command_takes_the_place_of_the_entry_point", |b| Box::pin(command(b))),
-    Case::new("launch.standard_input_is_at_its_end", |b| Box::pin(input(b))),
-    Case::new("launch.no_descriptor_is_inherited", |b| Box::pin(descriptors(b)))
-        .with(&[Need::Unix]),
-    Case::new("launch.a_large_environment_arrives", |b| Box::pin(large(b))),
+    case!("launch.arguments_arrive_as_they_are", arguments),
+    case!("launch.variables_arrive_as_they_are", variables),
+    case!("launch.nothing_of_the_agents_environment_leaks", no_leak),
+    case!("launch.a_working_directory_is_entered", working_dir, [Files, Unix]),
+    case!("launch.a_command_takes_the_place_of_the_entry_point", command),
+    case!("launch.standard_input_is_at_its_end", input),
+    case!("launch.no_descriptor_is_inherited", descriptors, [Unix]),
+    case!("launch.a_large_environment_arrives", large),
 ];
 
 /// Variables that container engines set by themselves.
@@ -21,8 +19,7 @@ const TOLERATED: [&str; 4] = ["PATH", "HOSTNAME", "HOME", "TERM"];
 
 async fn arguments(b: &Bench<'_>) -> Verdict {
     let args = ["", "a b", "$HOME", "*", "'\"\\", "ü→", "--", "-x=1", "two\tparts"];
-    let spec = b.task("main", &[&["args"], &args[..]].concat());
-    b.run_out(&spec).await?;
+    let spec = b.finished(&[&["args"], &args[..]].concat()).await?;
     same("the arguments", args.map(|arg| format!("arg {arg}")).to_vec(), b.texts(&spec)?)
 }
 
@@ -68,14 +65,12 @@ async fn command(b: &Bench<'_>) -> Verdict {
 }
 
 async fn input(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["echo"]);
-    b.run_out(&spec).await?;
+    let spec = b.finished(&["echo"]).await?;
     same("what it read", vec!["end of input".to_owned()], b.texts(&spec)?)
 }
 
 async fn descriptors(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["fds"]);
-    b.run_out(&spec).await?;
+    let spec = b.finished(&["fds"]).await?;
     let texts = b.texts(&spec)?;
     let open = texts.iter().find_map(|text| text.strip_prefix("fds [")?.strip_suffix(']'));
     let open = open.ok_or_else(|| Failure::differs("what it says", "its descriptors", &texts))?;

@@ -5,22 +5,22 @@ use crate::{Bench, Case, Failure, Verdict};
 use quorate_executor::{Health, Observed, Stop};
 
 pub(super) const CASES: &[Case] = &[
-    Case::new("lifecycle.an_executor_is_healthy", |b| Box::pin(healthy(b))),
-    Case::new("lifecycle.an_unknown_task_is_absent", |b| Box::pin(absent(b))),
-    Case::new("lifecycle.a_created_task_does_not_run", |b| Box::pin(created(b))),
-    Case::new("lifecycle.a_started_task_runs", |b| Box::pin(runs(b))),
-    Case::new("lifecycle.observing_repeats_what_start_said", |b| Box::pin(repeats(b))),
-    Case::new("lifecycle.a_task_ends_by_itself", |b| Box::pin(ends(b))),
-    Case::new("lifecycle.times_are_in_order", |b| Box::pin(times(b))),
-    Case::new("lifecycle.an_end_is_kept_until_removal", |b| Box::pin(kept(b))),
-    Case::new("lifecycle.a_removed_task_is_absent", |b| Box::pin(removed(b))),
-    Case::new("lifecycle.a_created_task_can_be_removed", |b| Box::pin(never_started(b))),
-    Case::new("lifecycle.a_running_task_is_not_removed", |b| Box::pin(not_removed(b))),
-    Case::new("lifecycle.a_pod_with_a_running_task_goes_on", |b| Box::pin(pod_goes_on(b))),
-    Case::new("lifecycle.tasks_of_one_pod_are_apart", |b| Box::pin(siblings(b))),
-    Case::new("lifecycle.pods_are_apart", |b| Box::pin(pods(b))),
-    Case::new("lifecycle.attempts_are_apart", |b| Box::pin(attempts(b))),
-    Case::new("lifecycle.many_tasks_leave_nothing", |b| Box::pin(many(b))),
+    case!("lifecycle.an_executor_is_healthy", healthy),
+    case!("lifecycle.an_unknown_task_is_absent", absent),
+    case!("lifecycle.a_created_task_does_not_run", created),
+    case!("lifecycle.a_started_task_runs", runs),
+    case!("lifecycle.observing_repeats_what_start_said", repeats),
+    case!("lifecycle.a_task_ends_by_itself", ends),
+    case!("lifecycle.times_are_in_order", times),
+    case!("lifecycle.an_end_is_kept_until_removal", kept),
+    case!("lifecycle.a_removed_task_is_absent", removed),
+    case!("lifecycle.a_created_task_can_be_removed", never_started),
+    case!("lifecycle.a_running_task_is_not_removed", not_removed),
+    case!("lifecycle.a_pod_with_a_running_task_goes_on", pod_goes_on),
+    case!("lifecycle.tasks_of_one_pod_are_apart", siblings),
+    case!("lifecycle.pods_are_apart", pods),
+    case!("lifecycle.attempts_are_apart", attempts),
+    case!("lifecycle.many_tasks_leave_nothing", many),
 ];
 
 async fn healthy(b: &Bench<'_>) -> Verdict {
@@ -37,8 +37,7 @@ async fn absent(b: &Bench<'_>) -> Verdict {
 }
 
 async fn created(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["out=ran", "hang"]);
-    b.create(&spec).await?;
+    let spec = b.created(&["out=ran", "hang"]).await?;
     same("a created task", Observed::Created, b.observe(&spec.id).await)?;
     // Another task runs and exits meanwhile. In that time, a task that wrongly starts on its own
     // would show.
@@ -52,8 +51,7 @@ async fn runs(b: &Bench<'_>) -> Verdict {
     let started = b.run_up(&spec).await?;
     holds("a start has a time", started.started_ms > 0, &started)?;
     holds("a start names what it started", !started.external_id.is_empty(), &started)?;
-    let observed = b.observe(&spec.id).await;
-    holds("it runs", matches!(observed, Observed::Running(_)), observed)
+    b.still_runs("it runs", &spec.id).await
 }
 
 async fn repeats(b: &Bench<'_>) -> Verdict {
@@ -89,15 +87,13 @@ async fn kept(b: &Bench<'_>) -> Verdict {
 }
 
 async fn removed(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["exit=0"]);
-    b.run_out(&spec).await?;
+    let spec = b.finished(&["exit=0"]).await?;
     b.remove(&spec.id).await?;
     same("a removed task", Observed::Absent, b.observe(&spec.id).await)
 }
 
 async fn never_started(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["out=ran"]);
-    b.create(&spec).await?;
+    let spec = b.created(&["out=ran"]).await?;
     b.remove(&spec.id).await?;
     same("a removed task", Observed::Absent, b.observe(&spec.id).await)?;
     same("its output", Vec::<String>::new(), b.texts(&spec)?)
@@ -109,8 +105,7 @@ async fn not_removed(b: &Bench<'_>) -> Verdict {
     b.said(&spec, "trapped").await?;
     let answer = b.executor().remove(&spec.id).await;
     holds("removing a running task is refused", answer.is_err(), answer)?;
-    let observed = b.observe(&spec.id).await;
-    holds("it still runs", matches!(observed, Observed::Running(_)), observed)
+    b.still_runs("it still runs", &spec.id).await
 }
 
 async fn pod_goes_on(b: &Bench<'_>) -> Verdict {
@@ -126,8 +121,7 @@ async fn siblings(b: &Bench<'_>) -> Verdict {
     b.run_up(&right).await?;
     same("the left task's code", Some(3), b.run_out(&left).await?.code)?;
     b.remove(&left.id).await?;
-    let observed = b.observe(&right.id).await;
-    holds("the right task runs", matches!(observed, Observed::Running(_)), observed)
+    b.still_runs("the right task runs", &right.id).await
 }
 
 async fn pods(b: &Bench<'_>) -> Verdict {
@@ -138,8 +132,7 @@ async fn pods(b: &Bench<'_>) -> Verdict {
     b.remove(&mine.id).await?;
     let freed = b.executor().remove_pod(&mine.id.pod).await;
     freed.map_err(Failure::call("freeing the pod"))?;
-    let observed = b.observe(&theirs.id).await;
-    holds("the other pod's task runs", matches!(observed, Observed::Running(_)), observed)
+    b.still_runs("the other pod's task runs", &theirs.id).await
 }
 
 async fn attempts(b: &Bench<'_>) -> Verdict {
@@ -159,8 +152,7 @@ async fn many(b: &Bench<'_>) -> Verdict {
         let pod = b.another_pod();
         let spec = b.task_of(&pod, "main", if round % 2 == 0 { &["exit=0"] } else { &["hang"] });
         b.run(&spec).await?;
-        b.stop(&spec.id, Stop::Kill).await?;
-        b.exit(&spec.id).await?;
+        b.kill(&spec.id).await?;
         b.remove(&spec.id).await?;
         executor.remove_pod(&pod).await.map_err(Failure::call("freeing the pod"))?;
         pods.push(pod);

@@ -5,22 +5,15 @@ use crate::{Bench, Case, Failure, Need, Verdict};
 use quorate_executor::{Error, ExitCause, Observed};
 
 pub(super) const CASES: &[Case] = &[
-    Case::new("limits.a_task_within_its_memory_is_left_alone", |b| Box::pin(within(b)))
-        .with(&[Need::LimitsMemory]),
-    Case::new("limits.a_task_beyond_its_memory_is_out_of_memory", |b| Box::pin(beyond(b)))
-        .with(&[Need::LimitsMemory]),
-    Case::new("limits.a_task_cannot_have_more_processes", |b| Box::pin(pids(b)))
-        .with(&[Need::LimitsPids]),
-    Case::new("limits.a_task_cannot_have_more_cpu", |b| Box::pin(cpu(b)))
-        .with(&[Need::LimitsCpu, Need::Usage]),
-    Case::new("limits.without_limits_memory_is_not_limited", |b| Box::pin(much_memory(b))),
-    Case::new("limits.without_limits_processes_are_not_limited", |b| Box::pin(many_processes(b)))
-        .with(&[Need::Unix]),
-    Case::new("limits.usage_is_measured", |b| Box::pin(usage(b))).with(&[Need::Usage]),
-    Case::new("limits.what_does_not_run_has_no_usage", |b| Box::pin(no_usage(b)))
-        .with(&[Need::Usage]),
-    Case::new("limits.usage_that_is_not_offered_is_unsupported", |b| Box::pin(not_offered(b)))
-        .without(Need::Usage),
+    case!("limits.a_task_within_its_memory_is_left_alone", within, [LimitsMemory]),
+    case!("limits.a_task_beyond_its_memory_is_out_of_memory", beyond, [LimitsMemory]),
+    case!("limits.a_task_cannot_have_more_processes", pids, [LimitsPids]),
+    case!("limits.a_task_cannot_have_more_cpu", cpu, [LimitsCpu, Usage]),
+    case!("limits.without_limits_memory_is_not_limited", much_memory),
+    case!("limits.without_limits_processes_are_not_limited", many_processes, [Unix]),
+    case!("limits.usage_is_measured", usage, [Usage]),
+    case!("limits.what_does_not_run_has_no_usage", no_usage, [Usage]),
+    case!("limits.usage_that_is_not_offered_is_unsupported", not_offered).without(Need::Usage),
 ];
 
 const MIB: u64 = 1 << 20;
@@ -83,8 +76,7 @@ async fn cpu(b: &Bench<'_>) -> Verdict {
 }
 
 async fn usage(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["alloc=16", "out=up", "spin=3600000"]);
-    b.run_up(&spec).await?;
+    let spec = b.running(&["alloc=16", "out=up", "spin=3600000"]).await?;
     let executor = b.executor();
     let first = executor.usage(&spec.id).await.map_err(Failure::call("measuring"))?;
     holds("it holds what it allocated", first.memory_bytes >= 16 * MIB, first)?;
@@ -108,8 +100,7 @@ async fn no_usage(b: &Bench<'_>) -> Verdict {
 }
 
 async fn not_offered(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["out=up", "hang"]);
-    b.run_up(&spec).await?;
+    let spec = b.running(&["out=up", "hang"]).await?;
     let answer = b.executor().usage(&spec.id).await;
     holds("it is unsupported", matches!(answer, Err(Error::Unsupported { .. })), &answer)
 }

@@ -1,5 +1,12 @@
 //! The cases, by area.
 
+/// A case from its name, the async function that is its body, and the [`Need`](crate::Need)s.
+macro_rules! case {
+    ($name:literal, $body:ident $(, [$($need:ident),+])?) => {
+        Case::new($name, |b| Box::pin($body(b)))$(.with(&[$(Need::$need),+]))?
+    };
+}
+
 mod attach;
 mod deadlines;
 mod errors;

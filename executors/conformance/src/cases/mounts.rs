@@ -6,14 +6,12 @@ use quorate_executor::{Error, Mount, Observed};
 use std::path::PathBuf;
 
 pub(super) const CASES: &[Case] = &[
-    Case::new("mounts.a_directory_at_its_own_path", |b| Box::pin(own_path(b))).with(&[Need::Files]),
-    Case::new("mounts.a_directory_at_another_path", |b| Box::pin(moved(b))).with(&[Need::Mounts]),
-    Case::new("mounts.a_file", |b| Box::pin(file(b))).with(&[Need::Mounts]),
-    Case::new("mounts.read_only_is_read_only", |b| Box::pin(read_only(b))).with(&[Need::Mounts]),
-    Case::new("mounts.a_missing_host_path_is_an_error", |b| Box::pin(missing(b)))
-        .with(&[Need::Mounts]),
-    Case::new("mounts.one_that_cannot_be_given_is_unsupported", |b| Box::pin(unsupported(b)))
-        .without(Need::Mounts),
+    case!("mounts.a_directory_at_its_own_path", own_path, [Files]),
+    case!("mounts.a_directory_at_another_path", moved, [Mounts]),
+    case!("mounts.a_file", file, [Mounts]),
+    case!("mounts.read_only_is_read_only", read_only, [Mounts]),
+    case!("mounts.a_missing_host_path_is_an_error", missing, [Mounts]),
+    case!("mounts.one_that_cannot_be_given_is_unsupported", unsupported).without(Need::Mounts),
 ];
 
 /// Creates a host directory with a file in it.

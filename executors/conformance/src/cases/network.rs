@@ -10,14 +10,9 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::os::unix::fs::MetadataExt;
 
 pub(super) const CASES: &[Case] = &[
-    Case::new("network.a_port_that_a_task_listens_on_is_reached", |b| Box::pin(reached(b)))
-        .with(&[Need::Network]),
-    Case::new("network.pods_with_sandboxes_have_ports_and_names_of_their_own", |b| {
-        Box::pin(apart(b))
-    })
-    .with(&[Need::Sandboxes]),
-    Case::new("network.tasks_of_a_pod_share_its_sandbox", |b| Box::pin(together(b)))
-        .with(&[Need::Sandboxes]),
+    case!("network.a_port_that_a_task_listens_on_is_reached", reached, [Network]),
+    case!("network.pods_with_sandboxes_have_ports_and_names_of_their_own", apart, [Sandboxes]),
+    case!("network.tasks_of_a_pod_share_its_sandbox", together, [Sandboxes]),
 ];
 
 async fn reached(b: &Bench<'_>) -> Verdict {
@@ -58,8 +53,7 @@ async fn apart(b: &Bench<'_>) -> Verdict {
     }
     holds("each pod has a network", listening[0].1 != listening[1].1, listening[0].1)?;
     for (task, _) in listening {
-        let observed = b.observe(&task).await;
-        holds("both go on listening", matches!(observed, Observed::Running(_)), observed)?;
+        b.still_runs("both go on listening", &task).await?;
     }
     Ok(())
 }

@@ -6,28 +6,21 @@ use quorate_executor::{Found, Observed, Stop, TaskId, TaskSpec};
 use std::time::Duration;
 
 pub(super) const CASES: &[Case] = &[
-    Case::new("recovery.a_list_holds_every_task_once", |b| Box::pin(once(b))),
-    Case::new("recovery.a_list_says_what_observing_says", |b| Box::pin(agrees(b))),
-    survivor("recovery.a_running_task_is_found_and_not_started_again", |b| Box::pin(running(b))),
-    survivor("recovery.an_ended_task_is_found_with_its_code", |b| Box::pin(ended(b))),
-    survivor("recovery.a_created_task_is_found_and_can_be_started", |b| Box::pin(created(b))),
-    survivor("recovery.a_failed_start_is_found_as_such", |b| Box::pin(failed(b))),
-    survivor("recovery.a_removed_task_is_not_found", |b| Box::pin(removed(b))),
-    survivor("recovery.an_end_while_nobody_looked_is_known", |b| Box::pin(away(b)))
-        .with(&[Need::SurvivesAgent, Need::Files]),
-    survivor("recovery.output_goes_on_without_loss_or_repetition", |b| Box::pin(output(b)))
-        .with(&[Need::SurvivesAgent, Need::Files]),
-    survivor("recovery.a_new_agent_stops_what_an_old_one_started", |b| Box::pin(stopped(b))),
-    survivor("recovery.a_kill_before_the_restart_is_remembered", |b| Box::pin(remembered(b))),
-    survivor("recovery.a_grace_ends_although_its_agent_is_gone", |b| Box::pin(grace(b))),
-    survivor("recovery.a_call_given_up_by_a_dead_agent_can_be_made_again", |b| Box::pin(again(b))),
-    Case::new("recovery.a_silent_backend_is_unreachable_never_an_end", |b| Box::pin(silent(b)))
-        .with(&[Need::Cut]),
+    case!("recovery.a_list_holds_every_task_once", once),
+    case!("recovery.a_list_says_what_observing_says", agrees),
+    case!("recovery.a_running_task_is_found_and_not_started_again", running, [SurvivesAgent]),
+    case!("recovery.an_ended_task_is_found_with_its_code", ended, [SurvivesAgent]),
+    case!("recovery.a_created_task_is_found_and_can_be_started", created, [SurvivesAgent]),
+    case!("recovery.a_failed_start_is_found_as_such", failed, [SurvivesAgent]),
+    case!("recovery.a_removed_task_is_not_found", removed, [SurvivesAgent]),
+    case!("recovery.an_end_while_nobody_looked_is_known", away, [SurvivesAgent, Files]),
+    case!("recovery.output_goes_on_without_loss_or_repetition", output, [SurvivesAgent, Files]),
+    case!("recovery.a_new_agent_stops_what_an_old_one_started", stopped, [SurvivesAgent]),
+    case!("recovery.a_kill_before_the_restart_is_remembered", remembered, [SurvivesAgent]),
+    case!("recovery.a_grace_ends_although_its_agent_is_gone", grace, [SurvivesAgent]),
+    case!("recovery.a_call_given_up_by_a_dead_agent_can_be_made_again", again, [SurvivesAgent]),
+    case!("recovery.a_silent_backend_is_unreachable_never_an_end", silent, [Cut]),
 ];
-
-const fn survivor(name: &'static str, action: crate::case::Action) -> Case {
-    Case::new(name, action).with(&[Need::SurvivesAgent])
-}
 
 async fn listed(b: &Bench<'_>) -> Result<Vec<Found>, Failure> {
     b.executor().adopt().await.map_err(Failure::call("listing the tasks"))
@@ -86,8 +79,7 @@ async fn ended(b: &Bench<'_>) -> Verdict {
 }
 
 async fn created(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["out=ran", "exit=13"]);
-    b.create(&spec).await?;
+    let spec = b.created(&["out=ran", "exit=13"]).await?;
     b.restart().await?;
     same("as listed", vec![Observed::Created], of(&listed(b).await?, &spec.id))?;
     b.create(&spec).await?;
@@ -108,8 +100,7 @@ async fn failed(b: &Bench<'_>) -> Verdict {
 }
 
 async fn removed(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["exit=0"]);
-    b.run_out(&spec).await?;
+    let spec = b.finished(&["exit=0"]).await?;
     b.remove(&spec.id).await?;
     b.restart().await?;
     same("as listed", Vec::<Observed>::new(), of(&listed(b).await?, &spec.id))?;
@@ -125,8 +116,7 @@ async fn away(b: &Bench<'_>) -> Verdict {
         format!("write={}:now", gone.display()),
         "exit=8".to_owned(),
     ];
-    let spec = b.task("main", &steps.each_ref().map(String::as_str));
-    b.run_up(&spec).await?;
+    let spec = b.running(&steps.each_ref().map(String::as_str)).await?;
     b.restart().await?;
     std::fs::write(&go, "").map_err(Failure::kit("write a file"))?;
     b.until("it has done its last step", async || {
@@ -141,8 +131,7 @@ async fn away(b: &Bench<'_>) -> Verdict {
 async fn output(b: &Bench<'_>) -> Verdict {
     let go = b.file("go");
     let wait = format!("wait={}", go.display());
-    let spec = b.task("main", &["lines=3000", "out=up", &wait, "lines=3000", "exit=0"]);
-    b.run_up(&spec).await?;
+    let spec = b.running(&["lines=3000", "out=up", &wait, "lines=3000", "exit=0"]).await?;
     b.restart().await?;
     b.executor().adopt().await.map_err(Failure::call("adopting"))?;
     std::fs::write(&go, "").map_err(Failure::kit("write a file"))?;
@@ -157,16 +146,13 @@ async fn output(b: &Bench<'_>) -> Verdict {
 }
 
 async fn stopped(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["ignore=15", "out=up", "hang"]);
-    b.run_up(&spec).await?;
+    let spec = b.running(&["ignore=15", "out=up", "hang"]).await?;
     b.restart().await?;
-    b.stop(&spec.id, Stop::Kill).await?;
-    same("the signal", Some(9), b.exit(&spec.id).await?.signal)
+    same("the signal", Some(9), b.kill(&spec.id).await?.signal)
 }
 
 async fn remembered(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["ignore=15", "out=up", "hang"]);
-    b.run_up(&spec).await?;
+    let spec = b.running(&["ignore=15", "out=up", "hang"]).await?;
     b.stop(&spec.id, Stop::Kill).await?;
     b.restart().await?;
     let record = b.exit(&spec.id).await?;
@@ -174,8 +160,7 @@ async fn remembered(b: &Bench<'_>) -> Verdict {
 }
 
 async fn grace(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["ignore=15", "out=up", "hang"]);
-    b.run_up(&spec).await?;
+    let spec = b.running(&["ignore=15", "out=up", "hang"]).await?;
     b.stop(&spec.id, Stop::Graceful { grace: Duration::from_millis(200) }).await?;
     b.restart().await?;
     b.executor().adopt().await.map_err(Failure::call("adopting"))?;

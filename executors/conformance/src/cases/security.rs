@@ -6,18 +6,13 @@ use crate::{Bench, Case, Failure, Need, Verdict};
 use quorate_executor::{Error, Mount, Observed, Seccomp, Security, TaskSpec};
 
 pub(super) const CASES: &[Case] = &[
-    Case::new("security.a_user_and_groups_of_its_own", |b| Box::pin(user(b))).with(LINUX),
-    Case::new("security.what_must_not_be_root_is_not", |b| Box::pin(non_root(b))).with(LINUX),
-    Case::new("security.no_new_privileges", |b| Box::pin(no_new_privileges(b))).with(LINUX),
-    Case::new("security.dropped_capabilities_are_gone", |b| Box::pin(capabilities(b))).with(LINUX),
-    Case::new("security.system_calls_are_filtered", |b| Box::pin(seccomp(b))).with(LINUX),
-    Case::new("security.only_mounts_can_be_written", |b| Box::pin(read_only_root(b))).with(&[
-        Need::Security,
-        Need::Mounts,
-        Need::Unix,
-    ]),
-    Case::new("security.when_not_offered_it_is_unsupported", |b| Box::pin(unsupported(b)))
-        .without(Need::Security),
+    case!("security.a_user_and_groups_of_its_own", user).with(LINUX),
+    case!("security.what_must_not_be_root_is_not", non_root).with(LINUX),
+    case!("security.no_new_privileges", no_new_privileges).with(LINUX),
+    case!("security.dropped_capabilities_are_gone", capabilities).with(LINUX),
+    case!("security.system_calls_are_filtered", seccomp).with(LINUX),
+    case!("security.only_mounts_can_be_written", read_only_root, [Security, Mounts, Unix]),
+    case!("security.when_not_offered_it_is_unsupported", unsupported).without(Need::Security),
 ];
 
 /// For cases that read `/proc/self/status`.

@@ -9,47 +9,43 @@ use std::time::Duration;
 const LONG_GRACE: Stop = Stop::Graceful { grace: Duration::from_secs(3600) };
 
 pub(super) const CASES: &[Case] = &[
-    Case::new("stop.a_graceful_stop_lets_a_task_end_by_itself", |b| Box::pin(graceful(b))),
-    Case::new("stop.term_ends_a_task_that_does_not_mind_it", |b| Box::pin(term(b)))
-        .with(&[Need::ExitSignals]),
-    Case::new("stop.a_task_that_ignores_term_is_killed_after_its_grace", |b| {
-        Box::pin(escalation(b))
-    }),
-    Case::new("stop.grace_is_not_cut_short", |b| Box::pin(grace(b))),
-    Case::new("stop.a_kill_needs_no_grace", |b| Box::pin(kill(b))),
-    Case::new("stop.a_kill_overrides_a_grace", |b| Box::pin(kill_overrides(b))),
-    Case::new("stop.a_shorter_grace_overrides_a_longer_one", |b| Box::pin(shorter(b))),
-    Case::new("stop.a_stop_answers_before_the_task_has_ended", |b| Box::pin(at_once(b))),
-    Case::new("stop.a_created_task_needs_none", |b| Box::pin(created(b))),
-    Case::new("stop.no_child_is_left", |b| Box::pin(child(b))).with(&[Need::Processes]),
-    Case::new("stop.no_daemon_is_left", |b| Box::pin(daemon(b)))
-        .with(&[Need::Processes, Need::ContainsDescendants]),
-    Case::new("stop.no_daemon_outlives_a_task_that_ends_by_itself", |b| Box::pin(outlived(b)))
-        .with(&[Need::Processes, Need::ContainsDescendants]),
-    Case::new("stop.a_neighbour_is_left_alone", |b| Box::pin(neighbour(b))),
+    case!("stop.a_graceful_stop_lets_a_task_end_by_itself", graceful),
+    case!("stop.term_ends_a_task_that_does_not_mind_it", term, [ExitSignals]),
+    case!("stop.a_task_that_ignores_term_is_killed_after_its_grace", escalation),
+    case!("stop.grace_is_not_cut_short", grace),
+    case!("stop.a_kill_needs_no_grace", kill),
+    case!("stop.a_kill_overrides_a_grace", kill_overrides),
+    case!("stop.a_shorter_grace_overrides_a_longer_one", shorter),
+    case!("stop.a_stop_answers_before_the_task_has_ended", at_once),
+    case!("stop.a_created_task_needs_none", created),
+    case!("stop.no_child_is_left", child, [Processes]),
+    case!("stop.no_daemon_is_left", daemon, [Processes, ContainsDescendants]),
+    case!(
+        "stop.no_daemon_outlives_a_task_that_ends_by_itself",
+        outlived,
+        [Processes, ContainsDescendants]
+    ),
+    case!("stop.a_neighbour_is_left_alone", neighbour),
 ];
 
 const IGNORE_SIGTERM: [&str; 4] = ["ignore=15", "ignore=1", "out=up", "hang"];
 
 async fn graceful(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["trap=15:7", "out=up", "hang"]);
-    b.run_up(&spec).await?;
+    let spec = b.running(&["trap=15:7", "out=up", "hang"]).await?;
     b.stop(&spec.id, LONG_GRACE).await?;
     let record = b.exit(&spec.id).await?;
     same("code and signal", (Some(7), None), (record.code, record.signal))
 }
 
 async fn term(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["out=up", "hang"]);
-    b.run_up(&spec).await?;
+    let spec = b.running(&["out=up", "hang"]).await?;
     b.stop(&spec.id, LONG_GRACE).await?;
     let record = b.exit(&spec.id).await?;
     same("code and signal", (None, Some(15)), (record.code, record.signal))
 }
 
 async fn escalation(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &IGNORE_SIGTERM);
-    b.run_up(&spec).await?;
+    let spec = b.running(&IGNORE_SIGTERM).await?;
     b.stop(&spec.id, Stop::Graceful { grace: Duration::from_millis(50) }).await?;
     let record = b.exit(&spec.id).await?;
     same("code and signal", (None, Some(9)), (record.code, record.signal))
@@ -57,8 +53,7 @@ async fn escalation(b: &Bench<'_>) -> Verdict {
 
 async fn grace(b: &Bench<'_>) -> Verdict {
     const GRACE: Duration = Duration::from_secs(1);
-    let spec = b.task("main", &IGNORE_SIGTERM);
-    b.run_up(&spec).await?;
+    let spec = b.running(&IGNORE_SIGTERM).await?;
     let clock = &b.subject().clock;
     let begin = clock.now();
     b.stop(&spec.id, Stop::Graceful { grace: GRACE }).await?;
@@ -68,23 +63,19 @@ async fn grace(b: &Bench<'_>) -> Verdict {
 }
 
 async fn kill(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &IGNORE_SIGTERM);
-    b.run_up(&spec).await?;
-    b.stop(&spec.id, Stop::Kill).await?;
-    same("the signal", Some(9), b.exit(&spec.id).await?.signal)
+    let spec = b.running(&IGNORE_SIGTERM).await?;
+    same("the signal", Some(9), b.kill(&spec.id).await?.signal)
 }
 
 async fn kill_overrides(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &IGNORE_SIGTERM);
-    b.run_up(&spec).await?;
+    let spec = b.running(&IGNORE_SIGTERM).await?;
     b.answer("a stop answers", b.stop(&spec.id, LONG_GRACE)).await??;
     b.answer("a kill answers", b.stop(&spec.id, Stop::Kill)).await??;
     same("the signal", Some(9), b.exit(&spec.id).await?.signal)
 }
 
 async fn shorter(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &IGNORE_SIGTERM);
-    b.run_up(&spec).await?;
+    let spec = b.running(&IGNORE_SIGTERM).await?;
     b.answer("a stop answers", b.stop(&spec.id, LONG_GRACE)).await??;
     let soon = Stop::Graceful { grace: Duration::from_millis(20) };
     b.answer("a stop answers", b.stop(&spec.id, soon)).await??;
@@ -92,26 +83,21 @@ async fn shorter(b: &Bench<'_>) -> Verdict {
 }
 
 async fn at_once(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &IGNORE_SIGTERM);
-    b.run_up(&spec).await?;
+    let spec = b.running(&IGNORE_SIGTERM).await?;
     b.answer("a stop answers", b.stop(&spec.id, LONG_GRACE)).await??;
-    let observed = b.observe(&spec.id).await;
-    holds("the task still runs", matches!(observed, Observed::Running(_)), observed)
+    b.still_runs("the task still runs", &spec.id).await
 }
 
 async fn created(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["out=ran"]);
-    b.create(&spec).await?;
+    let spec = b.created(&["out=ran"]).await?;
     b.stop(&spec.id, Stop::Kill).await?;
     b.remove(&spec.id).await?;
     same("its output", Vec::<String>::new(), b.texts(&spec)?)
 }
 
 async fn child(b: &Bench<'_>) -> Verdict {
-    let spec = b.task("main", &["spawn=ignore=15 out=up hang", "ignore=15", "hang"]);
-    b.run_up(&spec).await?;
-    b.stop(&spec.id, Stop::Kill).await?;
-    b.exit(&spec.id).await?;
+    let spec = b.running(&["spawn=ignore=15 out=up hang", "ignore=15", "hang"]).await?;
+    b.kill(&spec.id).await?;
     b.deserted("after its end")
 }
 

@@ -1,6 +1,6 @@
 //! Artifacts from registries.
 
-use crate::fake::{Registry, held, images, manifest, status};
+use crate::fake::{Answer, Registry, held, images, manifest, status};
 use bytes::Bytes;
 use futures::future::join_all;
 use hyper::Response;
@@ -14,6 +14,10 @@ fn login(registry: &str, password: &str) -> Pull {
     let login =
         Login { registry: registry.into(), user: "team".into(), password: password.to_owned() };
     Pull { logins: vec![login], ..Pull::default() }
+}
+
+fn challenge(header: &str) -> Answer {
+    Response::builder().status(401).header(WWW_AUTHENTICATE, header).body("".into()).unwrap()
 }
 
 #[tokio::test]
@@ -88,10 +92,7 @@ async fn a_bearer_challenge_gets_a_token_from_its_realm() {
     );
     let registry = Registry::start(move |asked| match asked.authorization.as_deref() {
         Some("Bearer t1") => held(&content, asked),
-        _ => {
-            let refused = Response::builder().status(401).header(WWW_AUTHENTICATE, &realm);
-            refused.body(Bytes::new().into()).unwrap()
-        }
+        _ => challenge(&realm),
     })
     .await;
     let (images, reference) = (images(dir.path()), registry.reference(&manifest));
@@ -117,11 +118,7 @@ async fn an_overloaded_token_server_is_not_a_denial() {
     let dir = tempfile::tempdir().unwrap();
     let tokens = Registry::start(|_| status(429)).await;
     let realm = format!("Bearer realm=\"http://{}/token\"", tokens.address);
-    let registry = Registry::start(move |_| {
-        let refused = Response::builder().status(401).header(WWW_AUTHENTICATE, &realm);
-        refused.body(Bytes::new().into()).unwrap()
-    })
-    .await;
+    let registry = Registry::start(move |_| challenge(&realm)).await;
     let failed = images(dir.path()).fetch(&registry.reference(b"x"), &Pull::default()).await;
     let failed = failed.unwrap_err();
     assert!(failed.is_transient() && failed.to_string().contains("429"), "{failed}");
@@ -136,10 +133,7 @@ async fn of_several_logins_for_a_registry_each_is_tried() {
     let registry = Registry::start(move |asked| match asked.authorization.as_deref() {
         Some("Basic dGVhbTpzZWNyZXQ=") => held(&content, asked),
         Some(_) => status(403),
-        None => {
-            let refused = Response::builder().status(401).header(WWW_AUTHENTICATE, "Basic");
-            refused.body(Bytes::new().into()).unwrap()
-        }
+        None => challenge("Basic"),
     })
     .await;
     let host = registry.address.to_string();
@@ -157,8 +151,7 @@ async fn credentials_are_not_sent_to_a_redirect_target() {
     let (answer, elsewhere) = (manifest.clone(), storage.address);
     let registry = Registry::start(move |asked| {
         let Some(_) = &asked.authorization else {
-            let refused = Response::builder().status(401).header(WWW_AUTHENTICATE, "Basic");
-            return refused.body(Bytes::new().into()).unwrap();
+            return challenge("Basic");
         };
         if asked.path.contains("/manifests/") {
             return Response::new(answer.clone().into());

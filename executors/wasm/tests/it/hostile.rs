@@ -232,7 +232,15 @@ async fn invalid_image_references_are_rejected() {
 }
 
 /// A module that runs, and the expected exit.
-struct Ends(&'static str, String, fn(&ExitRecord) -> bool);
+struct Ends(&'static str, String, Box<dyn Fn(&ExitRecord) -> bool>);
+
+fn ends(name: &'static str, text: String, is_so: impl Fn(&ExitRecord) -> bool + 'static) -> Ends {
+    Ends(name, text, Box::new(is_so))
+}
+
+fn trap(name: &'static str, text: String, why: &'static str) -> Ends {
+    ends(name, text, move |record| traps(record, why))
+}
 
 fn traps(record: &ExitRecord, why: &str) -> bool {
     let told = matches!(&record.cause, ExitCause::Trap(message) if message.contains(why));
@@ -252,59 +260,61 @@ fn faults() -> Vec<Ends> {
     let pages = "(loop (drop (memory.grow (i32.const 1))) (br 0))";
     let entries = "(loop (drop (table.grow (ref.null func) (i32.const 1000))) (br 0))";
     vec![
-        Ends("an impossible place", start("unreachable"), |r| traps(r, "unreachable")),
-        Ends("endless recursion", start("(call 0)"), |r| traps(r, "call stack exhausted")),
-        Ends("a division by zero", start("(drop (i32.div_u (i32.const 1) (i32.const 0)))"), |r| {
-            traps(r, "divide by zero")
-        }),
-        Ends("an overflow", start("(drop (i32.trunc_f64_s (f64.const 1e300)))"), |r| {
-            traps(r, "integer overflow")
-        }),
-        Ends("a read outside", start("(drop (i32.load (i32.const -4)))"), |r| {
-            traps(r, "out of bounds memory")
-        }),
-        Ends(
+        trap("an impossible place", start("unreachable"), "unreachable"),
+        trap("endless recursion", start("(call 0)"), "call stack exhausted"),
+        trap(
+            "a division by zero",
+            start("(drop (i32.div_u (i32.const 1) (i32.const 0)))"),
+            "divide by zero",
+        ),
+        trap(
+            "an overflow",
+            start("(drop (i32.trunc_f64_s (f64.const 1e300)))"),
+            "integer overflow",
+        ),
+        trap("a read outside", start("(drop (i32.load (i32.const -4)))"), "out of bounds memory"),
+        trap(
             "a write outside",
             start("(memory.fill (i32.const 1) (i32.const 7) (i32.const -1))"),
-            |r| traps(r, "out of bounds memory"),
+            "out of bounds memory",
         ),
-        Ends(
+        trap(
             "a call of nothing",
             module(r#"(table 1 funcref) (func (export "_start") (call_indirect (i32.const 0)))"#),
-            |r| traps(r, "uninitialized element"),
+            "uninitialized element",
         ),
-        Ends(
+        trap(
             "a call outside",
             module(r#"(table 1 funcref) (func (export "_start") (call_indirect (i32.const 7)))"#),
-            |r| traps(r, "out of bounds table"),
+            "out of bounds table",
         ),
-        Ends(
+        trap(
             "a call of the wrong type",
             module(
                 r#"(table funcref (elem $f)) (func $f (param i32)) (func (export "_start") (call_indirect (i32.const 0)))"#,
             ),
-            |r| traps(r, "type mismatch"),
+            "type mismatch",
         ),
-        Ends(
+        trap(
             "a start function that traps",
             module(r#"(func $s unreachable) (start $s) (func (export "_start"))"#),
-            |r| traps(r, "unreachable"),
+            "unreachable",
         ),
-        Ends(
+        trap(
             "data beyond its memory",
             module(r#"(data (i32.const 65530) "too long for it") (func (export "_start"))"#),
-            |r| traps(r, "out of bounds memory"),
+            "out of bounds memory",
         ),
-        Ends(
+        trap(
             "elements beyond their table",
             module(
                 r#"(table 1 funcref) (elem (i32.const 5) $f) (func $f) (func (export "_start"))"#,
             ),
-            |r| traps(r, "out of bounds table"),
+            "out of bounds table",
         ),
-        Ends("all memory, page by page", start(pages), out_of_memory),
-        Ends("all memory at once", start("(drop (memory.grow (i32.const 60000)))"), out_of_memory),
-        Ends(
+        ends("all memory, page by page", start(pages), out_of_memory),
+        ends("all memory at once", start("(drop (memory.grow (i32.const 60000)))"), out_of_memory),
+        ends(
             "a table without end",
             module(&format!(r#"(table 1 funcref) (func (export "_start") {entries})"#)),
             |r| {
@@ -313,19 +323,19 @@ fn faults() -> Vec<Ends> {
                 out_of_memory(r) || r.signal == Some(9)
             },
         ),
-        Ends(
+        ends(
             "4 GiB to begin with",
             r#"(module (memory 65536) (func (export "_start")))"#.into(),
             out_of_memory,
         ),
-        Ends(
+        ends(
             "a memory that may not grow",
             module(
                 r#"(memory $m 1 2) (func (export "_start") (if (i32.ne (memory.grow $m (i32.const 9)) (i32.const -1)) (then unreachable)))"#,
             ),
             ExitRecord::succeeded,
         ),
-        Ends(
+        ends(
             "ten thousand blocks",
             start(&format!("{}{}", "block ".repeat(10_000), "end ".repeat(10_000))),
             ExitRecord::succeeded,
@@ -333,65 +343,54 @@ fn faults() -> Vec<Ends> {
     ]
 }
 
-fn wasi(name: &str, params: &str, call: &str) -> String {
-    format!(
+fn bad_call(case: &'static str, name: &str, params: &str, call: &str) -> Ends {
+    let text = format!(
         r#"(module (import "wasi_snapshot_preview1" "{name}" (func $f (param {params}) (result i32)))
           (memory (export "memory") 1) (func (export "_start") (drop (call $f {call}))))"#
-    )
+    );
+    ends(case, text, |record| record.succeeded() || traps(record, ""))
 }
 
 /// Host calls with invalid arguments: they return an error or end the guest.
 fn lies() -> Vec<Ends> {
-    let sound: fn(&ExitRecord) -> bool = |r| r.succeeded() || traps(r, "");
     let far = "(i32.const -8)";
     let all = |count: usize| [far].repeat(count).join(" ");
     vec![
-        Ends(
+        bad_call(
             "output from nowhere",
-            wasi("fd_write", "i32 i32 i32 i32", &format!("(i32.const 1) {}", all(3))),
-            sound,
+            "fd_write",
+            "i32 i32 i32 i32",
+            &format!("(i32.const 1) {}", all(3)),
         ),
-        Ends(
+        bad_call(
             "output without end",
-            wasi(
-                "fd_write",
-                "i32 i32 i32 i32",
-                "(i32.const 1) (i32.const 0) (i32.const 0x7fffffff) (i32.const 0)",
-            ),
-            sound,
+            "fd_write",
+            "i32 i32 i32 i32",
+            "(i32.const 1) (i32.const 0) (i32.const 0x7fffffff) (i32.const 0)",
         ),
-        Ends(
+        bad_call(
             "input to nowhere",
-            wasi("fd_read", "i32 i32 i32 i32", &format!("(i32.const 0) {}", all(3))),
-            sound,
+            "fd_read",
+            "i32 i32 i32 i32",
+            &format!("(i32.const 0) {}", all(3)),
         ),
-        Ends(
-            "chance without end",
-            wasi("random_get", "i32 i32", "(i32.const 0) (i32.const -1)"),
-            sound,
-        ),
-        Ends(
+        bad_call("chance without end", "random_get", "i32 i32", "(i32.const 0) (i32.const -1)"),
+        bad_call(
             "waiting for everything",
-            wasi(
-                "poll_oneoff",
-                "i32 i32 i32 i32",
-                "(i32.const 0) (i32.const 0) (i32.const 0x7fffffff) (i32.const 0)",
-            ),
-            sound,
+            "poll_oneoff",
+            "i32 i32 i32 i32",
+            "(i32.const 0) (i32.const 0) (i32.const 0x7fffffff) (i32.const 0)",
         ),
-        Ends("arguments to nowhere", wasi("args_get", "i32 i32", &all(2)), sound),
-        Ends("variables to nowhere", wasi("environ_get", "i32 i32", &all(2)), sound),
-        Ends("an unknown descriptor", wasi("fd_close", "i32", "(i32.const 12345)"), sound),
-        Ends(
+        bad_call("arguments to nowhere", "args_get", "i32 i32", &all(2)),
+        bad_call("variables to nowhere", "environ_get", "i32 i32", &all(2)),
+        bad_call("an unknown descriptor", "fd_close", "i32", "(i32.const 12345)"),
+        bad_call(
             "a directory that is not there",
-            wasi(
-                "path_open",
-                "i32 i32 i32 i32 i32 i64 i64 i32 i32",
-                "(i32.const 3) (i32.const 0) (i32.const 0) (i32.const 5) (i32.const 0) (i64.const -1) (i64.const -1) (i32.const 0) (i32.const 64)",
-            ),
-            sound,
+            "path_open",
+            "i32 i32 i32 i32 i32 i64 i64 i32 i32",
+            "(i32.const 3) (i32.const 0) (i32.const 0) (i32.const 5) (i32.const 0) (i64.const -1) (i64.const -1) (i32.const 0) (i32.const 64)",
         ),
-        Ends("a signal to itself", wasi("proc_raise", "i32", "(i32.const 9)"), sound),
+        bad_call("a signal to itself", "proc_raise", "i32", "(i32.const 9)"),
     ]
 }
 

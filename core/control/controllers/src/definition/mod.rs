@@ -57,7 +57,7 @@ fn deletions(cx: &Context, definition: &Object) -> Vec<Change> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{World, kind, object};
+    use crate::testing::{World, kind, object, site_definition};
     use quorate_store::{RangeRequest, Store};
     use serde_json::json;
     use std::sync::Arc;
@@ -65,17 +65,7 @@ mod tests {
     #[tokio::test]
     async fn a_deleted_definition_takes_the_objects_of_its_kind_with_it() {
         let world = World::new().await;
-        world
-            .create(object(json!({
-                "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-                "metadata": { "name": "sites.example.com" },
-                "spec": {
-                    "group": "example.com", "scope": "Cluster",
-                    "names": { "plural": "sites", "kind": "Site" },
-                    "versions": [{ "name": "v1", "served": true, "storage": true }],
-                },
-            })))
-            .await;
+        world.create(site_definition("Cluster")).await;
         for (name, finalizers) in [("free", json!([])), ("held", json!(["example.com/tidy-up"]))] {
             let metadata = json!({ "name": name, "finalizers": finalizers });
             let site =

@@ -5,6 +5,7 @@ mod events;
 use crate::objects::edit;
 use crate::testing::{
     Fleet, World, calls, deployment, key, kind, manifest, object, pods, service, serving,
+    site_definition,
 };
 use crate::{ControllerOptions, NodeLifecycleOptions, all};
 use quorate_reconcile::{Running, Snapshot};
@@ -231,16 +232,7 @@ async fn a_deleted_namespace_leaves_nothing_under_the_registry() {
 async fn objects_of_a_kind_defined_at_run_time_are_collected_and_own_others() {
     let world = World::new().await;
     let _running = world.start(all(ControllerOptions::default()));
-    let definition = object(json!({
-        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": { "name": "sites.example.com" },
-        "spec": {
-            "group": "example.com", "scope": "Namespaced",
-            "names": { "plural": "sites", "kind": "Site" },
-            "versions": [{ "name": "v1", "served": true, "storage": true }],
-        },
-    }));
-    let defined = Arc::new(world.create(definition).await);
+    let defined = Arc::new(world.create(site_definition("Namespaced")).await);
     // Like the API server, the test writes custom resources with a registry that knows their kind.
     let registry = extended(world.objects.registry(), [defined]);
     let objects = world.objects.with_registry(Arc::new(registry));

@@ -6,17 +6,11 @@ use proptest::prelude::*;
 use quorate_kinds::{Taint, Toleration};
 use quorate_resources::Object;
 use quorate_types::{ObjectKey, Uid};
-
-fn object(name: &str) -> Arc<Object> {
-    let text = format!(
-        r#"{{"apiVersion":"v1","kind":"Pod","metadata":{{"name":"{name}","namespace":"d"}}}}"#
-    );
-    Arc::new(serde_json::from_str(&text).unwrap())
-}
+use serde_json::{Value, json};
 
 fn pod(name: &str, cpu_milli: i64) -> PodInfo {
     PodInfo {
-        object: object(name),
+        object: Arc::new(Object::new::<quorate_kinds::Pod>(ObjectKey::namespaced("d", name))),
         key: ObjectKey::namespaced("d", name),
         requests: Amounts { cpu_milli, memory_bytes: 0, pods: 1 },
         node_selector: BTreeMap::new(),
@@ -38,6 +32,10 @@ fn node(name: &str, cpu_milli: i64) -> NodeInfo {
     }
 }
 
+fn cluster(nodes: Vec<NodeInfo>) -> ClusterState {
+    ClusterState { nodes, ..ClusterState::default() }
+}
+
 fn placed(decisions: &[Decision]) -> Vec<Option<String>> {
     let node = |decision: &Decision| match decision {
         Decision::Bind { node, .. } => Some(node.clone()),
@@ -47,19 +45,14 @@ fn placed(decisions: &[Decision]) -> Vec<Option<String>> {
 }
 
 fn decide_one(node: NodeInfo, pod: PodInfo) -> Result<String, String> {
-    let mut state = ClusterState { nodes: vec![node], ..ClusterState::default() };
-    match plan(&mut state, vec![pod], &Profile::default()).remove(0) {
-        Decision::Bind { node, .. } => Ok(node),
-        Decision::Unschedulable { why, .. } => Err(why.to_string()),
-    }
+    place(&mut cluster(vec![node]), vec![pod]).remove(0)
 }
 
 #[test]
 fn pods_of_one_controller_spread_over_the_nodes() {
     let nodes = ["a", "b", "c"].map(|name| node(name, 4000)).to_vec();
     let pods = (0..6).map(|n| pod(&format!("p{n}"), 100)).collect();
-    let decisions =
-        plan(&mut ClusterState { nodes, ..ClusterState::default() }, pods, &Profile::default());
+    let decisions = plan(&mut cluster(nodes), pods, &Profile::default());
     let mut where_to: Vec<_> = placed(&decisions).into_iter().flatten().collect();
     where_to.sort();
     assert_eq!(where_to, ["a", "a", "b", "b", "c", "c"]);
@@ -67,8 +60,7 @@ fn pods_of_one_controller_spread_over_the_nodes() {
 
 #[test]
 fn a_batch_does_not_overcommit_and_says_why() {
-    let mut state =
-        ClusterState { nodes: vec![node("a", 1000), node("b", 500)], ..ClusterState::default() };
+    let mut state = cluster(vec![node("a", 1000), node("b", 500)]);
     let pods = (0..4).map(|n| pod(&format!("p{n}"), 500)).collect();
     let decisions = plan(&mut state, pods, &Profile::default());
     assert_eq!(placed(&decisions).iter().flatten().count(), 3);
@@ -122,12 +114,10 @@ fn taints_repel_unless_tolerated() {
 }
 
 /// A pod as a manifest describes it, with labels.
-fn described(name: &str, app: &str, spec: serde_json::Value) -> PodInfo {
-    let mut spec = spec;
-    spec["containers"] = serde_json::json!([{"name": "main"}]);
-    let metadata = serde_json::json!({"name": name, "namespace": "d", "labels": {"app": app}});
-    let pod =
-        serde_json::json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
+fn described(name: &str, app: &str, mut spec: Value) -> PodInfo {
+    spec["containers"] = json!([{"name": "main"}]);
+    let metadata = json!({"name": name, "namespace": "d", "labels": {"app": app}});
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
     let object: Object = serde_json::from_value(pod).unwrap();
     let typed: quorate_kinds::Pod = object.decode().unwrap();
     let placement = Placement::read(&typed.spec.unwrap(), "d", &object.metadata.labels);
@@ -145,7 +135,7 @@ fn zones() -> ClusterState {
         NodeInfo { labels: labels.into(), ..node(name, 1000) }
     };
     let nodes = [("a1", "a"), ("a2", "a"), ("b1", "b"), ("b2", "b")].map(in_zone).to_vec();
-    ClusterState { nodes, ..ClusterState::default() }
+    cluster(nodes)
 }
 
 fn place(state: &mut ClusterState, pods: Vec<PodInfo>) -> Vec<Result<String, String>> {
@@ -156,16 +146,16 @@ fn place(state: &mut ClusterState, pods: Vec<PodInfo>) -> Vec<Result<String, Str
     plan(state, pods, &Profile::default()).into_iter().map(told).collect()
 }
 
-fn term(app: &str, topology: &str) -> serde_json::Value {
-    serde_json::json!([{"labelSelector": {"matchLabels": {"app": app}}, "topologyKey": topology}])
+fn term(app: &str, topology: &str) -> Value {
+    json!([{"labelSelector": {"matchLabels": {"app": app}}, "topologyKey": topology}])
 }
 
 #[test]
 fn node_affinity_requires_and_prefers() {
-    let zone = |values: &[&str]| serde_json::json!({"matchExpressions": [{"key": "zone", "operator": "In", "values": values}]});
-    let affinity = |required: serde_json::Value| {
-        let preferred = serde_json::json!([{"weight": 5, "preference": zone(&["b"])}]);
-        serde_json::json!({"affinity": {"nodeAffinity": {
+    let zone = |values: &[&str]| json!({"matchExpressions": [{"key": "zone", "operator": "In", "values": values}]});
+    let affinity = |required: Value| {
+        let preferred = json!([{"weight": 5, "preference": zone(&["b"])}]);
+        json!({"affinity": {"nodeAffinity": {
             "requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [required]},
             "preferredDuringSchedulingIgnoredDuringExecution": preferred,
         }}})
@@ -180,16 +170,15 @@ fn node_affinity_requires_and_prefers() {
 #[test]
 fn pod_affinity_and_anti_affinity_hold_within_one_batch() {
     let required = "requiredDuringSchedulingIgnoredDuringExecution";
-    let apart =
-        serde_json::json!({"affinity": {"podAntiAffinity": {required: term("db", "zone")}}});
-    let near = serde_json::json!({"affinity": {"podAffinity": {required: term("db", "zone")}}});
+    let apart = json!({"affinity": {"podAntiAffinity": {required: term("db", "zone")}}});
+    let near = json!({"affinity": {"podAffinity": {required: term("db", "zone")}}});
     let mut state = zones();
     let pods = (0..3).map(|n| described(&format!("db{n}"), "db", apart.clone())).collect();
     let placed = place(&mut state, pods);
     assert_eq!(placed[..2], [Ok("a1".into()), Ok("b1".into())]);
     assert!(placed[2].as_ref().unwrap_err().contains("anti-affinity rules"), "{placed:?}");
     // The anti-affinity of an existing pod counts, though the new pod has none.
-    let plain = described("db3", "db", serde_json::json!({}));
+    let plain = described("db3", "db", json!({}));
     assert!(place(&mut state, vec![plain])[0].is_err());
     let mut state = zones();
     let lonely = place(&mut state, vec![described("web", "web", near.clone())]).remove(0);
@@ -201,8 +190,8 @@ fn pod_affinity_and_anti_affinity_hold_within_one_batch() {
 
 #[test]
 fn pods_are_spread_as_evenly_as_they_ask_for() {
-    let selector = serde_json::json!({"matchLabels": {"app": "web"}});
-    let rule = serde_json::json!({"topologySpreadConstraints": [{
+    let selector = json!({"matchLabels": {"app": "web"}});
+    let rule = json!({"topologySpreadConstraints": [{
         "maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule",
         "labelSelector": selector,
     }]});
@@ -217,9 +206,9 @@ fn pods_are_spread_as_evenly_as_they_ask_for() {
 
 #[test]
 fn a_pod_runs_where_its_volume_is() {
-    let claim = serde_json::json!({"claimName": "data"});
-    let spec = serde_json::json!({"volumes": [{"name": "v", "persistentVolumeClaim": claim}]});
-    let host = serde_json::json!({"nodeSelectorTerms": [
+    let claim = json!({"claimName": "data"});
+    let spec = json!({"volumes": [{"name": "v", "persistentVolumeClaim": claim}]});
+    let host = json!({"nodeSelectorTerms": [
         {"matchExpressions": [{"key": "host", "operator": "In", "values": ["b2"]}]},
     ]});
     let mut state = zones();
@@ -230,10 +219,7 @@ fn a_pod_runs_where_its_volume_is() {
 
 #[test]
 fn preemption_evicts_the_fewest_pods_of_the_lowest_priority() {
-    let mut state = ClusterState {
-        nodes: ["a", "b"].map(|name| node(name, 300)).to_vec(),
-        ..ClusterState::default()
-    };
+    let mut state = cluster(["a", "b"].map(|name| node(name, 300)).to_vec());
     for (at, name, priority) in
         [(0, "a0", 5), (0, "a1", 5), (0, "a2", 5), (1, "b0", 1), (1, "b1", 5), (1, "b2", 2)]
     {
@@ -270,7 +256,7 @@ proptest! {
         asks in proptest::collection::vec(1i64..1500, 0..40),
     ) {
         let nodes = sizes.iter().enumerate().map(|(n, size)| node(&format!("n{n}"), *size)).collect();
-        let mut state = ClusterState { nodes, ..ClusterState::default() };
+        let mut state = cluster(nodes);
         for (n, ask) in asks.into_iter().enumerate() {
             let fits = state.nodes.iter().any(|node| {
                 node.requested.cpu_milli + ask <= node.allocatable.cpu_milli
