@@ -31,13 +31,7 @@ pub(crate) fn started(container: &Container) -> Started {
 }
 
 fn never_ran(container: &Container) -> ExitRecord {
-    ExitRecord {
-        code: None,
-        signal: None,
-        cause: ExitCause::StartFailed(container.error.clone()),
-        started_ms: 0,
-        finished_ms: container.created_ms,
-    }
+    ExitRecord::ended(ExitCause::StartFailed(container.error.clone()), 0, container.created_ms)
 }
 
 fn exited(container: &Container, note: StopRecord) -> ExitRecord {

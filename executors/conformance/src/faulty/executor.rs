@@ -290,6 +290,5 @@ fn no_start() -> Started {
 
 /// Pretends that a task has exited.
 fn guessed() -> ExitRecord {
-    let cause = ExitCause::ExecutorLost;
-    ExitRecord { code: None, signal: None, cause, started_ms: 0, finished_ms: 0 }
+    ExitRecord::ended(ExitCause::ExecutorLost, 0, 0)
 }

@@ -79,7 +79,6 @@ fn never_ran(error: &Error) -> ExitRecord {
         Error::Start { reason, .. } => reason.clone(),
         other => other.to_string(),
     };
-    let cause = ExitCause::StartFailed(reason);
     let finished_ms = Seams::system().clock.wall().as_millis();
-    ExitRecord { code: None, signal: None, cause, started_ms: 0, finished_ms }
+    ExitRecord::ended(ExitCause::StartFailed(reason), 0, finished_ms)
 }

@@ -1,7 +1,7 @@
 mod lost_pods;
 
 use super::*;
-use crate::testing::{World, at, object, pod_on};
+use crate::testing::{World, at, object, pod_on, pods};
 use quorate_kinds::Toleration;
 use serde_json::{Value, json};
 
@@ -234,7 +234,7 @@ async fn the_pods_of_a_silent_node_are_deleted_after_their_time_and_the_others_s
     let node = snapshot.object(&nodes::kind(), &ObjectKey::cluster("n1")).unwrap();
     assert!(taints::is_unreachable(&node), "{node:?}");
     assert_eq!(ready_of(&snapshot, "n2").as_deref(), Some("True"));
-    assert_eq!(staying(&crate::testing::pods(&snapshot)).len(), 2, "its time is not yet over");
+    assert_eq!(staying(&pods(&snapshot)).len(), 2, "its time is not yet over");
     pass(&world, 20, &["n2", "n3"]).await;
     world.pods_when("one is evicted", |pods| staying(pods) == ["there"]).await;
     pass(&world, 4, &["n1", "n2", "n3"]).await;
@@ -257,7 +257,7 @@ async fn nothing_is_evicted_when_all_nodes_fall_silent() {
     pass(&world, 200, &[]).await;
     let snapshot = world.settled().await;
     assert_eq!(ready_of(&snapshot, "n2").as_deref(), Some("Unknown"));
-    assert_eq!(staying(&crate::testing::pods(&snapshot)).len(), 3, "the brake holds");
+    assert_eq!(staying(&pods(&snapshot)).len(), 3, "the brake holds");
     // Two come back: the third is then lost on its own, and its tolerated time restarts.
     pass(&world, 12, &["n1", "n2"]).await;
     assert_eq!(staying(&world.pods().await).len(), 3);

@@ -15,6 +15,10 @@ fn claim(name: &str, size: &str, class: &str) -> Object {
     with_spec(volume_claim(name, size), &json!({ "storageClassName": class }))
 }
 
+fn free(volume: &mut Object) {
+    volume.body["spec"].as_object_mut().unwrap().remove("claimRef");
+}
+
 fn typed<K: Kind>(object: Object) -> Typed<K> {
     Typed::decode(object).unwrap()
 }
@@ -77,12 +81,7 @@ async fn claims_and_volumes_are_bound_and_released() {
     world.create(claim("next", "1Gi", "")).await;
     phase("/PersistentVolumeClaim", ObjectKey::namespaced("shop", "next"), "Pending").await;
     // An administrator makes the volume available again.
-    world
-        .edit("/PersistentVolume", disk, |volume| {
-            let spec = volume.body.get_mut("spec").and_then(Value::as_object_mut).unwrap();
-            spec.remove("claimRef");
-        })
-        .await;
+    world.edit("/PersistentVolume", disk, free).await;
     phase("/PersistentVolumeClaim", ObjectKey::namespaced("shop", "next"), "Bound").await;
 }
 
@@ -142,9 +141,7 @@ async fn a_claim_that_names_its_volume_says_why_it_waits() {
     edit::set_field(&mut disk, &["spec", "claimRef"], former);
     world.create(disk).await;
     told("already bound to a different claim").await;
-    let free = |disk: &mut Object| {
-        disk.body.get_mut("spec").and_then(Value::as_object_mut).unwrap().remove("claimRef");
-    };
+
     world.edit("/PersistentVolume", ObjectKey::cluster("disk"), free).await;
     world.status_when("/PersistentVolumeClaim", "data", |status| status["phase"] == "Bound").await;
 }
