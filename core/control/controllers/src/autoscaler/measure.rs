@@ -17,7 +17,7 @@ pub(super) enum MetricFailure {
     #[error(transparent)]
     Source(#[from] MetricsError),
     #[error("{0}")]
-    MetricValues(String),
+    Figures(String),
 }
 
 /// The scaled object and the data about it.
