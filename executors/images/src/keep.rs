@@ -20,14 +20,14 @@ const FILE_MODE: u32 = 0o555;
 
 /// The cached content in one directory.
 #[derive(Debug)]
-pub(crate) struct Keep {
+pub(crate) struct ContentCache {
     dir: PathBuf,
     limit: u64,
     /// The files that have been verified since the start.
     whole: Mutex<HashSet<Digest>>,
 }
 
-impl Keep {
+impl ContentCache {
     /// Opens a directory, which is created if necessary. Beyond `limit` bytes, the least recently
     /// used content is deleted.
     pub(crate) fn open(dir: PathBuf, limit: u64) -> io::Result<Self> {
@@ -40,16 +40,16 @@ impl Keep {
     pub(crate) fn find(&self, digest: &Digest) -> Option<PathBuf> {
         let path = self.path(digest);
         if !path.is_file() {
-            self.whole().remove(digest);
+            self.whole.lock().remove(digest);
             return None;
         }
-        let known = self.whole().contains(digest);
+        let known = self.whole.lock().contains(digest);
         if !known && Digest::of(&fs::read(&path).ok()?) != *digest {
             // If this fails, the file is rejected again next time.
             let _ = fs::remove_file(&path);
             return None;
         }
-        self.whole().insert(*digest);
+        self.whole.lock().insert(*digest);
         mark_used(&path);
         Some(path)
     }
@@ -69,7 +69,7 @@ impl Keep {
         let path = self.path(digest);
         replace(&OsDisk, &path, bytes)?;
         fs::set_permissions(&path, Permissions::from_mode(FILE_MODE))?;
-        self.whole().insert(*digest);
+        self.whole.lock().insert(*digest);
         // Never delete the new content, however large it is.
         make_room(&self.dir, self.limit.saturating_sub(bytes.len() as u64), |file| file != path);
         Ok(path)
@@ -77,10 +77,6 @@ impl Keep {
 
     fn path(&self, digest: &Digest) -> PathBuf {
         self.dir.join(digest.hex())
-    }
-
-    fn whole(&self) -> std::sync::MutexGuard<'_, HashSet<Digest>> {
-        self.whole.lock()
     }
 }
 
@@ -94,7 +90,7 @@ mod tests {
     #[test]
     fn content_is_found_again_as_long_as_it_is_whole() {
         let dir = tempfile::tempdir().unwrap();
-        let open = || Keep::open(dir.path().join("keep"), 1 << 20).unwrap();
+        let open = || ContentCache::open(dir.path().join("keep"), 1 << 20).unwrap();
         let (keep, digest) = (open(), Digest::of(b"program"));
         assert_eq!(keep.find(&digest), None);
         let path = keep.put(&digest, b"program").unwrap();
@@ -110,9 +106,9 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_content_makes_room() {
+    fn the_oldest_content_is_evicted() {
         let dir = tempfile::tempdir().unwrap();
-        let keep = Keep::open(dir.path().join("keep"), 25).unwrap();
+        let keep = ContentCache::open(dir.path().join("keep"), 25).unwrap();
         let mut digests = Vec::new();
         for (at, text) in ["0123456789", "abcdefghij", "ABCDEFGHIJ"].iter().enumerate() {
             let digest = Digest::of(text.as_bytes());

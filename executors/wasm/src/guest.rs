@@ -1,15 +1,16 @@
 //! The data in a guest's store: its WASI context, its memory limit and its stop requests.
 
 use crate::control::Control;
-use crate::limiter::{Held, Limiter};
+use crate::limiter::{Limiter, MemoryUsage};
 use crate::mounts::Preopen;
-use crate::network::Reach;
+use crate::network::NetworkAccess;
 use crate::outbound::Outbound;
 use crate::output::{Log, Name};
 use quorate_executor::TaskSpec;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use wasmtime::component::ResourceTable;
+use wasmtime::error::Context as _;
 use wasmtime_wasi::p1::WasiP1Ctx;
 use wasmtime_wasi::{FsPerms, WasiCtx, WasiCtxBuilder, WasiCtxView, WasiView};
 use wasmtime_wasi_http::{WasiHttpCtx, WasiHttpCtxView, WasiHttpView};
@@ -58,7 +59,7 @@ impl WasiHttpView for ComponentGuest {
 
 impl ComponentGuest {
     /// What its task may connect to.
-    pub(crate) fn reach(&self) -> &Arc<Reach> {
+    pub(crate) fn reach(&self) -> &Arc<NetworkAccess> {
         &self.outbound.0
     }
 
@@ -71,21 +72,21 @@ impl ComponentGuest {
 /// What all guests of a task share. A program that runs is one guest; a component that answers
 /// requests has one guest per request.
 #[derive(Debug)]
-pub(crate) struct Home {
+pub(crate) struct TaskContext {
     pub(crate) spec: TaskSpec,
     pub(crate) preopens: Vec<Preopen>,
-    pub(crate) reach: Arc<Reach>,
+    pub(crate) reach: Arc<NetworkAccess>,
     pub(crate) control: Arc<Control>,
-    pub(crate) held: Arc<Held>,
+    pub(crate) held: Arc<MemoryUsage>,
     pub(crate) log: Arc<Log>,
 }
 
-impl Home {
+impl TaskContext {
     /// The data for a core module.
     ///
     /// # Errors
     /// A directory cannot be opened. The text says which, and why.
-    pub(crate) fn core(&self) -> Result<CoreGuest, String> {
+    pub(crate) fn core(&self) -> wasmtime::Result<CoreGuest> {
         Ok(CoreGuest { wasi: self.wasi()?.build_p1(), common: self.common() })
     }
 
@@ -93,7 +94,7 @@ impl Home {
     ///
     /// # Errors
     /// A directory cannot be opened. The text says which, and why.
-    pub(crate) fn component(&self) -> Result<ComponentGuest, String> {
+    pub(crate) fn component(&self) -> wasmtime::Result<ComponentGuest> {
         let mut table = ResourceTable::new();
         table.set_max_capacity(MAX_HANDLES);
         let (wasi, http) = (self.wasi()?.build(), WasiHttpCtx::new());
@@ -108,7 +109,7 @@ impl Home {
     }
 
     /// The first argument is the program's name.
-    fn wasi(&self) -> Result<WasiCtxBuilder, String> {
+    fn wasi(&self) -> wasmtime::Result<WasiCtxBuilder> {
         let (spec, output) = (&self.spec, self.log.output());
         let mut wasi = WasiCtxBuilder::new();
         wasi.arg(spec.command.first().unwrap_or(&spec.image));
@@ -119,9 +120,8 @@ impl Home {
         }
         for preopen in &self.preopens {
             let perms = if preopen.read_only { FsPerms::ReadOnly } else { FsPerms::ReadWrite };
-            wasi.preopened_dir(&preopen.host, &preopen.guest, perms).map_err(|error| {
-                let host = preopen.host.display();
-                format!("mount {}: opening {host}: {error:#}", preopen.guest)
+            wasi.preopened_dir(&preopen.host, &preopen.guest, perms).with_context(|| {
+                format!("mount {}: opening {}", preopen.guest, preopen.host.display())
             })?;
         }
         self.reach.grant(&mut wasi);

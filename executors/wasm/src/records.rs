@@ -147,8 +147,7 @@ impl Records {
 
 /// The record of a task that was lost together with its executor.
 pub(crate) fn lost(started_ms: i64, finished_ms: i64) -> ExitRecord {
-    let cause = ExitCause::ExecutorLost;
-    ExitRecord { code: None, signal: None, cause, started_ms, finished_ms }
+    ExitRecord::ended(ExitCause::ExecutorLost, started_ms, finished_ms)
 }
 
 fn task_of(pod: &Uid, file: &str) -> Option<TaskId> {
@@ -194,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_torn_or_of_an_earlier_boot_is_lost_never_created() {
+    fn a_torn_record_or_one_of_an_earlier_boot_is_lost_never_created() {
         let (_dir, records, spec) = fixture();
         records.create(&spec).unwrap();
         let path = records.path(&spec.id, "task");

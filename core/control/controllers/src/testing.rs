@@ -1,5 +1,6 @@
 //! An in-memory control plane for tests, with a simple replacement for scheduler and node agents.
 
+use crate::objects::edit;
 use quorate_kinds::Pod;
 use quorate_reconcile::{Cache, Reconciler, Running, Runtime, Snapshot, Watch};
 use quorate_resources::{
@@ -7,7 +8,8 @@ use quorate_resources::{
 };
 use quorate_seams::sync::Mutex;
 use quorate_seams::{
-    Clock, ManualClock, OsDisk, Seams, SeededRandom, SharedClock, SystemClock, Task, spawn,
+    Clock, ManualClock, Monotonic, OsDisk, Seams, SeededRandom, SharedClock, SystemClock, Task,
+    spawn,
 };
 use quorate_store::{MemoryStore, Store};
 use quorate_types::{GroupKind, ObjectKey, Revision};
@@ -18,7 +20,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// How long a test waits for something that must happen.
-const LIMIT: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The namespace of everything in these tests.
 pub(crate) const SHOP: &str = "shop";
 
@@ -37,6 +39,15 @@ pub(crate) struct World {
 pub(crate) fn kind(text: &str) -> GroupKind {
     let (group, kind) = text.split_once('/').unwrap_or(("", text));
     GroupKind::new(group, kind)
+}
+
+/// The key of an object of the namespace.
+pub(crate) fn key(name: &str) -> ObjectKey {
+    ObjectKey::namespaced(SHOP, name)
+}
+
+pub(crate) fn at(seconds: u64) -> Monotonic {
+    Monotonic(Duration::from_secs(seconds))
 }
 
 impl World {
@@ -60,6 +71,19 @@ impl World {
         world
     }
 
+    /// The same with these nodes.
+    pub(crate) async fn with_nodes(names: &[&str]) -> Self {
+        let world = Self::new().await;
+        for name in names {
+            world.node(name).await;
+        }
+        world
+    }
+
+    pub(crate) fn with_admission(self, plugin: Arc<dyn Admission>) -> Self {
+        Self { objects: self.objects.with_admission(plugin), ..self }
+    }
+
     pub(crate) fn start(&self, reconcilers: Vec<Arc<dyn Reconciler>>) -> Running {
         Runtime::builder(self.objects.clone(), Arc::clone(&self.cache))
             .reconcilers(reconcilers)
@@ -69,6 +93,15 @@ impl World {
     pub(crate) async fn create(&self, object: Object) -> Object {
         let what = format!("{} {}", object.kind, object.key());
         self.objects.create(object).await.unwrap_or_else(|error| panic!("{what}: {error}"))
+    }
+
+    /// Creates an object, and then writes the status that creation has dropped.
+    pub(crate) async fn create_with_status(&self, object: Object) {
+        let status = object.body["status"].clone();
+        let mut created = self.create(object).await;
+        created.metadata.resource_version = None;
+        created.body.insert("status".into(), status);
+        self.objects.update_status(created).await.unwrap();
     }
 
     pub(crate) fn revision(&self) -> Revision {
@@ -86,10 +119,26 @@ impl World {
 
     /// Waits until the function returns a value for a snapshot.
     pub(crate) async fn until<T>(&self, what: &str, f: impl FnMut(&Snapshot) -> Option<T>) -> T {
-        match self.cache.until(&self.real, LIMIT, f).await {
+        match self.cache.until(&self.real, WAIT_TIMEOUT, f).await {
             Some(found) => found,
             None => panic!("{what}: never happened; {:#?}", dump(&self.cache.snapshot())),
         }
+    }
+
+    /// Waits until a snapshot fulfils a condition.
+    pub(crate) async fn wait(&self, what: &str, mut f: impl FnMut(&Snapshot) -> bool) {
+        self.until(what, |snapshot| f(snapshot).then_some(())).await;
+    }
+
+    /// Waits for an event with this reason.
+    pub(crate) async fn event(&self, reason: &str) {
+        let is_it = |event: Arc<Object>| event.pointer("/reason") == Some(&json!(reason));
+        self.wait(reason, |snapshot| snapshot.objects_in(&kind("/Event"), SHOP).any(is_it)).await;
+    }
+
+    /// The pods of the namespace after everything written so far.
+    pub(crate) async fn pods(&self) -> Vec<Arc<Object>> {
+        pods(&self.settled().await)
     }
 
     /// Waits until the pods of the namespace fulfil a condition.
@@ -112,7 +161,7 @@ impl World {
         name: &str,
         mut f: impl FnMut(&Value) -> bool,
     ) -> Value {
-        let (kind, key) = (kind(of), ObjectKey::namespaced(SHOP, name));
+        let (kind, key) = (kind(of), key(name));
         self.until(&format!("status of {of} {name}"), |snapshot| {
             let status = snapshot.object(&kind, &key)?.body.get("status")?.clone();
             f(&status).then_some(status)
@@ -132,13 +181,24 @@ impl World {
         }
     }
 
+    /// Sets a field below the `spec` of an object of the namespace.
+    pub(crate) async fn set_spec(&self, of: &str, name: &str, path: &[&str], value: Value) {
+        let path = [&["spec"], path].concat();
+        self.edit(of, key(name), |object| edit::set_field(object, &path, value.clone())).await;
+    }
+
+    /// Replaces the containers of a workload's template by one with this image.
+    pub(crate) async fn set_image(&self, of: &str, name: &str, image: &str) {
+        let containers = json!([{ "name": "main", "image": image }]);
+        self.set_spec(of, name, &["template", "spec", "containers"], containers).await;
+    }
+
     pub(crate) async fn edit_pod(&self, name: &str, f: impl Fn(&mut Object)) {
-        self.edit("/Pod", ObjectKey::namespaced(SHOP, name), f).await;
+        self.edit("/Pod", key(name), f).await;
     }
 
     pub(crate) async fn set_pod_status(&self, name: &str, status: Value) {
-        let mut pod =
-            self.objects.get(&kind("/Pod"), &ObjectKey::namespaced(SHOP, name)).await.unwrap();
+        let mut pod = self.objects.get(&kind("/Pod"), &key(name)).await.unwrap();
         pod.metadata.resource_version = None;
         pod.body.insert("status".into(), status);
         self.objects.update_status(pod).await.unwrap();
@@ -147,8 +207,7 @@ impl World {
     /// Confirms that a deleted pod has ended, as a node agent does.
     pub(crate) async fn confirm_end(&self, pod: &str) {
         let options = DeleteOptions { grace_seconds: Some(0), ..DeleteOptions::default() };
-        let key = ObjectKey::namespaced(SHOP, pod);
-        drop(self.objects.delete(&kind("/Pod"), &key, options).await.unwrap());
+        drop(self.objects.delete(&kind("/Pod"), &key(pod), options).await.unwrap());
     }
 
     pub(crate) async fn delete(&self, of: &str, namespace: Option<&str>, name: &str) {
@@ -231,7 +290,7 @@ impl World {
             "coordination.k8s.io/Lease",
             ObjectKey::namespaced("kube-node-lease", name),
             |lease| {
-                crate::edit::set_field(lease, &["spec", "renewTime"], json!(time));
+                edit::set_field(lease, &["spec", "renewTime"], json!(time));
             },
         )
         .await;
@@ -279,7 +338,7 @@ impl Worker {
         let Some(node) = pod.pointer("/spec/nodeName").and_then(Value::as_str) else {
             let mut bound = (**pod).clone();
             let Some(node) = self.emptiest(snapshot) else { return };
-            crate::edit::set_field(&mut bound, &["spec", "nodeName"], json!(node));
+            edit::set_field(&mut bound, &["spec", "nodeName"], json!(node));
             drop(self.objects.update(bound).await);
             return;
         };
@@ -318,7 +377,7 @@ impl Worker {
 
 /// The status of a ready pod.
 pub(crate) fn running_status(seed: &str) -> Value {
-    let last = crate::canonical::hash(&json!(seed)) % 250 + 2;
+    let last = crate::objects::canonical::hash(&json!(seed)) % 250 + 2;
     json!({
         "phase": "Running",
         "podIP": format!("10.0.0.{last}"),
@@ -329,16 +388,16 @@ pub(crate) fn running_status(seed: &str) -> Value {
 }
 
 /// Rejects new objects for which the function returns true.
-pub(crate) struct Refusing(pub(crate) fn(&Object, bool) -> bool, pub(crate) AtomicBool);
+pub(crate) struct DenyingAdmission(pub(crate) fn(&Object, bool) -> bool, pub(crate) AtomicBool);
 
-impl std::fmt::Debug for Refusing {
+impl std::fmt::Debug for DenyingAdmission {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_tuple("Refusing").field(&self.1).finish()
     }
 }
 
 #[async_trait::async_trait]
-impl Admission for Refusing {
+impl Admission for DenyingAdmission {
     fn name(&self) -> &'static str {
         "refusing"
     }
@@ -392,7 +451,8 @@ pub(crate) fn pods(snapshot: &Snapshot) -> Vec<Arc<Object>> {
 pub(crate) fn serving(snapshot: &Snapshot) -> usize {
     let pods = snapshot.list_in::<Pod>(SHOP);
     pods.filter(|pod| {
-        crate::pods::is_active(&pod.object) && crate::pods::is_ready(snapshot, &pod.object)
+        crate::objects::pods::is_active(&pod.object)
+            && crate::objects::pods::is_ready(snapshot, &pod.object)
     })
     .count()
 }
@@ -408,6 +468,54 @@ fn dump(snapshot: &Snapshot) -> Vec<String> {
 /// An object from JSON.
 pub(crate) fn object(value: Value) -> Object {
     Object::from_value(value).unwrap()
+}
+
+/// An object of the namespace.
+pub(crate) fn manifest(api_version: &str, kind: &str, name: &str, spec: Value) -> Object {
+    let metadata = json!({ "name": name, "namespace": SHOP });
+    object(json!({ "apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec }))
+}
+
+/// The object, with these fields of its `spec` added or replaced.
+pub(crate) fn with_spec(mut object: Object, fields: &Value) -> Object {
+    for (name, value) in fields.as_object().unwrap() {
+        edit::set_field(&mut object, &["spec", name.as_str()], value.clone());
+    }
+    object
+}
+
+pub(crate) fn config_map(name: &str) -> Object {
+    let metadata = json!({ "name": name, "namespace": SHOP });
+    object(json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata }))
+}
+
+/// The definition of the kind `example.com/Site`.
+pub(crate) fn site_definition(scope: &str) -> Object {
+    object(json!({
+        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+        "metadata": { "name": "sites.example.com" },
+        "spec": {
+            "group": "example.com", "scope": scope,
+            "names": { "plural": "sites", "kind": "Site" },
+            "versions": [{ "name": "v1", "served": true, "storage": true }],
+        },
+    }))
+}
+
+/// A claim without a storage class.
+pub(crate) fn volume_claim(name: &str, size: &str) -> Object {
+    let resources = json!({ "requests": { "storage": size } });
+    let spec = json!({ "accessModes": ["ReadWriteOnce"], "resources": resources });
+    manifest("v1", "PersistentVolumeClaim", name, spec)
+}
+
+pub(crate) fn pod_on(name: &str, node: &str) -> Object {
+    with_spec(pod(name, "web"), &json!({ "nodeName": node }))
+}
+
+pub(crate) fn pod_with_claim(name: &str, claim: &str) -> Object {
+    let volume = json!({ "name": "v", "persistentVolumeClaim": { "claimName": claim } });
+    with_spec(pod(name, "web"), &json!({ "volumes": [volume] }))
 }
 
 /// A pod with the label `app` in the namespace.
@@ -450,7 +558,7 @@ pub(crate) fn deployment(name: &str, replicas: i32) -> Object {
     let mut deployment = workload("Deployment", name, replicas);
     let limits = json!({ "maxSurge": 1, "maxUnavailable": 1 });
     let strategy = json!({ "type": "RollingUpdate", "rollingUpdate": limits });
-    crate::edit::set_field(&mut deployment, &["spec", "strategy"], strategy);
+    edit::set_field(&mut deployment, &["spec", "strategy"], strategy);
     deployment
 }
 

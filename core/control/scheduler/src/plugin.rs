@@ -1,7 +1,8 @@
 //! The extension points: filters exclude nodes, scores rank the remaining ones.
 
 use crate::{ClusterState, NodeInfo, PodInfo, filters, scores};
-use std::any::TypeId;
+use std::any::{TypeId, type_name};
+use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 
@@ -10,6 +11,25 @@ use std::sync::Arc;
 pub struct Refusal(pub String);
 
 /// Decides whether a node can take a pod. Pure.
+///
+/// ```
+/// use quorate_scheduler::{Filter, NodeInfo, PodInfo, Refusal};
+///
+/// /// Keeps nodes with the label `spare` empty.
+/// #[derive(Debug)]
+/// struct NoSpares;
+///
+/// impl Filter for NoSpares {
+///     fn name(&self) -> &'static str {
+///         "NoSpares"
+///     }
+///
+///     fn filter(&self, _: &PodInfo, node: &NodeInfo) -> Result<(), Refusal> {
+///         let is_spare = node.labels.contains_key("spare");
+///         if is_spare { Err(Refusal("node(s) were spares".to_owned())) } else { Ok(()) }
+///     }
+/// }
+/// ```
 pub trait Filter: Send + Sync + fmt::Debug {
     /// Name of the plugin.
     fn name(&self) -> &'static str;
@@ -35,23 +55,56 @@ pub type NodeFilter<'a> = Box<dyn Fn(&NodeInfo) -> Result<(), Refusal> + 'a>;
 #[deprecated(note = "renamed to NodeFilter")]
 pub type Judge<'a> = NodeFilter<'a>;
 
+thread_local! {
+    /// The last type that ran the default of [`PreFilter::pre_filter`]. If the default of `look` runs
+    /// for the same type, the two would call each other for ever.
+    static LACKS_PRE_FILTER: Cell<&'static str> = const { Cell::new("") };
+}
+
 /// A filter that needs the state of the whole cluster. It is called once for each pod and returns a filter for
 /// single nodes. Pure.
+///
+/// ```
+/// use quorate_scheduler::{ClusterState, NodeFilter, NodeInfo, PodInfo, PreFilter, Refusal};
+///
+/// /// Accepts only the nodes with the fewest pods.
+/// #[derive(Debug)]
+/// struct Emptiest;
+///
+/// impl PreFilter for Emptiest {
+///     fn name(&self) -> &'static str {
+///         "Emptiest"
+///     }
+///
+///     fn pre_filter<'a>(&self, _: &'a PodInfo, state: &'a ClusterState) -> Option<NodeFilter<'a>> {
+///         let fewest = state.nodes.iter().map(|node| node.pods.len()).min()?;
+///         Some(Box::new(move |node: &NodeInfo| match node.pods.len() == fewest {
+///             true => Ok(()),
+///             false => Err(Refusal("node(s) had more pods than others".to_owned())),
+///         }))
+///     }
+/// }
+/// ```
 pub trait PreFilter: Send + Sync + fmt::Debug {
     /// Name of the plugin.
     fn name(&self) -> &'static str;
     /// The filter for this pod; `None` if every node passes.
     ///
     /// Every implementation has to provide this method. The default exists only for implementations
-    /// of the deprecated `look`; if neither is implemented, the two defaults call each other
-    /// endlessly.
+    /// of the deprecated `look`.
+    ///
+    /// # Panics
+    /// Neither method is implemented.
     #[expect(deprecated, reason = "implementations of the former method stay usable")]
     fn pre_filter<'a>(&self, pod: &'a PodInfo, state: &'a ClusterState) -> Option<NodeFilter<'a>> {
+        LACKS_PRE_FILTER.set(type_name::<Self>());
         self.look(pod, state)
     }
     /// The former name of [`PreFilter::pre_filter`].
     #[deprecated(note = "renamed to pre_filter")]
     fn look<'a>(&self, pod: &'a PodInfo, state: &'a ClusterState) -> Option<NodeFilter<'a>> {
+        let has_neither = LACKS_PRE_FILTER.get() == type_name::<Self>();
+        assert!(!has_neither, "plugin {} must implement PreFilter::pre_filter", self.name());
         self.pre_filter(pod, state)
     }
     /// Identifies built-in plugins. `Any` as a supertrait would exclude plugins that borrow.
@@ -65,6 +118,24 @@ pub trait PreFilter: Send + Sync + fmt::Debug {
 }
 
 /// Ranks the nodes that can take a pod. Pure.
+///
+/// ```
+/// use quorate_scheduler::{NodeInfo, PodInfo, Score};
+///
+/// /// Prefers nodes with the label `spot`.
+/// #[derive(Debug)]
+/// struct Cheap;
+///
+/// impl Score for Cheap {
+///     fn name(&self) -> &'static str {
+///         "Cheap"
+///     }
+///
+///     fn score(&self, _: &PodInfo, node: &NodeInfo, _: &[&NodeInfo]) -> i64 {
+///         if node.labels.contains_key("spot") { 100 } else { 0 }
+///     }
+/// }
+/// ```
 pub trait Score: Send + Sync + fmt::Debug {
     /// Name of the plugin.
     fn name(&self) -> &'static str;

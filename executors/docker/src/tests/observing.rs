@@ -1,23 +1,28 @@
 //! Engines that stop responding, restart and lose events: an unknown state is not an exit.
 
-use super::fake::Trick;
+use super::fake::Injection;
 use super::support::{Node, until};
-use crate::engine::Fault;
+use crate::engine::EngineError;
 use futures::StreamExt;
 use quorate_executor::{Error, Event, Executor, Health, Observed};
 use std::path::Path;
 
 #[tokio::test]
-async fn a_silent_engine_makes_a_task_unreachable_and_only_for_so_long() {
+async fn a_task_is_unreachable_only_while_the_engine_does_not_respond() {
     let node = Node::new().await;
     let started = node.run().await;
-    let failed = || Fault::Failed("500".to_owned());
-    for trick in [Trick::Hangs, Trick::LostBefore, Trick::LostAfter, Trick::Answers(failed())] {
-        node.engine.trick("inspect", trick.clone());
-        let observed = node.executor.observe(&node.spec.id).await;
-        assert!(matches!(observed, Observed::Unreachable(_)), "{trick:?}: {observed:?}");
+    let failed = || EngineError::Failed("500".to_owned());
+    for injection in [
+        Injection::Hangs,
+        Injection::LostBefore,
+        Injection::LostAfter,
+        Injection::Answers(failed()),
+    ] {
+        node.engine.inject("inspect", injection.clone());
+        let observed = node.observe().await;
+        assert!(matches!(observed, Observed::Unreachable(_)), "{injection:?}: {observed:?}");
     }
-    assert_eq!(node.executor.observe(&node.spec.id).await, Observed::Running(started));
+    assert_eq!(node.observe().await, Observed::Running(started));
 }
 
 #[tokio::test]
@@ -27,10 +32,10 @@ async fn an_engine_that_restarts_without_its_containers_touches_no_task() {
     node.engine.world().down = true;
     assert!(matches!(node.executor.health().await, Health::Unhealthy(_)));
     assert!(matches!(node.executor.adopt().await, Err(Error::Unreachable { .. })));
-    assert!(matches!(node.executor.observe(&node.spec.id).await, Observed::Unreachable(_)));
+    assert!(matches!(node.observe().await, Observed::Unreachable(_)));
     // An agent that starts meanwhile does not know more.
     node.restart().await;
-    assert!(matches!(node.executor.observe(&node.spec.id).await, Observed::Unreachable(_)));
+    assert!(matches!(node.observe().await, Observed::Unreachable(_)));
     assert!(node.executor.capabilities().limits_memory, "pods would get false warnings for good");
     node.engine.world().down = false;
     assert_eq!(node.executor.health().await, Health::Healthy);
@@ -41,31 +46,27 @@ async fn an_engine_that_restarts_without_its_containers_touches_no_task() {
 
 #[tokio::test]
 async fn an_engine_that_takes_its_containers_with_it_says_how_they_ended() {
-    let node = Node::new().await;
-    node.run().await;
+    let node = Node::running().await;
     node.engine.world().down = true;
-    assert!(matches!(node.executor.observe(&node.spec.id).await, Observed::Unreachable(_)));
+    assert!(matches!(node.observe().await, Observed::Unreachable(_)));
     node.engine.world().down = false;
     node.engine.exit(&node.name, 255);
-    let Observed::Exited(record) = node.executor.observe(&node.spec.id).await else { panic!() };
-    assert_eq!((record.code, record.signal), (Some(255), None));
+    assert_eq!(node.exit_status().await, (Some(255), None));
 }
 
 #[tokio::test]
-async fn a_container_that_somebody_removed_is_absent_and_needs_nothing() {
-    let node = Node::new().await;
-    node.run().await;
+async fn an_externally_removed_container_is_absent() {
+    let node = Node::running().await;
     node.engine.world().containers.clear();
-    assert_eq!(node.executor.observe(&node.spec.id).await, Observed::Absent);
+    assert_eq!(node.observe().await, Observed::Absent);
     node.executor.remove(&node.spec.id).await.unwrap();
     assert!(node.executor.adopt().await.unwrap().is_empty());
     assert!(matches!(node.executor.usage(&node.spec.id).await, Err(Error::Absent(_))));
 }
 
 #[tokio::test]
-async fn containers_of_other_nodes_and_of_nobody_are_not_adopted() {
-    let node = Node::new().await;
-    node.run().await;
+async fn foreign_and_mislabeled_containers_are_not_adopted() {
+    let node = Node::running().await;
     let mut theirs = node.engine.world().containers[&node.name].clone();
     theirs.labels.insert(crate::names::NODE.to_owned(), "node-2".to_owned());
     let mut nonsense = node.engine.world().containers[&node.name].clone();
@@ -89,13 +90,13 @@ async fn hints_go_on_after_the_engines_stream_broke() {
     node.engine.exit(&node.name, 0);
     until("a hint comes after the end", async || {
         events.next().await == Some(hint.clone())
-            && matches!(node.executor.observe(&node.spec.id).await, Observed::Exited(_))
+            && matches!(node.observe().await, Observed::Exited(_))
     })
     .await;
 }
 
 #[tokio::test]
-async fn what_a_container_writes_is_read_where_it_lies_and_asked_for_otherwise() {
+async fn writable_layer_size_is_read_from_disk_or_asked_of_the_engine() {
     let node = Node::new().await;
     assert!(matches!(node.executor.written(&node.spec.id).await, Err(Error::Absent(_))));
     node.run().await;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) const NODE: &str = "node-1";
-const LIMIT: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) struct Machine {
     objects: Objects,
@@ -75,7 +75,7 @@ impl Machine {
         mut f: impl FnMut(&PodStatus) -> Option<T>,
     ) -> T {
         let mut last = None;
-        let found = self.cache.until(&self.clock, LIMIT, |snapshot| {
+        let found = self.cache.until(&self.clock, WAIT_TIMEOUT, |snapshot| {
             last = snapshot.get::<Pod>(&key(name))?.value.status.clone();
             f(last.as_ref()?)
         });
@@ -90,7 +90,7 @@ impl Machine {
     pub(crate) async fn delete(&self, name: &str) {
         let options = DeleteOptions::default();
         self.objects.delete(&GroupKind::new("", "Pod"), &key(name), options).await.unwrap();
-        let gone = self.cache.until(&self.clock, LIMIT, |snapshot| {
+        let gone = self.cache.until(&self.clock, WAIT_TIMEOUT, |snapshot| {
             snapshot.get::<Pod>(&key(name)).is_none().then_some(())
         });
         gone.await.unwrap();
@@ -109,13 +109,7 @@ fn is_ready(status: &PodStatus) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_run_as_containers_outlive_the_agent_and_leave_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let bench = match Bench::open(dir.path()).await {
-        Ok(bench) => bench,
-        Err(reason) => {
-            println!("SKIP: no usable Docker Engine here: {reason}");
-            return;
-        }
-    };
+    let Some(bench) = Bench::open(dir.path()).await else { return };
     let machine = Machine::new(dir, bench).await;
     let metadata = json!({"name": "settings", "namespace": "shop"});
     let data = json!({"greeting": "hello from the store"});

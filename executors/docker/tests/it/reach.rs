@@ -10,12 +10,12 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::time::Duration;
 
 /// How often to check a container before the test fails, every 20 ms.
-const LOOKS: u32 = 3000;
+const MAX_POLLS: u32 = 3000;
 
 async fn run_out(bench: &Bench, spec: &TaskSpec) -> ExitRecord {
     bench.executor.create(spec).await.unwrap();
     bench.executor.start(&spec.id).await.unwrap();
-    for _ in 0..LOOKS {
+    for _ in 0..MAX_POLLS {
         if let Observed::Exited(record) = bench.executor.observe(&spec.id).await {
             return record;
         }
@@ -27,13 +27,7 @@ async fn run_out(bench: &Bench, spec: &TaskSpec) -> ExitRecord {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_container_reaches_its_image_its_volumes_and_the_machines_network() {
     let dir = tempfile::tempdir().unwrap();
-    let bench = match Bench::open(dir.path()).await {
-        Ok(bench) => bench,
-        Err(reason) => {
-            println!("SKIP: no usable Docker Engine here: {reason}");
-            return;
-        }
-    };
+    let Some(bench) = Bench::open(dir.path()).await else { return };
     let (volume, secret) = (dir.path().join("volume"), dir.path().join("secret"));
     std::fs::create_dir(&volume).unwrap();
     std::fs::write(volume.join("given"), "from the machine").unwrap();

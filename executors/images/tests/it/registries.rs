@@ -1,6 +1,6 @@
 //! Artifacts from registries.
 
-use crate::fake::{Registry, held, images, manifest, status};
+use crate::fake::{Answer, Registry, held, images, manifest, status};
 use bytes::Bytes;
 use futures::future::join_all;
 use hyper::Response;
@@ -16,8 +16,12 @@ fn login(registry: &str, password: &str) -> Pull {
     Pull { logins: vec![login], ..Pull::default() }
 }
 
+fn challenge(header: &str) -> Answer {
+    Response::builder().status(401).header(WWW_AUTHENTICATE, header).body("".into()).unwrap()
+}
+
 #[tokio::test]
-async fn an_artefact_comes_once_and_stays() {
+async fn an_artefact_is_fetched_once_and_cached() {
     let dir = tempfile::tempdir().unwrap();
     let manifest = manifest(PROGRAM);
     let registry = Registry::of(&[manifest.clone(), Bytes::from_static(PROGRAM)]).await;
@@ -41,7 +45,7 @@ async fn an_artefact_comes_once_and_stays() {
 }
 
 #[tokio::test]
-async fn an_index_leads_to_the_platforms_own() {
+async fn an_index_resolves_to_the_manifest_of_the_platform() {
     let dir = tempfile::tempdir().unwrap();
     let inner = manifest(PROGRAM);
     let digest = Digest::of(&inner);
@@ -54,7 +58,7 @@ async fn an_index_leads_to_the_platforms_own() {
 }
 
 #[tokio::test]
-async fn what_is_not_what_was_named_is_refused() {
+async fn a_digest_mismatch_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let manifest = manifest(PROGRAM);
     let answer = manifest.clone();
@@ -71,7 +75,7 @@ async fn what_is_not_what_was_named_is_refused() {
 }
 
 #[tokio::test]
-async fn a_registry_that_wants_a_token_gets_the_one_that_it_names() {
+async fn a_bearer_challenge_gets_a_token_from_its_realm() {
     let dir = tempfile::tempdir().unwrap();
     let manifest = manifest(PROGRAM);
     let content = [manifest.clone(), Bytes::from_static(PROGRAM)];
@@ -88,10 +92,7 @@ async fn a_registry_that_wants_a_token_gets_the_one_that_it_names() {
     );
     let registry = Registry::start(move |asked| match asked.authorization.as_deref() {
         Some("Bearer t1") => held(&content, asked),
-        _ => {
-            let refused = Response::builder().status(401).header(WWW_AUTHENTICATE, &realm);
-            refused.body(Bytes::new().into()).unwrap()
-        }
+        _ => challenge(&realm),
     })
     .await;
     let (images, reference) = (images(dir.path()), registry.reference(&manifest));
@@ -113,15 +114,11 @@ async fn a_registry_that_wants_a_token_gets_the_one_that_it_names() {
 }
 
 #[tokio::test]
-async fn who_is_too_busy_to_give_a_token_has_not_denied_it() {
+async fn an_overloaded_token_server_is_not_a_denial() {
     let dir = tempfile::tempdir().unwrap();
     let tokens = Registry::start(|_| status(429)).await;
     let realm = format!("Bearer realm=\"http://{}/token\"", tokens.address);
-    let registry = Registry::start(move |_| {
-        let refused = Response::builder().status(401).header(WWW_AUTHENTICATE, &realm);
-        refused.body(Bytes::new().into()).unwrap()
-    })
-    .await;
+    let registry = Registry::start(move |_| challenge(&realm)).await;
     let failed = images(dir.path()).fetch(&registry.reference(b"x"), &Pull::default()).await;
     let failed = failed.unwrap_err();
     assert!(failed.is_transient() && failed.to_string().contains("429"), "{failed}");
@@ -136,10 +133,7 @@ async fn of_several_logins_for_a_registry_each_is_tried() {
     let registry = Registry::start(move |asked| match asked.authorization.as_deref() {
         Some("Basic dGVhbTpzZWNyZXQ=") => held(&content, asked),
         Some(_) => status(403),
-        None => {
-            let refused = Response::builder().status(401).header(WWW_AUTHENTICATE, "Basic");
-            refused.body(Bytes::new().into()).unwrap()
-        }
+        None => challenge("Basic"),
     })
     .await;
     let host = registry.address.to_string();
@@ -150,15 +144,14 @@ async fn of_several_logins_for_a_registry_each_is_tried() {
 }
 
 #[tokio::test]
-async fn who_asks_is_not_told_to_where_a_registry_sends() {
+async fn credentials_are_not_sent_to_a_redirect_target() {
     let dir = tempfile::tempdir().unwrap();
     let manifest = manifest(PROGRAM);
     let storage = Registry::of(&[Bytes::from_static(PROGRAM)]).await;
     let (answer, elsewhere) = (manifest.clone(), storage.address);
     let registry = Registry::start(move |asked| {
         let Some(_) = &asked.authorization else {
-            let refused = Response::builder().status(401).header(WWW_AUTHENTICATE, "Basic");
-            return refused.body(Bytes::new().into()).unwrap();
+            return challenge("Basic");
         };
         if asked.path.contains("/manifests/") {
             return Response::new(answer.clone().into());
@@ -177,7 +170,7 @@ async fn who_asks_is_not_told_to_where_a_registry_sends() {
 }
 
 #[tokio::test]
-async fn of_two_ways_to_be_let_in_the_token_is_taken() {
+async fn bearer_is_preferred_to_basic_authentication() {
     let dir = tempfile::tempdir().unwrap();
     let tokens = Registry::start(|_| Response::new(Bytes::from(r#"{"token":"t1"}"#).into())).await;
     let (content, realm) = ([manifest(PROGRAM), Bytes::from_static(PROGRAM)], tokens.address);
@@ -195,7 +188,7 @@ async fn of_two_ways_to_be_let_in_the_token_is_taken() {
 }
 
 #[tokio::test]
-async fn a_registry_that_is_gone_is_an_accident_and_a_missing_artefact_an_answer() {
+async fn an_unreachable_registry_is_transient_and_a_missing_artefact_is_not() {
     let dir = tempfile::tempdir().unwrap();
     let registry = Registry::of(&[]).await;
     let (images, reference) = (images(dir.path()), registry.reference(b"x"));

@@ -11,7 +11,8 @@ use super::exec::{Failure, Program, Streams};
 use super::setup::Inherited;
 use super::sys;
 use super::watchdog::Watchdog;
-use crate::exec_request::{ExecRequest, ExecStatus, MAX_ORDER};
+use crate::context::Context;
+use crate::exec_request::{ExecRequest, ExecStatus, MAX_REQUEST_BYTES};
 use crate::procfs::kill_descendants;
 use crate::scm_rights;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -24,7 +25,7 @@ use std::io::{self, Read};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
 
 /// Interval for checking whether killed processes are gone.
-const LOOK_AGAIN: Timespec = Timespec { tv_sec: 0, tv_nsec: 10_000_000 };
+const EXIT_POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 10_000_000 };
 
 /// The shim's orders to a reaper, which consist of one byte. Longer messages are an
 /// [`ExecRequest`].
@@ -124,14 +125,14 @@ impl<'p> Reaper<'p> {
         sys::close_all_but(&keep)?;
         let begun = program.enter_namespaces().and_then(|()| {
             if watchdog.is_some_and(Watchdog::has_expired) {
-                return Err("its deadline has passed".to_owned());
+                return Err(io::Error::other("its deadline has passed"));
             }
-            Main::fork(program, &streams).map_err(|error| format!("creating its process: {error}"))
+            Main::fork(program, &streams).context("creating its process")
         });
         let Main { pid: main, children, executing } = match begun {
             Ok(begun) => begun,
-            Err(reason) => {
-                tell(&control, &Report::Failed(reason))?;
+            Err(error) => {
+                tell(&control, &Report::Failed(error.to_string()))?;
                 tell(&control, &Report::Ended(Status { code: None, signal: None }))?;
                 sys::exit_now(0)
             }
@@ -187,7 +188,7 @@ impl<'p> Reaper<'p> {
         let watchdog = self.watchdog.filter(|_| !self.ending);
         let watchdog = watchdog.map(|watchdog| PollFd::new(watchdog, PollFlags::IN));
         fds.extend(control.into_iter().chain(executing).chain(watchdog));
-        match poll(&mut fds, self.ending.then_some(&LOOK_AGAIN)) {
+        match poll(&mut fds, self.ending.then_some(&EXIT_POLL_INTERVAL)) {
             Ok(_) | Err(rustix::io::Errno::INTR) => {}
             Err(errno) => return Err(errno.into()),
         }
@@ -211,7 +212,7 @@ impl<'p> Reaper<'p> {
     }
 
     fn obey(&mut self) {
-        let mut order = vec![0; MAX_ORDER];
+        let mut order = vec![0; MAX_REQUEST_BYTES];
         match scm_rights::receive(&self.control, &mut order) {
             Ok((1, _)) if order[0] == TERMINATE => self.terminate = true,
             Err(rustix::io::Errno::AGAIN | rustix::io::Errno::INTR) => {}
@@ -233,7 +234,7 @@ impl<'p> Reaper<'p> {
         }
         let program = match self.program.beside(request) {
             Ok(program) => program,
-            Err(reason) => return ExecStatus::Failed(reason).tell(&report),
+            Err(error) => return ExecStatus::Failed(error.to_string()).tell(&report),
         };
         let parent = getpid();
         match sys::fork() {

@@ -3,15 +3,17 @@
 
 use crate::support::{Node, lines, pod};
 use quorate_executor::{Error, Executor, Security, TaskSpec};
+use quorate_test_support::{Need, require};
+use rustix::process::geteuid;
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::PermissionsExt;
 
 /// A file of the test's user, in a directory that everybody may enter.
-struct Note {
+struct UserFile {
     dir: tempfile::TempDir,
 }
 
-impl Note {
+impl UserFile {
     fn new(mode: u32) -> Self {
         let note = Self { dir: tempfile::tempdir().unwrap() };
         std::fs::write(note.path(), "written\n").unwrap();
@@ -31,13 +33,9 @@ impl Note {
 async fn said(security: Security, script: &str) -> Option<Vec<String>> {
     let node = Node::new();
     let spec = TaskSpec { security, ..node.shell(&pod(), "main", script) };
-    match node.executor.create(&spec).await {
-        Err(Error::Unsupported { what, .. }) => {
-            println!("SKIP: {what}");
-            return None;
-        }
-        created => created.unwrap(),
-    }
+    let created = node.executor.create(&spec).await;
+    assert!(matches!(created, Ok(()) | Err(Error::Unsupported { .. })), "{created:?}");
+    require(Need::Platform("support for this securityContext"), created)?;
     let record = node.run_out(&spec).await;
     assert!(record.succeeded(), "{record:?}: {:?}", lines(&spec));
     Some(lines(&spec).iter().map(|line| line.replacen("stdout F ", "", 1)).collect())
@@ -50,8 +48,8 @@ fn own_status(name: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_process_reaches_what_its_user_reaches() {
-    let (note, own) = (Note::new(0o600), std::process::id());
+async fn a_process_has_the_access_of_the_agents_user() {
+    let (note, own) = (UserFile::new(0o600), std::process::id());
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     // In the format of the kernel's list.
     let (host, port) = (u32::from_ne_bytes([127, 0, 0, 1]), listener.local_addr().unwrap().port());
@@ -62,19 +60,16 @@ async fn a_process_reaches_what_its_user_reaches() {
         note = note.path()
     );
     let said = said(Security::default(), &script).await.unwrap();
-    let user = rustix::process::geteuid().as_raw().to_string();
+    let user = geteuid().as_raw().to_string();
     let calls = own_status("Seccomp:");
     assert_eq!(said, [user.as_str(), "written", "may end it", "1", calls.as_str()]);
     assert_eq!(std::fs::read_to_string(note.path()).unwrap(), "changed\n");
 }
 
 #[tokio::test]
-async fn as_another_user_it_reaches_what_that_one_does() {
-    if !rustix::process::geteuid().is_root() {
-        println!("SKIP: only root can give tasks another user");
-        return;
-    }
-    let (open, closed, own) = (Note::new(0o644), Note::new(0o600), std::process::id());
+async fn run_as_user_has_only_that_users_access() {
+    let Some(()) = require(Need::Privilege("root"), geteuid().is_root()) else { return };
+    let (open, closed, own) = (UserFile::new(0o644), UserFile::new(0o600), std::process::id());
     let script = format!(
         "id -u; id -g; cat {}; cat {} 2>/dev/null || echo closed; kill -0 {own} 2>/dev/null || echo may not end it",
         open.path(),
@@ -87,7 +82,7 @@ async fn as_another_user_it_reaches_what_that_one_does() {
 }
 
 #[tokio::test]
-async fn privileged_it_has_no_more_rights_than_its_user() {
+async fn privileged_adds_no_capabilities_beyond_the_agents() {
     let script = "grep Cap /proc/self/status";
     let security = Security { privileged: true, ..Security::default() };
     let Some(privileged) = said(security, script).await else { return };
@@ -95,8 +90,8 @@ async fn privileged_it_has_no_more_rights_than_its_user() {
 }
 
 #[tokio::test]
-async fn with_a_read_only_root_it_reads_as_before() {
-    let note = Note::new(0o600);
+async fn a_read_only_root_denies_writes_and_allows_reads() {
+    let note = UserFile::new(0o600);
     let script = format!(
         "cat {note}; (echo changed >{note}) 2>/dev/null || echo not written; echo >/dev/null && echo dev; \
          echo 500 >/proc/self/oom_score_adj && echo proc",

@@ -1,10 +1,9 @@
 use super::replicas::{Groups, Load, by_pods, by_share, by_value};
 use super::*;
-use crate::testing::{World, deployment, kind, object, pods};
+use crate::testing::{World, at, deployment, kind, object, pods, with_spec};
 use quorate_kinds::HorizontalPodAutoscalerBehavior;
 use quorate_reconcile::Snapshot;
 use quorate_resources::timestamp;
-use quorate_seams::Monotonic;
 use quorate_types::Quantity;
 use std::collections::BTreeSet;
 
@@ -23,7 +22,7 @@ fn load(used: &[(&str, f64)], all: &[&str]) -> Load {
 }
 
 #[test]
-fn replicas_follow_the_ratio_and_nobody_knows_better_about_those_without_figures() {
+fn replicas_follow_the_usage_ratio_and_missing_metrics_dampen_it() {
     let two = [("a", 1.0), ("b", 1.0)];
     let all = ["a", "b", "c", "d"];
     let groups = |ready: &[&str], unready: &[&str], missing: &[&str]| Groups {
@@ -79,7 +78,7 @@ fn replicas_follow_the_ratio_and_nobody_knows_better_about_those_without_figures
 }
 
 #[test]
-fn nothing_to_do_needs_nobody_and_the_least_to_do_somebody() {
+fn zero_load_scales_to_zero_and_any_load_to_at_least_one() {
     for (current, amount, expected) in
         [(2, 0.0, 0), (0, 0.0, 0), (0, 20.0, 1), (0, 1.0, 1), (0, 50.0, 3)]
     {
@@ -113,17 +112,13 @@ fn the_requests_of_sidecars_count_and_those_of_other_init_containers_do_not() {
     }
 }
 
-fn at(seconds: u64) -> Monotonic {
-    Monotonic(Duration::from_secs(seconds))
-}
-
 fn behaviour(value: Value) -> HorizontalPodAutoscalerBehavior {
     serde_json::from_value(value).unwrap()
 }
 
 #[test]
-fn up_is_quick_and_down_waits_for_five_minutes() {
-    let mut memory = Memory::default();
+fn scale_up_is_immediate_and_scale_down_is_stabilized_for_five_minutes() {
+    let mut memory = ScaleHistory::default();
     let mut step = |current, proposed, second| {
         let paced = limit(&mut memory, None, current, proposed, at(second));
         memory.changed(paced.replicas - current, at(second));
@@ -148,7 +143,7 @@ fn policies_bound_each_period() {
             { "type": "Percent", "value": 50, "periodSeconds": 60 },
         ] },
     }));
-    let mut memory = Memory::default();
+    let mut memory = ScaleHistory::default();
     let mut step = |current, proposed, second| {
         let paced = limit(&mut memory, Some(&rules), current, proposed, at(second));
         memory.changed(paced.replicas - current, at(second));
@@ -160,20 +155,20 @@ fn policies_bound_each_period() {
     assert_eq!(step(6, 20, 70), 6, "less was wanted within the last minute");
     assert_eq!(step(6, 20, 121), 9, "half as many again");
     let off = behaviour(json!({ "scaleDown": { "selectPolicy": "Disabled" } }));
-    let mut memory = Memory::default();
+    let mut memory = ScaleHistory::default();
     for second in [0, 400, 800] {
         assert_eq!(limit(&mut memory, Some(&off), 5, 1, at(second)).replicas, 5);
     }
 }
 
 #[test]
-fn a_window_that_is_shorter_than_the_time_between_evaluations_holds_up_only_the_first() {
+fn a_short_stabilization_window_delays_only_the_first_evaluation() {
     let rules = behaviour(json!({
         "scaleUp": { "stabilizationWindowSeconds": 15 },
         "scaleDown": { "stabilizationWindowSeconds": 10 },
     }));
     for proposed in [1, 6] {
-        let mut memory = Memory::default();
+        let mut memory = ScaleHistory::default();
         let mut step = |second| limit(&mut memory, Some(&rules), 5, proposed, at(second)).replicas;
         assert_eq!([step(0), step(16)], [5, proposed]);
     }
@@ -181,10 +176,10 @@ fn a_window_that_is_shorter_than_the_time_between_evaluations_holds_up_only_the_
 
 /// Metrics that are set by the test.
 #[derive(Debug, Default)]
-struct Table(Mutex<BTreeMap<String, Quantity>>, Mutex<bool>);
+struct FakeMetrics(Mutex<BTreeMap<String, Quantity>>, Mutex<bool>);
 
 #[async_trait]
-impl Metrics for Table {
+impl Metrics for FakeMetrics {
     async fn resource(
         &self,
         _: &Snapshot,
@@ -203,7 +198,7 @@ impl Metrics for Table {
     }
 }
 
-impl Table {
+impl FakeMetrics {
     fn all_use(&self, snapshot: &Snapshot, milli: i128) {
         let value = Quantity::from_milli(milli);
         *self.0.lock() =
@@ -212,24 +207,23 @@ impl Table {
 }
 
 fn scaler(spec: Value) -> Object {
-    let mut scaler = object(json!({
+    let scaler = object(json!({
         "apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler",
         "metadata": { "name": "web", "namespace": "shop" },
         "spec": { "maxReplicas": 8, "scaleTargetRef": {
             "apiVersion": "apps/v1", "kind": "Deployment", "name": "web",
         } },
     }));
-    for (name, value) in spec.as_object().unwrap() {
-        edit::set_field(&mut scaler, &["spec", name.as_str()], value.clone());
-    }
-    scaler
+    with_spec(scaler, &spec)
 }
 
 #[test]
-fn what_holds_a_change_back_is_said_as_in_kubernetes() {
-    let free = |proposed| Paced { replicas: proposed, proposed, stabilised: false, limited: false };
-    let stabilised = |replicas, proposed| Paced { replicas, stabilised: true, ..free(proposed) };
-    let limited = |replicas, proposed| Paced { replicas, limited: true, ..free(proposed) };
+fn conditions_give_kubernetes_reasons_for_limited_scaling() {
+    let free =
+        |proposed| Normalized { replicas: proposed, proposed, stabilised: false, limited: false };
+    let stabilised =
+        |replicas, proposed| Normalized { replicas, stabilised: true, ..free(proposed) };
+    let limited = |replicas, proposed| Normalized { replicas, limited: true, ..free(proposed) };
     let (ready, within) = ("ReadyForNewScale", "DesiredWithinRange");
     let table = [
         (free(5), 5, ready, within),
@@ -242,7 +236,7 @@ fn what_holds_a_change_back_is_said_as_in_kubernetes() {
     ];
     let scaler = Arc::new(scaler(json!({})));
     for (paced, replicas, able, bound) in table {
-        let mut report = Report::new(&scaler, quorate_seams::WallTime::default());
+        let mut report = StatusBuilder::new(&scaler, quorate_seams::WallTime::default());
         assert_eq!(bounded(paced, 4, 1..=8, &mut report), replicas, "{paced:?}");
         let Some(Change::UpdateStatus { object, .. }) = report.change(&scaler) else {
             panic!("{paced:?}: the status is new")
@@ -264,7 +258,7 @@ async fn world() -> World {
     world
 }
 
-fn controllers(table: Arc<Table>) -> Vec<Arc<dyn Reconciler>> {
+fn controllers(table: Arc<FakeMetrics>) -> Vec<Arc<dyn Reconciler>> {
     vec![
         Arc::new(crate::deployment::Deployments::default()),
         Arc::new(crate::replicaset::ReplicaSets::default()),
@@ -281,13 +275,12 @@ fn replicas(snapshot: &Snapshot) -> Option<i64> {
 async fn settle(world: &World) {
     let _fleet = world.fleet(&["n1"]);
     world
-        .until("all serve", |s| {
-            (crate::testing::serving(s) == pods(s).len()
-                && Some(i64::try_from(pods(s).len()).unwrap()) == replicas(s))
-            .then_some(())
+        .wait("all serve", |s| {
+            crate::testing::serving(s) == pods(s).len()
+                && Some(i64::try_from(pods(s).len()).unwrap()) == replicas(s)
         })
         .await;
-    for pod in pods(&world.settled().await) {
+    for pod in world.pods().await {
         let mut status = pod.body["status"].clone();
         status["startTime"] = json!(timestamp::from_unix(1_760_000_000));
         world.set_pod_status(&pod.metadata.name, status).await;
@@ -298,12 +291,12 @@ async fn settle(world: &World) {
 #[tokio::test]
 async fn a_deployment_grows_with_its_load_and_shrinks_after_it() {
     let world = world().await;
-    let table = Arc::new(Table::default());
+    let table = Arc::new(FakeMetrics::default());
     let _running = world.start(controllers(table.clone()));
     settle(&world).await;
     table.all_use(&world.settled().await, 800);
     world.create(scaler(json!({}))).await;
-    world.until("four for 800m of 400m", |s| (replicas(s) == Some(4)).then_some(())).await;
+    world.wait("four for 800m of 400m", |s| replicas(s) == Some(4)).await;
     let status = world
         .status_when("autoscaling/HorizontalPodAutoscaler", "web", |s| s["desiredReplicas"] == 4)
         .await;
@@ -313,13 +306,13 @@ async fn a_deployment_grows_with_its_load_and_shrinks_after_it() {
     world.pass(Duration::from_secs(120)).await;
     assert_eq!(replicas(&world.settled().await), Some(4), "it waits");
     world.pass(Duration::from_secs(240)).await;
-    world.until("one is enough", |s| (replicas(s) == Some(1)).then_some(())).await;
+    world.wait("one is enough", |s| replicas(s) == Some(1)).await;
 }
 
 #[tokio::test]
-async fn without_figures_nothing_is_done_and_it_says_so() {
+async fn missing_metrics_set_scaling_active_to_false() {
     let world = world().await;
-    let table = Arc::new(Table::default());
+    let table = Arc::new(FakeMetrics::default());
     *table.1.lock() = true;
     let _running = world.start(controllers(table));
     world.create(scaler(json!({}))).await;
@@ -333,10 +326,6 @@ async fn without_figures_nothing_is_done_and_it_says_so() {
     };
     world.status_when("autoscaling/HorizontalPodAutoscaler", "web", inactive).await;
     assert_eq!(replicas(&world.settled().await), Some(2));
-    world
-        .edit("autoscaling/HorizontalPodAutoscaler", ObjectKey::namespaced("shop", "web"), |one| {
-            edit::set_field(one, &["spec", "minReplicas"], json!(3));
-        })
-        .await;
-    world.until("but the bounds hold", |s| (replicas(s) == Some(3)).then_some(())).await;
+    world.set_spec("autoscaling/HorizontalPodAutoscaler", "web", &["minReplicas"], json!(3)).await;
+    world.wait("but the bounds hold", |s| replicas(s) == Some(3)).await;
 }

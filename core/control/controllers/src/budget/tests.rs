@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::{World, deployment, object, pod, running_status};
+use crate::testing::{World, deployment, object, pod, running_status, with_spec};
 use crate::{ControllerOptions, all};
 use proptest::prelude::*;
 use quorate_kinds::Pod;
@@ -8,7 +8,7 @@ use quorate_resources::Kind;
 use quorate_types::Uid;
 
 #[test]
-fn a_budget_comes_to_what_the_table_says() {
+fn disruptions_allowed_follows_min_available_and_max_unavailable() {
     // (minAvailable, maxUnavailable, pods, scale, healthy) -> (expected, desired, allowed)
     let none = Value::Null;
     let table = [
@@ -33,15 +33,12 @@ fn a_budget_comes_to_what_the_table_says() {
 }
 
 fn budget(spec: &Value) -> Object {
-    let mut budget = object(json!({
+    let budget = object(json!({
         "apiVersion": "policy/v1", "kind": "PodDisruptionBudget",
         "metadata": { "name": "web", "namespace": "shop" },
         "spec": { "selector": { "matchLabels": { "app": "web" } } },
     }));
-    for (name, value) in spec.as_object().unwrap() {
-        edit::set_field(&mut budget, &["spec", name.as_str()], value.clone());
-    }
-    budget
+    with_spec(budget, spec)
 }
 
 #[tokio::test]
@@ -57,17 +54,13 @@ async fn a_budget_follows_its_pods_and_their_owner() {
     let _fleet = world.fleet(&["n1"]);
     let one = world.status_when(of, "web", |status| status["disruptionsAllowed"] == 1).await;
     assert_eq!((&one["currentHealthy"], &one["desiredHealthy"]), (&json!(3), &json!(2)));
-    world
-        .edit("apps/Deployment", ObjectKey::namespaced("shop", "web"), |deployment| {
-            edit::set_field(deployment, &["spec", "replicas"], json!(5));
-        })
-        .await;
+    world.set_spec("apps/Deployment", "web", &["replicas"], json!(5)).await;
     let grown = |status: &Value| status["desiredHealthy"] == 4 && status["disruptionsAllowed"] == 1;
     world.status_when(of, "web", grown).await;
 }
 
 #[tokio::test]
-async fn pods_without_an_owner_are_not_expected_and_those_of_one_without_a_scale_allow_no_share() {
+async fn unmanaged_pods_are_not_expected_and_an_owner_without_scale_fails_the_sync() {
     let world = World::new().await;
     let _running = world.start(vec![Arc::new(Budgets::default())]);
     world.create(pod("alone", "web")).await;
@@ -87,7 +80,7 @@ proptest! {
 
     /// Compares incremental updates with a full evaluation.
     #[test]
-    fn a_look_at_the_pods_that_have_changed_is_enough(
+    fn incremental_evaluation_equals_full_evaluation(
         events in prop::collection::vec(
             (0u8..4, any::<bool>(), any::<bool>(), 0u8..3, any::<bool>()),
             1..40,
@@ -117,8 +110,8 @@ proptest! {
             }
             let snapshot = cache.snapshot();
             let view = View { snapshot: &snapshot, budget: &budget, selector: selector.as_ref() };
-            view.look_again(&mut known, [name].into());
-            prop_assert_eq!(&known, &view.look_at_all(&mut SelectedPods::default()));
+            view.reevaluate(&mut known, [name].into());
+            prop_assert_eq!(&known, &view.evaluate_all(&mut SelectedPods::default()));
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The jobs and the status of a cron job.
 
-use crate::{condition, job};
+use crate::job;
+use crate::objects::condition;
 use quorate_kinds::cron::Schedule;
 use quorate_resources::{Metadata, Object, timestamp};
 use serde_json::{Value, json};
@@ -10,7 +11,7 @@ use std::sync::Arc;
 /// The annotation with a job's scheduled time.
 const SCHEDULED: &str = "batch.kubernetes.io/cronjob-scheduled-timestamp";
 /// The annotation of jobs that were created manually from a cron job.
-const BY_HAND: &str = "cronjob.kubernetes.io/instantiate";
+const INSTANTIATE: &str = "cronjob.kubernetes.io/instantiate";
 
 /// The name of the job for a scheduled time. It is always the same, so that the job is created once.
 pub(super) fn job_name(cron: &Object, time: i64) -> String {
@@ -38,7 +39,7 @@ pub(super) fn job(cron: &Object, schedule: &Schedule, time: i64) -> Object {
             owner_references: vec![cron.owner_reference()],
             ..Metadata::default()
         },
-        body: crate::edit::fields(json!({ "spec": spec })),
+        body: crate::objects::edit::fields(json!({ "spec": spec })),
     }
 }
 
@@ -66,7 +67,7 @@ impl Jobs {
                 jobs.complete.push(job);
             } else if job::finished_at(status).is_some() {
                 jobs.failed.push(job);
-            } else if !job.metadata.annotations.contains_key(BY_HAND) {
+            } else if !job.metadata.annotations.contains_key(INSTANTIATE) {
                 jobs.active.push(job);
             }
         }

@@ -1,8 +1,8 @@
 //! The limits of a deployment's rollout, and the replica set of its template.
 
 use super::rollout::Limits;
-use crate::canonical;
-use crate::share::{Round, resolve};
+use crate::objects::canonical;
+use crate::workload::share::{Round, resolve};
 use quorate_kinds::k8s_openapi::api::apps::v1::DeploymentSpec;
 use quorate_kinds::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_resources::{Metadata, Object};
@@ -17,7 +17,7 @@ pub(crate) const REVISION: &str = "deployment.kubernetes.io/revision";
 /// resized them. It is current on all that have pods.
 const DESIRED: &str = "deployment.kubernetes.io/desired-replicas";
 /// Annotations that are not copied from the deployment to replica sets.
-const OWN: [&str; 4] = [
+const UNCOPIED_ANNOTATIONS: [&str; 4] = [
     "kubectl.kubernetes.io/last-applied-configuration",
     "deprecated.deployment.rollback.to",
     REVISION,
@@ -63,9 +63,9 @@ pub(super) fn template_hash(deployment: &Object, collisions: i64) -> String {
 pub(super) fn replica_set(deployment: &Object, hash: &str, revision: i64, replicas: i64) -> Object {
     let spec = |field: &str| deployment.pointer(&format!("/spec/{field}")).cloned();
     let mut template = spec("template").unwrap_or_else(|| json!({}));
-    crate::edit::set(&mut template, &["metadata", "labels", TEMPLATE_HASH], json!(hash));
+    crate::objects::edit::set(&mut template, &["metadata", "labels", TEMPLATE_HASH], json!(hash));
     let mut selector = spec("selector").unwrap_or_else(|| json!({}));
-    crate::edit::set(&mut selector, &["matchLabels", TEMPLATE_HASH], json!(hash));
+    crate::objects::edit::set(&mut selector, &["matchLabels", TEMPLATE_HASH], json!(hash));
     let labels = template.pointer("/metadata/labels").cloned().unwrap_or_else(|| json!({}));
     let labels: BTreeMap<String, String> = serde_json::from_value(labels).unwrap_or_default();
     let body = json!({
@@ -86,7 +86,7 @@ pub(super) fn replica_set(deployment: &Object, hash: &str, revision: i64, replic
             owner_references: vec![deployment.owner_reference()],
             ..Metadata::default()
         },
-        body: crate::edit::fields(body),
+        body: crate::objects::edit::fields(body),
     };
     annotate(&mut set, deployment, revision);
     set
@@ -96,8 +96,11 @@ pub(super) fn replica_set(deployment: &Object, hash: &str, revision: i64, replic
 /// replicas, and the deployment's annotations, such as the change cause. As in Kubernetes,
 /// annotations that the deployment no longer has are kept, because they belong to the history.
 pub(super) fn annotate(set: &mut Object, deployment: &Object, revision: i64) {
-    let copied =
-        deployment.metadata.annotations.iter().filter(|(name, _)| !OWN.contains(&name.as_str()));
+    let copied = deployment
+        .metadata
+        .annotations
+        .iter()
+        .filter(|(name, _)| !UNCOPIED_ANNOTATIONS.contains(&name.as_str()));
     let copied = copied.map(|(name, text)| (name.clone(), text.clone()));
     set.metadata.annotations.extend(copied);
     set.metadata.annotations.insert(REVISION.to_owned(), revision.to_string());

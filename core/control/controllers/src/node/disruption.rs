@@ -4,8 +4,8 @@
 //! pod failure policy of a Job distinguishes a disruption from a failure of the program. An event
 //! reports the eviction too.
 
-use crate::condition::{self, Condition};
-use crate::edit;
+use crate::objects::condition::{self, Condition};
+use crate::objects::edit;
 use quorate_reconcile::{Context, Error, EventType};
 use quorate_resources::{Change, Object, timestamp};
 use serde_json::{Value, json};
@@ -117,7 +117,7 @@ mod tests {
     use crate::testing::{World, pod, pods};
 
     #[tokio::test]
-    async fn many_large_pods_are_evicted_and_one_that_has_changed_holds_nobody_back() {
+    async fn a_conflict_on_one_pod_does_not_block_a_large_eviction() {
         let world = World::new().await;
         for number in 0..40 {
             let mut large = pod(&format!("pod-{number:02}"), "web");
@@ -130,7 +130,7 @@ mod tests {
         let cx = Context::new("test", snapshot.clone(), world.objects.clone());
         let refused = evict(&cx, pods(&snapshot), TAINT).await.unwrap_err();
         assert!(refused.is_stale(), "{refused}");
-        let all = pods(&world.settled().await);
+        let all = world.pods().await;
         let left = all.iter().filter(|pod| pod.metadata.is_deleting() && is_marked(pod)).count();
         assert_eq!(left, 39);
     }

@@ -2,8 +2,8 @@
 
 use super::lost_pod::{self, Loss, Step};
 use super::{Nodes, disruption, health, lease_key, lease_kind, renewal, stored_lease, taints};
-use crate::separate_commits::commit_separately;
-use crate::{edit, nodes, pods};
+use crate::objects::separate_commits::commit_separately;
+use crate::objects::{edit, nodes, pods};
 use quorate_kinds::failover;
 use quorate_reconcile::{Context, Error, Next};
 use quorate_resources::{Change, Object};
@@ -68,7 +68,7 @@ impl Nodes {
         // Each of these writes triggers the next call.
         let mut outcome = Ok(next.map_or(Next::Done, Next::After));
         for (step, pods) in steps {
-            let done = carry_out(cx, name, lease.as_deref(), step, pods).await;
+            let done = execute(cx, name, lease.as_deref(), step, pods).await;
             outcome = done.and(outcome);
         }
         outcome
@@ -89,7 +89,7 @@ impl Nodes {
     }
 }
 
-async fn carry_out(
+async fn execute(
     cx: &Context,
     node: &str,
     lease: Option<&Object>,

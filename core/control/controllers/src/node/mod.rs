@@ -27,7 +27,7 @@ pub use default_tolerations::DefaultTolerationSeconds;
 pub(crate) use stale_disruption::StaleDisruptions;
 pub(crate) use taint_eviction::TaintEvictions;
 
-use crate::{edit, nodes, pods};
+use crate::objects::{edit, nodes, pods};
 use async_trait::async_trait;
 use health::{Health, NodeHealth};
 use quorate_reconcile::{
@@ -214,7 +214,7 @@ fn marks(node: &Arc<Object>, lost: bool, now: &str) -> Option<Change> {
     if let Some(status) = desired::status(node, lost, now) {
         return edit::status(node, status);
     }
-    edit::update(node, taints::brought_up_to_date(node, now)?)
+    edit::update(node, taints::reconciled(node, now)?)
 }
 
 async fn announce(cx: &Context, node: &Object, lost: bool) {

@@ -7,8 +7,8 @@
 //! monotonic clock.
 
 use super::disruption::TYPE;
-use crate::condition::{self, Condition};
-use crate::edit;
+use crate::objects::condition::{self, Condition};
+use crate::objects::edit;
 use async_trait::async_trait;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Watch};
 use quorate_resources::{Change, Object, timestamp};
@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How long to wait for the deletion.
-const PATIENCE: Duration = Duration::from_secs(120);
+const DELETION_TIMEOUT: Duration = Duration::from_secs(120);
 /// The reason for pods that their node terminates. How long that takes is up to the pod.
 const BY_NODE: &str = "TerminationByKubelet";
 
@@ -68,7 +68,7 @@ impl StaleDisruptions {
         if seen.0 != pod.metadata.uid {
             *seen = (pod.metadata.uid.clone(), now);
         }
-        (seen.1 + PATIENCE) - now
+        (seen.1 + DELETION_TIMEOUT) - now
     }
 }
 
@@ -98,7 +98,7 @@ mod tests {
     use serde_json::json;
 
     #[tokio::test]
-    async fn a_pod_that_is_not_deleted_is_no_target_any_more() {
+    async fn a_stale_disruption_target_condition_is_cleared() {
         let world = World::new().await;
         let _running = world.start(vec![Arc::new(StaleDisruptions::default())]);
         let table = [
@@ -117,7 +117,7 @@ mod tests {
             let pod = pods.iter().find(|pod| pod.metadata.name == name).unwrap();
             pod.pointer("/status/conditions/0/status").unwrap().as_str().unwrap().to_owned()
         };
-        let before = crate::testing::pods(&world.settled().await);
+        let before = world.pods().await;
         assert!(table.iter().all(|(name, ..)| shown(&before, name) == "True"));
         world.pass(Duration::from_secs(20)).await;
         let all = world.pods_when("it is spared", |pods| shown(pods, "spared") == "False").await;

@@ -1,10 +1,9 @@
 use super::*;
-use crate::testing::{World, kind, object, pod, replica_set, report_changes};
+use crate::testing::{World, config_map, kind, manifest, pod, replica_set, report_changes};
 use crate::{ControllerOptions, all};
 
 fn quota(spec: Value) -> Object {
-    object(json!({ "apiVersion": "v1", "kind": "ResourceQuota",
-        "metadata": { "name": "small", "namespace": "shop" }, "spec": spec }))
+    manifest("v1", "ResourceQuota", "small", spec)
 }
 
 fn requesting(name: &str, cpu: &str) -> Object {
@@ -15,8 +14,7 @@ fn requesting(name: &str, cpu: &str) -> Object {
 
 /// A world with quotas, and their controller.
 async fn world(spec: Value) -> (World, quorate_reconcile::Running) {
-    let mut world = World::new().await;
-    world.objects = world.objects.clone().with_admission(Arc::new(Quotas));
+    let world = World::new().await.with_admission(Arc::new(Quotas));
     let running = world.start(vec![Arc::new(Usage::default())]);
     world.create(quota(spec)).await;
     world.status_when("/ResourceQuota", "small", |status| status["used"].is_object()).await;
@@ -24,7 +22,7 @@ async fn world(spec: Value) -> (World, quorate_reconcile::Running) {
 }
 
 #[tokio::test]
-async fn nothing_beyond_the_quota_is_created_and_what_goes_makes_room() {
+async fn a_quota_rejects_excess_and_deletion_frees_it() {
     let (world, _running) =
         world(json!({ "hard": { "pods": "2", "requests.cpu": "1", "count/configmaps": "1" } }))
             .await;
@@ -46,16 +44,13 @@ async fn nothing_beyond_the_quota_is_created_and_what_goes_makes_room() {
     world.delete("/Pod", Some("shop"), "b").await;
     world.delete("/Pod", Some("shop"), "c").await;
     world.status_when("/ResourceQuota", "small", |status| status["used"]["pods"] == "0").await;
-    let map = |name: &str| {
-        object(json!({ "apiVersion": "v1", "kind": "ConfigMap",
-            "metadata": { "name": name, "namespace": "shop" } }))
-    };
-    world.objects.create(map("one")).await.unwrap();
-    assert!(world.objects.create(map("two")).await.is_err());
+
+    world.objects.create(config_map("one")).await.unwrap();
+    assert!(world.objects.create(config_map("two")).await.is_err());
 }
 
 #[tokio::test]
-async fn many_at_once_never_get_more_than_there_is() {
+async fn concurrent_creates_never_exceed_the_quota() {
     let (world, _running) = world(json!({ "hard": { "pods": "5" } })).await;
     let create = |index: usize| {
         let objects = world.objects.clone();
@@ -66,16 +61,10 @@ async fn many_at_once_never_get_more_than_there_is() {
     for task in tasks {
         made += usize::from(task.join().await.unwrap_or(false));
     }
-    let left = crate::testing::pods(&world.settled().await).len();
+    let left = world.pods().await.len();
     assert_eq!((left, made), (5, 5));
     let batch = |count: usize| (0..count).map(|at| Change::Create(pod(&format!("q{at}"), "web")));
-    world
-        .delete(
-            "/Pod",
-            Some("shop"),
-            &crate::testing::pods(&world.settled().await)[0].metadata.name,
-        )
-        .await;
+    world.delete("/Pod", Some("shop"), &world.pods().await[0].metadata.name).await;
     world.status_when("/ResourceQuota", "small", |status| status["used"]["pods"] == "4").await;
     let error = world.objects.commit(batch(2).collect()).await.unwrap_err().to_string();
     assert!(error.contains("exceeded quota"), "both count together: {error}");
@@ -83,9 +72,8 @@ async fn many_at_once_never_get_more_than_there_is() {
 }
 
 #[tokio::test]
-async fn what_admission_has_added_stays_until_the_controller_has_heard_of_it() {
-    let mut world = World::new().await;
-    world.objects = world.objects.clone().with_admission(Arc::new(Quotas));
+async fn usage_charged_by_admission_stays_until_the_controller_observes_it() {
+    let world = World::new().await.with_admission(Arc::new(Quotas));
     let (usage, key) = (Usage::default(), ObjectKey::namespaced("shop", "small"));
     let watches = usage.watches();
     let used = async || {
@@ -122,7 +110,7 @@ async fn quotas_count_each_other() {
 }
 
 #[tokio::test]
-async fn what_a_pod_requests_as_a_whole_is_what_it_uses() {
+async fn pod_level_resources_count_against_the_quota() {
     let (world, _running) =
         world(json!({ "hard": { "requests.cpu": "2", "limits.cpu": "4" } })).await;
     let whole = |name: &str, resources: Value| {
@@ -143,7 +131,7 @@ async fn what_a_pod_requests_as_a_whole_is_what_it_uses() {
 }
 
 #[tokio::test]
-async fn what_starts_beside_a_sidecar_counts_with_it() {
+async fn an_init_container_counts_together_with_earlier_sidecars() {
     let (world, _running) = world(json!({ "hard": { "requests.cpu": "4" } })).await;
     let sidecar = json!({ "name": "log", "image": "log:1", "restartPolicy": "Always",
         "resources": { "requests": { "cpu": "1" } } });
@@ -160,7 +148,7 @@ async fn what_starts_beside_a_sidecar_counts_with_it() {
 }
 
 #[tokio::test]
-async fn a_scope_chooses_what_counts() {
+async fn a_scope_selects_the_pods_that_count() {
     let (world, _running) =
         world(json!({ "hard": { "pods": "1" }, "scopes": ["BestEffort"] })).await;
     world.objects.create(requesting("a", "1")).await.unwrap();
@@ -170,27 +158,15 @@ async fn a_scope_chooses_what_counts() {
 }
 
 #[tokio::test]
-async fn a_set_that_is_refused_says_so_and_goes_on_when_there_is_room() {
-    let mut world = World::new().await;
-    world.objects = world.objects.clone().with_admission(Arc::new(Quotas));
+async fn a_replica_set_over_quota_reports_it_and_recovers() {
+    let world = World::new().await.with_admission(Arc::new(Quotas));
     let _running = world.start(all(ControllerOptions::default()));
     world.create(quota(json!({ "hard": { "pods": "1" } }))).await;
     world.status_when("/ResourceQuota", "small", |status| status["used"].is_object()).await;
     world.create(replica_set("web", 2)).await;
     world.pods_when("one may be", |pods| pods.len() == 1).await;
-    world
-        .until("it says so", |snapshot| {
-            let mut events = snapshot.objects_in(&kind("/Event"), "shop");
-            events
-                .any(|event| event.pointer("/reason") == Some(&json!("FailedCreate")))
-                .then_some(())
-        })
-        .await;
-    world
-        .edit("/ResourceQuota", ObjectKey::namespaced("shop", "small"), |quota| {
-            edit::set_field(quota, &["spec", "hard", "pods"], json!("3"));
-        })
-        .await;
+    world.event("FailedCreate").await;
+    world.set_spec("/ResourceQuota", "small", &["hard", "pods"], json!("3")).await;
     for _ in 0..40 {
         world.pass(std::time::Duration::from_secs(1)).await;
     }

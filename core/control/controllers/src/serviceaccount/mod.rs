@@ -7,7 +7,7 @@ mod admission;
 
 pub use admission::PodAccounts;
 
-use crate::namespaces;
+use crate::objects::namespaces;
 use async_trait::async_trait;
 use quorate_kinds::ServiceAccount;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Snapshot, Watch};
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_namespace_has_its_account_until_it_goes() {
+    async fn every_active_namespace_has_a_default_service_account() {
         let world = World::new().await;
         let _running =
             world.start(vec![Arc::new(ServiceAccounts), Arc::new(crate::namespace::Namespaces)]);
@@ -79,7 +79,7 @@ mod tests {
         world.delete("/Namespace", None, "shop").await;
         let gone =
             |s: &Snapshot| s.object(&namespaces::kind(), &ObjectKey::cluster("shop")).is_none();
-        world.until("the namespace is gone", |s| gone(s).then_some(())).await;
+        world.wait("the namespace is gone", |s| gone(s)).await;
         assert_eq!(uid(&world.settled().await), None);
     }
 }

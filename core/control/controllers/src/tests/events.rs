@@ -1,8 +1,11 @@
 //! Events that users see: they have the reasons that Kubernetes uses, and belong to the object that
 //! the user looks at.
 
-use crate::testing::{Refusing, World, deployment, kind, object, pod, service};
-use crate::{ControllerOptions, all, edit};
+use crate::objects::edit;
+use crate::testing::{
+    DenyingAdmission, World, config_map, deployment, kind, manifest, object, pod, service,
+};
+use crate::{ControllerOptions, all};
 use async_trait::async_trait;
 use quorate_resources::{Admission, Claims, Error, Object, Objects, Operation};
 use serde_json::{Value, json};
@@ -78,14 +81,14 @@ async fn world() -> World {
         let made = ["ReplicaSet", "EndpointSlice", "Job"].contains(&new.kind.as_str());
         made && new.metadata.name.starts_with("refused-")
     };
-    let refusing = Arc::new(Refusing(refused, true.into()));
+    let refusing = Arc::new(DenyingAdmission(refused, true.into()));
     world.objects = world.objects.clone().with_admission(refusing).with_admission(Arc::new(Fixed));
     world.node("n1").await;
     world
 }
 
 #[tokio::test]
-async fn what_cannot_be_done_is_told_on_the_object_that_asks_for_it() {
+async fn failures_are_recorded_as_events_of_the_responsible_object() {
     let world = world().await;
     let _running = world.start(all(ControllerOptions::default()));
     world.create(pod("alone", "alone")).await;
@@ -118,7 +121,7 @@ async fn what_cannot_be_done_is_told_on_the_object_that_asks_for_it() {
 }
 
 #[tokio::test]
-async fn jobs_that_do_not_begin_are_told_on_their_cron_job() {
+async fn jobs_that_do_not_start_are_events_of_their_cron_job() {
     let world = world().await;
     let _running = world.start(all(ControllerOptions::default()));
     // The clock starts at the beginning of 2026.
@@ -134,10 +137,7 @@ async fn jobs_that_do_not_begin_are_told_on_their_cron_job() {
     for (name, spec, reason, words) in table {
         let template = json!({ "spec": { "restartPolicy": "Never",
             "containers": [{ "name": "main", "image": "job:1" }] } });
-        let mut cron = object(json!({
-            "apiVersion": "batch/v1", "kind": "CronJob",
-            "metadata": { "name": name, "namespace": "shop" }, "spec": spec,
-        }));
+        let mut cron = manifest("batch/v1", "CronJob", name, spec);
         edit::set_field(&mut cron, &["spec", "jobTemplate", "spec", "template"], template);
         let mut cron = world.create(cron).await;
         let last = json!({ "lastScheduleTime": "2025-01-01T00:00:00Z" });
@@ -151,7 +151,7 @@ async fn jobs_that_do_not_begin_are_told_on_their_cron_job() {
 }
 
 #[tokio::test]
-async fn pods_that_ended_are_told_where_they_are_replaced() {
+async fn replaced_pods_are_events_of_their_workload() {
     let world = world().await;
     let _running = world.start(all(ControllerOptions::default()));
     let template = json!({ "metadata": { "labels": { "app": "set" } },
@@ -184,15 +184,13 @@ async fn pods_that_ended_are_told_where_they_are_replaced() {
 }
 
 #[tokio::test]
-async fn an_owner_in_another_namespace_is_told() {
+async fn a_cross_namespace_owner_reference_gets_a_warning_event() {
     let world = world().await;
     let _running = world.start(all(ControllerOptions::default()));
-    let map = |namespace: &str, name: &str| {
-        object(json!({ "apiVersion": "v1", "kind": "ConfigMap",
-            "metadata": { "name": name, "namespace": namespace } }))
-    };
-    let owner = world.create(map("default", "owner")).await;
-    let mut dependent = map("shop", "dependent");
+    let mut owner = config_map("owner");
+    owner.metadata.namespace = Some("default".to_owned());
+    let owner = world.create(owner).await;
+    let mut dependent = config_map("dependent");
     dependent.metadata.owner_references.push(owner.owner_reference());
     world.create(dependent.clone()).await;
     let (kind, message) = event_about(&world, &dependent, "OwnerRefInvalidNamespace").await;

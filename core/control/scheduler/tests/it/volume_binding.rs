@@ -1,7 +1,7 @@
 //! `VolumeBinding`, as documented under "Storage Classes", "Volume Binding Mode", together with the
 //! checks of Kubernetes' `VolumeZone`, `VolumeRestrictions` and `NodeVolumeLimits`.
 
-use crate::manifest::{class, examine, node, on, pod, refusals, with};
+use crate::manifest::{class, examine, node, on, pod, refusals, volume_claim, with};
 use quorate_scheduler::SchedulerProfile;
 use serde_json::{Value, json};
 
@@ -26,15 +26,7 @@ fn cluster(more: &[Value]) -> Vec<Value> {
 
 /// The claim `data`.
 fn claim(class: &str, changes: Value) -> Value {
-    let claim = json!({
-        "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-        "metadata": { "name": "data", "namespace": "default", "uid": "data" },
-        "spec": {
-            "storageClassName": class, "accessModes": ["ReadWriteOnce"],
-            "resources": { "requests": { "storage": "1Gi" } },
-        },
-    });
-    with(claim, changes)
+    with(with(volume_claim("data", class), json!({ "metadata": { "uid": "data" } })), changes)
 }
 
 /// A volume that only node `b` reaches.
@@ -148,7 +140,7 @@ fn a_node_has_no_more_volumes_of_a_driver_than_that_allows() {
 }
 
 #[test]
-fn a_more_important_pod_takes_the_place_of_the_one_that_has_its_claim() {
+fn a_higher_priority_pod_preempts_the_user_of_its_claim() {
     let modes = json!({ "spec": { "accessModes": ["ReadWriteOncePod"] } });
     let cluster = cluster(&[claim("made", modes), on("a", user("first"))]);
     let urgent = with(user("second"), json!({ "spec": { "priority": 9 } }));

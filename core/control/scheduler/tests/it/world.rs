@@ -1,5 +1,6 @@
 //! A store in memory with a scheduler, and a clock that stands still until a test waits for something.
 
+use crate::manifest::node;
 use futures::future::BoxFuture;
 use quorate_kinds::{Node, Pod};
 use quorate_reconcile::{Cache, Snapshot};
@@ -22,9 +23,9 @@ const TERM: Term = Term(1);
 const STEP: Duration = Duration::from_millis(20);
 /// The most steps that a test waits: enough for everything that must happen, and less than the time
 /// after which pods are tried again without an event.
-const STEPS: usize = 10_000;
+const MAX_STEPS: usize = 10_000;
 /// How often all tasks may run before time passes.
-const TURNS: usize = 30;
+const YIELDS_PER_STEP: usize = 30;
 
 /// A clock that counts how often it is read.
 #[derive(Debug)]
@@ -69,6 +70,10 @@ pub(crate) fn node_of(snapshot: &Snapshot, pod: &str) -> Option<String> {
     pod.pointer("/spec/nodeName").and_then(Value::as_str).map(str::to_owned)
 }
 
+pub(crate) fn is_terminating(snapshot: &Snapshot, pod: &str) -> bool {
+    snapshot.object(&Pod::group_kind(), &key(pod)).is_some_and(|pod| pod.metadata.is_deleting())
+}
+
 /// Why a pod waits: reason and message of its condition `PodScheduled`.
 pub(crate) fn reason(snapshot: &Snapshot, pod: &str) -> Option<String> {
     let pod = snapshot.object(&Pod::group_kind(), &key(pod))?;
@@ -101,6 +106,13 @@ impl World {
             world.objects.update_status(created).await.unwrap();
         }
         world
+    }
+
+    /// A store with the node `a`, and a scheduler with this profile.
+    pub(crate) async fn single_node(profile: SchedulerProfile) -> (Self, Task<()>) {
+        let world = Self::new(&[node("a", json!({}))]).await;
+        let scheduler = world.schedule(profile);
+        (world, scheduler)
     }
 
     pub(crate) async fn create(&self, object: Value) -> Object {
@@ -159,7 +171,7 @@ impl World {
     /// Runs all tasks that can proceed without time passing. Returns how often the clock was read.
     pub(crate) async fn idle(&self) -> usize {
         let before = self.counted.asked.load(Ordering::Relaxed);
-        for _ in 0..20 * TURNS {
+        for _ in 0..20 * YIELDS_PER_STEP {
             yield_now().await;
         }
         self.counted.asked.load(Ordering::Relaxed) - before
@@ -167,8 +179,8 @@ impl World {
 
     /// Lets time pass until the function returns a value.
     pub(crate) async fn until<T>(&self, f: impl Fn(&Snapshot) -> Option<T>) -> T {
-        for _ in 0..STEPS {
-            for _ in 0..TURNS {
+        for _ in 0..MAX_STEPS {
+            for _ in 0..YIELDS_PER_STEP {
                 if let Some(found) = f(&self.cache.snapshot()) {
                     return found;
                 }

@@ -1,6 +1,6 @@
 //! Writes that fail or take long: nothing is lost, and the loop does not spin.
 
-use crate::manifest::{class, node, on, pod, requests, with};
+use crate::manifest::{class, node, on, pod, requesting, volume_claim, with};
 use crate::world::{World, key, node_of, reason};
 use async_trait::async_trait;
 use quorate_kinds::{PersistentVolume, PersistentVolumeClaim, Pod};
@@ -8,27 +8,22 @@ use quorate_reconcile::Snapshot;
 use quorate_resources::{Admission, Change, Claims, Error, Kind, Object, Objects, Operation};
 use quorate_scheduler::{Permit, Plugin, PodView, Refusal, SchedulerOptions, SchedulerProfile};
 use quorate_types::{GroupKind, ObjectKey};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-fn taking(name: &str, cores: &str) -> Value {
-    pod(name, json!({ "containers": requests(json!({ "cpu": cores })) }))
-}
-
 #[tokio::test]
 async fn the_loop_sleeps_while_nothing_can_be_written() {
-    let world = World::new(&[node("a", json!({}))]).await;
-    let _scheduler = world.schedule(SchedulerProfile::default());
+    let (world, _scheduler) = World::single_node(SchedulerProfile::default()).await;
     // Its back-off ends long before the writes fail, so it is due all the time.
-    world.create(taking("huge", "99")).await;
+    world.create(requesting("huge", "99")).await;
     world.waits("huge").await;
     world.clock.advance(Duration::from_secs(1));
     world.idle().await;
     world.lead(false);
-    world.create(taking("small", "1")).await;
+    world.create(requesting("small", "1")).await;
     assert_ne!(world.idle().await, 0, "it has tried");
     assert_eq!(world.idle().await, 0, "and sleeps now");
     assert_eq!(node_of(&world.cache.snapshot(), "small"), None);
@@ -37,10 +32,9 @@ async fn the_loop_sleeps_while_nothing_can_be_written() {
 }
 
 #[tokio::test]
-async fn a_pod_says_since_when_it_waits_whatever_for() {
-    let world = World::new(&[node("a", json!({}))]).await;
-    let _scheduler = world.schedule(SchedulerProfile::default());
-    world.create(taking("huge", "99")).await;
+async fn pod_scheduled_keeps_its_transition_time_when_the_message_changes() {
+    let (world, _scheduler) = World::single_node(SchedulerProfile::default()).await;
+    world.create(requesting("huge", "99")).await;
     let since = |snapshot: &Snapshot| {
         let pod = snapshot.object(&Pod::group_kind(), &key("huge"))?;
         let condition = pod.pointer("/status/conditions/0")?;
@@ -87,7 +81,7 @@ async fn the_loop_sleeps_while_all_transactions_are_under_way() {
     let options = SchedulerOptions { batch: 1, ..SchedulerOptions::default() };
     let _scheduler = world.schedule_through(&objects, options, SchedulerProfile::default());
     for name in ["p1", "p2", "p3", "p4", "p5", "p6"] {
-        world.create(taking(name, "100m")).await;
+        world.create(requesting(name, "100m")).await;
     }
     world.until(|_| (gate.held.load(Ordering::Relaxed) >= 4).then_some(())).await;
     world.idle().await;
@@ -101,11 +95,11 @@ async fn the_loop_sleeps_while_all_transactions_are_under_way() {
 #[tokio::test]
 async fn evictions_that_were_not_written_are_asked_for_again() {
     let world = World::new(&[node("a", json!({}))]).await;
-    world.create(on("a", taking("old", "4"))).await;
+    world.create(on("a", requesting("old", "4"))).await;
     let _scheduler = world.schedule(SchedulerProfile::default());
     world.idle().await;
     world.lead(false);
-    world.create(with(taking("new", "4"), json!({ "spec": { "priority": 9 } }))).await;
+    world.create(with(requesting("new", "4"), json!({ "spec": { "priority": 9 } }))).await;
     world.idle().await;
     let old = || world.cache.snapshot().object(&Pod::group_kind(), &key("old")).unwrap();
     assert!(!old().metadata.is_deleting());
@@ -117,23 +111,23 @@ async fn evictions_that_were_not_written_are_asked_for_again() {
 
 /// Refuses the first node that a pod gets, at one of the extension points.
 #[derive(Debug)]
-struct SecondTime {
+struct RejectOnce {
     point: &'static str,
     asked: AtomicUsize,
 }
 
-impl SecondTime {
+impl RejectOnce {
     fn refuses(&self, point: &str) -> Option<Refusal> {
         let first = point == self.point && self.asked.fetch_add(1, Ordering::Relaxed) == 0;
         first.then(|| Refusal("not the first time".to_owned()))
     }
 }
 
-impl Plugin for SecondTime {
+impl Plugin for RejectOnce {
     type State = ();
 
     fn name(&self) -> &'static str {
-        "SecondTime"
+        "RejectOnce"
     }
 
     fn reserve(&self, (): &mut (), _: PodView<'_>, _: &str) -> Result<(), Refusal> {
@@ -146,7 +140,7 @@ impl Plugin for SecondTime {
 }
 
 #[tokio::test]
-async fn a_pod_that_gives_its_node_up_gives_its_volumes_back() {
+async fn unreserving_a_pod_releases_its_volumes() {
     for point in ["reserve", "permit"] {
         let world = World::new(&[node("a", json!({}))]).await;
         let class = class("disks", "kubernetes.io/no-provisioner", "WaitForFirstConsumer");
@@ -161,17 +155,8 @@ async fn a_pod_that_gives_its_node_up_gives_its_volumes_back() {
                 },
             }))
             .await;
-        world
-            .create(json!({
-                "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-                "metadata": { "name": "data", "namespace": "default" },
-                "spec": {
-                    "storageClassName": "disks", "accessModes": modes,
-                    "resources": { "requests": { "storage": "1Gi" } },
-                },
-            }))
-            .await;
-        let plugin = SecondTime { point, asked: AtomicUsize::new(0) };
+        world.create(volume_claim("data", "disks")).await;
+        let plugin = RejectOnce { point, asked: AtomicUsize::new(0) };
         let _scheduler = world.schedule(SchedulerProfile::default().plugin(plugin));
         let claim = json!({ "claimName": "data" });
         let volumes = json!([{ "name": "data", "persistentVolumeClaim": claim }]);
@@ -189,7 +174,7 @@ async fn a_pod_that_gives_its_node_up_gives_its_volumes_back() {
 }
 
 #[tokio::test]
-async fn events_about_very_many_pods_leave_the_store_to_the_pods() {
+async fn events_are_rate_limited_and_do_not_delay_bindings() {
     let world = World::new(&[node("a", json!({})), node("b", json!({}))]).await;
     let many = (0..200).map(|number| {
         let pod = Object::from_value(pod(&format!("many-{number}"), json!({})));

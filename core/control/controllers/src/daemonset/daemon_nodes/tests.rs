@@ -1,13 +1,10 @@
 use super::*;
 use crate::daemonset::tests::daemon_set;
-use crate::testing::{object, running_status};
+use crate::objects::edit;
+use crate::testing::{key, object, running_status};
 use proptest::prelude::*;
 use quorate_reconcile::{Cache, Feeder};
 use serde_json::json;
-
-fn key(name: &str) -> ObjectKey {
-    ObjectKey::namespaced("shop", name)
-}
 
 fn daemon(name: &str, current: bool, available: bool) -> Daemon {
     Daemon {
@@ -44,7 +41,7 @@ type Case = (
 );
 
 #[test]
-fn a_step_does_what_the_table_says() {
+fn a_step_creates_and_deletes_the_expected_pods() {
     use ShouldRun::{No, Stays, Yes};
     use Update::{Exchange, OnDelete, Surge};
     let (old, new) = (daemon("0", false, true), daemon("1", true, true));
@@ -171,7 +168,7 @@ fn happen(
             pod.metadata.owner_references.push(set.object.owner_reference());
             let hash = if current { "new" } else { "old" };
             pod.metadata.labels.insert(revision::HASH.to_owned(), hash.to_owned());
-            crate::edit::set_field(&mut pod, &["spec", "nodeName"], json!(node));
+            edit::set_field(&mut pod, &["spec", "nodeName"], json!(node));
             if ready {
                 pod.body.insert("status".to_owned(), running_status(&name));
             }
@@ -193,7 +190,7 @@ proptest! {
 
     /// Compares incremental updates with a full evaluation.
     #[test]
-    fn a_look_at_what_has_changed_is_enough(
+    fn incremental_evaluation_equals_full_evaluation(
         events in prop::collection::vec(event(), 1..40),
         surges: bool,
     ) {
@@ -201,7 +198,7 @@ proptest! {
         let mut set = daemon_set(&json!({ "minReadySeconds": 3 }));
         set.metadata.uid = Some(Uid::from_stored("set"));
         let set = Typed::<DaemonSet>::decode(set).unwrap();
-        let selector = crate::select::from_spec(&set.spec.selector).unwrap();
+        let selector = crate::objects::select::from_spec(&set.spec.selector).unwrap();
         let update = if surges { Update::Surge } else { Update::Exchange };
         let mut daemon_nodes = DaemonNodes::default();
         for (second, event) in (0u64..).zip(events) {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::{object, pod, running_status};
+use crate::testing::{at, manifest, object, pod, running_status};
 use proptest::prelude::*;
 use quorate_kinds::Pod;
 use quorate_reconcile::Cache;
@@ -50,15 +50,12 @@ proptest! {
 
     /// Compares incremental updates with a full evaluation.
     #[test]
-    fn a_look_at_the_pods_that_have_changed_is_enough(
+    fn incremental_evaluation_equals_full_evaluation(
         events in prop::collection::vec(some_pod(), 1..40),
         minimum in 0u64..4,
     ) {
         let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
-        feeder.put(object(json!({
-            "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-            "metadata": { "name": "data-db-1", "namespace": "shop" }, "spec": {},
-        })));
+        feeder.put(manifest("v1", "PersistentVolumeClaim", "data-db-1", json!({})));
         let (set, selector) = (stateful_set(minimum), Selector::from_labels([("app", "db")]));
         let mut owned = OwnedPods::default();
         for (second, (pod, goes)) in (0u64..).zip(events) {
@@ -71,12 +68,12 @@ proptest! {
             let (snapshot, now) = (cache.snapshot(), Monotonic(Duration::from_secs(second)));
             let view = View { snapshot: &snapshot, set: &set, selector: &selector, now };
             if second == 0 {
-                owned = view.look_at_all(&mut owned);
+                owned = view.evaluate_all(&mut owned);
             }
-            view.look_again(&mut owned, BTreeSet::from([name]));
-            let next = owned.ripen(now);
-            let mut all = view.look_at_all(&mut owned);
-            prop_assert_eq!(next, all.ripen(now));
+            view.reevaluate(&mut owned, BTreeSet::from([name]));
+            let next = owned.update_availability(now);
+            let mut all = view.evaluate_all(&mut owned);
+            prop_assert_eq!(next, all.update_availability(now));
             prop_assert_eq!(&owned, &all);
         }
     }
@@ -84,7 +81,6 @@ proptest! {
 
 #[test]
 fn pods_are_available_once_they_have_been_ready_long_enough() {
-    let at = |seconds: u64| Monotonic(Duration::from_secs(seconds));
     let ready = |ordinal, since| {
         let (ordinal, ready) = (Some(ordinal), Some(at(since)));
         Some(OwnedPod { ordinal, ready, ..OwnedPod::default() })
@@ -95,7 +91,7 @@ fn pods_are_available_once_they_have_been_ready_long_enough() {
     for (now, available, down, next) in
         [(6, 0, "0,1", Some(4)), (10, 1, "1", Some(6)), (16, 2, "", None)]
     {
-        assert_eq!(owned.ripen(at(now)), next.map(Duration::from_secs));
+        assert_eq!(owned.update_availability(at(now)), next.map(Duration::from_secs));
         assert_eq!((owned.ready, owned.available), (2, available));
         assert_eq!(owned.down.to_string(), down);
     }

@@ -3,8 +3,8 @@
 //! Guarantees: the definition exists until the store has no more objects of its kind, so that their finalizers can
 //! still be removed; one that cannot be deleted does not block the others.
 
-use crate::edit::deletion_of_any_version;
-use crate::separate_commits::{commit_separately, committed_objects};
+use crate::objects::edit::deletion_of_any_version;
+use crate::objects::separate_commits::{commit_separately, committed_objects};
 use async_trait::async_trait;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
 use quorate_resources::custom::{CLEANUP, definition_kind, served_kind};
@@ -13,7 +13,7 @@ use quorate_types::ObjectKey;
 use std::time::Duration;
 
 /// How often it checks whether objects with finalizers are gone.
-const PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The controller.
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ impl Reconciler for Definitions {
         commit_separately(cx, deletions(cx, &definition)).await?;
         // This only removes the definition once the store has no more objects of its kind.
         let left = committed_objects(cx, vec![deletion_of_any_version(&definition)]).await?;
-        Ok(if left.is_empty() { Next::Done } else { Next::After(PAUSE) })
+        Ok(if left.is_empty() { Next::Done } else { Next::After(POLL_INTERVAL) })
     }
 }
 
@@ -57,7 +57,7 @@ fn deletions(cx: &Context, definition: &Object) -> Vec<Change> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{World, kind, object};
+    use crate::testing::{World, kind, object, site_definition};
     use quorate_store::{RangeRequest, Store};
     use serde_json::json;
     use std::sync::Arc;
@@ -65,17 +65,7 @@ mod tests {
     #[tokio::test]
     async fn a_deleted_definition_takes_the_objects_of_its_kind_with_it() {
         let world = World::new().await;
-        world
-            .create(object(json!({
-                "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-                "metadata": { "name": "sites.example.com" },
-                "spec": {
-                    "group": "example.com", "scope": "Cluster",
-                    "names": { "plural": "sites", "kind": "Site" },
-                    "versions": [{ "name": "v1", "served": true, "storage": true }],
-                },
-            })))
-            .await;
+        world.create(site_definition("Cluster")).await;
         for (name, finalizers) in [("free", json!([])), ("held", json!(["example.com/tidy-up"]))] {
             let metadata = json!({ "name": name, "finalizers": finalizers });
             let site =
@@ -87,16 +77,16 @@ mod tests {
             ("apiextensions.k8s.io/CustomResourceDefinition", "example.com/Site");
         world.delete(definition, None, "sites.example.com").await;
         world
-            .until("only the one with a finalizer is left", |snapshot| {
+            .wait("only the one with a finalizer is left", |snapshot| {
                 let left: Vec<_> = snapshot.objects(&kind(site)).collect();
-                (left.len() == 1 && left[0].metadata.is_deleting()).then_some(())
+                left.len() == 1 && left[0].metadata.is_deleting()
             })
             .await;
         let held = ObjectKey::cluster("held");
         world.edit(site, held, |site| site.metadata.finalizers.clear()).await;
         let key = ObjectKey::cluster("sites.example.com");
         while world.settled().await.contains(&definition_kind(), &key) {
-            world.pass(PAUSE).await;
+            world.pass(POLL_INTERVAL).await;
         }
         let left = world.store.range(RangeRequest::prefix("/registry/example.com/")).await.unwrap();
         assert!(left.kvs.is_empty(), "{left:?}");
