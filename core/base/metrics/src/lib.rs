@@ -1,4 +1,4 @@
-//! Metrics in Prometheus' text format, and progress of long-running work, shown in a terminal.
+//! Metrics in Prometheus' text format, and the progress of long-running work.
 //!
 //! Place: below everything that serves a page of metrics. Counting never blocks and keeps nothing
 //! but numbers; metrics get their names when a page is written.
@@ -20,8 +20,14 @@ mod histogram;
 mod page;
 mod process;
 mod progress;
+mod terminal;
 
 pub use histogram::{Buckets, Histogram};
 pub use page::{FORMAT, Labels, Page, Type};
 pub use process::Process;
-pub use progress::{Progress, ShownProgress, show_progress};
+pub use progress::{Progress, ProgressStatus};
+pub use terminal::ProgressDisplay;
+#[cfg(feature = "terminal")]
+pub use terminal::bar::draw_progress;
+#[allow(deprecated, reason = "they are released")]
+pub use terminal::{ShownProgress, show_progress};
