@@ -1,11 +1,10 @@
 //! Runs the program as a user does: alone in a folder, without this repository and without `quorate-shim`.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![allow(clippy::print_stdout, reason = "says what it skips")]
 
+use quorate_test_support::installed;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
@@ -91,16 +90,10 @@ fn logs(dir: &Path) -> Vec<(PathBuf, String)> {
 }
 
 /// Runs kubectl with the administrator's kubeconfig. Returns whether its output contains a text.
-fn answers(dir: &Path, words: &str, text: &str) -> bool {
-    let mut kubectl = Command::new("kubectl");
+fn answers(kubectl: &Path, dir: &Path, words: &str, text: &str) -> bool {
+    let mut kubectl = Command::new(kubectl);
     kubectl.args(words.split(' ')).env("KUBECONFIG", dir.join("data/kubeconfig")).env("HOME", dir);
-    match kubectl.output() {
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            println!("SKIP: no kubectl on the path");
-            true
-        }
-        output => String::from_utf8_lossy(&output.unwrap().stdout).contains(text),
-    }
+    String::from_utf8_lossy(&kubectl.output().unwrap().stdout).contains(text)
 }
 
 fn runs(process: &str) -> bool {
@@ -116,9 +109,13 @@ fn the_program_runs_and_serves_its_pod_ends_when_asked_and_finds_the_pod_again()
     let [(path, text)] = &found[..] else { panic!("one pod: {found:?}") };
     assert!(!path.starts_with(nodes.join("node-1")), "{path:?}");
     let process = text.trim_end().rsplit_once(' ').unwrap().1;
-    until("its log is read", || answers(dir.path(), "logs chess", "game on").then_some(()));
-    let exec = "exec chess -- /bin/echo checkmate";
-    until("a command runs in it", || answers(dir.path(), exec, "checkmate\n").then_some(()));
+    if let Some(kubectl) = installed("kubectl") {
+        let answers = |words, text| answers(&kubectl, dir.path(), words, text).then_some(());
+        until("its log is read", || answers("logs chess", "game on"));
+        until("a command runs in it", || {
+            answers("exec chess -- /bin/echo checkmate", "checkmate\n")
+        });
+    }
     game.signal(Signal::TERM);
     assert!(game.ended().success());
     assert!(runs(process));

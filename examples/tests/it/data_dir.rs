@@ -5,6 +5,7 @@ use quorate::seams::{Random, SeededRandom, SystemClock, timeout};
 use quorate::store::{RangeRequest, Txn};
 use quorate::types::ObjectKey;
 use quorate::{Cluster, Error};
+use quorate_test_support::{Need, require};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -139,10 +140,8 @@ async fn a_full_disk_ends_the_cluster_with_the_reason_and_its_next_start_finds_t
     let dir = tempfile::tempdir().unwrap();
     start(dir.path()).await.unwrap().shutdown().await.unwrap();
     let state = dir.path().join("members/1/state");
-    let Some(disk) = SmallDisk::replace(&state, 16) else {
-        println!("SKIP: mounting a tmpfs needs root");
-        return;
-    };
+    let disk = SmallDisk::replace(&state, 16);
+    let Some(disk) = require(Need::Privilege("root, to mount a tmpfs"), disk) else { return };
     let cluster = start(dir.path()).await.unwrap();
     cluster.apply("pod.yaml", POD).await.unwrap();
     let before = running(&cluster).await;

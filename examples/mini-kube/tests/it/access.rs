@@ -1,7 +1,8 @@
 //! Access control as users experience it: for web pages, request bodies that are too large, pods
 //! that could take over their node, and nodes.
 
-use super::harness::{MiniKube, find, image, text};
+use super::harness::{MiniKube, image, text};
+use quorate_test_support::installed;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
@@ -56,7 +57,7 @@ fn ask(address: &str, head: &str, body: &[u8]) -> String {
 
 #[test]
 fn web_pages_get_nothing_and_too_large_a_body_gets_an_answer() {
-    let Some(kubectl) = find("kubectl") else { return };
+    let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let kube = MiniKube::start(dir.path(), &kubectl, &["--agents", "0", "--host", "dev.test"]);
     let address = address(&kube);
@@ -81,7 +82,7 @@ fn web_pages_get_nothing_and_too_large_a_body_gets_an_answer() {
 
 #[test]
 fn a_namespace_takes_only_pods_that_cannot_take_over_their_node() {
-    let Some(kubectl) = find("kubectl") else { return };
+    let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let kube = MiniKube::start(dir.path(), &kubectl, &["--agents", "0"]);
     kube.ok("create namespace shop", "");
@@ -106,7 +107,7 @@ fn a_namespace_takes_only_pods_that_cannot_take_over_their_node() {
 
 #[test]
 fn who_may_edit_a_namespace_cannot_run_processes_on_the_machine() {
-    let Some(kubectl) = find("kubectl") else { return };
+    let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let options = ["--tls", "--agents", "0", "--pod-security", "baseline"];
     let kube = MiniKube::start(dir.path(), &kubectl, &options);
@@ -124,7 +125,7 @@ fn who_may_edit_a_namespace_cannot_run_processes_on_the_machine() {
 
 #[test]
 fn a_node_reads_what_its_pods_name_and_nothing_else() {
-    let Some(kubectl) = find("kubectl") else { return };
+    let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     image(dir.path(), "sh", Path::new("/bin/sh"));
     let kube = MiniKube::start(dir.path(), &kubectl, &["--tls"]);

@@ -1,7 +1,6 @@
 //! A cluster of several processes whose address range has been taken by another cluster on the
 //! machine.
 
-use super::harness::find;
 use super::processes::{Program, World, pause};
 use quorate::network::{LoopbackRange, RangeOwner, RangeRegistry};
 use std::io::{Read, Write};
@@ -67,10 +66,7 @@ fn range(address: IpAddr) -> LoopbackRange {
 
 #[test]
 fn servers_and_nodes_move_together_to_addresses_that_are_free() {
-    if find("kubectl").is_none() {
-        return;
-    }
-    let mut world = World::start(1, 1);
+    let Some(mut world) = World::start(1, 1) else { return };
     world.kubectl(0, "apply -f -", WEB);
     let (service, pod) = answering(&world);
     let old = range(service);

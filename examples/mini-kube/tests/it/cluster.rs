@@ -2,7 +2,6 @@
 //! the demo's manifests, while each of them is killed once. Everything converges, no pod is
 //! restarted, and no acknowledged write is lost.
 
-use super::harness::find;
 use super::processes::{World, pause, processes};
 use std::fs;
 use std::io::{Read, Write};
@@ -47,10 +46,7 @@ fn ask(address: &str) -> Option<String> {
 
 #[test]
 fn servers_and_agents_are_killed_and_everything_converges() {
-    if find("kubectl").is_none() {
-        return;
-    }
-    let mut world = World::start(3, 3);
+    let Some(mut world) = World::start(3, 3) else { return };
     world.kubectl(0, "wait node --all --for=condition=Ready --timeout=120s", "");
     assert_eq!(world.kubectl(1, "get nodes -o name", "").lines().count(), 3);
     world.kubectl(1, "apply -f -", MANIFESTS);

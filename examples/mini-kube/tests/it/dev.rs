@@ -1,7 +1,8 @@
 //! A cluster in one process, used only through kubectl: applied objects run, deleted ones
 //! disappear, and a restart with the same directory finds everything again.
 
-use super::harness::{MiniKube, find, text};
+use super::harness::{MiniKube, text};
+use quorate_test_support::installed;
 use std::os::unix::fs::PermissionsExt;
 
 const WEB: &str = r#"
@@ -63,7 +64,7 @@ fn followed(of: &MiniKube, pod: &str) -> String {
 
 #[test]
 fn over_tls_everybody_may_do_what_their_roles_say() {
-    let Some(kubectl) = find("kubectl") else { return };
+    let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let kube = MiniKube::start(dir.path(), &kubectl, &["--tls"]);
     let mode = std::fs::metadata(&kube.kubeconfig).unwrap().permissions().mode();
@@ -107,7 +108,7 @@ fn over_tls_everybody_may_do_what_their_roles_say() {
 
 #[test]
 fn a_deployment_rolls_out_on_hundreds_of_nodes_that_are_nothing_but_objects() {
-    let Some(kubectl) = find("kubectl") else { return };
+    let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let bounds = ["--history", "1m", "--quota", "1Gi"];
     let kube = MiniKube::start(
@@ -124,7 +125,7 @@ fn a_deployment_rolls_out_on_hundreds_of_nodes_that_are_nothing_but_objects() {
 
 #[test]
 fn kubectl_alone_runs_a_deployment() {
-    let Some(kubectl) = find("kubectl") else { return };
+    let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let first = MiniKube::start(dir.path(), &kubectl, &[]);
     assert!(first.ok("get nodes", "").contains("Ready"));

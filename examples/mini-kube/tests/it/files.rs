@@ -1,27 +1,15 @@
 //! The files of a cluster: only their owner can read them, and the cluster does not start if its
 //! log is lost.
 
-use super::harness::{MiniKube, find, text};
+use super::harness::{MiniKube, below, mini_kube, text};
+use quorate_test_support::installed;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-
-/// All files and directories below a directory.
-fn below(root: &Path) -> Vec<PathBuf> {
-    let (mut found, mut left) = (Vec::new(), vec![root.to_owned()]);
-    while let Some(path) = left.pop() {
-        if path.is_dir() && !path.is_symlink() {
-            left.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
-        }
-        found.push(path);
-    }
-    found
-}
+use std::path::PathBuf;
 
 #[test]
 fn data_is_for_its_owner_alone_and_a_lost_log_is_named() {
-    let Some(kubectl) = find("kubectl") else { return };
+    let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let kube = MiniKube::start(dir.path(), &kubectl, &["--tls", "--agents", "0"]);
@@ -37,9 +25,7 @@ fn data_is_for_its_owner_alone_and_a_lost_log_is_named() {
 
     let log = data.join("members/1/log");
     fs::remove_dir_all(&log).unwrap();
-    let mut again = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
-    again.args(["dev", "--port", "0", "--tls", "--agents", "0", "--data-dir"]).arg(&data);
-    let ended = again.stdin(Stdio::null()).output().unwrap();
+    let ended = mini_kube(&format!("dev --port 0 --tls --agents 0 --data-dir {}", data.display()));
     let told = text(&ended.stderr);
     assert!(!ended.status.success(), "{told}");
     assert!(told.contains(log.to_str().unwrap()) && told.contains("missing"), "{told}");

@@ -3,6 +3,7 @@
 //! Nodes change the network in which they run. Each test therefore has its own network, if this
 //! process may create one.
 
+use quorate_test_support::netns;
 use rustix::thread::{self, UnshareFlags};
 use std::cell::OnceCell;
 use std::io::{BufRead, BufReader, Write};
@@ -33,30 +34,31 @@ thread_local! {
 /// Moves this thread, and everything that it starts from now on, into its own network. Returns
 /// whether that has succeeded.
 pub(crate) fn own_network() -> bool {
-    OWN_NETWORK.with(|own| *own.get_or_init(|| find("ip").is_some_and(|ip| enter_new(&ip))))
+    OWN_NETWORK.with(|own| *own.get_or_init(enter_new))
 }
 
 #[expect(deprecated, reason = "its successor is unsafe for flags that are not used here")]
-fn enter_new(ip: &Path) -> bool {
-    if thread::unshare(UnshareFlags::NEWNET).is_err() {
-        return false;
+fn enter_new() -> bool {
+    let has_ip = Command::new("ip").arg("-V").output().is_ok();
+    let entered = has_ip && thread::unshare(UnshareFlags::NEWNET).is_ok();
+    if entered {
+        netns::run("ip link set lo up");
     }
-    let up = Command::new(ip).args(["link", "set", "lo", "up"]).status();
-    up.unwrap().success()
+    entered
 }
 
 impl MiniKube {
     /// Starts `mini-kube dev`. The programs in `dir/images` are available as images.
     pub(crate) fn start(dir: &Path, kubectl: &Path, more: &[&str]) -> Self {
-        Self::start_logging_to(Stdio::inherit(), dir, kubectl, more)
+        Self::start_with(dir, kubectl, more, |command| command)
     }
 
-    /// The same, with another destination of its log.
-    pub(crate) fn start_logging_to(
-        log: impl Into<Stdio>,
+    /// The same, with changes to the command.
+    pub(crate) fn start_with(
         dir: &Path,
         kubectl: &Path,
         more: &[&str],
+        change: impl FnOnce(&mut Command) -> &mut Command,
     ) -> Self {
         own_network();
         let mut command = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
@@ -65,7 +67,7 @@ impl MiniKube {
         if images.is_dir() {
             command.arg("--images").arg(images);
         }
-        let mut process = command.stdout(Stdio::piped()).stderr(log).spawn().unwrap();
+        let mut process = change(&mut command).stdout(Stdio::piped()).spawn().unwrap();
         let lines = BufReader::new(process.stdout.take().unwrap()).lines();
         let kubeconfig = lines
             .map_while(Result::ok)
@@ -142,14 +144,9 @@ pub(crate) fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Finds a program in `PATH`. If there is none, it prints that a test is skipped.
-pub(crate) fn find(name: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    let found = std::env::split_paths(&path).map(|dir| dir.join(name)).find(|file| file.is_file());
-    if found.is_none() {
-        println!("SKIP: no {name} on the path");
-    }
-    found
+/// Runs mini-kube until it exits.
+pub(crate) fn mini_kube(line: &str) -> Output {
+    Command::new(env!("CARGO_BIN_EXE_mini-kube")).args(line.split_whitespace()).output().unwrap()
 }
 
 /// Copies a program to the place where mini-kube looks for images.
@@ -159,10 +156,14 @@ pub(crate) fn image(dir: &Path, name: &str, program: &Path) {
     symlink(program, image.join("latest")).unwrap();
 }
 
-/// The program of the quickstart, which `make test` builds next to the tests.
-pub(crate) fn hello() -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    let built = test.ancestors().skip(1).take(2).map(|dir| dir.join("hello"));
-    let built = built.into_iter().find(|path| path.is_file());
-    built.expect("build the program first: cargo build --package quickstart --bins")
+/// All files and directories below a directory.
+pub(crate) fn below(root: &Path) -> Vec<PathBuf> {
+    let (mut found, mut left) = (Vec::new(), vec![root.to_owned()]);
+    while let Some(path) = left.pop() {
+        if path.is_dir() && !path.is_symlink() {
+            left.extend(std::fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
+        }
+        found.push(path);
+    }
+    found
 }

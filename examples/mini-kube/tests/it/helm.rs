@@ -1,7 +1,8 @@
 //! Helm installs, upgrades, rolls back and uninstalls three charts, and waits for the results.
 
-use super::harness::{MiniKube, find, finish, image, succeeded, text};
+use super::harness::{MiniKube, finish, image, succeeded, text};
 use super::processes::pause;
+use quorate_test_support::installed;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
@@ -12,7 +13,7 @@ struct Helm {
 
 impl Helm {
     fn start(dir: &Path) -> Option<Self> {
-        let (program, kubectl) = (find("helm")?, find("kubectl")?);
+        let (program, kubectl) = (installed("helm")?, installed("kubectl")?);
         image(dir, "sh", Path::new("/bin/sh"));
         Some(Self { kube: MiniKube::start(dir, &kubectl, &["--tls"]), program })
     }

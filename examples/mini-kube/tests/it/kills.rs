@@ -3,7 +3,6 @@
 //!
 //! Set `QUORATE_AGENT_KILLS=2000` for many kills, and `QUORATE_SEED` for other moments.
 
-use super::harness::find;
 use super::processes::{World, pause};
 use kube::api::{Api, DeleteParams, ListParams, LogParams, PostParams};
 use kube::{Client, Config};
@@ -36,8 +35,8 @@ impl Drop for Proxy {
 }
 
 impl Proxy {
-    fn start(kubeconfig: &Path) -> (Self, Client) {
-        let mut process = Command::new("kubectl")
+    fn start(kubectl: &Path, kubeconfig: &Path) -> (Self, Client) {
+        let mut process = Command::new(kubectl)
             .args(["proxy", "--port=0"])
             .env("KUBECONFIG", kubeconfig)
             .stdout(Stdio::piped())
@@ -174,13 +173,10 @@ impl Churn {
 
 #[tokio::test]
 async fn a_killed_agent_loses_doubles_and_invents_nothing() {
-    if find("kubectl").is_none() {
-        return;
-    }
     let (kills, seed) = (number("QUORATE_AGENT_KILLS", 10), number("QUORATE_SEED", 1));
-    let mut world = World::start(1, 1);
+    let Some(mut world) = World::start(1, 1) else { return };
     world.kubectl(0, "wait node --all --for=condition=Ready --timeout=120s", "");
-    let (_proxy, client) = Proxy::start(&world.root.path().join("a/kubeconfig"));
+    let (_proxy, client) = Proxy::start(&world.kubectl, &world.root.path().join("a/kubeconfig"));
     let marks = world.root.path().join("marks");
     fs::create_dir(&marks).unwrap();
     let random = SeededRandom::new(seed);

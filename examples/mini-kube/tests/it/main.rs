@@ -1,22 +1,23 @@
 //! mini-kube from the point of view of its clients: kubectl, Helm and Python.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-#![allow(clippy::print_stdout, reason = "says what it skips")]
+#![allow(clippy::print_stdout, reason = "a failed test shows the state of its cluster")]
 
 mod access;
 mod addresses;
-mod alone;
 mod cluster;
+mod dev;
 mod files;
 mod first_release;
 mod harness;
 mod helm;
 mod kills;
+mod maintenance;
 mod nodes;
 mod peer_tls;
 mod processes;
 mod python;
 mod runtimes;
 mod secrets;
-mod talk;
-mod upkeep;
+mod streaming;
+mod upgrade;

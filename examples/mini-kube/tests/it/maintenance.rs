@@ -1,28 +1,20 @@
 //! Cluster administration with only the command line: lost members, backups and leaders.
 
-use super::harness::{MiniKube, client, find, finish, succeeded, text};
+use super::harness::{MiniKube, client, finish, mini_kube, succeeded, text};
 use super::processes::{NAMES, Program, World, pause};
+use quorate_test_support::installed;
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
-
-/// Runs mini-kube until it exits.
-fn run(line: &str) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
-    command.args(line.split_whitespace());
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    finish(&mut command, b"")
-}
 
 fn ok(line: &str) -> String {
-    succeeded(line, &run(line))
+    succeeded(line, &mini_kube(line))
 }
 
 /// Asks a server until it lists a member with a matching name and role. Returns the name.
 fn until_listed(dir: &Path, fits: impl Fn(&str, &str) -> bool) -> String {
     let list = format!("member list --data-dir {}", dir.display());
     loop {
-        let found = text(&run(&list).stdout);
+        let found = text(&mini_kube(&list).stdout);
         for line in found.lines().skip(1) {
             let columns: Vec<&str> = line.split_whitespace().collect();
             if let [_, name, _, role] = columns[..]
@@ -42,10 +34,7 @@ fn votes(role: &str) -> bool {
 
 #[test]
 fn a_server_that_has_lost_its_disk_is_replaced_by_one_of_its_name() {
-    if find("kubectl").is_none() {
-        return;
-    }
-    let mut world = World::start(3, 0);
+    let Some(mut world) = World::start(3, 0) else { return };
     world.kubectl(0, "create configmap before --from-literal=at=1", "");
     let [a, c] = ["a", "c"].map(|name| world.root.path().join(name));
     until_listed(&a, |name, role| name == "c" && votes(role));
@@ -81,14 +70,14 @@ fn a_server_that_has_lost_its_disk_is_replaced_by_one_of_its_name() {
 
 #[test]
 fn a_backup_is_taken_while_serving_and_becomes_another_cluster() {
-    let Some(kubectl) = find("kubectl") else { return };
-    let world = World::start(3, 0);
+    let Some(kubectl) = installed("kubectl") else { return };
+    let Some(world) = World::start(3, 0) else { return };
     world.kubectl(1, "create configmap kept --from-literal=at=1", "");
     let [a, b] = ["a", "b"].map(|name| world.root.path().join(name));
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("backup");
     ok(&format!("store backup {} --data-dir {}", file.display(), a.display()));
-    let again = run(&format!("store backup {} --data-dir {}", file.display(), b.display()));
+    let again = mini_kube(&format!("store backup {} --data-dir {}", file.display(), b.display()));
     assert!(text(&again.stderr).contains("exists"), "{again:?}");
 
     ok(&format!("store compact --data-dir {}", b.display()));
@@ -100,13 +89,13 @@ fn a_backup_is_taken_while_serving_and_becomes_another_cluster() {
     ok(&format!("restore {} dev --data-dir {}", file.display(), data.display()));
     let kube = MiniKube::start(dir.path(), &kubectl, &["--agents", "0"]);
     assert_eq!(kube.ok("get configmap kept -o jsonpath={.data.at}", ""), "1");
-    let used = run(&format!("restore {} dev --data-dir {}", file.display(), data.display()));
+    let used = mini_kube(&format!("restore {} dev --data-dir {}", file.display(), data.display()));
     assert!(text(&used.stderr).contains("not used yet"), "{used:?}");
 }
 
 #[test]
 fn the_leader_hands_over_and_is_removed() {
-    let mut world = World::start(3, 0);
+    let Some(mut world) = World::start(3, 0) else { return };
     let root = world.root.path().to_owned();
     let first = until_listed(&root.join("a"), |_, role| role == "leader");
     let at = NAMES.iter().position(|name| *name == first).unwrap();
@@ -114,7 +103,7 @@ fn the_leader_hands_over_and_is_removed() {
     let at_server = |name: &str| format!("--data-dir {}", root.join(name).display());
 
     until_listed(&root.join(third), |name, role| name == first && role == "leader");
-    let refused = run(&format!("member move-leader {next} {}", at_server(third)));
+    let refused = mini_kube(&format!("member move-leader {next} {}", at_server(third)));
     assert!(text(&refused.stderr).contains("is not the leader"), "{refused:?}");
     ok(&format!("member move-leader {next} {}", at_server(&first)));
     until_listed(&root.join(third), |name, role| name == next && role == "leader");
@@ -129,10 +118,7 @@ fn the_leader_hands_over_and_is_removed() {
 
 #[test]
 fn the_only_server_that_is_left_goes_on_alone_and_takes_in_others() {
-    if find("kubectl").is_none() {
-        return;
-    }
-    let mut world = World::start(3, 0);
+    let Some(mut world) = World::start(3, 0) else { return };
     world.kubectl(0, "create configmap kept --from-literal=at=1", "");
     // This server has all committed entries, because it responds to a consistent read.
     world.kubectl(0, "get configmap kept", "");
@@ -155,10 +141,7 @@ fn the_only_server_that_is_left_goes_on_alone_and_takes_in_others() {
 
 #[test]
 fn servers_that_have_all_lost_their_disks_are_restored_from_a_backup() {
-    if find("kubectl").is_none() {
-        return;
-    }
-    let mut world = World::start(3, 0);
+    let Some(mut world) = World::start(3, 0) else { return };
     world.kubectl(0, "create configmap kept --from-literal=at=1", "");
     let backup = world.root.path().join("backup").display().to_string();
     let a = world.root.path().join("a");
@@ -196,10 +179,8 @@ kubectl --user ada auth whoami -o jsonpath='{.status.userInfo.username} {.status
 
 #[test]
 fn a_person_gets_a_certificate_on_request() {
-    if find("kubectl").is_none() || find("openssl").is_none() {
-        return;
-    }
-    let world = World::start(1, 0);
+    let Some(_) = installed("openssl") else { return };
+    let Some(world) = World::start(1, 0) else { return };
     let root = world.root.path();
     let mut shell = client(Path::new("sh"), &root.join("a/kubeconfig"), &root.join("home"));
     let ended = finish(shell.args(["-euc", CERTIFY]).current_dir(root), b"");

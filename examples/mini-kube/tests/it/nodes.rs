@@ -1,38 +1,15 @@
 //! Nodes join with a token, in exchange for which they get a certificate. A node that cannot join
 //! reports why.
 
-use super::harness::{client, find, finish, succeeded, text};
+use super::harness::{mini_kube, succeeded, text};
 use super::processes::{World, pause};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::Output;
 
 /// Runs `mini-kube token` for the first server's cluster.
 fn token(world: &World, line: &str) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
-    command.arg("token").args(line.split_whitespace());
-    command.arg("--data-dir").arg(world.root.path().join("a"));
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    finish(&mut command, b"")
-}
-
-/// Runs kubectl with these credentials instead of the administrator's.
-fn with_credentials(world: &World, user: Value, line: &str) -> Output {
-    let root = world.root.path();
-    let text = std::fs::read_to_string(root.join("a/kubeconfig")).unwrap();
-    let mut config: Value = serde_json::from_str(&text).unwrap();
-    config["users"][0]["user"] = user;
-    let kubeconfig = root.join("other.kubeconfig");
-    std::fs::write(&kubeconfig, config.to_string()).unwrap();
-    let mut kubectl = client(Path::new("kubectl"), &kubeconfig, &root.join("home"));
-    finish(kubectl.args(line.split_whitespace()), b"")
-}
-
-/// Runs kubectl with the certificate of a node.
-fn as_node(world: &World, node: &str, line: &str) -> Output {
-    let file = world.root.path().join(node).join("node.pem");
-    with_credentials(world, json!({ "client-certificate": file, "client-key": file }), line)
+    mini_kube(&format!("token {line} --data-dir {}", world.root.path().join("a").display()))
 }
 
 /// Checks that a user can neither read Secrets nor get the token of a service account.
@@ -45,25 +22,22 @@ fn assert_powerless(run: impl Fn(&str) -> Output) {
 
 #[test]
 fn a_join_token_buys_the_certificate_of_one_node() {
-    if find("kubectl").is_none() {
-        return;
-    }
-    let mut world = World::start(1, 1);
+    let Some(mut world) = World::start(1, 1) else { return };
     let joined = succeeded("token create", &token(&world, "create --description demo"));
     let mut edge = world.agent("edge", joined.trim());
     edge.ready();
     world.kubectl(0, "wait node --all --for=condition=Ready --timeout=60s", "");
     for (node, own) in [("edge", "edge"), ("node-a", "node-a")] {
-        let known = as_node(&world, node, "auth whoami -o jsonpath={.status.userInfo.username}");
+        let known = world.run_as_node(node, "auth whoami -o jsonpath={.status.userInfo.username}");
         assert_eq!(succeeded("whoami", &known), format!("system:node:{own}"));
-        assert!(as_node(&world, node, &format!("get node {own}")).status.success());
-        assert_powerless(|line| as_node(&world, node, line));
+        assert!(world.run_as_node(node, &format!("get node {own}")).status.success());
+        assert_powerless(|line| world.run_as_node(node, line));
     }
     let file = world.root.path().join("a/join-token");
     let shared = std::fs::read_to_string(&file).unwrap();
     for join_token in [&joined, &shared] {
         let (secret, _) = join_token.split_once('.').unwrap();
-        assert_powerless(|line| with_credentials(&world, json!({ "token": secret }), line));
+        assert_powerless(|line| world.run_with_credentials(json!({ "token": secret }), line));
     }
     for path in ["edge", "edge/node.pem"] {
         let mode = world.root.path().join(path).metadata().unwrap().permissions().mode();
@@ -87,13 +61,13 @@ fn a_join_token_buys_the_certificate_of_one_node() {
     world.servers[0].restart();
     world.servers[0].ready();
     assert_ne!(std::fs::read_to_string(&file).unwrap(), shared);
-    let known = as_node(&world, "node-a", "get node node-a");
+    let known = world.run_as_node("node-a", "get node node-a");
     succeeded("get node", &known);
 }
 
 #[test]
 fn an_agent_that_cannot_join_says_why_and_keeps_trying() {
-    let mut world = World::start(1, 0);
+    let Some(mut world) = World::start(1, 0) else { return };
     let file = std::fs::read_to_string(world.root.path().join("a/join-token")).unwrap();
     let (secret, _) = file.split_once('.').unwrap();
     let astray = world.agent("astray", &format!("{secret}.{}", "0".repeat(64)));

@@ -1,22 +1,24 @@
-//! Servers that authenticate each other, with certificates made as docs/operations/api-server.md describes.
+//! Servers that authenticate each other, with certificates made by the commands in the docs.
 
-use super::harness::{client, find, finish, succeeded, text};
-use super::processes::{NAMES, World, pause};
+use super::harness::{below, client, finish, succeeded, text};
+use super::processes::{NAMES, Release, World, pause};
+use quorate_test_support::installed;
 use std::fs;
 use std::path::Path;
 use std::process::Output;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations/api-server.md");
+const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs");
 
 fn shell(dir: &Path, script: &str) -> Output {
     let mut shell = client(Path::new("sh"), Path::new("/dev/null"), dir);
     finish(shell.args(["-euc", script]).current_dir(dir), b"")
 }
 
-/// Runs the page's commands that contain a text, for the server of this name.
-fn follow_page(dir: &Path, part: &str, name: &str) {
-    let page = fs::read_to_string(PAGE).unwrap();
-    let mut blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
+/// Runs the code block that contains a text, from any page, for the server of this name.
+fn run_documented(dir: &Path, part: &str, name: &str) {
+    let pages = below(Path::new(DOCS)).into_iter().filter_map(|page| fs::read_to_string(page).ok());
+    let pages: String = pages.collect();
+    let mut blocks = pages.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     let commands = blocks.find(|block| block.contains(part)).expect(part);
     // Servers of a test listen at one loopback address, and connect from another one.
     let own = quorate_seams::unused_loopback(1).unwrap()[0].ip();
@@ -26,19 +28,17 @@ fn follow_page(dir: &Path, part: &str, name: &str) {
 
 #[test]
 fn a_server_gets_a_new_certificate_and_counts_towards_the_majority_again() {
-    if find("kubectl").is_none() || find("openssl").is_none() {
-        return;
-    }
+    let Some(_) = installed("openssl") else { return };
     let files = tempfile::tempdir().unwrap();
     let dir = files.path();
-    let issue = |name| follow_page(dir, "-CAkey peer-ca.key", name);
-    follow_page(dir, "-out peer-ca.crt", "");
+    let issue = |name| run_documented(dir, "-CAkey peer-ca.key", name);
+    run_documented(dir, "-out peer-ca.crt", "");
     NAMES.into_iter().for_each(issue);
-    let mut world = World::start_with(3, 0, |name| {
-        let at = dir.display();
-        let files = format!("--peer-cert {at}/{name}.crt --peer-key {at}/{name}.key");
-        format!("--peer-ca {at}/peer-ca.crt {files}").split(' ').map(str::to_owned).collect()
-    });
+    let at = dir.display();
+    let tls = |name: &str| {
+        format!("--peer-ca {at}/peer-ca.crt --peer-cert {at}/{name}.crt --peer-key {at}/{name}.key")
+    };
+    let Some(mut world) = World::of_servers(&Release::current(), 3, tls) else { return };
     world.kubectl(2, "create configmap before", "");
 
     world.servers[2].kill();

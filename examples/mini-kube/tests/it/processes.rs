@@ -1,6 +1,8 @@
 //! Servers and agents as separate processes, which can be killed one by one.
 
-use super::harness::{client, finish, hello, image, own_network, succeeded};
+use super::harness::{client, finish, image, own_network, succeeded};
+use quorate_test_support::{built, installed};
+use serde_json::{Value, json};
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -8,6 +10,28 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::Duration;
 
 pub(crate) const NAMES: [&str; 3] = ["a", "b", "c"];
+
+/// A build of mini-kube.
+#[derive(Clone)]
+pub(crate) struct Release {
+    pub(crate) program: PathBuf,
+    /// The cluster version to whose formats the program is restricted.
+    pub(crate) cluster_version: Option<&'static str>,
+}
+
+impl Release {
+    pub(crate) fn current() -> Self {
+        Self { program: env!("CARGO_BIN_EXE_mini-kube").into(), cluster_version: None }
+    }
+
+    fn spawn(&self, arguments: &[String], log: &Path) -> Child {
+        let log = File::options().create(true).append(true).open(log).unwrap();
+        let mut command = Command::new(&self.program);
+        command.envs(self.cluster_version.map(|version| ("QUORATE_CLUSTER_VERSION", version)));
+        command.args(arguments).env("RUST_LOG", "info,openraft=warn");
+        command.stdout(Stdio::piped()).stderr(log).spawn().unwrap()
+    }
+}
 
 /// A program that is killed when this value is dropped.
 pub(crate) struct Program {
@@ -23,20 +47,9 @@ impl Drop for Program {
 }
 
 impl Program {
-    fn start(arguments: Vec<String>, log: PathBuf) -> Self {
-        let process = Self::spawn(&arguments, &log);
-        Self { arguments, log, process }
-    }
-
-    fn spawn(arguments: &[String], log: &Path) -> Child {
-        let log = File::options().create(true).append(true).open(log).unwrap();
-        Command::new(env!("CARGO_BIN_EXE_mini-kube"))
-            .args(arguments)
-            .env("RUST_LOG", "info,openraft=warn")
-            .stdout(Stdio::piped())
-            .stderr(log)
-            .spawn()
-            .unwrap()
+    fn start(release: &Release, line: &str, log: PathBuf) -> Self {
+        let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+        Self { process: release.spawn(&arguments, &log), arguments, log }
     }
 
     /// Waits until the program reports that it is running.
@@ -53,13 +66,22 @@ impl Program {
     }
 
     pub(crate) fn restart(&mut self) {
-        self.process = Self::spawn(&self.arguments, &self.log);
+        self.process = Release::current().spawn(&self.arguments, &self.log);
     }
 
     /// Restarts the program with an additional option, for this run only.
     pub(crate) fn restart_with(&mut self, option: &str) {
         let arguments = [&self.arguments[..], &[option.to_owned()]].concat();
-        self.process = Self::spawn(&arguments, &self.log);
+        self.process = Release::current().spawn(&arguments, &self.log);
+    }
+
+    /// Stops the program in order, and restarts it as another release with the same options.
+    pub(crate) fn switch_to(&mut self, release: &Release) {
+        let id = self.process.id().to_string();
+        assert!(Command::new("kill").args(["-TERM", &id]).status().unwrap().success());
+        let _ = self.process.wait();
+        self.process = release.spawn(&self.arguments, &self.log);
+        self.ready();
     }
 
     /// The arguments with which the program was started.
@@ -79,6 +101,7 @@ impl Program {
 }
 
 pub(crate) struct World {
+    pub(crate) kubectl: PathBuf,
     urls: String,
     pub(crate) servers: Vec<Program>,
     pub(crate) agents: Vec<Program>,
@@ -95,63 +118,55 @@ impl Drop for World {
         }
         self.agents.clear();
         self.servers.clear();
-        for id in processes(self.root.path()) {
-            let _ = Command::new("kill").args(["-KILL", &id]).status();
-        }
+        kill_all(self.root.path());
     }
 }
 
 impl World {
-    /// Starts servers, and agents that know all of them.
-    pub(crate) fn start(servers: usize, agents: usize) -> Self {
-        Self::start_with(servers, agents, |_| Vec::new())
+    /// Starts servers, and agents that know all of them; `None` if a prerequisite is missing.
+    pub(crate) fn start(servers: usize, agents: usize) -> Option<Self> {
+        let mut world = Self::of_servers(&Release::current(), servers, |_| String::new())?;
+        let at = world.root.path().display().to_string();
+        fs::create_dir(format!("{at}/images/hello")).unwrap();
+        for version in ["1.0", "2.0"] {
+            fs::copy(built("hello")?, format!("{at}/images/hello/{version}")).unwrap();
+        }
+        for name in &NAMES[..agents] {
+            let more = format!("--images {at}/images --manifests {at}/manifests");
+            let options = format!("--token-file {at}/a/join-token {more}");
+            world.agents.push(world.agent_of(
+                &Release::current(),
+                &format!("node-{name}"),
+                &options,
+            ));
+        }
+        world.agents.iter_mut().for_each(Program::ready);
+        Some(world)
     }
 
-    /// The same, with further options for the server of each name.
-    pub(crate) fn start_with(
+    /// Starts only servers, with further options for the server of each name.
+    pub(crate) fn of_servers(
+        release: &Release,
         servers: usize,
-        agents: usize,
-        more: impl Fn(&str) -> Vec<String>,
-    ) -> Self {
+        more: impl Fn(&str) -> String,
+    ) -> Option<Self> {
+        let kubectl = installed("kubectl")?;
         own_network();
         let root = tempfile::tempdir().unwrap();
-        let images = root.path().join("images/hello");
-        fs::create_dir_all(&images).unwrap();
         image(root.path(), "sh", Path::new("/bin/sh"));
-        for version in ["1.0", "2.0"] {
-            fs::copy(hello(), images.join(version)).unwrap();
-        }
         let addresses = quorate_seams::unused_loopback(2 * servers).unwrap();
-        let (peers, doors) = addresses.split_at(servers);
+        let (peers, apis) = addresses.split_at(servers);
         let peers = NAMES.iter().zip(peers).map(|(name, at)| format!("{name}={at}"));
-        let peers = peers.collect::<Vec<_>>().join(",");
-        let path = |name: &str| root.path().join(name).to_str().unwrap().to_owned();
-        let start = |words: Vec<String>, name: String| {
-            Program::start(words, root.path().join(format!("{name}.log")))
+        let (peers, at) = (peers.collect::<Vec<_>>().join(","), root.path().display());
+        let server = |(name, api): (&&str, _)| {
+            let line = format!("server --data-dir {at}/{name} --name {name} --listen {api}");
+            let line = format!("{line} {} --peers {peers}", more(name));
+            Program::start(release, &line, root.path().join(format!("server-{name}.log")))
         };
-        let server = |(name, door): (&&str, &std::net::SocketAddr)| {
-            let (dir, door) = (path(name), door.to_string());
-            let words = ["server", "--data-dir", &dir, "--name", name, "--listen", &door];
-            let words = words.into_iter().map(str::to_owned).chain(more(name));
-            let words = words.chain(["--peers".to_owned(), peers.clone()]);
-            start(words.collect(), format!("server-{name}"))
-        };
-        let mut servers: Vec<Program> = NAMES.iter().zip(doors).map(server).collect();
+        let mut servers: Vec<Program> = NAMES.iter().zip(apis).map(server).collect();
         servers.iter_mut().for_each(Program::ready);
-
-        let urls: Vec<String> = doors.iter().map(|door| format!("https://{door}")).collect();
-        let (urls, token, images) = (urls.join(","), path("a/join-token"), path("images"));
-        let manifests = path("manifests");
-        let agent = |name: &&str| {
-            let (node, dir) = (format!("node-{name}"), path(&format!("node-{name}")));
-            let words = ["agent", "--server", &urls, "--token-file", &token, "--name", &node];
-            let words = words.into_iter().chain(["--data-dir", &dir, "--images", &images]);
-            let words = words.chain(["--manifests", &manifests]);
-            start(words.map(str::to_owned).collect(), node.clone())
-        };
-        let mut agents: Vec<Program> = NAMES.iter().take(agents).map(agent).collect();
-        agents.iter_mut().for_each(Program::ready);
-        Self { urls, servers, agents, root }
+        let urls: Vec<String> = apis.iter().map(|api| format!("https://{api}")).collect();
+        Some(Self { kubectl, urls: urls.join(","), servers, agents: Vec::new(), root })
     }
 
     /// The address of a server for the other servers.
@@ -163,16 +178,38 @@ impl World {
 
     /// Starts another agent with its own token.
     pub(crate) fn agent(&self, name: &str, token: &str) -> Program {
-        let dir = self.root.path().join(name).to_str().unwrap().to_owned();
-        let words = ["agent", "--server", &self.urls, "--token", token, "--name", name];
-        let words = words.into_iter().chain(["--data-dir", &dir]).map(str::to_owned);
-        Program::start(words.collect(), self.root.path().join(format!("{name}.log")))
+        self.agent_of(&Release::current(), name, &format!("--token {token}"))
+    }
+
+    pub(crate) fn agent_of(&self, release: &Release, name: &str, options: &str) -> Program {
+        let (dir, urls) = (self.root.path().join(name), &self.urls);
+        let line = format!("agent --server {urls} --name {name} --data-dir {}", dir.display());
+        Program::start(release, &format!("{line} {options}"), dir.with_extension("log"))
     }
 
     /// Runs kubectl against one of the servers.
     pub(crate) fn run(&self, server: usize, line: &str, input: &str) -> Output {
-        let kubeconfig = self.root.path().join(NAMES[server]).join("kubeconfig");
-        let mut kubectl = client(Path::new("kubectl"), &kubeconfig, &self.root.path().join("home"));
+        self.run_with(&self.root.path().join(NAMES[server]).join("kubeconfig"), line, input)
+    }
+
+    /// Runs kubectl with these credentials instead of the administrator's.
+    pub(crate) fn run_with_credentials(&self, user: Value, line: &str) -> Output {
+        let text = fs::read_to_string(self.root.path().join("a/kubeconfig")).unwrap();
+        let mut config: Value = serde_json::from_str(&text).unwrap();
+        config["users"][0]["user"] = user;
+        let kubeconfig = self.root.path().join("other.kubeconfig");
+        fs::write(&kubeconfig, config.to_string()).unwrap();
+        self.run_with(&kubeconfig, line, "")
+    }
+
+    /// Runs kubectl with the certificate of a node.
+    pub(crate) fn run_as_node(&self, node: &str, line: &str) -> Output {
+        let file = self.root.path().join(node).join("node.pem");
+        self.run_with_credentials(json!({ "client-certificate": file, "client-key": file }), line)
+    }
+
+    fn run_with(&self, kubeconfig: &Path, line: &str, input: &str) -> Output {
+        let mut kubectl = client(&self.kubectl, kubeconfig, &self.root.path().join("home"));
         finish(kubectl.args(line.split_whitespace()), input.as_bytes())
     }
 
@@ -192,6 +229,13 @@ fn tail(log: &Path) -> String {
     let text = fs::read_to_string(log).unwrap_or_default();
     let lines: Vec<&str> = text.lines().collect();
     format!("{}:\n{}", log.display(), lines[lines.len().saturating_sub(40)..].join("\n"))
+}
+
+/// Kills the [`processes`] of a directory.
+pub(crate) fn kill_all(root: &Path) {
+    for id in processes(root) {
+        let _ = Command::new("kill").args(["-KILL", &id]).status();
+    }
 }
 
 /// The IDs of the processes that were started with a path below a directory, or from there.

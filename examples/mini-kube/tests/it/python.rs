@@ -1,6 +1,7 @@
 //! Python's `kubernetes` client creates, lists, watches and patches objects, and runs commands.
 
-use super::harness::{MiniKube, find, finish, image, succeeded};
+use super::harness::{MiniKube, finish, image, succeeded};
+use quorate_test_support::{Need, installed, require};
 use std::path::Path;
 use std::process::Command;
 
@@ -8,11 +9,9 @@ use std::process::Command;
 fn the_python_client_does_its_jobs() {
     let python = std::env::var("PYTHON").unwrap_or_else(|_| "python3".to_owned());
     let known = Command::new(&python).args(["-c", "import kubernetes"]).output();
-    if !known.is_ok_and(|output| output.status.success()) {
-        println!("SKIP: {python} has no package kubernetes");
-        return;
-    }
-    let Some(kubectl) = find("kubectl") else { return };
+    let known = known.is_ok_and(|output| output.status.success());
+    let Some(()) = require(Need::Peer("PYTHON with the package kubernetes"), known) else { return };
+    let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     image(dir.path(), "sh", Path::new("/bin/sh"));
     let kube = MiniKube::start(dir.path(), &kubectl, &["--tls"]);

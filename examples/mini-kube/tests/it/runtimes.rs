@@ -1,8 +1,9 @@
 //! The quickstart's manifests on the other executors. Only the runtime class, the image and the
 //! grace period differ.
 
-use super::harness::{MiniKube, find, succeeded};
+use super::harness::{MiniKube, succeeded};
 use super::processes::pause;
+use quorate_test_support::{Need, installed, require};
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
@@ -65,16 +66,15 @@ fn hello(dir: &Path, how: &[&str]) -> Option<PathBuf> {
 
 #[test]
 fn the_quickstart_runs_as_webassembly() {
-    let Some(kubectl) = find("kubectl") else { return };
+    let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let service = dir.path().join("service.wasm");
     std::fs::write(&service, wat::parse_str(SERVICE).unwrap()).unwrap();
     let kube = MiniKube::start(dir.path(), &kubectl, &[]);
     quickstart(&kube, "wasm", &format!("file://{}", service.display()), "hello from wasm");
-    match hello(dir.path(), &["--target", "wasm32-wasip2"]) {
-        Some(hello) => quickstart(&kube, "wasm", &format!("file://{}", hello.display()), GREETING),
-        None => println!("SKIP a part: rustup target add wasm32-wasip2 to build examples/wasm"),
-    }
+    let hello = hello(dir.path(), &["--target", "wasm32-wasip2"]);
+    let Some(hello) = require(Need::Platform("the target wasm32-wasip2"), hello) else { return };
+    quickstart(&kube, "wasm", &format!("file://{}", hello.display()), GREETING);
 }
 
 /// An image that only contains a program. It is removed when this value is dropped.
@@ -102,16 +102,12 @@ impl Image {
 
 #[test]
 fn the_quickstart_runs_in_containers() {
-    let (Some(kubectl), Some(docker)) = (find("kubectl"), find("docker")) else { return };
-    if !Command::new(docker).arg("info").output().unwrap().status.success() {
-        println!("SKIP: no Docker Engine answers");
-        return;
-    }
+    let (Some(kubectl), Some(docker)) = (installed("kubectl"), installed("docker")) else { return };
+    let answers = Command::new(docker).arg("info").output().unwrap().status.success();
+    let Some(()) = require(Need::Peer("Docker Engine"), answers) else { return };
     let dir = tempfile::tempdir().unwrap();
-    let Some(hello) = hello(dir.path(), &["-C", "target-feature=+crt-static"]) else {
-        println!("SKIP: programs cannot be linked statically here");
-        return;
-    };
+    let hello = hello(dir.path(), &["-C", "target-feature=+crt-static"]);
+    let Some(hello) = require(Need::Platform("static linking"), hello) else { return };
     let image = Image::of(&hello);
     let kube = MiniKube::start(dir.path(), &kubectl, &["--docker", ENGINE]);
     quickstart(&kube, "docker", &image.0, GREETING);

@@ -1,10 +1,10 @@
 //! Secrets do not appear in plain text on the disk or in logs.
 
-use super::harness::{MiniKube, find, text};
-use super::processes::pause;
+use super::harness::{MiniKube, below, image, mini_kube, succeeded, text};
+use super::processes::{kill_all, pause};
+use quorate_test_support::installed;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
 /// In plain text, and in the encoding with which Secrets are stored.
 const SECRET: &str = "open-sesame-7421";
@@ -12,15 +12,11 @@ const ENCODED: &str = "b3Blbi1zZXNhbWUtNzQyMQ==";
 
 /// The files below a directory that contain a text.
 fn holding(root: &Path, text: &str) -> Vec<PathBuf> {
-    let (mut found, mut left) = (Vec::new(), vec![root.to_owned()]);
-    while let Some(path) = left.pop() {
-        if path.is_dir() {
-            left.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
-        } else if fs::read(&path).unwrap().windows(text.len()).any(|part| part == text.as_bytes()) {
-            found.push(path);
-        }
-    }
-    found
+    let holds = |bytes: Vec<u8>| bytes.windows(text.len()).any(|part| part == text.as_bytes());
+    below(root)
+        .into_iter()
+        .filter(|path| !path.is_dir() && holds(fs::read(path).unwrap()))
+        .collect()
 }
 
 /// Writes an encryption configuration with these keys, in this order.
@@ -40,7 +36,7 @@ fn configure(dir: &Path, keys: &[(&str, char)]) -> String {
 
 #[test]
 fn no_secret_is_on_the_disk_and_keys_can_change() {
-    let Some(kubectl) = find("kubectl") else { return };
+    let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let start = |more: &[&str]| {
         let usual = ["--tls", "--agents", "0"];
@@ -65,9 +61,8 @@ fn no_secret_is_on_the_disk_and_keys_can_change() {
     }
     assert_eq!(read(&kube, ".data.key"), ENCODED);
     let backup = dir.path().join("data/backup");
-    let mut copy = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
-    copy.args(["store", "backup"]).arg(&backup).arg("--data-dir").arg(&data);
-    assert!(copy.stdout(Stdio::null()).status().unwrap().success());
+    let line = format!("store backup {} --data-dir {}", backup.display(), data.display());
+    succeeded(&line, &mini_kube(&line));
     let before = read(&kube, ".metadata.resourceVersion");
     kube.stop();
     assert!(!holding(&data, "everybody-may-read-this").is_empty(), "this finds what is there");
@@ -75,9 +70,8 @@ fn no_secret_is_on_the_disk_and_keys_can_change() {
         assert_eq!(holding(&data, secret), Vec::<PathBuf>::new());
     }
 
-    let mut without = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
-    without.args(["dev", "--port", "0", "--tls", "--agents", "0", "--data-dir"]).arg(&data);
-    let refused = without.stdin(Stdio::null()).output().unwrap();
+    let refused =
+        mini_kube(&format!("dev --port 0 --tls --agents 0 --data-dir {}", data.display()));
     let told = text(&refused.stderr);
     assert!(
         !refused.status.success() && told.contains("the store holds encrypted values"),
@@ -86,12 +80,10 @@ fn no_secret_is_on_the_disk_and_keys_can_change() {
 
     configure(dir.path(), &[("two", 'E'), ("one", 'A')]);
     let log = dir.path().join("log");
-    let kube = MiniKube::start_logging_to(
-        File::create(&log).unwrap(),
-        dir.path(),
-        &kubectl,
-        &["--tls", "--agents", "0", "--encryption-provider-config", &file],
-    );
+    let options = ["--tls", "--agents", "0", "--encryption-provider-config", &file];
+    let kube = MiniKube::start_with(dir.path(), &kubectl, &options, |command| {
+        command.stderr(File::create(&log).unwrap())
+    });
     assert_eq!(read(&kube, ".data.key"), ENCODED);
     // The log says when the first key may go.
     while !fs::read_to_string(&log).unwrap().contains("re-encrypted stored values") {
@@ -117,7 +109,7 @@ rules:
 
 #[test]
 fn the_audit_log_says_who_did_what_and_no_secret() {
-    let Some(kubectl) = find("kubectl") else { return };
+    let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let (policy, log) = (dir.path().join("policy.yaml"), dir.path().join("audit.log"));
     // As saved by an editor on Windows.
@@ -158,4 +150,59 @@ fn the_audit_log_says_who_did_what_and_no_secret() {
     let refused = event("delete", "secrets");
     assert_eq!(refused["annotations"]["authorization.k8s.io/decision"], "forbid");
     assert_eq!(refused["responseStatus"]["code"], 403);
+}
+
+/// A pod with one key of the Secret in an environment variable, and all keys in files.
+fn pod(name: &str, image: &str, key: &str) -> String {
+    format!(
+        r#"---
+apiVersion: v1
+kind: Pod
+metadata: {{name: {name}}}
+spec:
+  terminationGracePeriodSeconds: 0
+  volumes: [{{name: door, secret: {{secretName: door}}}}]
+  containers:
+    - name: main
+      image: {image}
+      args: ["-c", "exec sleep 100000"]
+      env: [{{name: KEY, valueFrom: {{secretKeyRef: {{name: door, key: {key}}}}}}}]
+      volumeMounts: [{{name: door, mountPath: /door}}]
+"#
+    )
+}
+
+#[test]
+fn no_log_of_a_cluster_tells_a_secret_of_its_pods() {
+    let Some(kubectl) = installed("kubectl") else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let log = dir.path().join("log");
+    image(dir.path(), "sh", Path::new("/bin/sh"));
+    let kube = MiniKube::start_with(dir.path(), &kubectl, &["--tls"], |command| {
+        command.env("RUST_LOG", "quorate=trace").stderr(File::create(&log).unwrap())
+    });
+    kube.ok(&format!("create secret generic door --from-literal key={SECRET}"), "");
+    // One pod runs, one has no image, and one refers to a missing key of the Secret.
+    let pods = [pod("runs", "sh", "key"), pod("pulls", "none", "key"), pod("misses", "sh", "none")];
+    kube.ok("apply -f -", &pods.concat());
+    kube.ok("wait pod/runs --for=condition=Ready --timeout=60s", "");
+    kube.ok("exec runs -- /bin/true", "");
+    for pod in ["pulls", "misses"] {
+        let reason = format!(
+            "get pod {pod} -o jsonpath={{.status.containerStatuses[0].state.waiting.message}}"
+        );
+        while kube.run(&reason, "").stdout.is_empty() {
+            pause();
+        }
+    }
+    assert!(!kube.run("get secret none", "").status.success());
+    drop(kube);
+    kill_all(dir.path());
+
+    let log = fs::read_to_string(&log).unwrap();
+    assert!(log.contains("request failed"), "this finds what is there");
+    for secret in [SECRET, ENCODED] {
+        let told = log.lines().find(|line| line.contains(secret));
+        assert_eq!(told, None);
+    }
 }

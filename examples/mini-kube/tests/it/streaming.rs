@@ -2,8 +2,9 @@
 //! `attach`, `run`, `cp` and `port-forward`. They use this machine's kubectl and, if available,
 //! that of Kubernetes 1.20.
 
-use super::harness::{MiniKube, find, finish, hello, image, own_network, text};
+use super::harness::{MiniKube, finish, image, own_network, text};
 use super::processes::pause;
+use quorate_test_support::{Need, built, installed, require};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
@@ -109,7 +110,7 @@ fn files(kube: &MiniKube) {
 }
 
 fn terminals(kube: &MiniKube) {
-    let Some(script) = find("script") else { return };
+    let Some(script) = installed("script") else { return };
     let shown = at_terminal(
         kube,
         &script,
@@ -159,10 +160,10 @@ fn ports(kube: &MiniKube, pod: &str) {
 }
 
 fn everything(name: &str) {
-    let Some(kubectl) = find(name) else { return };
+    let (Some(kubectl), Some(hello)) = (installed(name), built("hello")) else { return };
     let dir = tempfile::tempdir().unwrap();
     image(dir.path(), "sh", Path::new("/bin/sh"));
-    image(dir.path(), "hello", &hello());
+    image(dir.path(), "hello", &hello);
     let kube = MiniKube::start(dir.path(), &kubectl, &["--tls"]);
     kube.ok("apply -f -", PODS);
     kube.ok("wait pod/box pod/web --for=condition=Ready --timeout=120s", "");
@@ -172,7 +173,7 @@ fn everything(name: &str) {
     terminals(&kube);
     runs(&kube);
     ports(&kube, "pod/web");
-    if own_network() {
+    if require(Need::Privilege("network namespaces"), own_network()).is_some() {
         kube.ok("apply -f -", SHY);
         kube.ok("wait pod/shy --for=condition=Ready --timeout=120s", "");
         while !kube.ok("logs shy", "").contains("listens on") {

@@ -9,6 +9,7 @@ use movie_recommender_guest::{Source, serve};
 use quorate::Cluster;
 use quorate::kinds::{Pod, Service};
 use quorate::types::ObjectKey;
+use quorate_test_support::{Need, require};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -59,10 +60,8 @@ fn component() -> Option<PathBuf> {
     const TARGET: &str = "wasm32-wasip2";
     let rustc = |words: &[&str]| Command::new("rustc").args(words).output().unwrap();
     let library = rustc(&["--print", "target-libdir", "--target", TARGET]).stdout;
-    if !Path::new(String::from_utf8(library).unwrap().trim()).is_dir() {
-        println!("SKIP: rustup target add {TARGET}");
-        return None;
-    }
+    let found = Path::new(String::from_utf8(library).unwrap().trim()).is_dir();
+    require(Need::Platform("the target wasm32-wasip2"), found)?;
     let to = Path::new(env!("CARGO_TARGET_TMPDIR")).join("guest");
     let mut cargo = Command::new("cargo");
     cargo.args(["build", "--release", "--target", TARGET, "--package", "movie-recommender-guest"]);

@@ -1,6 +1,6 @@
 //! The services of the recommender, and its page in a browser.
 
-#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
+#![allow(clippy::unwrap_used, reason = "tests")]
 
 mod guest;
 mod monitoring;
@@ -8,5 +8,3 @@ mod page;
 mod services;
 mod training;
 mod world;
-
-use quorate_test_support::chromium;

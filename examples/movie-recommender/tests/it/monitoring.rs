@@ -1,8 +1,8 @@
 //! The files for Grafana and Prometheus use metrics that the API server really has.
 
-use crate::chromium::find;
 use crate::world::get;
 use quorate::Cluster;
+use quorate_test_support::installed;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -73,10 +73,7 @@ fn rules() -> Value {
 
 #[test]
 fn alerts_load_and_fire_and_panels_are_understood() {
-    let Some(promtool) = find(&["promtool"]) else {
-        println!("SKIP: there is no promtool on this machine (Debian has it in prometheus)");
-        return;
-    };
+    let Some(promtool) = installed("promtool") else { return };
     let dir = tempfile::tempdir().unwrap();
     let panels = dir.path().join("panels.yaml");
     std::fs::write(&panels, rules().to_string()).unwrap();

@@ -1,8 +1,8 @@
 //! Users of the page, in a headless Chromium.
 
-use crate::chromium::Page;
 use crate::world::World;
 use movie_recommender::ViewerSpec;
+use quorate_test_support::chromium::Page;
 use serde_json::json;
 
 const NAME: &str = "Zoë <b>& friends</b>";

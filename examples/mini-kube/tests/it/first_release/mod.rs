@@ -4,8 +4,9 @@
 //! `record` has made `cluster.tar.gz` with the program of commit `c816afe`. The keys in it are for
 //! this test only. Its CA and its token expire at the end of 2036; run `record` again by then.
 
-use super::harness::{MiniKube, find, succeeded};
+use super::harness::{MiniKube, succeeded};
 use super::processes::pause;
+use quorate_test_support::installed;
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
@@ -68,7 +69,7 @@ fn until_restarted(kube: &MiniKube) {
 
 #[test]
 fn a_cluster_of_the_first_release_goes_on() {
-    let Some(kubectl) = find("kubectl") else { return };
+    let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let mut tar = Command::new("tar");
     tar.args(["--no-same-owner", "-xzf", ARCHIVE, "-C"]).arg(dir.path());
