@@ -11,16 +11,16 @@ pub(crate) async fn run(options: &Agent) -> Result<()> {
 
 async fn join(options: &Agent) -> Result<Worker> {
     let mut worker = Worker::builder(&options.name, options.data_dir());
-    if let Some(images) = &options.images {
+    if let Some(images) = &options.node.images {
         worker = worker.images(images);
     }
-    if let Some(socket) = &options.docker {
+    if let Some(socket) = &options.node.docker {
         worker = worker.docker(socket);
     }
     if let Some(dir) = &options.manifests {
         worker = worker.manifests(dir);
     }
-    for dir in &options.host_paths {
+    for dir in &options.node.host_paths {
         worker = worker.host_path(dir);
     }
     if let Some(address) = options.address {
@@ -29,6 +29,6 @@ async fn join(options: &Agent) -> Result<Worker> {
     if let Some(range) = options.pod_addresses {
         worker = worker.pod_addresses(range);
     }
-    worker = worker.network_backend(options.backend.clone());
-    worker.join(&options.servers, &options.token).await
+    worker = worker.network_backend(options.node.network_backend.clone());
+    worker.join(&options.servers, &options.token()?).await
 }

@@ -6,7 +6,7 @@ use quorate::{Cluster, ClusterBuilder, NodeTiming, Result};
 use std::time::{Duration, Instant};
 
 /// Timeout for the nodes to become ready.
-const READY: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[allow(clippy::disallowed_methods, reason = "how long a person has waited")]
 pub(crate) async fn run(dev: &Dev) -> Result<()> {
@@ -28,7 +28,7 @@ pub(crate) async fn run(dev: &Dev) -> Result<()> {
 
 async fn start(dev: &Dev) -> Result<Cluster> {
     let cluster = builder(dev)?.start().await?;
-    cluster.ready(READY).await?;
+    cluster.ready(READY_TIMEOUT).await?;
     Ok(cluster)
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn builder(dev: &Dev) -> Result<ClusterBuilder> {
         api = api.tls();
     }
     let mut builder = dev.common.builder()?.members(dev.members).agents(dev.agents()).serve(api);
-    builder = builder.network_backend(dev.backend.clone());
+    builder = builder.network_backend(dev.node.network_backend.clone());
     builder = match dev.simulated_nodes {
         // Simulated nodes use the defaults of Kubernetes: with shorter intervals, thousands of
         // nodes would send thousands of heartbeats per second.
@@ -48,13 +48,13 @@ pub(crate) fn builder(dev: &Dev) -> Result<ClusterBuilder> {
     if let Some(address) = dev.node_address {
         builder = builder.node_address(address);
     }
-    if let Some(images) = &dev.images {
+    if let Some(images) = &dev.node.images {
         builder = builder.images(images);
     }
-    for dir in &dev.host_paths {
+    for dir in &dev.node.host_paths {
         builder = builder.host_path(dir);
     }
-    if let Some(socket) = &dev.docker {
+    if let Some(socket) = &dev.node.docker {
         builder = builder.docker(socket);
     }
     Ok(builder)

@@ -1,33 +1,23 @@
 //! mini-kube: a Kubernetes cluster in one process or in many.
 //!
-//! ```text
-//! mini-kube dev --data-dir DIR [--port 8001] [--kubeconfig FILE] [--images DIR] [--agents 1] [--tls]
-//! KUBECONFIG=DIR/kubeconfig kubectl get nodes
-//!
-//! mini-kube server --data-dir A --name a --listen 127.0.0.1:6443 --peers a=127.0.0.1:2380,b=…,c=…
-//! mini-kube agent --server https://127.0.0.1:6443 --name node-1 --token-file A/join-token
-//!
-//! mini-kube stop-pods --data-dir DIR
-//! ```
-//!
 //! It consists of the store, the controllers, the scheduler, nodes that run pods as plain
 //! processes, the service proxy and the API server. `dev` runs all of it in one process and listens
 //! on loopback without TLS or credentials, for experiments and tests. With `--tls`, and always as
 //! `server`, it requires a certificate or a token, and RBAC applies.
 //!
 //! The program only parses arguments. The crate `quorate` does everything else.
+//! `mini-kube --help` lists the commands.
 
 mod agent;
 mod arguments;
 mod dev;
+mod maintenance;
 mod server;
-mod stop_pods;
 mod token;
-mod upkeep;
 
-use arguments::Command;
-use quorate::Cluster;
-use quorate_metrics::{Progress, show_progress};
+use arguments::{Command, RestoreTarget};
+use quorate::{Cluster, Result};
+use quorate_metrics::{Progress, draw_progress};
 use std::future::Future;
 use std::path::Path;
 use std::process::ExitCode;
@@ -38,57 +28,70 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// What is logged unless `RUST_LOG` says otherwise: errors, quorate's own warnings, and that values
 /// are re-encrypted, which whoever replaces keys has to wait for.
-const LOG: &str = "error,quorate=warn,quorate::encryption=info";
+const DEFAULT_LOG_FILTER: &str = "error,quorate=warn,quorate::encryption=info";
 
 #[quorate::main]
-async fn main() -> quorate::Result<ExitCode> {
+async fn main() -> Result<ExitCode> {
+    let words: Vec<_> = std::env::args_os().skip(1).collect();
+    let command = Command::from_words(&words).unwrap_or_else(|error| error.exit());
     let asked = std::env::var("RUST_LOG").ok().filter(|asked| !asked.is_empty());
-    let asked = asked.unwrap_or_else(|| LOG.to_owned());
+    let asked = asked.unwrap_or_else(|| DEFAULT_LOG_FILTER.to_owned());
     // Whoever names openraft wants to see what it says.
     let quiet = if asked.contains("openraft") { "" } else { quorate::member::LOG_DIRECTIVES };
     tracing_subscriber::fmt()
         .with_env_filter(EnvFilter::new(format!("{asked},{quiet}")))
         .with_writer(std::io::stderr)
         .init();
-    let _shown = show_progress();
-    match Command::parse(std::env::args().skip(1)) {
-        Ok(Command::Help(text)) => return Ok(print(&text)),
-        Ok(Command::Dev(options)) => dev::run(&options).await?,
-        Ok(Command::Server(options)) => server::run(&options).await?,
-        Ok(Command::Agent(options)) => agent::run(&options).await?,
-        Ok(Command::StopPods(options)) => return stop_pods::run(&options).await,
-        Ok(Command::Token(options)) => return token::run(&options).await,
-        Ok(Command::Upkeep(options)) => return upkeep::run(&options).await,
-        Ok(Command::RestoreDev(backup, options)) => {
-            let _restoring = restoring(&backup);
-            dev::builder(&options)?.restore(&backup).await?;
-            return Ok(print(&restored(&backup)));
-        }
-        Ok(Command::ForceNewCluster(options)) => {
+    let progress = draw_progress();
+    let output = run(command).await?;
+    drop(progress);
+    Ok(print(&output))
+}
+
+/// Runs a command, and returns what it prints at its end.
+async fn run(command: Command) -> Result<String> {
+    match command {
+        Command::Help(text) => Ok(text),
+        Command::Dev(options) => dev::run(&options).await.map(|()| String::new()),
+        Command::Server(options) => server::run(&options).await.map(|()| String::new()),
+        Command::Agent(options) => agent::run(&options).await.map(|()| String::new()),
+        Command::StopPods { data_dir, docker } => stop_pods(&data_dir, docker.as_deref()).await,
+        Command::Token(options) => token::run(&options).await,
+        Command::Member(options) => maintenance::member(&options).await,
+        Command::Store(options) => maintenance::store(&options).await,
+        Command::Restore { file, target } => restore(&file, &target).await,
+        Command::ForceNewCluster(options) => {
             server::builder(&options)?.force_new_cluster().await?;
-            let text = format!(
-                "{} is now the only member: start it, and add others with 'mini-kube member \
-                 add'\n",
-                options.name
-            );
-            return Ok(print(&text));
+            let next = "start it, and add others with 'mini-kube member add'";
+            Ok(format!("{} is now the only member: {next}\n", options.name))
         }
-        Ok(Command::RestoreServer(backup, options)) => {
-            let _restoring = restoring(&backup);
-            server::builder(&options)?.restore(&backup).await?;
-            return Ok(print(&restored(&backup)));
+        Command::Completions { shell } => {
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut arguments::definition(), "mini-kube", &mut script);
+            Ok(String::from_utf8_lossy(&script).into_owned())
         }
-        Err(error) => return Ok(complain(&error)),
     }
-    Ok(ExitCode::SUCCESS)
 }
 
-fn restoring(backup: &Path) -> Progress {
-    Progress::reading(format!("restoring {}", backup.display()), backup)
+async fn stop_pods(data_dir: &Path, docker: Option<&Path>) -> Result<String> {
+    let mut builder = Cluster::builder().data_dir(data_dir);
+    if let Some(socket) = docker {
+        builder = builder.docker(socket);
+    }
+    Ok(match builder.stop_pods().await? {
+        1 => "stopped 1 pod\n".to_owned(),
+        pods => format!("stopped {pods} pods\n"),
+    })
 }
 
-fn restored(backup: &Path) -> String {
-    format!("restored {}: start the cluster with the same options\n", backup.display())
+async fn restore(backup: &Path, target: &RestoreTarget) -> Result<String> {
+    let _restoring = Progress::reading(format!("restoring {}", backup.display()), backup);
+    let builder = match target {
+        RestoreTarget::Dev(options) => dev::builder(options)?,
+        RestoreTarget::Server(options) => server::builder(options)?,
+    };
+    builder.restore(backup).await?;
+    Ok(format!("restored {}: start the cluster with the same options\n", backup.display()))
 }
 
 /// The reason why pods share the machine's network although they could have their own; empty if
@@ -114,10 +117,4 @@ fn print(text: &str) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(_) => ExitCode::FAILURE,
     }
-}
-
-#[allow(clippy::print_stderr, reason = "the program's errors")]
-fn complain(error: &str) -> ExitCode {
-    eprintln!("mini-kube: {error}");
-    ExitCode::from(2)
 }

@@ -21,16 +21,16 @@ pub(crate) async fn run(options: &Server) -> Result<()> {
 }
 
 pub(crate) fn builder(options: &Server) -> Result<ClusterBuilder> {
-    let mut peers = Peers::new(&options.name, options.peers.clone());
-    if let Some(tls) = &options.peer_tls {
+    let mut peers = Peers::new(&options.name, options.peers());
+    if options.peer_ca.is_some() {
         peers = peers.tls(TlsOptions {
-            cert_file: Some(tls.certificate.clone()),
-            key_file: Some(tls.key.clone()),
-            trusted_ca_file: Some(tls.authority.clone()),
+            cert_file: options.peer_cert.clone(),
+            key_file: options.peer_key.clone(),
+            trusted_ca_file: options.peer_ca.clone(),
             ..TlsOptions::default()
         });
     }
-    if options.joins {
+    if options.join {
         peers = peers.join();
     }
     let api = options.common.api(options.listen).tls();

@@ -1,21 +1,19 @@
 //! Creates, lists and deletes join tokens (`mini-kube token`).
 
-use crate::arguments::{Token, TokenCommand};
-use crate::print;
+use crate::arguments::{Admin, TokenCommand};
 use quorate::resources::timestamp;
 use quorate::seams::Seams;
 use quorate::server::access::{JoinTokenInfo, NewJoinToken};
 use quorate::{AdminClient, Error, Result};
 use std::fmt::Write;
-use std::process::ExitCode;
 
-pub(crate) async fn run(token: &Token) -> Result<ExitCode> {
+pub(crate) async fn run(token: &Admin<TokenCommand>) -> Result<String> {
     let admin = AdminClient::open(&token.kubeconfig)?;
-    let text = match &token.command {
-        TokenCommand::Create { life, node, description } => {
+    Ok(match &token.command {
+        TokenCommand::Create { ttl, node, description } => {
             let mut new = NewJoinToken::new().description(description);
-            if let Some(life) = life {
-                new = new.life(*life);
+            if let Some(ttl) = ttl {
+                new = new.life(*ttl);
             }
             if let Some(node) = node {
                 new = new.node(node);
@@ -23,15 +21,14 @@ pub(crate) async fn run(token: &Token) -> Result<ExitCode> {
             format!("{}\n", admin.create_join_token(new).await?)
         }
         TokenCommand::List => table(&admin.join_tokens().await?),
-        TokenCommand::Delete(id) => {
+        TokenCommand::Delete { id } => {
             if !admin.delete_join_token(id).await? {
                 let hint = "'mini-kube token list' shows all";
                 return Err(Error::other(format!("join token {id:?} not found: {hint}")));
             }
             format!("join token {id} deleted\n")
         }
-    };
-    Ok(print(&text))
+    })
 }
 
 fn table(tokens: &[JoinTokenInfo]) -> String {

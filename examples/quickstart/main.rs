@@ -76,6 +76,6 @@ async fn stay(report: &Report, demo: Demo) -> Result<(), Failure> {
     report.note(&format!("the Service answers at http://{}/", demo.service_address()?));
     report.note(&format!("data, logs and workloads' output lie in {}", demo.root().display()));
     report.note("press Ctrl-C to stop the cluster");
-    tokio::signal::ctrl_c().await.map_err(|error| Failure::from(error.to_string()))?;
+    tokio::signal::ctrl_c().await?;
     demo.shut_down().await
 }

@@ -1,26 +1,61 @@
-//! Arguments of `mini-kube agent`.
+//! Arguments of `mini-kube agent`, and those that it shares with the nodes of `mini-kube dev`.
 
-use super::{Options, value};
+use super::precedence;
+use clap::{ArgMatches, Args};
 use quorate::Backend;
 use quorate::agent::PodAddresses;
 use quorate::client::JoinToken;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-/// The options of a node.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, Args)]
 pub(crate) struct Agent {
+    /// Servers of the cluster, separated by commas; if one does not answer, the agent uses another.
+    #[arg(long = "server", value_name = "URL", value_delimiter = ',', required = true)]
     pub(crate) servers: Vec<String>,
-    pub(crate) token: JoinToken,
+    /// File with a join token, from 'mini-kube token create' or join-token of a server.
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// The join token itself; on the command line, other users of the machine can see it.
+    #[arg(long)]
+    token: Option<String>,
+    /// Name of the node, unique in the cluster.
+    #[arg(long)]
     pub(crate) name: String,
-    pub(crate) images: Option<PathBuf>,
-    pub(crate) docker: Option<PathBuf>,
-    pub(crate) host_paths: Vec<PathBuf>,
-    pub(crate) manifests: Option<PathBuf>,
-    pub(crate) address: Option<IpAddr>,
-    pub(crate) pod_addresses: Option<PodAddresses>,
-    pub(crate) backend: Backend,
+    /// Directory of the node's data (default: ./NAME).
+    #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// Manifests of static pods, which run even if no server can be reached.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) manifests: Option<PathBuf>,
+    /// Address of this machine at which servers reach the node (default: a loopback address).
+    #[arg(long)]
+    pub(crate) address: Option<IpAddr>,
+    /// Addresses of this machine for pods, such as 10.1.2.0/24 (default: assigned by the cluster).
+    #[arg(long, value_name = "RANGE")]
+    pub(crate) pod_addresses: Option<PodAddresses>,
+    #[command(flatten)]
+    pub(crate) node: Node,
+}
+
+#[derive(Debug, PartialEq, Eq, Args)]
+pub(crate) struct Node {
+    /// Directory of images: NAME:TAG of a process pod is the program DIR/NAME/TAG.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) images: Option<PathBuf>,
+    /// Docker Engine for pods with runtimeClassName docker, such as /var/run/docker.sock.
+    #[arg(long, value_name = "SOCKET")]
+    pub(crate) docker: Option<PathBuf>,
+    /// Directory that pods may mount as a hostPath volume; repeatable.
+    #[arg(long = "host-path", value_name = "DIR")]
+    pub(crate) host_paths: Vec<PathBuf>,
+    /// How packets travel to pods on other machines; the same for all nodes of a cluster:
+    ///   host-gw    Plain routes; all machines must be in one layer-2 network
+    ///   wireguard  Encrypted by the kernel's WireGuard module
+    ///   tls        Encrypted by the agents
+    ///   auto       wireguard between machines that support it, otherwise tls
+    #[arg(long, value_name = "NAME", default_value = "host-gw", verbatim_doc_comment)]
+    pub(crate) network_backend: Backend,
 }
 
 impl Agent {
@@ -28,51 +63,18 @@ impl Agent {
         self.data_dir.clone().unwrap_or_else(|| PathBuf::from(&self.name))
     }
 
-    pub(super) fn parse(words: Vec<String>) -> Result<Self, String> {
-        let (mut servers, mut token, mut name) = (Vec::new(), None, None);
-        let (mut images, mut docker, mut data_dir, mut manifests) = (None, None, None, None);
-        let (mut address, mut pod_addresses, mut host_paths) = (None, None, Vec::new());
-        let mut backend = Backend::default();
-        for (option, text) in Options::read(words, &[])?.values {
-            match option.as_str() {
-                "--server" => servers.extend(text.split(',').map(str::to_owned)),
-                "--token" => token = Some(text),
-                "--token-file" => token = Some(read(&text)?),
-                "--name" => name = Some(text),
-                "--data-dir" => data_dir = Some(text.into()),
-                "--images" => images = Some(text.into()),
-                "--docker" => docker = Some(text.into()),
-                "--host-path" => host_paths.push(text.into()),
-                "--manifests" => manifests = Some(text.into()),
-                "--address" => address = Some(value(&option, &text)?),
-                "--pod-addresses" => pod_addresses = Some(value(&option, &text)?),
-                "--network-backend" => backend = value(&option, &text)?,
-                _ => return Err(format!("unknown option {option}")),
-            }
-        }
-        if servers.is_empty() {
-            return Err("--server is missing".to_owned());
-        }
-        let token = token.ok_or("--token is missing")?;
-        // The token is a secret, so the message must not contain it.
-        let token = token.parse().map_err(|error| format!("--token: {error}"))?;
-        let name = name.ok_or("--name is missing")?;
-        Ok(Self {
-            servers,
-            token,
-            name,
-            images,
-            docker,
-            host_paths,
-            manifests,
-            address,
-            pod_addresses,
-            backend,
-            data_dir,
-        })
+    /// Not parsed by clap, whose message would contain the secret.
+    pub(crate) fn token(&self) -> Result<JoinToken, String> {
+        let token = self.token.as_ref().ok_or("--token or --token-file is missing")?;
+        token.parse().map_err(|error| format!("--token: {error}"))
     }
-}
 
-fn read(path: &str) -> Result<String, String> {
-    std::fs::read_to_string(path).map_err(|error| format!("--token-file {path}: {error}"))
+    pub(super) fn resolve(&mut self, matches: &ArgMatches) -> Result<(), String> {
+        let from_file = precedence(matches, "token_file") > precedence(matches, "token");
+        if let Some(file) = self.token_file.as_ref().filter(|_| from_file) {
+            let failed = |error| format!("--token-file {}: {error}", file.display());
+            self.token = Some(std::fs::read_to_string(file).map_err(failed)?);
+        }
+        self.token().map(drop)
+    }
 }

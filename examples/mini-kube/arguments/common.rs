@@ -1,7 +1,8 @@
 //! Arguments that `mini-kube dev` and `mini-kube server` share: for the store, the controllers and
 //! the API.
 
-use super::{Options, value};
+use super::Invalid;
+use clap::{ArgAction, Args};
 use quorate::client::{ClientOptions, Trust};
 use quorate::ingress_proxy::IngressOptions;
 use quorate::resources::pod::security::Level;
@@ -12,57 +13,68 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The shared options.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, Args)]
 pub(crate) struct Common {
+    /// Directory of all data; the next start continues with it.
+    #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: PathBuf,
-    /// Host names and addresses of the API for clients.
+    /// Give each pod a network namespace; events report why if that is impossible (default: if the
+    /// cluster is created as root).
+    #[arg(long, help_heading = "Pod network")]
+    pod_networks: bool,
+    /// Let pods share the network of their machine, each with its own loopback address.
+    #[arg(long, help_heading = "Pod network")]
+    shared_network: bool,
+    /// Name or address of the API for clients; repeatable, the kubeconfig has the first.
+    #[arg(long = "host", value_name = "NAME", help_heading = "API")]
     pub(crate) hosts: Vec<String>,
-    pub(crate) history: Option<Duration>,
-    /// In bytes.
-    pub(crate) quota: Option<u64>,
-    metrics: Vec<String>,
-    metrics_ca: Option<PathBuf>,
+    /// Kubeconfig to add the administrator to (default: kubeconfig in --data-dir).
+    #[arg(long, value_name = "FILE", help_heading = "API")]
     kubeconfig: Option<PathBuf>,
-    encryption: Option<PathBuf>,
+    /// Pod security of new namespaces: privileged (default), baseline or restricted.
+    #[arg(long, value_name = "LEVEL", help_heading = "API")]
     pod_security: Option<Level>,
+    /// Servers of custom and external metrics for HorizontalPodAutoscalers, separated by commas.
+    #[arg(long, value_name = "URL", value_delimiter = ',', action = ArgAction::Set)]
+    #[arg(help_heading = "API")]
+    pub(super) metrics: Vec<String>,
+    /// CA certificate of the metrics server, in PEM format.
+    #[arg(long, value_name = "FILE", help_heading = "API")]
+    metrics_ca: Option<PathBuf>,
+    /// How long old revisions are kept for interrupted watches (default: 5m).
+    #[arg(long, value_name = "TIME", value_parser = duration, help_heading = "Store")]
+    pub(crate) history: Option<Duration>,
+    /// Maximum size on disk, without the Raft log (default: 2Gi).
+    #[arg(long, value_name = "SIZE", value_parser = bytes, help_heading = "Store")]
+    pub(crate) quota: Option<u64>,
+    /// Kubernetes' EncryptionConfiguration: which resources to encrypt, with which keys.
+    #[arg(long = "encryption-provider-config", value_name = "FILE", help_heading = "Store")]
+    encryption: Option<PathBuf>,
+    #[command(flatten, next_help_heading = "Audit log")]
     audit: Audit,
-    pod_networks: PodNetworks,
-}
-
-/// Whether pods have networks of their own.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum PodNetworks {
-    #[default]
-    IfPossible,
-    Always,
-    Never,
 }
 
 /// The options of the audit log, with the names that they have in Kubernetes.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, Args)]
 struct Audit {
+    /// Kubernetes' audit policy, which selects the requests to log.
+    #[arg(long = "audit-policy-file", value_name = "FILE", requires = "log")]
     policy: Option<PathBuf>,
+    /// Audit log; - is the standard output.
+    #[arg(long = "audit-log-path", value_name = "FILE", requires = "policy")]
     log: Option<PathBuf>,
+    /// Size at which the audit log is rotated (default: 100).
+    #[arg(long = "audit-log-maxsize")]
     megabytes: Option<u64>,
+    /// Number of rotated audit logs to keep; 0 keeps all.
+    #[arg(long = "audit-log-maxbackup", value_name = "N", default_value_t = 0)]
     backups: usize,
+    /// Number of days to keep rotated audit logs; 0 is no limit.
+    #[arg(long = "audit-log-maxage", default_value_t = 0)]
     days: u64,
 }
 
 impl Audit {
-    /// Sets an option. Returns `false` if it is none of these.
-    fn set(&mut self, option: &str, text: &str) -> Result<bool, String> {
-        match option {
-            "--audit-policy-file" => self.policy = Some(text.into()),
-            "--audit-log-path" => self.log = Some(text.into()),
-            "--audit-log-maxsize" => self.megabytes = Some(value(option, text)?),
-            "--audit-log-maxbackup" => self.backups = value(option, text)?,
-            "--audit-log-maxage" => self.days = value(option, text)?,
-            _ => return Ok(false),
-        }
-        Ok(true)
-    }
-
     fn log(&self) -> Option<AuditLog> {
         let log = AuditLog::new(self.log.as_ref()?).max_backups(self.backups);
         let log = log.max_age(Duration::from_secs(self.days.saturating_mul(86_400)));
@@ -74,56 +86,14 @@ impl Audit {
 }
 
 impl Common {
-    /// The shared switches.
-    pub(super) const SWITCHES: [&str; 2] = ["--pod-networks", "--shared-network"];
-
-    /// Reads the switches. The options are set later.
-    pub(super) fn new(options: &Options) -> Result<Self, String> {
-        let pod_networks = match Self::SWITCHES.map(|switch| options.switches.contains(switch)) {
-            [false, false] => PodNetworks::IfPossible,
-            [true, false] => PodNetworks::Always,
-            [false, true] => PodNetworks::Never,
-            [true, true] => {
-                return Err("--pod-networks and --shared-network exclude each other".to_owned());
-            }
-        };
-        Ok(Self { pod_networks, ..Self::default() })
-    }
-
-    /// Sets an option. Returns `false` if it is none of these.
-    pub(super) fn set(&mut self, option: &str, text: &str) -> Result<bool, String> {
-        match option {
-            "--data-dir" => self.data_dir = text.into(),
-            "--kubeconfig" => self.kubeconfig = Some(text.into()),
-            "--host" => self.hosts.push(text.to_owned()),
-            "--history" => self.history = Some(duration(option, text)?),
-            "--quota" => self.quota = Some(bytes(option, text)?),
-            "--metrics" => {
-                self.metrics = text.split(',').map(str::to_owned).collect();
-                let options = ClientOptions::new(&self.metrics);
-                options.map_err(|error| format!("{option} {text}: {error}"))?;
-            }
-            "--metrics-ca" => self.metrics_ca = Some(text.into()),
-            "--encryption-provider-config" => self.encryption = Some(text.into()),
-            "--pod-security" => {
-                let level = text.parse().map_err(|error| format!("{option}: {error}"))?;
-                self.pod_security = Some(level);
-            }
-            _ => return self.audit.set(option, text),
-        }
-        Ok(true)
-    }
-
     pub(super) fn check(&self) -> Result<(), String> {
-        if self.data_dir.as_os_str().is_empty() {
-            return Err("--data-dir is missing".to_owned());
+        // Not `conflicts_with`, for which a variable that is `false` would count.
+        if self.pod_networks && self.shared_network {
+            return Err("--pod-networks and --shared-network exclude each other".to_owned());
         }
-        match (&self.audit.policy, &self.audit.log) {
-            (Some(_), None) => {
-                Err("--audit-policy-file needs --audit-log-path, the file to log to".to_owned())
-            }
-            (None, Some(_)) => {
-                Err("--audit-log-path needs --audit-policy-file, which selects requests".to_owned())
+        match ClientOptions::new(&self.metrics) {
+            Err(error) if !self.metrics.is_empty() => {
+                Err(format!("--metrics {}: {error}", self.metrics.join(",")))
             }
             _ => Ok(()),
         }
@@ -146,10 +116,9 @@ impl Common {
     pub(crate) fn builder(&self) -> Result<ClusterBuilder> {
         let mut builder = Cluster::builder().data_dir(&self.data_dir);
         builder = builder.ingress(Some(IngressOptions::default()));
-        builder = match self.pod_networks {
-            PodNetworks::IfPossible => builder.pod_networks_if_possible(),
-            PodNetworks::Always => builder.pod_networks(true),
-            PodNetworks::Never => builder.pod_networks(false),
+        builder = match self.pod_networks || self.shared_network {
+            true => builder.pod_networks(self.pod_networks),
+            false => builder.pod_networks_if_possible(),
         };
         if let Some(time) = self.history {
             builder = builder.history(time);
@@ -182,13 +151,12 @@ impl Common {
 }
 
 /// Parses a duration such as `90s` or `1h30m`.
-pub(super) fn duration(option: &str, text: &str) -> Result<Duration, String> {
-    let parsed: jiff::SignedDuration = value(option, text)?;
-    Duration::try_from(parsed).map_err(|_| format!("{option} {text}: must not be negative"))
+pub(super) fn duration(text: &str) -> Result<Duration, Invalid> {
+    let parsed = text.parse::<jiff::SignedDuration>().map_err(|error| error.to_string())?;
+    Ok(Duration::try_from(parsed).or(Err("must not be negative"))?)
 }
 
 /// Parses a size such as `8Gi`, in the format of Kubernetes.
-fn bytes(option: &str, text: &str) -> Result<u64, String> {
-    let parsed: Quantity = value(option, text)?;
-    u64::try_from(parsed.units()).map_err(|_| format!("{option} {text}: must not be negative"))
+fn bytes(text: &str) -> Result<u64, Invalid> {
+    Ok(u64::try_from(text.parse::<Quantity>()?.units()).or(Err("must not be negative"))?)
 }

@@ -1,24 +1,40 @@
 //! Arguments of `mini-kube dev`.
 
-use super::{Common, Options, value};
-use quorate::Backend;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use super::agent::Node;
+use super::{Common, precedence};
+use clap::{ArgMatches, Args};
+use std::net::{AddrParseError, IpAddr, Ipv4Addr, SocketAddr};
 
-/// The options of a cluster in one process.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, Args)]
 pub(crate) struct Dev {
-    pub(crate) common: Common,
+    /// Address of the API, with or without a port; only a loopback address without --tls.
+    #[arg(long = "listen", value_name = "ADDRESS", value_parser = address)]
+    #[arg(default_value = "127.0.0.1")]
+    addresses: Vec<(IpAddr, Option<u16>)>,
+    /// Port of the API; 0 selects a free one.
+    #[arg(long, default_value_t = 8001)]
+    port: u16,
+    #[arg(skip = (Ipv4Addr::LOCALHOST, 0))]
     pub(crate) listen: SocketAddr,
-    pub(crate) images: Option<PathBuf>,
-    pub(crate) docker: Option<PathBuf>,
-    pub(crate) host_paths: Vec<PathBuf>,
-    pub(crate) simulated_nodes: Option<u32>,
-    pub(crate) members: u64,
+    /// Serve HTTPS and enforce RBAC; without it, any user of the machine can run pods.
+    #[arg(long)]
     pub(crate) tls: bool,
-    pub(crate) node_address: Option<IpAddr>,
-    pub(crate) backend: Backend,
+    /// Number of store members: 1, 3 or 5.
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    pub(crate) members: u64,
+    #[command(flatten)]
+    pub(crate) common: Common,
+    #[command(flatten, next_help_heading = "Nodes")]
+    pub(crate) node: Node,
+    /// Number of nodes that run pods (default: 1; 0 with --simulated-nodes).
+    #[arg(long, value_name = "N", help_heading = "Nodes")]
     agents: Option<u8>,
+    /// Number of simulated nodes, whose pods only report that they run (default: 0).
+    #[arg(long, value_name = "N", help_heading = "Nodes")]
+    pub(crate) simulated_nodes: Option<u32>,
+    /// Address of this machine at which nodes on other machines reach its pods.
+    #[arg(long, value_name = "ADDRESS", help_heading = "Nodes")]
+    pub(crate) node_address: Option<IpAddr>,
 }
 
 impl Dev {
@@ -28,55 +44,30 @@ impl Dev {
         self.agents.unwrap_or(u8::from(self.simulated_nodes.is_none()))
     }
 
-    pub(super) fn parse(words: Vec<String>) -> Result<Self, String> {
-        let switches = [&["--tls"][..], &Common::SWITCHES].concat();
-        let options = Options::read(words, &switches)?;
-        let mut dev = Self {
-            common: Common::new(&options)?,
-            listen: (Ipv4Addr::LOCALHOST, 8001).into(),
-            images: None,
-            docker: None,
-            host_paths: Vec::new(),
-            simulated_nodes: None,
-            members: 1,
-            tls: options.switches.contains("--tls"),
-            node_address: None,
-            backend: Backend::default(),
-            agents: None,
-        };
-        for (option, text) in &options.values {
-            dev.set(option, text)?;
+    pub(super) fn resolve(&mut self, matches: &ArgMatches) -> Result<(), String> {
+        // The last port counts, whether it is in --port or in --listen.
+        self.listen.set_port(self.port);
+        let indices = matches.indices_of("addresses").into_iter().flatten();
+        for (&(ip, port), index) in self.addresses.iter().zip(indices) {
+            let later =
+                (matches.value_source("addresses"), Some(index)) > precedence(matches, "port");
+            self.listen = (ip, port.filter(|_| later).unwrap_or(self.listen.port())).into();
         }
-        dev.common.check()?;
-        if !dev.tls && !dev.listen.ip().is_loopback() {
-            let listen = dev.listen.ip();
+        if !self.tls && !self.listen.ip().is_loopback() {
+            let listen = self.listen.ip();
             return Err(format!(
                 "--listen {listen} needs --tls: without it, everyone who reaches the API controls \
                  the cluster"
             ));
         }
-        Ok(dev)
+        self.common.check()
     }
+}
 
-    fn set(&mut self, option: &str, text: &str) -> Result<(), String> {
-        match option {
-            "--docker" => self.docker = Some(text.into()),
-            "--images" => self.images = Some(text.into()),
-            "--host-path" => self.host_paths.push(text.into()),
-            "--port" => self.listen.set_port(value(option, text)?),
-            // The port may be included, as for a server.
-            "--listen" => match text.parse::<SocketAddr>() {
-                Ok(address) => self.listen = address,
-                Err(_) => self.listen.set_ip(value::<IpAddr>(option, text)?),
-            },
-            "--agents" => self.agents = Some(value(option, text)?),
-            "--simulated-nodes" => self.simulated_nodes = Some(value(option, text)?),
-            "--node-address" => self.node_address = Some(value(option, text)?),
-            "--network-backend" => self.backend = value(option, text)?,
-            "--members" => self.members = value(option, text)?,
-            _ if self.common.set(option, text)? => {}
-            _ => return Err(format!("unknown option {option}")),
-        }
-        Ok(())
+/// The port may be included, as for a server.
+fn address(text: &str) -> Result<(IpAddr, Option<u16>), AddrParseError> {
+    match text.parse::<SocketAddr>() {
+        Ok(address) => Ok((address.ip(), Some(address.port()))),
+        Err(_) => Ok((text.parse()?, None)),
     }
 }

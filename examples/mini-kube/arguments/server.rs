@@ -1,102 +1,67 @@
 //! Arguments of `mini-kube server`.
 
-use super::{Common, Options, value};
+use super::{Common, Invalid};
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
-/// The options of one server of a cluster.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, Args)]
 pub(crate) struct Server {
-    pub(crate) common: Common,
+    /// Name of this server, as in --peers.
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     pub(crate) name: String,
+    /// Address of the API.
+    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:6443")]
     pub(crate) listen: SocketAddr,
-    pub(crate) peers: BTreeMap<String, SocketAddr>,
-    pub(crate) peer_tls: Option<PeerTls>,
-    /// Whether it joins an existing cluster, which has already added it.
-    pub(crate) joins: bool,
-}
-
-/// The certificates with which servers authenticate each other.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct PeerTls {
-    pub(crate) authority: PathBuf,
-    pub(crate) certificate: PathBuf,
-    pub(crate) key: PathBuf,
+    /// Peer addresses of all servers, the same list on each (default: only this server).
+    #[arg(long, value_name = "NAME=ADDRESS:PORT,...", value_parser = peers)]
+    peers: Option<BTreeMap<String, SocketAddr>>,
+    /// CA certificate with which servers verify each other, in PEM format.
+    #[arg(long, value_name = "FILE", requires_all = ["peer_cert", "peer_key"])]
+    pub(crate) peer_ca: Option<PathBuf>,
+    /// Certificate of this server for its peers; required beyond loopback addresses.
+    #[arg(long, value_name = "FILE", requires_all = ["peer_ca", "peer_key"])]
+    pub(crate) peer_cert: Option<PathBuf>,
+    /// Private key of --peer-cert.
+    #[arg(long, value_name = "FILE", requires_all = ["peer_ca", "peer_cert"])]
+    pub(crate) peer_key: Option<PathBuf>,
+    /// Join an existing cluster, after 'mini-kube member add' or 'replace'.
+    #[arg(long)]
+    pub(crate) join: bool,
+    #[command(flatten)]
+    pub(crate) common: Common,
 }
 
 impl Server {
-    pub(super) fn parse(words: Vec<String>) -> Result<Self, String> {
-        let switches = [&["--join"][..], &Common::SWITCHES].concat();
-        let options = Options::read(words, &switches)?;
-        let mut server = Self {
-            common: Common::new(&options)?,
-            name: String::new(),
-            listen: (Ipv4Addr::LOCALHOST, 6443).into(),
-            peers: BTreeMap::new(),
-            peer_tls: None,
-            joins: options.switches.contains("--join"),
-        };
-        let mut files = BTreeMap::new();
-        for (option, text) in options.values {
-            match option.as_str() {
-                "--name" => server.name = text,
-                "--listen" => server.listen = value(&option, &text)?,
-                "--peers" => server.peers = peers(&text)?,
-                "--peer-ca" | "--peer-cert" | "--peer-key" => {
-                    files.insert(option, PathBuf::from(text));
-                }
-                _ if server.common.set(&option, &text)? => {}
-                _ => return Err(format!("unknown option {option}")),
-            }
-        }
-        server.peer_tls = peer_tls(files)?;
-        server.complete()
+    pub(crate) fn peers(&self) -> BTreeMap<String, SocketAddr> {
+        // Without other servers, any free port will do.
+        let alone = || [(self.name.clone(), (Ipv4Addr::LOCALHOST, 0).into())].into();
+        self.peers.clone().unwrap_or_else(alone)
     }
 
-    fn complete(mut self) -> Result<Self, String> {
-        self.common.check()?;
-        if self.name.is_empty() {
-            return Err("--name is missing".to_owned());
-        }
-        if self.peers.is_empty() {
-            // Without other servers, any free port will do.
-            self.peers.insert(self.name.clone(), (Ipv4Addr::LOCALHOST, 0).into());
-        }
-        if !self.peers.contains_key(&self.name) {
+    pub(super) fn check(&self) -> Result<(), String> {
+        let peers = self.peers();
+        if !peers.contains_key(&self.name) {
             return Err(format!("--peers must include this server, {}", self.name));
         }
-        let far = self.peers.iter().find(|(_, address)| !address.ip().is_loopback());
-        match far.filter(|_| self.peer_tls.is_none()) {
+        let remote = peers.iter().find(|(_, address)| !address.ip().is_loopback());
+        match remote.filter(|_| self.peer_ca.is_none()) {
             Some((name, address)) => Err(format!(
                 "--peers {name}={address} is not a loopback address: servers then need --peer-ca, \
                  --peer-cert and --peer-key to authenticate each other"
             )),
-            None => Ok(self),
+            None => self.common.check(),
         }
     }
 }
 
-fn peers(text: &str) -> Result<BTreeMap<String, SocketAddr>, String> {
-    let one = |text: &str| {
-        let (name, address) = text
-            .split_once('=')
-            .ok_or_else(|| format!("--peers {text}: expected NAME=ADDRESS:PORT"))?;
-        Ok((name.to_owned(), value("--peers", address)?))
-    };
-    text.split(',').map(one).collect()
+fn peers(text: &str) -> Result<BTreeMap<String, SocketAddr>, Invalid> {
+    text.split(',').map(peer).collect()
 }
 
-fn peer_tls(mut files: BTreeMap<String, PathBuf>) -> Result<Option<PeerTls>, String> {
-    if files.is_empty() {
-        return Ok(None);
-    }
-    let mut file = |option| {
-        let file = files.remove(option);
-        file.ok_or_else(|| {
-            format!("{option} is missing: --peer-ca, --peer-cert and --peer-key belong together")
-        })
-    };
-    let (certificate, key) = (file("--peer-cert")?, file("--peer-key")?);
-    Ok(Some(PeerTls { authority: file("--peer-ca")?, certificate, key }))
+pub(super) fn peer(text: &str) -> Result<(String, SocketAddr), Invalid> {
+    let (name, address) = text.split_once('=').ok_or("expected NAME=ADDRESS:PORT")?;
+    Ok((name.to_owned(), address.parse()?))
 }

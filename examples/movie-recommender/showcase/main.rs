@@ -1,13 +1,5 @@
 //! Runs the movie recommender on a new cluster with three members and three nodes, and checks it.
 //!
-//! ```text
-//! showcase                everything, in at most three minutes
-//! showcase --short        with fewer viewers, without what takes long, and patient: for machines that do other things as well
-//! showcase --keep         leaves it running, for people with a browser
-//! showcase --figures      measures what is promised
-//! showcase --wasm FILE    with any of these: serving is WebAssembly, see `guest`
-//! ```
-//!
 //! The last line is `showcase: ok` if all steps have succeeded. Otherwise it names the failure and the directory with
 //! the logs.
 
@@ -28,48 +20,52 @@ mod spike;
 mod stage;
 mod workspace;
 
+use clap::Parser;
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use report::{Failure, Report};
 use stage::Stage;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Form {
-    Whole,
-    Short,
-    Kept,
-    Figures,
+/// Runs the movie recommender on a new cluster, and checks it in at most three minutes.
+#[derive(Debug, Parser)]
+#[command(name = "showcase", version = quorate_version::VERSION, args_override_self = true)]
+struct Options {
+    /// Fewer viewers, no long steps, and longer deadlines: for a busy machine.
+    #[arg(long, overrides_with_all = ["keep", "figures"])]
+    short: bool,
+    /// Leave it running, for people with a browser.
+    #[arg(long, overrides_with = "figures")]
+    keep: bool,
+    /// Measure the published figures.
+    #[arg(long)]
+    figures: bool,
+    /// Serve recommendations with this WebAssembly component, which movie-recommender-guest builds.
+    // Absolute, because pods have other working directories.
+    #[arg(long, value_name = "FILE", env = "SHOWCASE_WASM")]
+    #[arg(value_parser = PathBufValueParser::new().try_map(std::path::absolute))]
+    wasm: Option<PathBuf>,
 }
 
-/// Limit on the time of a whole run.
-const WHOLE: Duration = Duration::from_secs(180);
-
-const USAGE: &str = "usage: showcase [--short | --keep | --figures] [--wasm FILE]";
-
-/// Parses the arguments: what to do, and the component that serves recommendations, if any.
-fn parse(mut arguments: impl Iterator<Item = String>) -> Option<(Form, Option<PathBuf>)> {
-    let (mut form, mut component) = (Form::Whole, None);
-    while let Some(argument) = arguments.next() {
-        match argument.as_str() {
-            "--short" => form = Form::Short,
-            "--keep" => form = Form::Kept,
-            "--figures" => form = Form::Figures,
-            // Absolute, because pods have other working directories.
-            "--wasm" => component = Some(std::path::absolute(arguments.next()?).ok()?),
-            _ => return None,
-        }
+impl Options {
+    fn is_full_run(&self) -> bool {
+        !(self.short || self.keep || self.figures)
     }
-    Some((form, component))
 }
+
+/// Limit on the time of a full run.
+const FULL_RUN_LIMIT: Duration = Duration::from_secs(180);
 
 #[quorate::main]
 async fn main() -> ExitCode {
-    let Some((form, component)) = parse(std::env::args().skip(1)) else {
-        println!("{USAGE}");
-        return ExitCode::FAILURE;
+    let options = match Options::try_parse() {
+        Ok(options) => options,
+        Err(error) => {
+            return ExitCode::from(u8::from(error.print().is_err() || error.use_stderr()));
+        }
     };
-    match run(form, component).await {
+    match run(&options).await {
         Ok(()) => {
             println!("showcase: ok");
             ExitCode::SUCCESS
@@ -81,14 +77,14 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn run(form: Form, component: Option<PathBuf>) -> Result<(), Failure> {
+async fn run(options: &Options) -> Result<(), Failure> {
     let report = Report::new();
-    let stage = Stage::set(if form == Form::Short { 200 } else { 943 }, component).await?;
+    let stage = Stage::set(if options.short { 200 } else { 943 }, options.wasm.clone()).await?;
     report.tell("three members and three nodes are ready");
-    match play(&report, &stage, form).await {
+    match play(&report, &stage, options).await {
         Ok(()) => {
             stage.clear().await?;
-            if form == Form::Whole { report.check_time(WHOLE) } else { Ok(()) }
+            if options.is_full_run() { report.check_time(FULL_RUN_LIMIT) } else { Ok(()) }
         }
         Err(failure) => {
             let logs = stage.workspace.root().display().to_string();
@@ -98,21 +94,21 @@ async fn run(form: Form, component: Option<PathBuf>) -> Result<(), Failure> {
     }
 }
 
-async fn play(report: &Report, stage: &Stage, form: Form) -> Result<(), Failure> {
+async fn play(report: &Report, stage: &Stage, options: &Options) -> Result<(), Failure> {
     report.step("manifests", stage.apply()).await?;
     report.step("ingestion", stage.import()).await?;
     report.step("features", stage.features()).await?;
     report.step("training", stage.first_model()).await?;
     report.step("pods", stage.settled()).await?;
     report.step("somebody on the page", stage.visit()).await?;
-    if form == Form::Kept {
+    if options.keep {
         return stage.keep(report).await;
     }
-    if form == Form::Figures {
+    if options.figures {
         return report.step("figures", stage.figures()).await;
     }
     report.step("nonsense", stage.nonsense()).await?;
-    let whole = form == Form::Whole;
+    let whole = options.is_full_run();
     let long = Duration::from_secs(if whole { 12 } else { 3 });
     report.step("spike", stage.spike(long, whole)).await?;
     report.step("after it", stage.calm(2)).await?;

@@ -1,7 +1,7 @@
 //! The output of the showcase: one line for each completed step, with the time since the start. On a terminal it also
 //! shows the current step.
 
-use quorate_metrics::{Progress, ShownProgress, show_progress};
+use quorate_metrics::{Progress, ProgressDisplay, draw_progress};
 use quorate_seams::{Monotonic, SharedClock, SystemClock};
 use std::error::Error;
 use std::future::Future;
@@ -15,13 +15,13 @@ pub(crate) type Failure = Box<dyn Error + Send + Sync>;
 pub(crate) struct Report {
     clock: SharedClock,
     start: Monotonic,
-    _shown: ShownProgress,
+    _progress: ProgressDisplay,
 }
 
 impl Report {
     pub(crate) fn new() -> Self {
         let clock = SystemClock::shared();
-        Self { start: clock.now(), clock, _shown: show_progress() }
+        Self { start: clock.now(), clock, _progress: draw_progress() }
     }
 
     pub(crate) fn tell(&self, text: &str) {

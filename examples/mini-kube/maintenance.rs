@@ -1,48 +1,51 @@
 //! Manages the members, the disk space and the backups of a running cluster (`mini-kube member` and
 //! `mini-kube store`).
 
-use crate::arguments::{Upkeep, UpkeepCommand};
-use crate::print;
+use crate::arguments::{Admin, MemberCommand, StoreCommand};
 use quorate::{AdminClient, Error, IntegrityReport, MemberInfo, Result, StoreSize};
 use std::fmt::Write;
-use std::process::ExitCode;
 
-pub(crate) async fn run(options: &Upkeep) -> Result<ExitCode> {
+pub(crate) async fn member(options: &Admin<MemberCommand>) -> Result<String> {
     let admin = AdminClient::open(&options.kubeconfig)?;
-    let text = match &options.command {
-        UpkeepCommand::Members => members(&admin.members().await?),
-        UpkeepCommand::Add { name, address } => {
+    Ok(match &options.command {
+        MemberCommand::List => members(&admin.members().await?),
+        MemberCommand::Add { member: (name, address) } => {
             admin.add_member(name, *address).await?;
             format!("member {name} added: start its server with --join\n")
         }
-        UpkeepCommand::Replace { name, address } => {
+        MemberCommand::Replace { member: (name, address) } => {
             admin.replace_member(name, *address).await?;
             format!(
                 "member {name} replaced: start its server with --join and an empty data directory\n"
             )
         }
-        UpkeepCommand::Remove(name) => {
+        MemberCommand::Remove { name } => {
             admin.remove_member(name).await?;
             format!("member {name} removed: stop its server\n")
         }
-        UpkeepCommand::MoveLeader(name) => {
+        MemberCommand::MoveLeader { name } => {
             admin.move_leader(name).await?;
             format!("member {name} is the leader\n")
         }
-        UpkeepCommand::Status => status(&admin.sizes().await?, &admin.alarms().await?),
-        UpkeepCommand::Compact => {
+    })
+}
+
+pub(crate) async fn store(options: &Admin<StoreCommand>) -> Result<String> {
+    let admin = AdminClient::open(&options.kubeconfig)?;
+    Ok(match &options.command {
+        StoreCommand::Status => status(&admin.sizes().await?, &admin.alarms().await?),
+        StoreCommand::Compact => {
             format!("compacted the history before revision {}\n", admin.compact().await?)
         }
-        UpkeepCommand::Defragment => {
+        StoreCommand::Defragment => {
             admin.defragment().await?;
             "defragmented the store\n".to_owned()
         }
-        UpkeepCommand::Verify => verified(&admin.verify().await?)?,
-        UpkeepCommand::Backup(file) => {
-            format!("wrote {} bytes to {}\n", admin.backup(file).await?, file.display())
+        StoreCommand::Verify => verified(&admin.verify().await?)?,
+        StoreCommand::Backup { path } => {
+            format!("wrote {} bytes to {}\n", admin.backup(path).await?, path.display())
         }
-    };
-    Ok(print(&text))
+    })
 }
 
 fn members(members: &[MemberInfo]) -> String {

@@ -1,0 +1,106 @@
+//! Arguments of `mini-kube token`, `mini-kube member` and `mini-kube store`.
+
+use super::common::duration;
+use super::server::peer;
+use super::{Invalid, precedence};
+use clap::{ArgMatches, Args, Subcommand};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// A command for a running cluster.
+#[derive(Debug, PartialEq, Eq, Args)]
+pub(crate) struct Admin<C: Subcommand> {
+    #[command(subcommand)]
+    pub(crate) command: C,
+    /// Data directory of a server on this machine, which contains the administrator's kubeconfig.
+    #[arg(long, global = true, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// The administrator's kubeconfig (default: $KUBECONFIG).
+    #[arg(long = "kubeconfig", global = true)]
+    file: Option<PathBuf>,
+    #[arg(skip)]
+    pub(crate) kubeconfig: PathBuf,
+}
+
+#[derive(Debug, PartialEq, Eq, Subcommand)]
+pub(crate) enum TokenCommand {
+    /// Create a token, and print it.
+    Create {
+        /// The only node that can use the token (default: the first one that does).
+        #[arg(long, value_name = "NAME")]
+        node: Option<String>,
+        /// How long the token is valid (default: 24h).
+        #[arg(long, value_name = "TIME", value_parser = ttl)]
+        ttl: Option<Duration>,
+        /// Text for 'mini-kube token list'.
+        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+        description: String,
+    },
+    /// List the tokens, without their secrets.
+    List,
+    /// Delete the token with an ID from 'mini-kube token list'.
+    Delete { id: String },
+}
+
+#[derive(Debug, PartialEq, Eq, Subcommand)]
+pub(crate) enum MemberCommand {
+    /// List the servers, and which one is the leader.
+    List,
+    /// Add a server; then start it with --join.
+    Add {
+        #[arg(value_name = "NAME=ADDRESS:PORT", value_parser = peer)]
+        member: (String, SocketAddr),
+    },
+    /// Remove a server permanently; then stop it.
+    Remove { name: String },
+    /// Replace a server whose data is lost; then start it with --join and no data.
+    Replace {
+        #[arg(value_name = "NAME[=ADDRESS:PORT]", value_parser = name_or_peer)]
+        member: (String, Option<SocketAddr>),
+    },
+    /// Make another server the leader, with the kubeconfig of the current one.
+    MoveLeader { name: String },
+}
+
+#[derive(Debug, PartialEq, Eq, Subcommand)]
+pub(crate) enum StoreCommand {
+    /// Show size, quota and alarms.
+    Status,
+    /// Write a backup of the whole store to a new file on this machine.
+    Backup {
+        #[arg(value_name = "FILE")]
+        path: PathBuf,
+    },
+    /// Discard old revisions now; interrupted watches must start again.
+    Compact,
+    /// Return the space of deleted objects to the disk.
+    Defragment,
+    /// Check that all servers have the same data.
+    Verify,
+}
+
+impl<C: Subcommand> Admin<C> {
+    pub(super) fn resolve(&mut self, matches: &ArgMatches) -> Result<(), String> {
+        let named = match precedence(matches, "file") > precedence(matches, "data_dir") {
+            true => self.file.clone(),
+            false => self.data_dir.as_ref().map(|dir| dir.join("kubeconfig")),
+        };
+        let of_kubectl = std::env::var_os("KUBECONFIG").filter(|path| !path.is_empty());
+        let found = named.or_else(|| of_kubectl.map(PathBuf::from));
+        self.kubeconfig =
+            found.ok_or("no kubeconfig: use --kubeconfig, --data-dir or KUBECONFIG")?;
+        Ok(())
+    }
+}
+
+fn ttl(text: &str) -> Result<Duration, Invalid> {
+    Ok(Some(duration(text)?).filter(|time| !time.is_zero()).ok_or("must be longer than zero")?)
+}
+
+fn name_or_peer(text: &str) -> Result<(String, Option<SocketAddr>), Invalid> {
+    match text.split_once('=') {
+        Some((name, address)) => Ok((name.to_owned(), Some(address.parse()?))),
+        None => Ok((text.to_owned(), None)),
+    }
+}

@@ -1,0 +1,211 @@
+//! Tests of the command line.
+
+use super::*;
+use quorate::Backend;
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+const PEERS: &str = "a=127.0.0.1:2380,b=127.0.0.2:2380,c=127.0.0.3:2380";
+
+fn parse(line: &str) -> Result<Command, clap::Error> {
+    Command::from_words(&line.split_whitespace().map(OsString::from).collect::<Vec<_>>())
+}
+
+/// The options of a line that must be a valid command of this variant.
+macro_rules! parse {
+    ($variant:ident, $line:literal) => {
+        match parse(&format!($line)) {
+            Ok(Command::$variant(options)) => options,
+            other => panic!("{}: {other:?}", $line),
+        }
+    };
+}
+
+fn token(secret: &str) -> String {
+    format!("{secret}.{}", "0".repeat(64))
+}
+
+#[test]
+fn values_follow_a_space_or_an_equals_sign() {
+    let dev = parse!(Dev, "dev --data-dir /d --port=0 --agents 3");
+    let kubeconfig = dev.common.kubeconfig();
+    assert_eq!((dev.listen.port(), dev.agents(), kubeconfig), (0, 3, "/d/kubeconfig".into()));
+    assert!(!dev.tls);
+    let dev = parse!(Dev, "dev --tls --data-dir /d --listen 0.0.0.0");
+    assert!(dev.tls && dev.listen == "0.0.0.0:8001".parse().unwrap());
+}
+
+#[test]
+fn the_last_value_wins() {
+    for (options, listen) in [
+        ("--port 1 --listen 127.0.0.2:2", "127.0.0.2:2"),
+        ("--listen 127.0.0.2:2 --port 3 --port 1", "127.0.0.2:1"),
+        ("--listen 127.0.0.2:2 --listen 127.0.0.3", "127.0.0.3:2"),
+    ] {
+        let dev = parse!(Dev, "dev --data-dir /d --tls --tls {options}");
+        assert_eq!(dev.listen.to_string(), listen);
+    }
+    let dev = parse!(Dev, "dev --data-dir /d --metrics http://a --metrics http://b,http://c");
+    assert_eq!(dev.common.metrics, ["http://b", "http://c"]);
+    let kubeconfig = |options: &str| parse!(Store, "store verify {options}").kubeconfig;
+    assert_eq!(kubeconfig("--kubeconfig /k --data-dir /d"), Path::new("/d/kubeconfig"));
+    assert_eq!(kubeconfig("--data-dir /d --kubeconfig /k"), Path::new("/k"));
+
+    let (file, given) = (tempfile::NamedTempFile::new().unwrap(), token("given"));
+    fs::write(&file, token("read")).unwrap();
+    let (file, line) = (file.path().display(), "agent --server https://a --name n");
+    let agent = parse!(Agent, "{line} --token-file {file} --token {given}");
+    assert_eq!(agent.token().unwrap().to_string(), given);
+    let agent = parse!(Agent, "{line} --token {given} --token-file {file}");
+    assert_eq!(agent.token().unwrap().to_string(), token("read"));
+}
+
+#[test]
+fn dev_and_server_have_the_same_pod_network_switches() {
+    let common = |switch: &str| parse!(Dev, "dev --data-dir /d {switch}").common;
+    let [usual, always, never] = ["", "--pod-networks", "--shared-network"].map(common);
+    assert!(usual != always && usual != never && always != never);
+    assert_eq!(parse!(Server, "server --shared-network --data-dir /d --name a").common, never);
+}
+
+#[test]
+fn dev_and_server_have_the_same_store_and_api_options() {
+    let more = "--data-dir /d --history 1h30m --quota 8Gi --host a.test --host b.test";
+    let dev = parse!(Dev, "dev --listen 127.0.0.2:9 {more}");
+    assert_eq!(dev.common, parse!(Server, "server --name a {more}").common);
+    assert_eq!(dev.common.history, Some(Duration::from_secs(5400)));
+    assert_eq!((dev.common.quota, dev.common.hosts.len()), (Some(8 << 30), 2));
+    assert_eq!((dev.listen, dev.agents()), ("127.0.0.2:9".parse().unwrap(), 1));
+    let dev = parse!(Dev, "dev --data-dir /d --simulated-nodes 5000");
+    assert_eq!((dev.simulated_nodes, dev.agents()), (Some(5000), 0));
+}
+
+#[test]
+fn peers_and_servers_are_comma_separated() {
+    let server =
+        parse!(Server, "server --data-dir /d --name b --listen 127.0.0.1:0 --peers {PEERS}");
+    assert_eq!(server.peers()["b"], "127.0.0.2:2380".parse().unwrap());
+    assert_eq!((server.peers().len(), server.listen.port()), (3, 0));
+    assert_eq!(parse!(Server, "server --data-dir /d --name a").peers().len(), 1);
+    let line = format!("agent --server https://a:1,https://b:1 --token {} --name n", token("s"));
+    let agent = parse!(Agent, "{line}");
+    assert_eq!((agent.servers.len(), agent.data_dir()), (2, "n".into()));
+    assert_eq!(agent.node.network_backend, Backend::HostGateway);
+    let agent = parse!(Agent, "{line} --network-backend auto --server https://c:1");
+    assert_eq!((agent.servers.len(), agent.node.network_backend), (3, Backend::Auto));
+}
+
+#[test]
+fn token_commands_use_the_admin_kubeconfig() {
+    let token = parse!(Token, "token create --data-dir /d --ttl 2h --node edge");
+    let (ttl, node) = (Some(Duration::from_secs(7200)), Some("edge".to_owned()));
+    assert_eq!(token.kubeconfig, Path::new("/d/kubeconfig"));
+    assert_eq!(token.command, TokenCommand::Create { ttl, node, description: String::new() });
+    let token = parse!(Token, "token delete abcdef --kubeconfig /k");
+    assert_eq!(token.command, TokenCommand::Delete { id: "abcdef".to_owned() });
+}
+
+#[test]
+fn member_store_and_restore_take_positional_arguments() {
+    let member = |line: &str| parse!(Member, "member {line} --data-dir /d").command;
+    let added = ("c".to_owned(), "10.0.0.4:2380".parse().unwrap());
+    assert_eq!(member("add c=10.0.0.4:2380"), MemberCommand::Add { member: added });
+    assert_eq!(member("replace c"), MemberCommand::Replace { member: ("c".to_owned(), None) });
+    let store = parse!(Store, "store backup /b --data-dir /d");
+    assert_eq!(store.command, StoreCommand::Backup { path: "/b".into() });
+    let restore = parse("restore /b server --data-dir /d --name a --join").unwrap();
+    let Command::Restore { file, target: RestoreTarget::Server(server) } = restore else {
+        panic!()
+    };
+    assert_eq!((file, server.join), ("/b".into(), true));
+}
+
+/// The text of a page, or of all pages below a directory.
+fn pages(path: &Path) -> String {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.map(|entry| pages(&entry.unwrap().path())).collect(),
+        Err(_) if path.extension() == Some("md".as_ref()) => fs::read_to_string(path).unwrap(),
+        Err(_) => String::new(),
+    }
+}
+
+/// All commands in the documentation must be valid, because readers copy them.
+#[test]
+fn documented_commands_parse() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let text = ["docs", "README.md", "examples/README.md"].map(|path| pages(&root.join(path)));
+    let text = text.concat().replace("\\\n", "").replace("cargo run -p mini-kube --", "mini-kube");
+    let blocks = text.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let lines = blocks.flat_map(str::lines).map(|line| line.trim().trim_start_matches("sudo "));
+    let commands: Vec<&str> = lines.filter_map(|line| line.strip_prefix("mini-kube ")).collect();
+    assert!(commands.len() > 20, "{commands:?}");
+    for line in commands {
+        let command = line.split(['#', '>', '|', '&', ';']).next().unwrap_or_default();
+        // Placeholders and files that readers replace by their own.
+        let command = command.replace("$peers", PEERS).replace(['…', '"', '\''], "");
+        let more = match command.split(' ').next() {
+            Some("token" | "member" | "store") => "--kubeconfig k".to_owned(),
+            Some("agent") => format!("--token {}", token("s")),
+            _ => String::new(),
+        };
+        let Err(error) = parse(&format!("{command} {more}")) else { continue };
+        let is_placeholder = command.contains('$') && error.kind() == ErrorKind::ValueValidation;
+        assert!(is_placeholder || error.kind() == ErrorKind::DisplayVersion, "{line}: {error}");
+    }
+}
+
+#[test]
+fn errors_name_their_cause() {
+    for (line, name) in [
+        ("dev", "--data-dir"),
+        ("dev --data-dir /d --port many", "'many' for '--port"),
+        ("dev --data-dir /d --verbose yes", "--verbose"),
+        ("dev --data-dir /d --listen 0.0.0.0", "--listen 0.0.0.0"),
+        ("dev --data-dir", "required for '--data-dir"),
+        ("dev --data-dir /d --history soon", "'soon' for '--history"),
+        ("dev --data-dir /d --history -5m", "'-5m' for '--history"),
+        ("dev --data-dir /d --quota 8GB", "'8GB' for '--quota"),
+        ("dev --data-dir /d --metrics here", "--metrics here"),
+        ("dev --data-dir /d --pod-networks --shared-network", "--shared-network"),
+        ("serve", "'server'"),
+        ("dev --data-dri /d", "'--data-dir'"),
+        ("stop-pods", "--data-dir"),
+        ("dev --data-dir /d --audit-policy-file p", "--audit-log-path"),
+        ("dev --data-dir /d --audit-log-path l", "--audit-policy-file"),
+        ("member add c --data-dir /d", "NAME=ADDRESS:PORT"),
+        ("member drop c --data-dir /d", "'drop'"),
+        ("store backup --data-dir /d", "<FILE>"),
+        ("restore /b agent", "'agent'"),
+        ("token", "Delete the token"),
+        ("token delete --data-dir /d", "<ID>"),
+        ("token list --data-dir /d --ttl 1h", "--ttl"),
+        ("token create --data-dir /d --ttl 0s", "'0s' for '--ttl"),
+        ("server --data-dir /d", "--name"),
+        ("server --data-dir /d --name a --peers b=127.0.0.1:1", "this server, a"),
+        ("server --data-dir /d --name a --peers a", "'a' for '--peers"),
+        ("server --data-dir /d --name a --peers a=10.0.0.1:1", "--peer-ca"),
+        ("server --data-dir /d --name a --peer-ca f", "--peer-cert"),
+        ("agent --token t.t --name n", "--server"),
+        ("agent --server https://a --name n", "--token"),
+        ("agent --server https://a --token secret --name n", "invalid join token"),
+        ("dev --data-dir /d --network-backend vxlan", "host-gw"),
+        ("dev --data-dir /d --pod-security strict", "baseline"),
+    ] {
+        let error = parse(line).unwrap_err();
+        let text = error.to_string();
+        assert!(text.contains(name) && error.exit_code() == 2, "{line}: {error}");
+        assert!(!line.contains("secret") || !text.contains("secret"), "{error}");
+    }
+}
+
+#[test]
+fn every_command_has_help() {
+    definition().debug_assert();
+    assert_eq!(parse("").unwrap(), parse("--help").unwrap());
+    assert_eq!(parse("nonsense -h").unwrap(), parse("help nonsense").unwrap());
+    assert_eq!(parse("server --nonsense --help").unwrap(), parse("help server").unwrap());
+    let commands = ["dev", "server", "agent", "token create", "member list", "store verify"];
+    let help = commands.map(|command| parse!(Help, "{command} --help")).concat();
+    assert!(help.matches("[env: MINI_KUBE_").count() > 50, "{help}");
+}
