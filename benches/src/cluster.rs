@@ -1,10 +1,10 @@
 //! How long a cluster takes to form, and how long writes stop after the leader fails.
 
+use crate::Outcome;
 use crate::figure::Figure;
 use quorate::store::{Certainty, Txn};
 use quorate::types::MemberId;
 use quorate::{Cluster, ClusterBuilder, MemberTiming};
-use std::error::Error;
 use std::time::{Duration, Instant};
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -14,12 +14,7 @@ pub(crate) fn builder(dir: &tempfile::TempDir, members: u64, agents: u8) -> Clus
     Cluster::builder().data_dir(dir.path().join("data")).members(members).agents(agents)
 }
 
-#[allow(clippy::disallowed_methods, reason = "benches measure real time")]
-async fn time_to_ready(
-    members: u64,
-    agents: u8,
-    rounds: usize,
-) -> Result<Vec<f64>, Box<dyn Error>> {
+async fn time_to_ready(members: u64, agents: u8, rounds: usize) -> Outcome<Vec<f64>> {
     let mut values = Vec::new();
     for _ in 0..rounds {
         let dir = tempfile::tempdir()?;
@@ -32,18 +27,18 @@ async fn time_to_ready(
     Ok(values)
 }
 
-pub(crate) async fn single_member_ready() -> Result<Figure, Box<dyn Error>> {
+pub(crate) async fn single_member_ready() -> Outcome<Figure> {
     let values = time_to_ready(1, 0, 9).await?;
     Ok(Figure { name: "single member on disk ready", unit: "ms", target: "<= 1000 ms", values })
 }
 
-pub(crate) async fn three_member_cluster_ready() -> Result<Figure, Box<dyn Error>> {
+pub(crate) async fn three_member_cluster_ready() -> Outcome<Figure> {
     let values = time_to_ready(3, 3, 5).await?;
     Ok(Figure { name: "3 members and 3 nodes ready", unit: "ms", target: "<= 3000 ms", values })
 }
 
 /// The longest time without an acknowledged write when the leader fails, in election timeouts.
-pub(crate) async fn writes_resume() -> Result<Figure, Box<dyn Error>> {
+pub(crate) async fn writes_resume() -> Outcome<Figure> {
     let timing = MemberTiming::default();
     let mut values = Vec::new();
     for _ in 0..7 {
@@ -57,8 +52,7 @@ pub(crate) async fn writes_resume() -> Result<Figure, Box<dyn Error>> {
     Ok(Figure { name, unit: "ET", target: "<= 2 election timeouts (ET, 1 s)", values })
 }
 
-#[allow(clippy::disallowed_methods, reason = "benches measure real time")]
-async fn gap_after_kill(cluster: &Cluster) -> Result<Duration, Box<dyn Error>> {
+async fn gap_after_kill(cluster: &Cluster) -> Outcome<Duration> {
     let store = cluster.store();
     for number in 0..20 {
         store.txn(Txn::put(format!("/bench/{number}"), "x")).await?;

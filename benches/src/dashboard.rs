@@ -1,7 +1,8 @@
 //! `quorate-bench dashboard`: how fast the page loads, how soon it shows a change, and how smoothly
 //! it scrolls, in a headless Chromium.
 
-use crate::api::{MiniKube, Outcome};
+use crate::Outcome;
+use crate::api::MiniKube;
 use crate::figure::{Figure, at};
 use chromium::Page;
 use quorate_test_support::chromium;

@@ -11,12 +11,10 @@ pub(crate) struct Figure {
 }
 
 impl Figure {
-    #[allow(clippy::print_stdout, reason = "a bench prints its table")]
     pub(crate) fn heading() {
         println!("{:<44} {:>10} {:>22} {:>4}  target", "figure", "median", "least..most", "n");
     }
 
-    #[allow(clippy::print_stdout, reason = "a bench prints its table")]
     pub(crate) fn print(mut self) {
         self.values.sort_by(f64::total_cmp);
         let Self { name, unit, target, values } = &self;

@@ -4,29 +4,21 @@
 //! Every figure is measured several times; the table shows the median and the range. Other programs
 //! may run on the same machine, so compare ratios rather than absolute values.
 
+#![allow(clippy::disallowed_methods, reason = "benches measure real time")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "benches print their tables")]
+#![cfg_attr(not(feature = "cluster"), allow(dead_code, reason = "the other benches use it"))]
+
 #[cfg(feature = "api")]
 mod api;
-#[cfg(feature = "scale")]
-#[cfg_attr(
-    not(feature = "cluster"),
-    allow(dead_code, reason = "benches of other features use the rest")
-)]
+#[cfg(feature = "api")]
 mod cluster;
 #[cfg(feature = "cluster")]
 mod dashboard;
 #[cfg(feature = "cluster")]
 mod exec;
 #[cfg(feature = "scale")]
-#[cfg_attr(
-    not(feature = "cluster"),
-    allow(dead_code, reason = "benches of other features use the rest")
-)]
 mod figure;
-#[cfg(feature = "scale")]
-#[cfg_attr(
-    not(feature = "cluster"),
-    allow(dead_code, reason = "benches of other features use the rest")
-)]
+#[cfg(feature = "cluster")]
 mod idle;
 #[cfg(feature = "cluster")]
 mod net;
@@ -40,102 +32,72 @@ mod scale;
 #[cfg(feature = "scale")]
 mod showcase;
 mod store;
+mod usage;
 
-use quorate_metrics::{Progress, show_progress};
+use clap::{Parser, Subcommand};
+use quorate_metrics::{Progress, draw_progress};
 use std::error::Error;
-use std::fmt::Write;
 use std::process::ExitCode;
 use std::time::Duration;
-use tokio::runtime::{Builder, Runtime};
 
 /// How long to wait at the end for blocking calls.
-const LINGER: Duration = Duration::from_secs(5);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The same allocator as in the server, so that figures from this process are comparable.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-type Outcome = Result<(), Box<dyn Error>>;
+/// An error that ends a bench.
+type Failure = Box<dyn Error + Send + Sync>;
+type Outcome<T> = Result<T, Failure>;
 
-/// A bench, which the first argument selects.
-struct Bench {
-    name: &'static str,
-    /// The arguments that may follow the name.
-    arguments: &'static str,
-    about: &'static str,
-    run: fn(&Runtime, &[String]) -> Outcome,
+/// Measures what is promised, and prints each figure beside its target. Without a command: the
+/// control plane, and pods as processes.
+#[derive(Debug, Parser)]
+#[command(name = "quorate-bench", version = quorate_version::VERSION, args_override_self = true)]
+#[cfg_attr(not(feature = "cluster"), command(after_help = "The feature `cluster` adds benches."))]
+struct Arguments {
+    #[command(subcommand)]
+    bench: Option<Bench>,
 }
 
-/// The benches that were compiled into this program.
-static BENCHES: &[Bench] = &[
-    Bench {
-        name: "store",
-        arguments: "put|range|mixed|watch|lease|restart|large-list|soak|large|all… [--quick] [--rounds N] \
-[--seconds N] [--keys N] [--connections N] [--dir DIR] [--ours-only] [--grpc-only]",
-        about: "the store compared with a real etcd",
-        run: |runtime, words| {
-            runtime.block_on(store::run(words)).map_err(|error| error as Box<dyn Error>)
-        },
-    },
+#[derive(Debug, Subcommand)]
+enum Bench {
+    /// The store compared with a real etcd.
+    Store(store::Options),
+    /// A control plane with thousands of simulated nodes.
     #[cfg(feature = "scale")]
-    Bench {
-        name: "scale",
-        arguments: "[SCENARIO…] [--nodes N] [--pods N] [--divide N] [--seconds N] [--limit SECONDS] [--dir DIR]",
-        about: "a control plane with thousands of simulated nodes; docs/operations/scale.md lists the scenarios",
-        run: |runtime, words| runtime.block_on(scale::run(words)),
-    },
+    Scale(scale::Options),
+    /// The API server of mini-kube.
     #[cfg(feature = "api")]
-    Bench {
-        name: "api",
-        arguments: "[ready|overhead|requests|events|watch|list|greedy…] [--minutes N]",
-        about: "the API server of mini-kube",
-        run: |runtime, words| {
-            runtime.block_on(api::run(words)).map_err(|error| error as Box<dyn Error>)
-        },
-    },
+    Api(api::Options),
+    /// Services, DNS and Ingresses between pods with networks of their own.
     #[cfg(feature = "cluster")]
-    Bench {
-        name: "net",
-        arguments: "services|many|change|dns|ingress|idle|all… [--quick]",
-        about: "Services, names and Ingresses between pods with networks of their own",
-        run: |runtime, words| runtime.block_on(net::run(words)),
-    },
+    Net(net::Options),
+    /// One executor, or the agent, without a cluster.
     #[cfg(feature = "cluster")]
-    Bench {
-        name: "exec",
-        arguments: "process|docker|wasm|agent",
-        about: "one executor, or the agent, without a cluster",
-        run: |runtime, words| runtime.block_on(exec::run(words)),
-    },
+    Exec { subject: exec::Subject },
+    /// The dashboard in a headless Chromium.
     #[cfg(feature = "cluster")]
-    Bench {
-        name: "dashboard",
-        arguments: "",
-        about: "the dashboard in a headless Chromium",
-        run: |runtime, _| {
-            runtime.block_on(dashboard::run()).map_err(|error| error as Box<dyn Error>)
-        },
-    },
+    Dashboard,
+    /// The movie recommender under load.
     #[cfg(feature = "scale")]
-    Bench {
-        name: "showcase",
-        arguments: "",
-        about: "the movie recommender under load",
-        run: |runtime, _| runtime.block_on(showcase::run()),
-    },
-    Bench {
-        name: "report",
-        arguments: "[FILE]",
-        about: "the latest figures of all benches as a page, bench-report.html; measures nothing",
-        run: |_, words| report::run(words),
-    },
-];
+    Showcase,
+    /// The latest figures of all benches as a page, bench-report.html; measures nothing.
+    Report { file: Option<String> },
+}
 
-#[allow(clippy::print_stderr, reason = "it is what there is to say")]
 fn main() -> ExitCode {
     #[cfg(feature = "scale")]
     quorate::maybe_shim();
-    match run() {
+    let done = match Arguments::try_parse() {
+        Ok(Arguments { bench: Some(Bench::Report { file }) }) => report::run(file.as_slice()),
+        Ok(Arguments { bench }) => run(bench).map_err(|error| error as Box<dyn Error>),
+        Err(error) => {
+            return ExitCode::from(u8::from(error.print().is_err() || error.use_stderr()));
+        }
+    };
+    match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("quorate-bench: {error}");
@@ -144,64 +106,47 @@ fn main() -> ExitCode {
     }
 }
 
-fn run() -> Outcome {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let first = words.split_first().map(|(name, rest)| (name.as_str(), rest));
-    let (name, rest) = first.unwrap_or_default();
-    if name == "help" || words.iter().any(|word| word == "--help" || word == "-h") {
-        print_help();
-        return Ok(());
-    }
-    let bench = BENCHES.iter().find(|bench| bench.name == name);
-    if bench.is_none() && !name.is_empty() {
-        return Err(format!("there is no bench {name:?} here\n\n{}", help()).into());
-    }
-    let runtime = Builder::new_multi_thread().enable_all().build()?;
-    // `scale` shows more detail itself, and `net` has one process per pod.
-    let waits = !matches!(name, "report" | "scale" | "net");
-    let _shown = waits.then(|| (show_progress(), Progress::new("measuring")));
-    let done = match bench {
-        Some(bench) => (bench.run)(&runtime, rest),
-        None => control_plane(&runtime),
+fn run(bench: Option<Bench>) -> Outcome<()> {
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    let _progress = match &bench {
+        // Its parts show their own.
+        #[cfg(feature = "scale")]
+        Some(Bench::Scale(options)) if !options.is_part => None,
+        // It has one process per pod.
+        #[cfg(feature = "cluster")]
+        Some(Bench::Net(_)) => None,
+        _ => Some((draw_progress(), Progress::new("measuring"))),
     };
-    runtime.shutdown_timeout(LINGER);
+    let done = match bench {
+        Some(Bench::Store(options)) => runtime.block_on(store::run(options)),
+        #[cfg(feature = "scale")]
+        Some(Bench::Scale(options)) => runtime.block_on(scale::run(options)),
+        #[cfg(feature = "api")]
+        Some(Bench::Api(options)) => runtime.block_on(api::run(options)),
+        #[cfg(feature = "cluster")]
+        Some(Bench::Net(options)) => runtime.block_on(net::run(options)),
+        #[cfg(feature = "cluster")]
+        Some(Bench::Exec { subject }) => runtime.block_on(exec::run(subject)),
+        #[cfg(feature = "cluster")]
+        Some(Bench::Dashboard) => runtime.block_on(dashboard::run()),
+        #[cfg(feature = "scale")]
+        Some(Bench::Showcase) => runtime.block_on(showcase::run()),
+        #[cfg(feature = "cluster")]
+        None => runtime.block_on(control_plane()),
+        _ => Err("name a bench: see 'quorate-bench --help'".into()),
+    };
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     done
 }
 
-#[allow(clippy::print_stdout, reason = "it was asked for")]
-fn print_help() {
-    print!("{}", help());
-}
-
-fn help() -> String {
-    let mut help =
-        "Measures what is promised, and prints each figure beside its target.\n\n".to_owned();
-    if cfg!(feature = "cluster") {
-        help += "quorate-bench\n    the control plane, and pods as processes\n";
-    }
-    for Bench { name, arguments, about, .. } in BENCHES {
-        let space = if arguments.is_empty() { "" } else { " " };
-        let _ = writeln!(help, "quorate-bench {name}{space}{arguments}\n    {about}");
-    }
-    if !cfg!(feature = "cluster") {
-        help += "\nThe package's feature `cluster` adds the other benches.\n";
-    }
-    help
+/// The named scenarios, with `all` replaced by what it stands for.
+fn expand<'n>(names: &'n [String], all: &[&'n str]) -> Vec<&'n str> {
+    names.iter().flat_map(|name| if name == "all" { all.to_vec() } else { vec![&**name] }).collect()
 }
 
 /// The benches that run if none is named.
 #[cfg(feature = "cluster")]
-fn control_plane(runtime: &Runtime) -> Outcome {
-    runtime.block_on(first_figures())
-}
-
-#[cfg(not(feature = "cluster"))]
-fn control_plane(_: &Runtime) -> Outcome {
-    Err(help().into())
-}
-
-#[cfg(feature = "cluster")]
-async fn first_figures() -> Outcome {
+async fn control_plane() -> Outcome<()> {
     figure::Figure::heading();
     planes::ready().await?.print();
     cluster::single_member_ready().await?.print();
@@ -219,12 +164,14 @@ async fn first_figures() -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use clap::CommandFactory;
 
     #[test]
     fn help_names_each_bench_once() {
-        let help = help();
-        for Bench { name, .. } in BENCHES {
-            let lines = help.lines().filter(|line| line.split(' ').nth(1) == Some(*name));
+        Arguments::command().debug_assert();
+        let help = Arguments::command().render_help().to_string();
+        for name in Arguments::command().get_subcommands().map(clap::Command::get_name) {
+            let lines = help.lines().filter(|line| line.starts_with(&format!("  {name} ")));
             assert_eq!(lines.count(), 1, "{name}: {help}");
         }
     }

@@ -1,15 +1,14 @@
 //! How long a control plane takes to start in this process: in memory, with controllers, a scheduler and a node.
 
+use crate::Outcome;
 use crate::figure::Figure;
 use quorate_testing::ControlPlane;
-use std::error::Error;
 use std::time::Instant;
 
 const ROUNDS: usize = 200;
 
 /// From the start of the control plane until the response to the first API request.
-#[allow(clippy::disallowed_methods, reason = "benches measure real time")]
-pub(crate) async fn ready() -> Result<Figure, Box<dyn Error>> {
+pub(crate) async fn ready() -> Outcome<Figure> {
     let mut values = Vec::new();
     for _ in 0..ROUNDS {
         let start = Instant::now();

@@ -1,19 +1,19 @@
 //! From the creation of a pod until its status is Running: through the store, the scheduler, the
 //! agent and the shim.
 
+use crate::Outcome;
 use crate::cluster::builder;
 use crate::figure::{Figure, at};
 use quorate::Cluster;
 use quorate::kinds::Pod;
 use quorate::resources::{DeleteOptions, Kind, Object};
 use quorate::types::ObjectKey;
-use std::error::Error;
 use std::time::{Duration, Instant};
 
 const PODS: usize = 100;
 const LIMIT: Duration = Duration::from_secs(30);
 
-pub(crate) async fn create_to_running() -> Result<Vec<Figure>, Box<dyn Error>> {
+pub(crate) async fn create_to_running() -> Outcome<Vec<Figure>> {
     let dir = tempfile::tempdir()?;
     let cluster = builder(&dir, 1, 1).start().await?;
     cluster.ready(LIMIT).await?;
@@ -36,8 +36,7 @@ pub(crate) async fn create_to_running() -> Result<Vec<Figure>, Box<dyn Error>> {
 }
 
 /// Milliseconds for one pod, which is then deleted.
-#[allow(clippy::disallowed_methods, reason = "benches measure real time")]
-async fn one(cluster: &Cluster, name: &str) -> Result<f64, Box<dyn Error>> {
+async fn one(cluster: &Cluster, name: &str) -> Outcome<f64> {
     let key = ObjectKey::namespaced("default", name);
     let start = Instant::now();
     cluster.objects().create(pod(name)?).await?;
@@ -55,7 +54,7 @@ async fn one(cluster: &Cluster, name: &str) -> Result<f64, Box<dyn Error>> {
     Ok(took)
 }
 
-fn pod(name: &str) -> Result<Object, Box<dyn Error>> {
+fn pod(name: &str) -> Outcome<Object> {
     let text = format!(
         r#"{{"apiVersion": "v1", "kind": "Pod",
             "metadata": {{"name": "{name}", "namespace": "default"}},

@@ -3,13 +3,13 @@
 //! The program `showcase`, which must be in the same directory as this one, measures them with its
 //! own cluster. This module adds them to the table and the report.
 
+use crate::Outcome;
 use crate::figure::Figure;
-use std::error::Error;
 use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
-pub(crate) async fn run() -> Result<(), Box<dyn Error>> {
+pub(crate) async fn run() -> Outcome<()> {
     let program = std::env::current_exe()?.with_file_name("showcase");
     let unbuilt = |error| {
         format!("{}: {error}; build the package movie-recommender as well", program.display())

@@ -1,9 +1,9 @@
 //! CPU time and memory of processes.
 
-use super::Failure;
+use crate::Outcome;
 
 /// CPU seconds of processes so far: user and system, fields 14 and 15 of `/proc/<pid>/stat`.
-pub(crate) fn cpu_seconds(pids: &[u32]) -> Result<f64, Failure> {
+pub(crate) fn cpu_seconds(pids: &[u32]) -> Outcome<f64> {
     let mut sum = 0.0;
     for pid in pids {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
@@ -20,17 +20,17 @@ pub(crate) fn cpu_seconds(pids: &[u32]) -> Result<f64, Failure> {
 }
 
 /// Resident memory of processes in MiB.
-pub(crate) fn resident_mib(pids: &[u32]) -> Result<f64, Failure> {
+pub(crate) fn resident_mib(pids: &[u32]) -> Outcome<f64> {
     sum_of_status(pids, "VmRSS:")
 }
 
 /// Peak resident memory of processes since [`reset_peak`], in MiB.
-pub(crate) fn peak_mib(pids: &[u32]) -> Result<f64, Failure> {
+pub(crate) fn peak_mib(pids: &[u32]) -> Outcome<f64> {
     sum_of_status(pids, "VmHWM:")
 }
 
 /// Resets the peak memory of processes.
-pub(crate) fn reset_peak(pids: &[u32]) -> Result<(), Failure> {
+pub(crate) fn reset_peak(pids: &[u32]) -> Outcome<()> {
     for pid in pids {
         // 5 resets only the peak (`man 5 proc`).
         std::fs::write(format!("/proc/{pid}/clear_refs"), "5")?;
@@ -38,14 +38,14 @@ pub(crate) fn reset_peak(pids: &[u32]) -> Result<(), Failure> {
     Ok(())
 }
 
-fn sum_of_status(pids: &[u32], name: &str) -> Result<f64, Failure> {
-    let mut sum = 0.0;
-    for pid in pids {
-        let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-        let line = status.lines().find_map(|line| line.strip_prefix(name));
-        let line = line.ok_or_else(|| format!("/proc/{pid}/status has no {name}"))?;
-        let kib: f64 = line.trim().trim_end_matches(" kB").trim().parse()?;
-        sum += kib / 1024.0;
-    }
-    Ok(sum)
+fn sum_of_status(pids: &[u32], field: &str) -> Outcome<f64> {
+    pids.iter().map(|pid| mib(&format!("/proc/{pid}/status"), field)).sum()
+}
+
+/// A size in a file such as `/proc/meminfo`.
+pub(crate) fn mib(file: &str, field: &str) -> Outcome<f64> {
+    let text = std::fs::read_to_string(file)?;
+    let line = text.lines().find_map(|line| line.strip_prefix(field));
+    let line = line.ok_or_else(|| format!("{file} has no {field}"))?;
+    Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
 }

@@ -1,12 +1,13 @@
 //! How soon the controllers of a control plane in this process receive an event, with a store on disk.
 
-use super::{Outcome, now};
+use crate::Outcome;
 use crate::figure::{Figure, at};
 use quorate::kinds::ConfigMap;
 use quorate::reconcile::CacheChange;
 use quorate::resources::{Kind, Object};
 use quorate::seams::spawn;
 use quorate::types::ObjectKey;
+use std::time::Instant;
 
 const EVENTS: usize = 2000;
 
@@ -21,13 +22,13 @@ pub(crate) async fn delay() -> Outcome<Figure> {
     let _listening = spawn(async move {
         while let Some(update) = changes.next().await {
             let of_it = |change: &CacheChange| change.kind == kind && change.key == wanted;
-            if update.changes.iter().any(of_it) && told.send(now()).is_err() {
+            if update.changes.iter().any(of_it) && told.send(Instant::now()).is_err() {
                 return;
             }
         }
     });
     let mut object = cluster.objects().create(Object::new::<ConfigMap>(key)).await?;
-    let (mut values, mut acknowledged) = (Vec::new(), now());
+    let (mut values, mut acknowledged) = (Vec::new(), Instant::now());
     for number in 0..EVENTS {
         let told = heard.recv().await.ok_or("the cache has ended")?;
         if number > 0 {
@@ -36,7 +37,7 @@ pub(crate) async fn delay() -> Outcome<Figure> {
         }
         object.body.insert("data".to_owned(), serde_json::json!({ "n": number.to_string() }));
         object = cluster.objects().update(object).await?;
-        acknowledged = now();
+        acknowledged = Instant::now();
     }
     cluster.shutdown().await?;
     values.sort_by(f64::total_cmp);

@@ -10,8 +10,9 @@
 //! competition for the CPU.
 
 use super::http::Connection;
+use super::ms;
 use super::process::MiniKube;
-use super::{Outcome, ms, now};
+use crate::Outcome;
 use crate::figure::{Figure, at};
 use quorate::seams::spawn_detached;
 use std::io;
@@ -19,11 +20,12 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy, sink};
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Semaphore, oneshot};
+use tokio::time::sleep;
 
 const PIECE: usize = 1 << 16;
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
@@ -122,7 +124,7 @@ async fn until_idle(address: SocketAddr) -> Outcome<()> {
         let page = connection.ask("GET", "/metrics", "").await?;
         let is_idle = held(&String::from_utf8_lossy(&page))? < 0.1;
         // Also after the last check: closing the watches holds no memory, but takes a moment.
-        pause(PAUSE).await;
+        sleep(PAUSE).await;
         if is_idle {
             return Ok(());
         }
@@ -188,19 +190,19 @@ fn on_this_thread(address: SocketAddr, length: Duration) -> Outcome<Latencies> {
 async fn requests(address: SocketAddr, length: Duration) -> Outcome<Latencies> {
     let mut connection = Connection::open(address, PIECE).await?;
     let (path, body) = (format!("{MAPS}/own"), config_map("own", 200));
-    let (mut due, mut number, mut seen) = (now(), 0, Latencies::default());
+    let (mut due, mut number, mut seen) = (Instant::now(), 0, Latencies::default());
     let end = due + length;
     while due < end {
-        if now() >= end {
+        if Instant::now() >= end {
             // Requests that were due before the end have waited at least until now.
             seen.took.push(ms(due.elapsed()));
             due += Duration::from_secs(1) / A_SECOND;
             continue;
         }
-        let waits = now() < due;
+        let waits = Instant::now() < due;
         tokio::time::sleep_until(due.into()).await;
         let waited = waited_for_cpu();
-        let sent = if waits { now() } else { due };
+        let sent = if waits { Instant::now() } else { due };
         match number % WRITES {
             0 => connection.ask("PUT", &path, &body).await?,
             _ => connection.ask("GET", &path, "").await?,
@@ -230,7 +232,7 @@ async fn watched(address: SocketAddr, length: Duration) -> Outcome<(Latencies, f
     loop {
         tokio::select! {
             seen = &mut working => return Ok((seen?, most)),
-            () = pause(PAUSE) => {
+            () = sleep(PAUSE) => {
                 let page = connection.ask("GET", "/metrics", "").await?;
                 most = most.max(held(&String::from_utf8_lossy(&page))?);
                 // Sends an event to the watches.
@@ -246,11 +248,6 @@ fn held(page: &str) -> Outcome<f64> {
     let bytes = page.lines().find_map(|line| line.strip_prefix(name));
     let bytes: f64 = bytes.ok_or("the server does not say what it holds")?.parse()?;
     Ok(bytes / f64::from(1 << 20))
-}
-
-#[allow(clippy::disallowed_methods, reason = "benches measure real time")]
-async fn pause(length: Duration) {
-    tokio::time::sleep(length).await;
 }
 
 /// The greedy clients, until this is dropped.
@@ -351,7 +348,7 @@ async fn silent(address: SocketAddr) {
         };
         // Wait even if the connection was refused.
         let _stream = asked.await;
-        pause(SILENCE).await;
+        sleep(SILENCE).await;
     }
 }
 
@@ -374,6 +371,6 @@ async fn without_waiting(address: SocketAddr, request: Vec<u8>) {
                 () = sending => {}
             }
         }
-        pause(PAUSE).await;
+        sleep(PAUSE).await;
     }
 }

@@ -1,6 +1,6 @@
 //! A minimal HTTP/1.1 client that uses little CPU.
 
-use super::Outcome;
+use crate::Outcome;
 use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

@@ -2,10 +2,11 @@
 
 use super::http::Connection;
 use super::process::MiniKube;
-use super::{Outcome, now};
+use crate::Outcome;
 use crate::figure::Figure;
 use quorate::seams::spawn;
 use std::net::SocketAddr;
+use std::time::Instant;
 
 const PIECE: usize = 1 << 18;
 const PODS: usize = 50_000;
@@ -21,7 +22,7 @@ pub(crate) async fn pods(server: &MiniKube) -> Outcome<Vec<Figure>> {
     }
     let (mut rates, mut growth) = (Vec::new(), Vec::new());
     for _ in 0..READS {
-        let begin = now();
+        let begin = Instant::now();
         let (bytes, grown) = server.growth_mib(read(server.address)).await?;
         #[allow(clippy::cast_precision_loss, reason = "far below 2^52")]
         rates.push(bytes as f64 / 1e6 / begin.elapsed().as_secs_f64());

@@ -1,8 +1,9 @@
 //! The latency of single requests under a load of 2,000 requests per second.
 
 use super::http::Connection;
+use super::ms;
 use super::process::MiniKube;
-use super::{Outcome, ms, now};
+use crate::Outcome;
 use crate::figure::{Figure, at};
 use quorate::seams::spawn;
 use std::net::SocketAddr;
@@ -35,7 +36,7 @@ fn config_map(name: &str) -> String {
 pub(crate) async fn requests(server: &MiniKube) -> Outcome<Vec<Figure>> {
     let mut first = Connection::open(server.address, PIECE).await?;
     first.ask("POST", PATH, &config_map("known")).await?;
-    let begin = now() + Duration::from_millis(100);
+    let begin = Instant::now() + Duration::from_millis(100);
     let asking = (0..CONNECTIONS).map(|at| spawn(one(server.address, at, begin)).join());
     let mut all = Seen::default();
     for seen in futures::future::join_all(asking).await {
@@ -64,9 +65,9 @@ async fn one(address: SocketAddr, at: u32, begin: Instant) -> Outcome<Seen> {
     let mut seen = Seen::default();
     let (mut due, mut number) = (begin + apart * at / CONNECTIONS, at);
     while due < begin + MEASURED {
-        let waits = now() < due;
+        let waits = Instant::now() < due;
         tokio::time::sleep_until(due.into()).await;
-        let sent = if waits { now() } else { due };
+        let sent = if waits { Instant::now() } else { due };
         if number % CREATES == 0 {
             let body = config_map(&format!("load-{at}-{number}"));
             connection.ask("POST", PATH, &body).await?;

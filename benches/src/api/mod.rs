@@ -1,6 +1,4 @@
-//! The performance of the API for HTTP clients: `quorate-bench api`, or with `ready`, `overhead`,
-//! `requests`, `events`, `watch` or `list` for a part of it. `greedy --minutes 60` runs only if it
-//! is named.
+//! The performance of the API for HTTP clients: `quorate-bench api`.
 //!
 //! The server is `mini-kube dev` in a separate process. Its program must be in the same directory
 //! as this one.
@@ -14,18 +12,26 @@ mod overhead;
 mod process;
 mod watch;
 
+use crate::Outcome;
 use crate::figure::Figure;
 pub(crate) use process::MiniKube;
-use std::error::Error;
-use std::time::{Duration, Instant};
-
-pub(crate) type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
+use std::time::Duration;
 
 const STARTS: usize = 9;
 const REST: Duration = Duration::from_secs(5);
 
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// What to measure (default: all but greedy).
+    #[arg(value_parser = ["ready", "overhead", "requests", "events", "watch", "list", "greedy"])]
+    parts: Vec<String>,
+    /// Duration of greedy.
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    minutes: u32,
+}
+
 /// Runs the named parts, or all of them, and prints the table.
-pub(crate) async fn run(named: &[String]) -> Outcome<()> {
+pub(crate) async fn run(Options { parts: named, minutes }: Options) -> Outcome<()> {
     let wanted = |part: &str| named.is_empty() || named.iter().any(|name| name == part);
     Figure::heading();
     if wanted("ready") {
@@ -48,16 +54,9 @@ pub(crate) async fn run(named: &[String]) -> Outcome<()> {
         list::pods(&server).await?.into_iter().for_each(Figure::print);
     }
     if named.iter().any(|name| name == "greedy") {
-        greedy::beside(&server, minutes(named)?).await?.into_iter().for_each(Figure::print);
+        greedy::beside(&server, minutes).await?.into_iter().for_each(Figure::print);
     }
     Ok(())
-}
-
-/// The value of `--minutes`; 1 if it is missing.
-fn minutes(words: &[String]) -> Outcome<u32> {
-    let Some(at) = words.iter().position(|word| word == "--minutes") else { return Ok(1) };
-    let number = words.get(at + 1).and_then(|word| word.parse().ok());
-    number.ok_or_else(|| "--minutes takes a number, such as 60".into())
 }
 
 async fn ready() -> Outcome<()> {
@@ -67,20 +66,10 @@ async fn ready() -> Outcome<()> {
     }
     Figure { name: "mini-kube dev ready", unit: "ms", target: "<= 300 ms", values: ready }.print();
     let server = MiniKube::start()?;
-    rest().await;
+    tokio::time::sleep(REST).await;
     let rest = vec![server.resident_mib()?];
     Figure { name: "idle memory", unit: "MiB", target: "<= 60 MiB", values: rest }.print();
     Ok(())
-}
-
-#[allow(clippy::disallowed_methods, reason = "benches measure real time")]
-async fn rest() {
-    tokio::time::sleep(REST).await;
-}
-
-#[allow(clippy::disallowed_methods, reason = "benches measure real time")]
-fn now() -> Instant {
-    Instant::now()
 }
 
 fn ms(duration: Duration) -> f64 {

@@ -6,7 +6,7 @@
 //! smaller share of it.
 
 use super::http::Connection;
-use super::{Outcome, now};
+use crate::Outcome;
 use crate::figure::Figure;
 use futures::FutureExt;
 use quorate::kinds::{Secret, registry};
@@ -24,7 +24,7 @@ use rustix::time::{ClockId, clock_gettime};
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 
 /// Larger than any response here.
@@ -316,7 +316,7 @@ async fn update(cluster: &Cluster, secret: &mut Object, number: usize) -> Outcom
     // One kilobyte that differs each time.
     let value = format!("{number:08}").repeat(128);
     secret.body.insert("data".to_owned(), json!({ "key": value }));
-    let begin = now();
+    let begin = Instant::now();
     *secret = cluster.objects().update(secret.clone()).await?;
     Ok(begin.elapsed())
 }

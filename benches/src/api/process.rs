@@ -1,10 +1,12 @@
 //! `mini-kube dev` in a separate process.
 
-use super::{Outcome, ms, now};
-use crate::store::process::{peak_mib, reset_peak, resident_mib};
+use super::ms;
+use crate::Outcome;
+use crate::usage::{peak_mib, reset_peak, resident_mib};
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
+use std::time::Instant;
 
 /// The process, until this is dropped.
 pub(crate) struct MiniKube {
@@ -27,7 +29,7 @@ impl MiniKube {
     pub(crate) fn start() -> Outcome<Self> {
         let program = std::env::current_exe()?.with_file_name("mini-kube");
         let dir = tempfile::tempdir()?;
-        let begin = now();
+        let begin = Instant::now();
         let mut process = Command::new(&program)
             .args(["dev", "--shared-network", "--port", "0", "--data-dir"])
             .arg(dir.path().join("data"))
@@ -50,7 +52,7 @@ impl MiniKube {
     }
 
     pub(crate) fn resident_mib(&self) -> Outcome<f64> {
-        resident_mib(&[self.process.id()]).map_err(|error| error.to_string().into())
+        resident_mib(&[self.process.id()])
     }
 
     /// Runs `doing`, and returns by how much the server's memory use grew at its peak.
@@ -58,10 +60,9 @@ impl MiniKube {
         &self,
         doing: impl Future<Output = Outcome<T>>,
     ) -> Outcome<(T, f64)> {
-        let text = |error: crate::store::Failure| error.to_string();
         let before = self.resident_mib()?;
-        reset_peak(&[self.process.id()]).map_err(text)?;
+        reset_peak(&[self.process.id()])?;
         let done = doing.await?;
-        Ok((done, peak_mib(&[self.process.id()]).map_err(text)? - before))
+        Ok((done, peak_mib(&[self.process.id()])? - before))
     }
 }

@@ -1,8 +1,9 @@
 //! The latency of one write for thousands of watchers.
 
 use super::http::Connection;
+use super::ms;
 use super::process::MiniKube;
-use super::{Outcome, ms, now};
+use crate::Outcome;
 use crate::figure::{Figure, at};
 use quorate::seams::spawn;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ const PATH: &str = "/api/v1/namespaces/default/configmaps";
 pub(crate) async fn fan_out(server: &MiniKube) -> Outcome<Figure> {
     let mut writer = Connection::open(server.address, PIECE).await?;
     let heard = Arc::new(Barrier::new(WATCHERS + 1));
-    let (round, rounds) = watch::channel(now());
+    let (round, rounds) = watch::channel(Instant::now());
     let mut watchers = Vec::new();
     for _ in 0..WATCHERS {
         let mut connection = Connection::open(server.address, PIECE).await?;
@@ -33,7 +34,7 @@ pub(crate) async fn fan_out(server: &MiniKube) -> Outcome<Figure> {
     }
     let mut values = Vec::new();
     for number in 0..WRITES {
-        round.send_replace(now());
+        round.send_replace(Instant::now());
         let body = format!(
             r#"{{"apiVersion":"v1","kind":"ConfigMap","metadata":{{"name":"told"}},"data":{{"n":"{number}"}}}}"#
         );

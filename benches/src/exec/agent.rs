@@ -1,8 +1,8 @@
 //! The cost of an agent whose tasks are idle.
 
-use super::task::{Outcome, pause};
+use crate::Outcome;
 use crate::figure::Figure;
-use crate::idle::{cpu_seconds, resident_mib};
+use crate::usage::{cpu_seconds, resident_mib};
 use quorate::agent::{Agent, AgentOptions, StopMode};
 use quorate::process::{ProcessExecutor, ProcessOptions};
 use quorate::reconcile::Cache;
@@ -13,6 +13,7 @@ use quorate::types::GroupKind;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::sleep;
 
 const TASKS: usize = 300;
 const NODE: &str = "bench";
@@ -60,11 +61,11 @@ async fn measure(objects: &Objects, cache: &Cache, seams: &Seams) -> Outcome<(f6
         (pods.filter(runs).count() == TASKS).then_some(())
     });
     running.await.ok_or("not all pods run")?;
-    pause(REST).await;
-    let before = cpu_seconds()?;
-    pause(MEASURED).await;
-    let share = (cpu_seconds()? - before) / MEASURED.as_secs_f64() * 100.0;
-    Ok((share, resident_mib()?))
+    sleep(REST).await;
+    let before = cpu_seconds(&[std::process::id()])?;
+    sleep(MEASURED).await;
+    let share = (cpu_seconds(&[std::process::id()])? - before) / MEASURED.as_secs_f64() * 100.0;
+    Ok((share, resident_mib(&[std::process::id()])?))
 }
 
 async fn create(objects: &Objects, object: Value) -> Outcome<()> {

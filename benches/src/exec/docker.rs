@@ -1,7 +1,8 @@
 //! The overhead of the Docker executor compared with the engine's own create and start, alternately
 //! and with the same image.
 
-use super::task::{Outcome, end, now, start, task};
+use super::task::{end, start, task};
+use crate::Outcome;
 use crate::figure::{Figure, at};
 use quorate::executor::TaskSpec;
 use quorate::seams::{OsRandom, Random, Seams};
@@ -10,6 +11,7 @@ use quorate_docker::{DockerExecutor, DockerOptions};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 
@@ -45,7 +47,7 @@ impl Place {
 
     /// Milliseconds from an assignment to a running container.
     async fn ours(&self) -> Outcome<f64> {
-        let (spec, begin) = (self.task(), now());
+        let (spec, begin) = (self.task(), Instant::now());
         start(&*self.executor, &spec).await?;
         let took = begin.elapsed().as_secs_f64() * 1e3;
         end(&*self.executor, &spec).await?;
@@ -56,7 +58,7 @@ impl Place {
     async fn engines(&self) -> Outcome<f64> {
         let host = json!({"NetworkMode": "host", "LogConfig": {"Type": "local"}});
         let container = json!({"Image": self.image, "Cmd": [COMMAND], "HostConfig": host});
-        let begin = now();
+        let begin = Instant::now();
         let made = ask(&self.socket, "POST", "/containers/create", &container).await?;
         let id = made["Id"].as_str().ok_or("the engine names no container")?;
         ask(&self.socket, "POST", &format!("/containers/{id}/start"), &json!({})).await?;

@@ -7,15 +7,21 @@ mod process;
 mod task;
 mod wasm;
 
-use std::error::Error;
+use crate::Outcome;
 
-/// Runs the bench that the arguments name.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Box<dyn Error>> {
-    match arguments.first().map(String::as_str) {
-        Some("process") => process::run().await,
-        Some("wasm") => wasm::run().await,
-        Some("docker") => docker::run().await,
-        Some("agent") => agent::run().await,
-        _ => Err("exec: name one of process, wasm, docker and agent".into()),
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+pub(crate) enum Subject {
+    Process,
+    Docker,
+    Wasm,
+    Agent,
+}
+
+pub(crate) async fn run(subject: Subject) -> Outcome<()> {
+    match subject {
+        Subject::Process => process::run().await,
+        Subject::Docker => docker::run().await,
+        Subject::Wasm => wasm::run().await,
+        Subject::Agent => agent::run().await,
     }
 }

@@ -1,7 +1,8 @@
 //! The cost of processes: a start by an agent with much memory, many starts, the shim of each pod,
 //! and the time until an exit is reported.
 
-use super::task::{Outcome, end, now, pause, start, task, with_p99};
+use super::task::{end, start, task, with_p99};
+use crate::Outcome;
 use crate::figure::Figure;
 use futures::StreamExt;
 use quorate::executor::{Executor, Observed, TaskSpec};
@@ -10,7 +11,8 @@ use quorate::seams::Seams;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
 
 const STARTS: usize = 300;
 const ABREAST: usize = 16;
@@ -41,7 +43,7 @@ impl Place {
     async fn starts(&self) -> Outcome<Vec<f64>> {
         let mut values = Vec::new();
         for _ in 0..STARTS {
-            let (spec, begin) = (self.task(), now());
+            let (spec, begin) = (self.task(), Instant::now());
             start(&*self.executor, &spec).await?;
             values.push(begin.elapsed().as_secs_f64() * 1e3);
             end(&*self.executor, &spec).await?;
@@ -52,7 +54,7 @@ impl Place {
     /// Starts per second, with some at the same time.
     async fn rate(&self) -> Outcome<f64> {
         let specs: Vec<TaskSpec> = (0..STARTS).map(|_| self.task()).collect();
-        let begin = now();
+        let begin = Instant::now();
         let starting = specs.iter().map(|spec| start(&*self.executor, spec));
         let started: Vec<_> =
             futures::stream::iter(starting).buffer_unordered(ABREAST).collect().await;
@@ -71,7 +73,7 @@ impl Place {
         for spec in &specs {
             start(&*self.executor, spec).await?;
         }
-        pause(Duration::from_secs(1)).await;
+        sleep(Duration::from_secs(1)).await;
         let all = private_kib(self.dir.path())?;
         for spec in &specs {
             end(&*self.executor, spec).await?;
@@ -90,7 +92,7 @@ impl Place {
                 return Err("a task does not run".into());
             };
             let pid = started.pid.ok_or("a process without an id")?.to_string();
-            let begin = now();
+            let begin = Instant::now();
             Command::new("kill").args(["-KILL", &pid]).status()?;
             while !matches!(self.executor.observe(&spec.id).await, Observed::Exited(_)) {
                 events.next().await.ok_or("no more events")?;

@@ -1,14 +1,13 @@
 //! Tasks for an executor without an agent.
 
+use crate::Outcome;
 use crate::figure::{Figure, at};
 use quorate::executor::{Executor, Observed, Stop, TaskId, TaskSpec};
 use quorate::seams::{OsRandom, Random};
 use quorate::types::Uid;
-use std::error::Error;
 use std::path::Path;
-use std::time::{Duration, Instant};
-
-pub(super) type Outcome<T> = Result<T, Box<dyn Error>>;
+use std::time::Duration;
+use tokio::time::sleep;
 
 /// A task in its own pod, with all its files in one directory.
 pub(super) fn task(dir: &Path, image: &str) -> TaskSpec {
@@ -29,20 +28,10 @@ pub(super) async fn start(executor: &dyn Executor, spec: &TaskSpec) -> Outcome<(
 pub(super) async fn end(executor: &dyn Executor, spec: &TaskSpec) -> Outcome<()> {
     executor.stop(&spec.id, Stop::Kill).await?;
     while !matches!(executor.observe(&spec.id).await, Observed::Exited(_)) {
-        pause(Duration::from_millis(1)).await;
+        sleep(Duration::from_millis(1)).await;
     }
     executor.remove(&spec.id).await?;
     Ok(executor.remove_pod(&spec.id.pod).await?)
-}
-
-#[allow(clippy::disallowed_methods, reason = "benches measure real time")]
-pub(super) fn now() -> Instant {
-    Instant::now()
-}
-
-#[allow(clippy::disallowed_methods, reason = "benches measure real time")]
-pub(super) async fn pause(duration: Duration) {
-    tokio::time::sleep(duration).await;
 }
 
 /// A figure, and its 99th percentile.

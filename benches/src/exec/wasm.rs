@@ -1,7 +1,8 @@
 //! The cost of WebAssembly: an instance, a start, an idle guest and a request; and whether CPU
 //! limits hold.
 
-use super::task::{Outcome, end, now, pause, start, task, with_p99};
+use super::task::{end, start, task, with_p99};
+use crate::Outcome;
 use crate::figure::Figure;
 use quorate::executor::{Executor, TaskSpec};
 use quorate::seams::{Seams, unused_loopback};
@@ -12,6 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::sleep;
 
 /// A component that sleeps, one that answers HTTP requests, and a module that computes.
 const IDLE: &str = include_str!("../../../executors/wasm/tests/it/idle.wat");
@@ -66,7 +68,7 @@ impl Place {
     }
 
     async fn timed_start(&self) -> Outcome<f64> {
-        let (spec, begin) = (self.task("idle"), now());
+        let (spec, begin) = (self.task("idle"), Instant::now());
         start(&*self.executor, &spec).await?;
         let took = begin.elapsed();
         end(&*self.executor, &spec).await?;
@@ -96,7 +98,7 @@ impl Place {
         }
         for spec in &specs {
             while self.executor.usage(&spec.id).await?.memory_bytes == 0 {
-                pause(Duration::from_millis(1)).await;
+                sleep(Duration::from_millis(1)).await;
             }
         }
         let each = (resident_kib()? - before) / f64::from(GUESTS);
@@ -111,9 +113,9 @@ impl Place {
         let mut spec = self.task("busy");
         spec.resources.cpu_milli = Some(500);
         start(&*self.executor, &spec).await?;
-        pause(Duration::from_millis(500)).await;
-        let (begin, before) = (now(), self.executor.usage(&spec.id).await?.cpu_us);
-        pause(MEASURED).await;
+        sleep(Duration::from_millis(500)).await;
+        let (begin, before) = (Instant::now(), self.executor.usage(&spec.id).await?.cpu_us);
+        sleep(MEASURED).await;
         let used = Duration::from_micros(self.executor.usage(&spec.id).await?.cpu_us - before);
         let share = used.as_secs_f64() / begin.elapsed().as_secs_f64() * 100.0;
         end(&*self.executor, &spec).await?;
@@ -126,7 +128,7 @@ impl Place {
         let address = unused_loopback(1)?.remove(0);
         spec.serves = vec![address];
         start(&*self.executor, &spec).await?;
-        let until = now() + MEASURED;
+        let until = Instant::now() + MEASURED;
         let clients =
             futures::future::try_join_all((0..CONNECTIONS).map(|_| client(address, until)));
         let answered: u32 = clients.await?.iter().sum();
@@ -150,7 +152,7 @@ async fn client(address: SocketAddr, end: Instant) -> std::io::Result<u32> {
     let mut stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     let (mut answered, mut answer) = (0, Vec::with_capacity(4096));
-    while now() < end {
+    while Instant::now() < end {
         stream.write_all(b"GET / HTTP/1.1\r\nhost: bench\r\n\r\n").await?;
         answer.clear();
         // An empty chunk ends the response, which has no `Content-Length`.

@@ -3,7 +3,8 @@
 
 use super::machine::{Machine, Pod, service};
 use super::pod::{ECHO, NAME};
-use super::{Extent, Outcome, PATIENCE, limited, now, print, until};
+use super::{Extent, PATIENCE, limited, print, until};
+use crate::Outcome;
 use crate::figure::at;
 use quorate::Cluster;
 use quorate::kinds::Node;
@@ -11,6 +12,7 @@ use quorate::resources::Object;
 use quorate::types::{GroupKind, ObjectKey};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
+use std::time::Instant;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -45,9 +47,9 @@ async fn in_cluster(cluster: &Cluster, extent: Extent) -> Outcome<()> {
     for round in 0..extent.rounds * 30 {
         let next = (round + 1) % 2;
         let mut open = Open::to(address).await?;
-        let begin = now();
+        let begin = Instant::now();
         lead_to(cluster, address, &pods[next]).await?;
-        let told = now();
+        let told = Instant::now();
         loop {
             match who(address).await {
                 Ok(answered) if answered == b"ab"[next] => break,

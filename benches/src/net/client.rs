@@ -1,7 +1,8 @@
 //! Clients. Each is a separate process and prints what it has measured.
 
+use super::many;
 use super::pod::{ECHO, HOLD, NAME, STREAM};
-use super::{Outcome, many, now};
+use crate::Outcome;
 use crate::figure::at;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, SocketAddrV4, TcpStream, UdpSocket};
@@ -12,7 +13,6 @@ use std::time::{Duration, Instant};
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Runs the client that the first word selects.
-#[allow(clippy::print_stdout, reason = "whoever has started it reads that")]
 pub(super) fn run(words: &[&str]) -> Outcome<()> {
     let millis = |text: &str| text.parse().map(Duration::from_millis);
     let numbers = match words {
@@ -53,7 +53,7 @@ fn open(address: SocketAddrV4, request: u8) -> io::Result<TcpStream> {
 fn stream(address: SocketAddrV4, time: Duration) -> io::Result<f64> {
     let (mut stream, mut heard) = (open(address, STREAM)?, vec![0; 256 * 1024]);
     let mut read = |time: Duration| -> io::Result<f64> {
-        let (begin, mut bytes) = (now(), 0);
+        let (begin, mut bytes) = (Instant::now(), 0);
         while begin.elapsed() < time {
             match stream.read(&mut heard)? {
                 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
@@ -70,7 +70,7 @@ fn stream(address: SocketAddrV4, time: Duration) -> io::Result<f64> {
 /// The median of a round trip in microseconds, and the number of round trips per second.
 fn echo(address: SocketAddrV4, time: Duration) -> io::Result<Vec<f64>> {
     let (mut stream, mut word) = (open(address, ECHO)?, [7; 64]);
-    let begin = now();
+    let begin = Instant::now();
     let times = measure(begin, time, || {
         stream.write_all(&word)?;
         stream.read_exact(&mut word)
@@ -84,7 +84,7 @@ fn connect(addresses: &[SocketAddrV4], count: usize) -> io::Result<Vec<f64>> {
     for _ in 0..count {
         drawn = drawn.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963);
         let at = usize::try_from(drawn >> 33).unwrap_or(0) % addresses.len();
-        let begin = now();
+        let begin = Instant::now();
         open(addresses[at], NAME)?.read_exact(&mut [0])?;
         times.push(begin.elapsed().as_secs_f64() * 1e6);
     }
@@ -100,7 +100,7 @@ fn ask(address: SocketAddr, time: Duration, services: usize) -> Outcome<Vec<f64>
         let socket = UdpSocket::bind((std::net::Ipv4Addr::UNSPECIFIED, 0))?;
         socket.connect(address)?;
         socket.set_read_timeout(Some(Duration::from_millis(200)))?;
-        let (begin, mut answer) = (now(), [0; 512]);
+        let (begin, mut answer) = (Instant::now(), [0; 512]);
         let (mut number, mut answers, mut known) = (first, 0, 0);
         let mut ask = || {
             number = (number + 1) % services;
@@ -146,7 +146,7 @@ fn get(address: SocketAddrV4, time: Duration) -> Outcome<Vec<f64>> {
     let client = move || -> io::Result<Vec<f64>> {
         let mut stream = connected(address)?;
         let mut answers = BufReader::new(stream.try_clone()?);
-        measure(now(), time, || {
+        measure(Instant::now(), time, || {
             stream.write_all(b"GET /page HTTP/1.1\r\nhost: web.test\r\n\r\n")?;
             page(&mut answers)
         })
@@ -180,7 +180,6 @@ fn page(answers: &mut impl BufRead) -> io::Result<()> {
 }
 
 /// Opens idle connections, and keeps them open until standard input ends.
-#[allow(clippy::print_stdout, clippy::print_stderr, reason = "whoever has started it reads that")]
 fn hold(address: SocketAddrV4, count: usize) -> Outcome<()> {
     let mut held = Vec::with_capacity(count);
     while held.len() < count {
@@ -206,7 +205,7 @@ fn measure(
 ) -> io::Result<Vec<f64>> {
     let mut times = Vec::new();
     while begin.elapsed() < time {
-        let one = now();
+        let one = Instant::now();
         work()?;
         times.push(one.elapsed().as_secs_f64() * 1e6);
     }

@@ -1,7 +1,8 @@
 //! The throughput of a node's DNS server for names of Services.
 
 use super::machine::{Machine, Served};
-use super::{Extent, Outcome, busy, many, print};
+use super::{Extent, busy, many, print};
+use crate::Outcome;
 use quorate::network::ProxyMode;
 use quorate::seams::Seams;
 use quorate_dns::{DnsOptions, DnsServer, LiveZone, Upstreams};

@@ -5,7 +5,8 @@
 
 use super::client::float;
 use super::machine::{Held, Machine, Pod, Served};
-use super::{Outcome, ROLE, many, print, until};
+use super::{ROLE, many, print, until};
+use crate::Outcome;
 use quorate::network::ProxyMode;
 use std::env;
 use std::net::SocketAddrV4;
@@ -22,7 +23,6 @@ const FIRST: usize = 25;
 /// The proxy is idle once this many consecutive readings of its memory are equal.
 const SAME: usize = 20;
 
-#[allow(clippy::print_stdout, reason = "a bench prints its table")]
 pub(super) async fn run() -> Outcome<()> {
     let mut machine = Machine::new([10, 77, 1, 0].into())?;
     let client = machine.pod("client").await?;
@@ -70,7 +70,6 @@ async fn hold(client: &Pod, first: usize, count: usize, held: &mut Vec<Held>) ->
 
 /// Runs a proxy for some Services with one pod. Prints the maximum number of its connections and
 /// then, for each line on standard input, its memory.
-#[allow(clippy::print_stdout, reason = "whoever has started it reads that")]
 pub(super) async fn serve(first: usize, pod: SocketAddrV4) -> Outcome<()> {
     let addresses: Vec<SocketAddrV4> = (first..first + SERVICES).map(many::address).collect();
     let served = Served::to(ProxyMode::Userspace, &addresses, &[*pod.ip()]).await?;

@@ -1,7 +1,8 @@
 //! The Ingress proxy compared with nginx, if installed: the same clients and pods, alternately.
 
 use super::machine::{Machine, Pod, Served};
-use super::{Extent, Outcome, busy, print, ratios, until};
+use super::{Extent, busy, print, ratios, until};
+use crate::Outcome;
 use quorate::network::ProxyMode;
 use quorate::resources::Object;
 use quorate::seams::Seams;

@@ -2,7 +2,8 @@
 //! program.
 
 use super::pod::PORT;
-use super::{Outcome, PATIENCE, ROLE, limited, now, reached, until};
+use super::{PATIENCE, ROLE, limited, reached, until};
+use crate::Outcome;
 use quorate::kinds::registry;
 use quorate::network::{Proxy, ProxyMode};
 use quorate::reconcile::{Cache, Feeder};
@@ -16,6 +17,7 @@ use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::process::Stdio;
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::TcpStream;
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
@@ -71,7 +73,7 @@ impl Machine {
         limited(PATIENCE, async { Ok(said.next_line().await?) }).await?.ok_or("a pod has ended")?;
         let number = process.id().ok_or("a pod has ended")?;
         let namespace = format!("/proc/{number}/ns/net");
-        let begin = now();
+        let begin = Instant::now();
         self.network.connect(File::open(&namespace)?, address)?;
         let connected = begin.elapsed().as_secs_f64() * 1e3;
         let address = SocketAddrV4::new(address, PORT);
@@ -209,7 +211,7 @@ impl Served {
                 feeder.put(Object::from_value(object)?);
             }
         }
-        let (policies, seams, begin) = (Arc::clone(&cache), Seams::system(), now());
+        let (policies, seams, begin) = (Arc::clone(&cache), Seams::system(), Instant::now());
         let proxy = Proxy::start_in(mode, Arc::clone(&cache), policies, seams, Default::default());
         let mut served = Self { proxy, cache, feeder, after: 0.0 };
         if mode == ProxyMode::Nftables {

@@ -1,7 +1,8 @@
 //! Whether the number of Services affects the time to connect to one of them.
 
 use super::machine::{Machine, Pod, Served};
-use super::{Extent, Outcome, print, ratios};
+use super::{Extent, print, ratios};
+use crate::Outcome;
 use quorate::network::ProxyMode;
 use std::net::SocketAddrV4;
 

@@ -17,19 +17,14 @@ mod relay;
 mod services;
 mod start;
 
+use crate::Outcome;
+use crate::expand;
 use crate::figure::Figure;
 use quorate::network::open_files;
 use quorate::seams::{SystemClock, timeout};
-use std::env;
-use std::error::Error;
 use std::net::SocketAddrV4;
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
-
-type Outcome<T> = Result<T, Box<dyn Error>>;
-
-const USAGE: &str = "quorate-bench net SCENARIO… [--quick]
-scenarios: services many change dns ingress idle all";
 
 const SCENARIOS: [&str; 6] = ["services", "many", "change", "dns", "ingress", "idle"];
 
@@ -63,45 +58,37 @@ impl Extent {
     }
 }
 
-pub(crate) async fn run(arguments: &[String]) -> Outcome<()> {
-    let role = env::var(ROLE).unwrap_or_default();
-    match role.split(' ').collect::<Vec<_>>()[..] {
-        [""] => {
-            scenarios(arguments)?;
-            machine::start_again()
-        }
-        ["machine"] => measure(arguments).await,
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// What to measure.
+    #[arg(value_parser = [&SCENARIOS[..], &["all"]].concat(), required_unless_present = "role")]
+    scenarios: Vec<String>,
+    /// Fewer and shorter rounds.
+    #[arg(long)]
+    quick: bool,
+    #[arg(long, env = ROLE, hide = true)]
+    role: Option<String>,
+}
+
+pub(crate) async fn run(options: Options) -> Outcome<()> {
+    match options.role.as_deref().unwrap_or_default().split(' ').collect::<Vec<_>>()[..] {
+        [""] => machine::start_again(),
+        ["machine"] => measure(&options).await,
         ["pod", name] => pod::serve(name).await,
         ["proxy", first, pod] => idle::serve(first.parse()?, pod.parse()?).await,
         ref words => client::run(words),
     }
 }
 
-/// The scenarios in the arguments, and whether `--quick` is among them.
-fn scenarios(arguments: &[String]) -> Outcome<(Vec<&str>, bool)> {
-    let (mut wanted, mut quick) = (Vec::new(), false);
-    for argument in arguments {
-        match argument.as_str() {
-            "--quick" => quick = true,
-            "all" => wanted.extend(SCENARIOS),
-            name if SCENARIOS.contains(&name) => wanted.push(name),
-            other => return Err(format!("{other:?} is not known\n{USAGE}").into()),
-        }
-    }
-    if wanted.is_empty() { Err(USAGE.into()) } else { Ok((wanted, quick)) }
-}
-
-#[allow(clippy::print_stdout, reason = "a bench prints its table")]
-async fn measure(arguments: &[String]) -> Outcome<()> {
-    let (wanted, quick) = scenarios(arguments)?;
-    let (rounds, turn) = if quick { (5, 500) } else { (7, 2000) };
+async fn measure(options: &Options) -> Outcome<()> {
+    let (rounds, turn) = if options.quick { (5, 500) } else { (7, 2000) };
     let extent = Extent { rounds, turn: Duration::from_millis(turn) };
     // Pods and clients inherit the limit.
     let _ = open_files();
     machine::begin().await?;
     Figure::heading();
     let mut failed = Vec::new();
-    for scenario in wanted {
+    for scenario in expand(&options.scenarios, &SCENARIOS) {
         let measured = limited(LONGEST, async {
             match scenario {
                 "services" => services::run(extent).await,
@@ -147,12 +134,6 @@ fn busy() -> Outcome<f64> {
     Ok(spent.map(|(_, ticks)| ticks).sum::<f64>() / 100.0)
 }
 
-#[allow(clippy::disallowed_methods, reason = "benches measure real time")]
-fn now() -> Instant {
-    Instant::now()
-}
-
-#[allow(clippy::disallowed_methods, reason = "benches measure real time")]
 async fn pause() {
     tokio::time::sleep(Duration::from_millis(5)).await;
 }
@@ -165,7 +146,7 @@ async fn limited<T>(limit: Duration, work: impl Future<Output = Outcome<T>>) -> 
 
 /// Polls until a condition holds.
 async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) -> Outcome<()> {
-    let begin = now();
+    let begin = Instant::now();
     while !is_so().await {
         if begin.elapsed() > PATIENCE {
             return Err(format!("{what}: not within {PATIENCE:?}").into());

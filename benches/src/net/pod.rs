@@ -1,6 +1,6 @@
 //! The server in the benches' pods. The first byte of a connection selects what it does.
 
-use super::Outcome;
+use crate::Outcome;
 use quorate::seams::TaskSet;
 use std::io;
 use std::net::Ipv4Addr;
@@ -22,7 +22,6 @@ pub(super) const ECHO: u8 = b'E';
 const GET: u8 = b'G';
 
 /// Serves until killed. Prints a line once it is listening.
-#[allow(clippy::print_stdout, reason = "whoever has started it waits for that")]
 pub(super) async fn serve(name: &str) -> Outcome<()> {
     let name = name.as_bytes().first().copied().unwrap_or(b'?');
     let (listener, connections) =

@@ -1,7 +1,7 @@
 //! The simplest possible relay between two sockets: the kernel moves the data with `splice`. It
 //! chooses no pod, counts nothing and checks nothing.
 
-use super::Outcome;
+use crate::Outcome;
 use rustix::pipe::{PipeFlags, SpliceFlags, pipe_with, splice};
 use std::io;
 use std::net::{Shutdown, SocketAddrV4, TcpListener, TcpStream};

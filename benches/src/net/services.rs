@@ -2,7 +2,8 @@
 //! connection and with the simplest possible relay.
 
 use super::machine::{Machine, Pod, Served};
-use super::{Extent, Outcome, busy, print, ratios, relay, start};
+use super::{Extent, busy, print, ratios, relay, start};
+use crate::Outcome;
 use quorate::network::ProxyMode;
 use std::net::SocketAddrV4;
 

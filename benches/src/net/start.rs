@@ -4,8 +4,10 @@
 //! of them are kept until the end.
 
 use super::machine::Machine;
-use super::{Extent, Outcome, PATIENCE, limited, now, print};
+use super::{Extent, PATIENCE, limited, print};
+use crate::Outcome;
 use std::process::Stdio;
+use std::time::Instant;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 
@@ -26,7 +28,7 @@ pub(super) async fn run(machine: &mut Machine, extent: Extent) -> Outcome<()> {
 
 /// Milliseconds until a program with a new namespace has started, and the program.
 async fn started(own: &str) -> Outcome<(f64, Child)> {
-    let begin = now();
+    let begin = Instant::now();
     let mut program = Command::new("unshare");
     program.args([own, "cat"]).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
     let mut program = program.spawn()?;

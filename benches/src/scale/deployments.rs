@@ -1,9 +1,10 @@
 //! One Deployment: the time from its creation until all its pods are bound.
 
+use super::Bench;
 use super::options::Size;
 use super::table::{Row, Unit, number};
 use super::world::{Passed, Until, World, is_bound};
-use super::{Bench, Outcome};
+use crate::Outcome;
 use quorate::json;
 use quorate::kinds::Deployment;
 use quorate::resources::{Kind, Object};
@@ -48,8 +49,8 @@ pub(crate) async fn measure(bench: &Bench) -> Outcome<()> {
 /// How many pods are bound within the time limit, and how long that takes.
 async fn one(bench: &Bench, size: Size, notes: usize) -> Outcome<Passed> {
     let world = World::start(bench, size.nodes).await?;
-    let patience = Some(bench.options.stretched(20));
-    let until = Until { pods: size.pods, reached: &is_bound, patience };
+    let time_limit = Some(bench.options.stretched(20));
+    let until = Until { pods: size.pods, reached: &is_bound, time_limit };
     let deployment = deployment(size.pods, notes)?;
     let created = async { world.write([deployment]).await.map(drop) };
     let passed = world.measure(until, created).await?;

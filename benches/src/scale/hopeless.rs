@@ -1,9 +1,10 @@
 //! Very many unschedulable pods, and others beside them.
 
+use super::Bench;
 use super::table::{Row, Unit, number};
 use super::world::{Begin, Until, World, is_bound, pod};
-use super::{Bench, Outcome};
-use crate::idle::resident_mib;
+use crate::Outcome;
+use crate::usage::resident_mib;
 use quorate::json;
 use quorate::resources::Object;
 
@@ -19,13 +20,13 @@ pub(crate) async fn measure(bench: &Bench) -> Outcome<()> {
     let size = bench.options.size(1000, 100_000);
     let world = World::start(bench, size.nodes).await?;
     let exists = |_: &Object| true;
-    let patience = Some(bench.options.stretched(30));
-    let until = Until { pods: size.pods, reached: &exists, patience };
+    let time_limit = Some(bench.options.stretched(30));
+    let until = Until { pods: size.pods, reached: &exists, time_limit };
     let waiting = world.measure(until, world.create(0..size.pods, hopeless)).await?.pods;
 
     // At this point, the scheduler has not yet updated the status of all pods.
     let others = (size.pods / PER_OTHER).max(1);
-    let until = Until { pods: others, reached: &is_bound, patience: None };
+    let until = Until { pods: others, reached: &is_bound, time_limit: None };
     let writes = world.create(0..others, |number| pod("other", number));
     let seconds = world.measure(until, writes).await?.seconds;
     let hopeless = format!("{} pods that fit nowhere", number(waiting.into()));
@@ -36,11 +37,12 @@ pub(crate) async fn measure(bench: &Bench) -> Outcome<()> {
     world.rest().await?;
     bench.say("watching it do nothing");
     let begin = Begin::now()?;
-    world.clock().sleep(bench.options.watched / 3).await;
+    world.clock().sleep(bench.options.idle_time() / 3).await;
     let share = begin.passed()?.share();
-    for (what, unit, measured) in
-        [("CPU", Unit::Percent, share), ("memory", Unit::Mebibytes, resident_mib()?)]
-    {
+    for (what, unit, measured) in [
+        ("CPU", Unit::Percent, share),
+        ("memory", Unit::Mebibytes, resident_mib(&[std::process::id()])?),
+    ] {
         let what = format!("{hopeless}, nothing happening: {what}");
         bench.row(&Row::new(what, unit, measured));
     }

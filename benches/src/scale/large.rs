@@ -1,11 +1,12 @@
 //! A large cluster: a continuous stream of pods, one more pod, an idle cluster, and a restart.
 
+use super::Bench;
 use super::options::Size;
 use super::table::{Row, Unit, number};
 use super::world::{Begin, Until, World, is_bound, pod};
-use super::{Bench, Outcome};
+use crate::Outcome;
 use crate::figure::at;
-use crate::idle::resident_mib;
+use crate::usage::resident_mib;
 use quorate::resources::Object;
 
 /// Number of pods that are created one by one to measure the latency, and how many of them fit on a
@@ -31,8 +32,8 @@ impl<'b> Large<'b> {
         small.cluster.shutdown().await?;
 
         let world = World::start(bench, size.nodes).await?;
-        let patience = Some(bench.options.stretched(75));
-        let until = Until { pods: size.pods, reached: &is_bound, patience };
+        let time_limit = Some(bench.options.stretched(75));
+        let until = Until { pods: size.pods, reached: &is_bound, time_limit };
         let writes = world.create(0..size.pods, |number| pod("sustained", number));
         let passed = world.measure(until, writes).await?;
         bench.row(&Row {
@@ -65,8 +66,8 @@ impl<'b> Large<'b> {
             None => (World::start(bench, size.nodes).await?, 0),
         };
         if pods < size.pods {
-            let patience = Some(bench.options.stretched(seconds));
-            pods += world.fill(pods..size.pods, patience).await?;
+            let time_limit = Some(bench.options.stretched(seconds));
+            pods += world.fill(pods..size.pods, time_limit).await?;
         }
         size.is_usual &= pods >= size.pods;
         size.pods = pods;
@@ -79,12 +80,12 @@ impl<'b> Large<'b> {
         world.rest().await?;
         bench.say("watching it do nothing");
         let begin = Begin::now()?;
-        world.clock().sleep(bench.options.watched).await;
+        world.clock().sleep(bench.options.idle_time()).await;
         let share = begin.passed()?.share();
         let name = name(&size);
         for (what, unit, bounds, measured) in [
             ("CPU", Unit::Percent, (15.0, 3.0), share),
-            ("memory", Unit::Mebibytes, (2048.0, 1024.0), resident_mib()?),
+            ("memory", Unit::Mebibytes, (2048.0, 1024.0), resident_mib(&[std::process::id()])?),
         ] {
             bench.row(&Row {
                 bounds: size.is_usual.then_some(bounds),
@@ -121,7 +122,7 @@ async fn one_more(world: &World<'_>, nodes: u32, pods: u32) -> Outcome<f64> {
     let is_ours = |pod: &Object| pod.metadata.name.starts_with(MORE) && is_bound(pod);
     let mut values = Vec::new();
     for single in 0..SINGLE.min(nodes.saturating_mul(PER_NODE)) {
-        let until = Until { pods: 1, reached: &is_ours, patience: None };
+        let until = Until { pods: 1, reached: &is_ours, time_limit: None };
         let created = world.create(single..single + 1, |number| pod(MORE, number));
         values.push(world.measure(until, created).await?.seconds * 1000.0);
     }

@@ -17,23 +17,20 @@ mod table;
 mod whole;
 mod world;
 
+use crate::Outcome;
 use bench::Bench;
 use large::Large;
-use options::Options;
-use std::error::Error;
-
-pub(crate) type Outcome<T> = Result<T, Box<dyn Error>>;
+pub(crate) use options::Options;
 
 /// Runs the named scenarios, or all of them, and prints each row as soon as it is known.
-pub(crate) async fn run(arguments: &[String]) -> Outcome<()> {
-    let options = Options::parse(arguments)?;
+pub(crate) async fn run(options: Options) -> Outcome<()> {
     if !options.is_part {
         return whole::run(&options).await;
     }
     let bench = Bench::new(options);
     // Scenarios can reuse the cluster that an earlier one has filled.
     let mut large = Large::default();
-    for name in &bench.options.scenarios {
+    for name in bench.options.scenarios() {
         bench.attempt(name, measure(name, &bench, &mut large)).await;
     }
     Ok(())
@@ -59,17 +56,18 @@ async fn measure<'b>(name: &str, bench: &'b Bench, large: &mut Large<'b>) -> Out
 #[cfg(test)]
 mod tests {
     use super::*;
+    use clap::Parser;
     use quorate::seams::{Seams, timeout};
     use std::time::Duration;
 
     /// Those of [`perf`] have their own test.
     #[tokio::test(flavor = "multi_thread")]
     async fn the_first_scenarios_can_be_measured_on_a_few_nodes() {
-        let words = ["--divide", "1000", "--seconds", "1"].map(str::to_owned);
-        let bench = Bench::new(Options::parse(&words).unwrap());
+        let bench =
+            Bench::new(Options::parse_from(["scale", "--divide", "1000", "--seconds", "1"]));
         let (clock, mut large) = (Seams::system().clock, Large::default());
         let is_first = |name: &str| perf::SCENARIOS.iter().all(|other| other.name != name);
-        for name in bench.options.scenarios.iter().filter(|name| is_first(name.as_str())) {
+        for name in bench.options.scenarios().into_iter().filter(|name| is_first(name)) {
             let measured = measure(name, &bench, &mut large);
             let measured = timeout(&*clock, Duration::from_secs(60), measured).await;
             assert!(matches!(measured, Some(Ok(()))), "{name}: {measured:?}");

@@ -1,9 +1,8 @@
 //! Command-line options.
 
-use super::{Outcome, perf};
-use std::fmt::Display;
+use super::perf;
+use clap::builder::PossibleValue;
 use std::path::PathBuf;
-use std::str::FromStr;
 use std::time::Duration;
 
 /// A scenario: its name, what it measures, and its time limit in seconds.
@@ -24,28 +23,37 @@ const SCENARIOS: [Scenario; 8] = [
 const ONE_CLUSTER: [&str; 3] = ["sustained", "idle", "restart"];
 /// Time limit for each scenario of [`perf`] in seconds.
 const PERF: u32 = 45;
-/// Time limit for the whole run, which takes at most ten minutes including cleanup.
-const LIMIT: Duration = Duration::from_secs(580);
+/// Seconds for the whole run, which takes at most ten minutes including cleanup.
+const DEFAULT_LIMIT: u32 = 580;
 
-/// What to run, and how much of it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, clap::Parser)]
 pub(crate) struct Options {
-    pub(crate) scenarios: Vec<String>,
-    /// The options as given, to be passed on to the processes of the parts.
-    pub(crate) words: Vec<String>,
-    /// Whether this process runs one part.
+    /// What to measure.
+    #[arg(value_parser = possible_values(), default_value = "all")]
+    scenarios: Vec<String>,
+    /// Run one part in this process.
+    #[arg(long = "part", hide = true)]
     pub(crate) is_part: bool,
-    /// Sizes other than the default ones, to which floor and aim apply.
+    /// Number of nodes. Floor and aim apply only to the default sizes.
+    #[arg(long, value_name = "N")]
     nodes: Option<u32>,
+    /// Number of pods.
+    #[arg(long, value_name = "N")]
     pods: Option<u32>,
-    divisor: u32,
-    /// Number of pods per transaction of the client.
-    pub(crate) batch: u32,
-    /// How long to observe an idle cluster.
-    pub(crate) watched: Duration,
-    /// Time limit for the whole run.
-    pub(crate) limit: Duration,
+    /// Divide the default sizes by this number.
+    #[arg(long, value_name = "N")]
+    divide: Option<u32>,
+    /// Number of pods per transaction of the client (default: 100).
+    #[arg(long, value_name = "N")]
+    batch: Option<u32>,
+    /// How long to observe an idle cluster (default: 30).
+    #[arg(long, value_name = "N")]
+    seconds: Option<u32>,
+    /// Time limit for the whole run (default: 580).
+    #[arg(long, value_name = "SECONDS")]
+    limit: Option<u32>,
     /// The directory for all data.
+    #[arg(long, env = "BENCH_DIR", default_value_os_t = std::env::temp_dir())]
     pub(crate) dir: PathBuf,
 }
 
@@ -59,62 +67,41 @@ pub(crate) struct Size {
 }
 
 impl Options {
-    pub(crate) fn parse(arguments: &[String]) -> Outcome<Self> {
-        let mut options = Self {
-            scenarios: Vec::new(),
-            words: Vec::new(),
-            is_part: false,
-            nodes: None,
-            pods: None,
-            divisor: 1,
-            batch: 100,
-            watched: Duration::from_secs(30),
-            limit: LIMIT,
-            dir: std::env::var_os("BENCH_DIR").map_or_else(std::env::temp_dir, PathBuf::from),
-        };
-        let mut words = arguments.iter().map(String::as_str);
-        while let Some(word) = words.next() {
-            match word {
-                "--part" => options.is_part = true,
-                "all" => options.scenarios.extend(names().map(str::to_owned)),
-                "perf" => options.scenarios.extend(perf_names().map(str::to_owned)),
-                name if names().any(|known| known == name) => {
-                    options.scenarios.push(name.to_owned());
-                }
-                option => {
-                    let value = words.next().unwrap_or_default();
-                    options.set(option, value)?;
-                    options.words.extend([option, value].map(str::to_owned));
-                }
+    pub(crate) fn scenarios(&self) -> Vec<&'static str> {
+        let named = |word: &String| -> Vec<_> {
+            match word.as_str() {
+                "perf" => perf_names().collect(),
+                word => names().filter(|name| word == "all" || word == *name).collect(),
             }
-        }
-        if options.scenarios.is_empty() {
-            options.scenarios.extend(names().map(str::to_owned));
-        }
-        Ok(options)
+        };
+        self.scenarios.iter().flat_map(named).collect()
     }
 
-    fn set(&mut self, option: &str, value: &str) -> Outcome<()> {
-        match option {
-            "--nodes" => self.nodes = Some(parse(option, value)?),
-            "--pods" => self.pods = Some(parse(option, value)?),
-            "--divide" => self.divisor = parse::<u32>(option, value)?.max(1),
-            "--batch" => self.batch = parse::<u32>(option, value)?.max(1),
-            "--seconds" => {
-                self.watched = Duration::from_secs(parse::<u32>(option, value)?.max(1).into());
-            }
-            "--limit" => self.limit = Duration::from_secs(parse::<u32>(option, value)?.into()),
-            "--dir" if !value.is_empty() => self.dir = value.into(),
-            "--dir" => return Err("--dir wants a directory".into()),
-            _ => return Err(format!("{option:?} is not known\n{}", usage()).into()),
-        }
-        Ok(())
+    /// The options that were given, to be passed on to the processes of the parts.
+    pub(crate) fn forwarded(&self) -> Vec<String> {
+        let flags = ["--nodes", "--pods", "--divide", "--batch", "--seconds", "--limit"];
+        let values = [self.nodes, self.pods, self.divide, self.batch, self.seconds, self.limit];
+        let given =
+            |(flag, value): (&str, Option<u32>)| Some([flag.to_owned(), value?.to_string()]);
+        flags.into_iter().zip(values).filter_map(given).flatten().collect()
+    }
+
+    pub(crate) fn batch(&self) -> u32 {
+        self.batch.unwrap_or(100).max(1)
+    }
+
+    pub(crate) fn idle_time(&self) -> Duration {
+        Duration::from_secs(self.seconds.unwrap_or(30).max(1).into())
+    }
+
+    pub(crate) fn limit(&self) -> Duration {
+        Duration::from_secs(self.limit.unwrap_or(DEFAULT_LIMIT).into())
     }
 
     /// The size of a scenario whose default is this many nodes and pods.
     pub(crate) fn size(&self, nodes: u32, pods: u32) -> Size {
         let chosen = |chosen: Option<u32>, usual: u32| {
-            chosen.unwrap_or_else(|| (usual / self.divisor).max(1))
+            chosen.unwrap_or_else(|| (usual / self.divide.unwrap_or(1).max(1)).max(1))
         };
         let (own_nodes, own_pods) = (chosen(self.nodes, nodes), chosen(self.pods, pods));
         let is_usual = (own_nodes, own_pods) == (nodes, pods);
@@ -122,25 +109,22 @@ impl Options {
     }
 
     /// The time limit of a scenario. It grows with the limit for the whole run.
-    pub(crate) fn patience(&self, scenario: &str) -> Duration {
+    pub(crate) fn time_limit(&self, scenario: &str) -> Duration {
         let known = SCENARIOS.iter().find(|(name, ..)| *name == scenario);
         self.stretched(known.map_or(PERF, |(.., seconds)| *seconds))
     }
 
     /// Scales a time limit in seconds with the limit for the whole run.
     pub(crate) fn stretched(&self, seconds: u32) -> Duration {
-        self.limit * seconds / u32::try_from(LIMIT.as_secs()).unwrap_or(u32::MAX)
+        self.limit() * seconds / DEFAULT_LIMIT
     }
 
     /// Splits the scenarios into parts that do not depend on each other.
-    pub(crate) fn parts(&self) -> impl Iterator<Item = &[String]> {
-        let uses_it = |name: &String| ONE_CLUSTER.contains(&name.as_str());
-        self.scenarios.chunk_by(move |one, next| uses_it(one) && uses_it(next))
+    pub(crate) fn parts(&self) -> Vec<Vec<&'static str>> {
+        let share =
+            |one: &&str, next: &&str| ONE_CLUSTER.contains(one) && ONE_CLUSTER.contains(next);
+        self.scenarios().chunk_by(share).map(<[_]>::to_vec).collect()
     }
-}
-
-fn parse<T: FromStr<Err: Display>>(option: &str, value: &str) -> Outcome<T> {
-    value.parse().map_err(|error| format!("{option} {value}: {error}").into())
 }
 
 fn names() -> impl Iterator<Item = &'static str> {
@@ -151,35 +135,30 @@ fn perf_names() -> impl Iterator<Item = &'static str> {
     perf::SCENARIOS.iter().map(|scenario| scenario.name)
 }
 
-fn usage() -> String {
-    let scenarios = SCENARIOS.iter().map(|(name, about, _)| format!("  {name:<13}{about}\n"));
-    let perf: Vec<&str> = perf_names().collect();
-    format!(
-        "quorate-bench scale [SCENARIO]… [--divide N] [--nodes N] [--pods N] [--batch N] [--seconds N] \
-         [--limit SECONDS] [--dir DIR]\n{}  perf         all of {}",
-        scenarios.collect::<String>(),
-        perf.join(" ")
-    )
+fn possible_values() -> Vec<PossibleValue> {
+    let own = SCENARIOS.iter().map(|(name, about, _)| PossibleValue::new(name).help(about));
+    let perf = PossibleValue::new("perf").help("all that follow, from scheduler_perf");
+    own.chain(["all".into(), perf]).chain(perf_names().map(Into::into)).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use clap::Parser;
 
     fn parsed(line: &str) -> Options {
-        let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        Options::parse(&words).unwrap()
+        Options::parse_from(["scale"].into_iter().chain(line.split_whitespace()))
     }
 
     #[test]
     fn what_uses_one_cluster_is_one_part() {
         let options = parsed("small sustained idle --seconds 5 restart medium idle");
-        let parts: Vec<String> = options.parts().map(|part| part.join(" ")).collect();
+        let parts: Vec<String> = options.parts().iter().map(|part| part.join(" ")).collect();
         assert_eq!(parts, ["small", "sustained idle restart", "medium", "idle"]);
-        assert_eq!(options.words, ["--seconds", "5"]);
+        assert_eq!(options.forwarded(), ["--seconds", "5"]);
         let all = parsed("");
-        assert_eq!(all.scenarios, parsed("all").scenarios);
-        assert!(all.scenarios.ends_with(&parsed("perf").scenarios));
+        assert_eq!(all.scenarios(), parsed("all").scenarios());
+        assert!(all.scenarios().ends_with(&parsed("perf").scenarios()));
     }
 
     #[test]
@@ -195,21 +174,16 @@ mod tests {
 
     #[test]
     fn more_time_for_all_is_more_for_each() {
-        assert_eq!(parsed("").patience("small"), Duration::from_secs(20));
-        assert_eq!(parsed("--limit 5800").patience("small"), Duration::from_secs(200));
+        assert_eq!(parsed("").time_limit("small"), Duration::from_secs(20));
+        assert_eq!(parsed("--limit 5800").time_limit("small"), Duration::from_secs(200));
         let seconds: u32 = SCENARIOS.iter().map(|(.., seconds)| seconds).sum();
-        assert!(Duration::from_secs(seconds.into()) < LIMIT, "the first ones can all be given up");
+        assert!(seconds < DEFAULT_LIMIT, "the first ones can all be given up");
     }
 
     #[test]
     fn a_word_that_is_no_scenario_is_refused() {
-        for (line, words) in [
-            ("smal", "\"smal\" is not known"),
-            ("--nodes", "--nodes : cannot parse"),
-            ("--dir", "wants a directory"),
-        ] {
-            let words_of_line: Vec<String> = line.split(' ').map(str::to_owned).collect();
-            let error = Options::parse(&words_of_line).unwrap_err().to_string();
+        for (word, words) in [("smal", "'small'"), ("--nodes", "required"), ("--dir", "required")] {
+            let error = Options::try_parse_from(["scale", word]).unwrap_err().to_string();
             assert!(error.contains(words), "{error}");
         }
     }

@@ -1,9 +1,10 @@
 //! The scheduler's `plan` function alone: one thread, no store, no cache, no other writers. It
 //! scores all nodes for every pod.
 
+use super::Bench;
 use super::table::{Row, Unit, number};
 use super::world::Begin;
-use super::{Bench, Outcome};
+use crate::Outcome;
 use quorate::json;
 use quorate::kinds::Pod;
 use quorate::resources::{Object, Typed};
@@ -58,27 +59,27 @@ pub(crate) async fn measure(bench: &Bench) -> Outcome<()> {
 }
 
 /// Pods per second, and CPU time per pod.
-fn place(case: &Case, nodes: u32, most: u32) -> Result<(f64, Option<f64>), String> {
+fn place(case: &Case, nodes: u32, most: u32) -> Outcome<(f64, Option<f64>)> {
     let nodes = (0..nodes).map(node).collect();
     let mut state = ClusterState { nodes, ..ClusterState::default() };
     let (mut first, mut figures) = (0, None);
     for pods in CALLS.map(|pods| pods.min(most)) {
         let new = (first..first + pods).map(|number| pod(number, case.pod));
-        let new = new.collect::<Result<Vec<PodInfo>, String>>()?;
+        let new = new.collect::<Outcome<Vec<PodInfo>>>()?;
         first += pods;
-        let begin = Begin::now().map_err(|error| error.to_string())?;
+        let begin = Begin::now()?;
         let decisions = plan(&mut state, new, &Profile::default());
-        let mut passed = begin.passed().map_err(|error| error.to_string())?;
+        let mut passed = begin.passed()?;
         passed.pods = pods;
         if let Some(other) = decisions.iter().find(|one| !matches!(one, Decision::Bind { .. })) {
-            return Err(format!("a pod was not placed: {}", reason(other)));
+            return Err(format!("a pod was not placed: {}", reason(other)).into());
         }
         figures = Some((passed.rate(), passed.cpu_per_pod()));
         if passed.seconds > ENOUGH {
             break;
         }
     }
-    figures.ok_or_else(|| "nothing was planned".to_owned())
+    figures.ok_or_else(|| "nothing was planned".into())
 }
 
 fn reason(decision: &Decision) -> String {
@@ -128,7 +129,7 @@ fn node(number: u32) -> NodeInfo {
     }
 }
 
-fn pod(number: u32, spec: fn(u32) -> (u32, Value)) -> Result<PodInfo, String> {
+fn pod(number: u32, spec: fn(u32) -> (u32, Value)) -> Outcome<PodInfo> {
     let (app, spec) = spec(number);
     let owner = json!([{
         "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("a{app}"),
@@ -141,7 +142,7 @@ fn pod(number: u32, spec: fn(u32) -> (u32, Value)) -> Result<PodInfo, String> {
             "labels": { "app": format!("a{app}") },
         },
     });
-    let pod = Object::from_value(pod).map_err(|error| error.to_string())?;
-    let pod = Typed::<Pod>::decode(pod).map_err(|error| error.to_string())?;
-    PodInfo::read(&pod).ok_or_else(|| "the pod has no spec".to_owned())
+    let pod = Object::from_value(pod)?;
+    let pod = Typed::<Pod>::decode(pod)?;
+    PodInfo::read(&pod).ok_or_else(|| "the pod has no spec".into())
 }

@@ -1,8 +1,9 @@
 //! A whole run. Each part has its own process, and a directory that is removed afterwards.
 
-use super::bench::{FAILED, MEASURED, print};
-use super::{Options, Outcome, table};
-use crate::idle::available_mib;
+use super::bench::{FAILED, MEASURED};
+use super::{Options, table};
+use crate::Outcome;
+use crate::usage::mib;
 use quorate::seams::{Monotonic, Seams, SharedClock};
 use std::process::Stdio;
 use std::time::Duration;
@@ -19,14 +20,14 @@ const GRACE: Duration = Duration::from_secs(10);
 
 /// Runs the parts one after the other and forwards their output.
 pub(crate) async fn run(options: &Options) -> Outcome<()> {
-    print(&table::heading());
+    println!("{}", table::heading());
     let clock = Seams::system().clock;
-    let end = clock.now() + options.limit;
+    let end = clock.now() + options.limit();
     let mut missing = Vec::new();
     for part in options.parts() {
-        let patience: Duration = part.iter().map(|name| options.patience(name)).sum();
-        let limit = end.min(clock.now() + patience + GRACE);
-        missing.extend(follow(options, part, &clock, limit).await?);
+        let time_limit: Duration = part.iter().map(|name| options.time_limit(name)).sum();
+        let limit = end.min(clock.now() + time_limit + GRACE);
+        missing.extend(follow(options, &part, &clock, limit).await?);
     }
     if missing.is_empty() {
         return Ok(());
@@ -37,15 +38,15 @@ pub(crate) async fn run(options: &Options) -> Outcome<()> {
 /// Runs a part. Returns the scenarios that were not measured.
 async fn follow(
     options: &Options,
-    part: &[String],
+    part: &[&'static str],
     clock: &SharedClock,
     end: Monotonic,
-) -> Outcome<Vec<String>> {
+) -> Outcome<Vec<&'static str>> {
     let dir = tempfile::tempdir_in(&options.dir)?;
     let mut child = Command::new(std::env::current_exe()?)
         .args(["scale", "--part"])
         .args(part)
-        .args(&options.words)
+        .args(options.forwarded())
         .arg("--dir")
         .arg(dir.path())
         .stdin(Stdio::null())
@@ -59,22 +60,22 @@ async fn follow(
             MEASURED => {
                 left.next();
             }
-            FAILED => missing.extend(left.next().cloned()),
-            row => print(row),
+            FAILED => missing.extend(left.next()),
+            row => println!("{row}"),
         }
         !left.as_slice().is_empty()
     };
     let ended = tokio::select! {
         ended = lines(&mut child, report) => ended,
-        reason = trouble(clock, end) => Ok(reason.to_owned()),
+        reason = abort_reason(clock, end) => Ok(reason.to_owned()),
         stopped = stopped() => stopped.and(Err("stopped by a signal".into())),
     };
     // The process may have exited already.
     let _ = child.kill().await;
     let reason = ended?;
     for name in left {
-        print(&table::missing(name, &reason));
-        missing.push(name.clone());
+        println!("{}", table::missing(name, &reason));
+        missing.push(*name);
     }
     Ok(missing)
 }
@@ -94,9 +95,9 @@ async fn lines(child: &mut Child, mut each: impl FnMut(&str) -> bool) -> Outcome
 }
 
 /// Waits until a part has to be stopped, and returns the reason.
-async fn trouble(clock: &SharedClock, end: Monotonic) -> &'static str {
+async fn abort_reason(clock: &SharedClock, end: Monotonic) -> &'static str {
     while clock.now() < end {
-        if available_mib().is_ok_and(|available| available < RESERVE_MIB) {
+        if mib("/proc/meminfo", "MemAvailable:").is_ok_and(|available| available < RESERVE_MIB) {
             return "the machine ran out of memory";
         }
         clock.sleep(LOOK).await;

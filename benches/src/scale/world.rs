@@ -1,7 +1,8 @@
 //! A cluster with its client. Measures how long pods take to reach a state.
 
-use super::{Bench, Outcome};
-use crate::idle::cpu_seconds;
+use super::Bench;
+use crate::Outcome;
+use crate::usage::cpu_seconds;
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate::reconcile::{CacheChange, Changes};
 use quorate::resources::{Change, Object};
@@ -38,7 +39,7 @@ pub(crate) struct Until<'r> {
     pub(crate) pods: u32,
     pub(crate) reached: &'r dyn Fn(&Object) -> bool,
     /// The time limit, after which the pods so far count. Without one, wait for all.
-    pub(crate) patience: Option<Duration>,
+    pub(crate) time_limit: Option<Duration>,
 }
 
 impl<'b> World<'b> {
@@ -63,7 +64,7 @@ impl<'b> World<'b> {
     pub(crate) async fn restart(self) -> Outcome<(Self, f64)> {
         let Self { cluster, bench, dir, nodes } = self;
         cluster.shutdown().await?;
-        let begin = now();
+        let begin = Instant::now();
         let cluster = start(full(nodes), &dir).await?;
         let took = begin.elapsed().as_secs_f64();
         Ok((Self { cluster, bench, dir, nodes }, took))
@@ -81,9 +82,9 @@ impl<'b> World<'b> {
     ) -> Outcome<Passed> {
         let (changes, count, begin) = (self.cluster.cache().changes(), Cell::new(0), Begin::now()?);
         let both = async { tokio::try_join!(writes, self.follow(changes, &until, &count)) };
-        let done = match until.patience {
+        let done = match until.time_limit {
             None => Some(both.await),
-            Some(patience) => timeout(&**self.clock(), patience, both).await,
+            Some(time_limit) => timeout(&**self.clock(), time_limit, both).await,
         };
         if let Some(done) = done {
             done?;
@@ -145,7 +146,7 @@ impl<'b> World<'b> {
         numbers: Range<u32>,
         work: impl FnMut(Range<u32>) -> F,
     ) -> Outcome<()> {
-        let (size, end) = (self.bench.options.batch, numbers.end);
+        let (size, end) = (self.bench.options.batch(), numbers.end);
         let batches =
             numbers.step_by(size as usize).map(|first| first..end.min(first.saturating_add(size)));
         let works = stream::iter(batches).map(work).buffer_unordered(CLIENTS);
@@ -154,7 +155,7 @@ impl<'b> World<'b> {
 
     /// Fills the cluster with running pods, without the scheduler. Returns how many are running
     /// within the time limit.
-    pub(crate) async fn fill(&self, pods: Range<u32>, patience: Option<Duration>) -> Outcome<u32> {
+    pub(crate) async fn fill(&self, pods: Range<u32>, time_limit: Option<Duration>) -> Outcome<u32> {
         let nodes = self.nodes.max(1);
         // A cluster may be filled repeatedly, if the time was too short.
         let name = format!("filled-{}", pods.start);
@@ -164,7 +165,7 @@ impl<'b> World<'b> {
             pod
         };
         let count = u32::try_from(pods.len())?;
-        let until = Until { pods: count, reached: &runs, patience };
+        let until = Until { pods: count, reached: &runs, time_limit };
         Ok(self.measure(until, self.create(pods, bound)).await?.pods)
     }
 
@@ -246,16 +247,12 @@ pub(crate) struct Begin {
 
 impl Begin {
     pub(crate) fn now() -> Outcome<Self> {
-        Ok(Self { at: now(), cpu: cpu_seconds()? })
+        Ok(Self { at: Instant::now(), cpu: cpu_seconds(&[std::process::id()])? })
     }
 
     pub(crate) fn passed(self) -> Outcome<Passed> {
-        let (seconds, cpu) = (self.at.elapsed().as_secs_f64(), cpu_seconds()? - self.cpu);
+        let (seconds, cpu) =
+            (self.at.elapsed().as_secs_f64(), cpu_seconds(&[std::process::id()])? - self.cpu);
         Ok(Passed { pods: 0, seconds, cpu })
     }
-}
-
-#[allow(clippy::disallowed_methods, reason = "benches measure real time")]
-fn now() -> Instant {
-    Instant::now()
 }

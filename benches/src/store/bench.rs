@@ -1,11 +1,11 @@
 //! What all scenarios share: options, programs, the clock and the table.
 
-use super::Failure;
 use super::options::Options;
 use super::sample::Drive;
 use super::server::{Program, Servers};
 use super::table::{Floor, Table};
 use super::wire::{Arrivals, Method, Random, Session, Shape, put_txn};
+use crate::Outcome;
 use quorate_seams::SharedClock;
 use std::io::IsTerminal;
 use std::net::SocketAddr;
@@ -33,7 +33,7 @@ pub(crate) struct Side {
 
 impl Bench {
     /// Starts a cluster for every side.
-    pub(crate) async fn sides(&self, members: usize) -> Result<Vec<Side>, Failure> {
+    pub(crate) async fn sides(&self, members: usize) -> Outcome<Vec<Side>> {
         let mut sides = Vec::new();
         for program in &self.programs {
             sides.push(self.side(program, members).await?);
@@ -41,7 +41,7 @@ impl Bench {
         Ok(sides)
     }
 
-    pub(crate) async fn side(&self, program: &Program, members: usize) -> Result<Side, Failure> {
+    pub(crate) async fn side(&self, program: &Program, members: usize) -> Outcome<Side> {
         self.side_with(program, members, &[]).await
     }
 
@@ -51,7 +51,7 @@ impl Bench {
         program: &Program,
         members: usize,
         flags: &[&str],
-    ) -> Result<Side, Failure> {
+    ) -> Outcome<Side> {
         let dir = &self.options.dir;
         let servers = Servers::start(program, members, flags, dir, &self.clock).await?;
         let leader = servers.leader().await?;
@@ -64,7 +64,7 @@ impl Bench {
             connections: self.options.connections.min(clients),
             arrivals: Arrivals::Closed { clients },
             shape: Shape::Unary,
-            phases: self.options.phases,
+            phases: self.options.phases(),
         }
     }
 
@@ -80,7 +80,6 @@ impl Bench {
     }
 
     /// Shows on a terminal what is being done.
-    #[allow(clippy::print_stderr, reason = "a bench says what it does meanwhile")]
     pub(crate) fn say(&self, text: &str) {
         if std::io::stderr().is_terminal() {
             eprintln!("… {text}");
@@ -89,7 +88,7 @@ impl Bench {
 }
 
 /// Creates keys from zero on, with values of this size.
-pub(crate) async fn load(server: SocketAddr, keys: u64, bytes: usize) -> Result<(), Failure> {
+pub(crate) async fn load(server: SocketAddr, keys: u64, bytes: usize) -> Outcome<()> {
     let mut session = Session::open(server).await?;
     let mut random = Random::new(keys);
     // Each transaction fits into the initial HTTP/2 window of a stream (64 KiB) and into the

@@ -1,6 +1,6 @@
 //! Store members in this process.
 
-use super::Failure;
+use crate::Outcome;
 use quorate_member::{Member, MemberOptions};
 use quorate_seams::{Seams, unused_loopback};
 use quorate_types::{ClusterId, MemberId};
@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// Starts a cluster in a directory and waits for its leader, which is first in the result.
-pub(crate) async fn start(root: &Path, members: usize) -> Result<Vec<Member>, Failure> {
+pub(crate) async fn start(root: &Path, members: usize) -> Outcome<Vec<Member>> {
     let addresses = unused_loopback(members)?;
     let peers: BTreeMap<MemberId, String> =
         (1..).map(MemberId).zip(addresses.iter().map(ToString::to_string)).collect();

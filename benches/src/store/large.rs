@@ -1,13 +1,13 @@
 //! `large`: puts of 4 KiB to a store with millions of keys during compactions, compared with a
 //! store that was empty.
 
-use super::Failure;
 use super::bench::{Bench, Side};
 use super::phase::Phases;
-use super::process::resident_mib;
 use super::put::Puts;
 use super::table::Floor;
 use super::wire::{Method, Random, Session, put_txn, range};
+use crate::Outcome;
+use crate::usage::resident_mib;
 use futures::future::try_join_all;
 use prost::Message;
 use quorate_etcd::proto::etcdserverpb as pb;
@@ -31,8 +31,8 @@ const FILLS_AT_ONCE: usize = 8;
 /// Time between the end of a compaction and the next one.
 const PAUSE: Duration = Duration::from_secs(1);
 
-pub(crate) async fn run(bench: &mut Bench) -> Result<(), Failure> {
-    let keys = bench.options.keys;
+pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
+    let keys = bench.options.keys();
     let (many, none) = (format!("{keys} keys"), "empty store");
     let all = format!("put of 4 KiB, gRPC, {CLIENTS} clients, history compacted");
     for program in bench.programs.clone() {
@@ -49,9 +49,9 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<(), Failure> {
 }
 
 /// Creates all keys with small values.
-async fn fill(bench: &mut Bench, side: &Side, figure: &str) -> Result<(), Failure> {
+async fn fill(bench: &mut Bench, side: &Side, figure: &str) -> Outcome<()> {
     bench.say(&format!("{figure}: {}", side.name));
-    let (keys, began) = (bench.options.keys, bench.clock.now());
+    let (keys, began) = (bench.options.keys(), bench.clock.now());
     let share = keys.div_ceil(FILLING);
     let parts = (0..FILLING).map(|part| part * share..keys.min((part + 1) * share));
     try_join_all(parts.map(|part| put_all(side.leader, part))).await?;
@@ -62,7 +62,7 @@ async fn fill(bench: &mut Bench, side: &Side, figure: &str) -> Result<(), Failur
     Ok(())
 }
 
-async fn put_all(server: SocketAddr, keys: Range<u64>) -> Result<(), Failure> {
+async fn put_all(server: SocketAddr, keys: Range<u64>) -> Outcome<()> {
     let (mut session, mut random) = (Session::open(server).await?, Random::new(keys.start));
     let txns = keys.clone().step_by(PUTS).map(|start| {
         let end = keys.end.min(start + PUTS as u64);
@@ -73,9 +73,10 @@ async fn put_all(server: SocketAddr, keys: Range<u64>) -> Result<(), Failure> {
 
 /// Puts to random keys during compactions. Returns the 99th percentile of the latency in
 /// microseconds.
-async fn load(bench: &mut Bench, side: &Side, figure: &str) -> Result<f64, Failure> {
+async fn load(bench: &mut Bench, side: &Side, figure: &str) -> Outcome<f64> {
     bench.say(&format!("{figure}: {}", side.name));
-    let (whole, keys) = (bench.options.large, bench.options.keys);
+    // Almost every put needs more disk space, because few are to the same key.
+    let (whole, keys) = (bench.options.duration(20, 60), bench.options.keys());
     let mut drive = bench.drive(CLIENTS);
     drive.phases = Phases { warm: whole / 3, measured: whole - whole / 3 };
     let puts = |connection| Puts::of(connection, keys, VALUE);
@@ -90,7 +91,7 @@ async fn load(bench: &mut Bench, side: &Side, figure: &str) -> Result<f64, Failu
 }
 
 /// Compacts the store repeatedly. Returns only if that fails.
-async fn compact(server: SocketAddr, clock: &SharedClock) -> Result<(), Failure> {
+async fn compact(server: SocketAddr, clock: &SharedClock) -> Outcome<()> {
     let (mut session, mut compacted) = (Session::open(server).await?, 0);
     loop {
         clock.sleep(PAUSE).await;

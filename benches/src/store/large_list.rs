@@ -1,11 +1,11 @@
 //! `large-list`: five clients list all keys at the same time: in one response, in pages, and as a
 //! stream.
 
-use super::Failure;
 use super::bench::{Bench, Side, load};
-use super::process::{peak_mib, reset_peak, resident_mib};
 use super::table::Floor;
 use super::wire::{Method, Seen, Session};
+use crate::Outcome;
+use crate::usage::{peak_mib, reset_peak, resident_mib};
 use futures::future::try_join_all;
 use prost::Message;
 use quorate_etcd::proto::etcdserverpb as pb;
@@ -23,7 +23,7 @@ enum Way {
     Stream,
 }
 
-pub(crate) async fn run(bench: &mut Bench) -> Result<(), Failure> {
+pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
     let keys: u64 = if bench.options.quick { 15_000 } else { 150_000 };
     let figure = format!("{LISTS} lists of {keys} x 10 kB at once");
     for program in bench.programs.clone() {
@@ -49,7 +49,7 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<(), Failure> {
 }
 
 /// The additional resident memory, and the seconds until the last list was complete.
-async fn measure(bench: &Bench, side: &Side, keys: u64, way: Way) -> Result<(f64, f64), Failure> {
+async fn measure(bench: &Bench, side: &Side, keys: u64, way: Way) -> Outcome<(f64, f64)> {
     let pids = side.servers.pids();
     let before = resident_mib(&pids)?;
     reset_peak(&pids)?;
@@ -65,7 +65,7 @@ async fn measure(bench: &Bench, side: &Side, keys: u64, way: Way) -> Result<(f64
 }
 
 /// Reads a list to its end and returns its size in bytes.
-async fn list(side: &Side, way: Way) -> Result<u64, Failure> {
+async fn list(side: &Side, way: Way) -> Outcome<u64> {
     let mut session = Session::open(side.leader).await?;
     let mut key = b"/bench/".to_vec();
     let mut bytes = 0;
@@ -96,7 +96,7 @@ async fn list(side: &Side, way: Way) -> Result<u64, Failure> {
 }
 
 /// Reads a response without storing it.
-async fn count(session: &mut Session, method: Method, request: &[u8]) -> Result<u64, Failure> {
+async fn count(session: &mut Session, method: Method, request: &[u8]) -> Outcome<u64> {
     session.connection.call(method, request, true);
     let mut bytes = 0;
     loop {

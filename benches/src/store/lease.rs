@@ -1,9 +1,9 @@
 //! `lease`: renewals, grants, and the expiry of many leases at the same time.
 
-use super::Failure;
 use super::bench::{Bench, CLIENTS, Side};
 use super::table::Floor;
 use super::wire::{Call, Method, Requests, Session, Shape};
+use crate::Outcome;
 use prost::Message;
 use quorate_etcd::proto::etcdserverpb as pb;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ const GIVE_UP: Duration = Duration::from_secs(120);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 const AT_ONCE: usize = 256;
 
-pub(crate) async fn run(bench: &mut Bench) -> Result<(), Failure> {
+pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
     let sides = bench.sides(1).await?;
     let renewed = format!("lease keep-alive, gRPC, {CLIENTS} clients, 1 member");
     let granted = format!("lease grant, gRPC, {CLIENTS} clients, 1 member");
@@ -78,7 +78,7 @@ fn grant_request(ttl: i64) -> Vec<u8> {
     pb::LeaseGrantRequest { ttl, id: 0 }.encode_to_vec()
 }
 
-async fn grant(side: &Side, count: usize, ttl: i64) -> Result<Vec<i64>, Failure> {
+async fn grant(side: &Side, count: usize, ttl: i64) -> Outcome<Vec<i64>> {
     let mut session = Session::open(side.leader).await?;
     let mut leases = Vec::new();
     let requests = std::iter::repeat_with(|| grant_request(ttl)).take(count);
@@ -91,7 +91,7 @@ async fn grant(side: &Side, count: usize, ttl: i64) -> Result<Vec<i64>, Failure>
 
 /// Grants leases, each with one key, and measures the time from the expiry of the last one until no
 /// key is left.
-async fn expiry(bench: &mut Bench) -> Result<(), Failure> {
+async fn expiry(bench: &mut Bench) -> Outcome<()> {
     let count = if bench.options.quick { 5000 } else { 20_000 };
     let figure = format!("{count} leases end: until all are gone");
     for program in bench.programs.clone() {
@@ -120,7 +120,7 @@ async fn expiry(bench: &mut Bench) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn left(session: &mut Session) -> Result<i64, Failure> {
+async fn left(session: &mut Session) -> Outcome<i64> {
     let request = pb::RangeRequest {
         key: b"/bench/".as_slice().into(),
         range_end: b"/bench0".as_slice().into(),

@@ -1,7 +1,7 @@
 //! A closed-loop load in this process: each client has one request in flight.
 
-use super::Failure;
 use super::phase::{Phase, Phases, Seen};
+use crate::Outcome;
 use quorate_seams::{Clock, SharedClock, spawn};
 use std::future::Future;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 /// One client of a load.
 pub(crate) trait Client: Send + 'static {
     /// Sends the next request and waits for the response.
-    fn once(&mut self) -> impl Future<Output = Result<(), Failure>> + Send;
+    fn once(&mut self) -> impl Future<Output = Outcome<()>> + Send;
 }
 
 /// Runs clients through all phases. `mark` is called at the start and the end of the measured
@@ -18,8 +18,8 @@ pub(crate) async fn run<C: Client>(
     clients: Vec<C>,
     clock: &SharedClock,
     phases: Phases,
-    mark: impl FnMut() -> Result<(), Failure>,
-) -> Result<Seen, Failure> {
+    mark: impl FnMut() -> Outcome<()>,
+) -> Outcome<Seen> {
     let phase = Arc::new(Phase::default());
     let start = |client| {
         let (phase, clock) = (Arc::clone(&phase), Arc::clone(clock));
@@ -38,7 +38,7 @@ async fn drive<C: Client>(
     mut client: C,
     phase: &Phase,
     clock: &dyn Clock,
-) -> Result<Vec<(usize, u32)>, Failure> {
+) -> Outcome<Vec<(usize, u32)>> {
     let mut report = Vec::new();
     while !phase.is_over() {
         let sent = clock.now();

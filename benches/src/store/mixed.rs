@@ -1,10 +1,10 @@
 //! `mixed`: four linearizable reads per put, with 1000 clients over gRPC.
 
-use super::Failure;
 use super::bench::{Bench, CLIENTS, KEYS, load};
 use super::put::Puts;
 use super::range::Reads;
 use super::wire::{Call, Requests, VALUE_BYTES};
+use crate::Outcome;
 
 struct Mixed {
     reads: Reads,
@@ -22,7 +22,7 @@ impl Requests for Mixed {
     }
 }
 
-pub(crate) async fn run(bench: &mut Bench) -> Result<(), Failure> {
+pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
     let sides = bench.sides(1).await?;
     for side in &sides {
         load(side.leader, KEYS, VALUE_BYTES).await?;

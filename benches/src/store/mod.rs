@@ -10,7 +10,6 @@ mod load;
 mod mixed;
 mod options;
 mod phase;
-pub(crate) mod process;
 mod put;
 mod range;
 mod restart;
@@ -21,24 +20,21 @@ pub(crate) mod table;
 mod watch;
 mod wire;
 
+use crate::Outcome;
 use bench::Bench;
-use options::Options;
+pub(crate) use options::Options;
 use quorate_seams::SystemClock;
 use table::Table;
 
-/// An error that ends a bench.
-pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
-
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Failure> {
-    let options = Options::parse(arguments)?;
+pub(crate) async fn run(options: Options) -> Outcome<()> {
     let programs = server::programs(&options)?;
     let scenarios = options.scenarios.clone();
     let clock = SystemClock::shared();
     let mut bench = Bench { options, programs, clock, table: Table::default() };
     // A server that fails in one scenario may work in the others.
     let mut failures = Vec::new();
-    for scenario in scenarios {
-        let done = match scenario.as_str() {
+    for scenario in crate::expand(&scenarios, &options::SCENARIOS) {
+        let done = match scenario {
             "put" => put::run(&mut bench).await,
             "range" => range::run(&mut bench).await,
             "mixed" => mixed::run(&mut bench).await,

@@ -1,94 +1,55 @@
 //! Command-line options.
 
-use super::Failure;
 use super::phase::Phases;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub(crate) const USAGE: &str =
-    "quorate-bench store SCENARIO… [--quick] [--rounds N] [--seconds N] \
-[--keys N] [--connections N] [--dir DIR] [--ours-only] [--grpc-only]
-scenarios: put range mixed watch lease restart large-list, all of these, and soak and large, which take minutes";
-
 /// The scenarios of `all`.
-const SCENARIOS: [&str; 7] = ["put", "range", "mixed", "watch", "lease", "restart", "large-list"];
-/// Scenarios that run only if they are named.
-const LONG: [&str; 2] = ["soak", "large"];
+pub(super) const SCENARIOS: [&str; 7] =
+    ["put", "range", "mixed", "watch", "lease", "restart", "large-list"];
 
-/// What to run, and how much of it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Options {
+    /// What to measure; all leaves out soak and large, which take minutes.
+    #[arg(value_parser = [&SCENARIOS[..], &["all", "soak", "large"]].concat(), required = true)]
     pub(crate) scenarios: Vec<String>,
     /// Fewer and shorter rounds with less data.
+    #[arg(long)]
     pub(crate) quick: bool,
-    /// Number of rounds, in each of which all sides are measured.
+    /// Number of rounds, in each of which all sides are measured; 3 with --quick.
+    #[arg(long, value_name = "N", default_value_t = 5, default_value_if("quick", "true", "3"))]
     pub(crate) rounds: usize,
-    pub(crate) phases: Phases,
-    /// Duration of the sustained load.
-    pub(crate) soak: Duration,
-    /// Number of keys in the large store.
-    pub(crate) keys: u64,
-    /// Duration of the load on the large store. Almost every put needs more disk space, because few
-    /// are to the same key.
-    pub(crate) large: Duration,
+    /// Duration of each measurement.
+    #[arg(long, value_name = "N")]
+    seconds: Option<u64>,
+    /// Number of keys in the large store (default: 10 million; 1 million with --quick).
+    #[arg(long, value_name = "N")]
+    keys: Option<u64>,
     /// Number of connections that the clients of a load share.
+    #[arg(long, value_name = "N", default_value_t = 100)]
     pub(crate) connections: usize,
     /// The directory for the data of all sides.
+    #[arg(long, env = "BENCH_DIR", default_value_os_t = std::env::temp_dir())]
     pub(crate) dir: PathBuf,
-    /// Whether to omit etcd.
+    /// Omit etcd.
+    #[arg(long)]
     pub(crate) ours_only: bool,
-    /// Whether to omit measurements in this process.
+    /// Omit measurements in this process.
+    #[arg(long)]
     pub(crate) grpc_only: bool,
 }
 
 impl Options {
-    pub(crate) fn parse(arguments: &[String]) -> Result<Self, Failure> {
-        let quick = arguments.iter().any(|argument| argument == "--quick");
-        let seconds = if quick { 2 } else { 5 };
-        let mut options = Self {
-            scenarios: Vec::new(),
-            quick,
-            rounds: if quick { 3 } else { 5 },
-            phases: phases(seconds),
-            soak: Duration::from_secs(if quick { 60 } else { 600 }),
-            keys: if quick { 1_000_000 } else { 10_000_000 },
-            large: Duration::from_secs(if quick { 20 } else { 60 }),
-            connections: 100,
-            dir: std::env::var_os("BENCH_DIR").map_or_else(std::env::temp_dir, PathBuf::from),
-            ours_only: false,
-            grpc_only: false,
-        };
-        let mut words = arguments.iter();
-        while let Some(word) = words.next() {
-            let mut value = || words.next().ok_or_else(|| format!("{word} wants a value"));
-            match word.as_str() {
-                "--quick" => {}
-                "--rounds" => options.rounds = value()?.parse()?,
-                "--seconds" => {
-                    let seconds = value()?.parse()?;
-                    options.phases = phases(seconds);
-                    options.soak = Duration::from_secs(seconds);
-                    options.large = options.soak;
-                }
-                "--keys" => options.keys = value()?.parse::<u64>()?.max(1),
-                "--connections" => options.connections = value()?.parse()?,
-                "--dir" => options.dir = value()?.into(),
-                "--ours-only" => options.ours_only = true,
-                "--grpc-only" => options.grpc_only = true,
-                "all" => options.scenarios.extend(SCENARIOS.map(str::to_owned)),
-                name if LONG.contains(&name) || SCENARIOS.contains(&name) => {
-                    options.scenarios.push(name.to_owned());
-                }
-                other => return Err(format!("{other:?} is not known\n{USAGE}").into()),
-            }
-        }
-        if options.scenarios.is_empty() {
-            return Err(USAGE.into());
-        }
-        Ok(options)
+    pub(crate) fn keys(&self) -> u64 {
+        self.keys.unwrap_or(if self.quick { 1_000_000 } else { 10_000_000 }).max(1)
     }
-}
 
-fn phases(seconds: u64) -> Phases {
-    Phases { warm: Duration::from_secs(1), measured: Duration::from_secs(seconds) }
+    pub(crate) fn phases(&self) -> Phases {
+        Phases { warm: Duration::from_secs(1), measured: self.duration(2, 5) }
+    }
+
+    /// The duration of a measurement that has these defaults, in seconds.
+    pub(crate) fn duration(&self, quick: u64, full: u64) -> Duration {
+        Duration::from_secs(self.seconds.unwrap_or(if self.quick { quick } else { full }))
+    }
 }

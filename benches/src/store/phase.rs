@@ -1,6 +1,6 @@
 //! The phases of every load: warm-up, measurement, end.
 
-use super::Failure;
+use crate::Outcome;
 use quorate_seams::SharedClock;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
@@ -35,7 +35,7 @@ impl Phase {
     }
 
     /// Counts a failed call.
-    pub(crate) fn refuse(&self) -> Result<(), Failure> {
+    pub(crate) fn refuse(&self) -> Outcome<()> {
         let before = self.refused.fetch_add(1, Ordering::Relaxed);
         if before < REFUSED { Ok(()) } else { Err(format!("{before} calls were refused").into()) }
     }
@@ -59,8 +59,8 @@ impl Phases {
         &self,
         clock: &SharedClock,
         phase: &Phase,
-        mut mark: impl FnMut() -> Result<(), Failure>,
-    ) -> Result<Duration, Failure> {
+        mut mark: impl FnMut() -> Outcome<()>,
+    ) -> Outcome<Duration> {
         clock.sleep(self.warm).await;
         if phase.is_over() {
             return Err("the load ended before it was measured".into());

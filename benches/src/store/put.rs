@@ -1,12 +1,12 @@
 //! `put`: durable puts of 256 bytes, in this process and over gRPC.
 
-use super::Failure;
 use super::bench::{Bench, CLIENTS, KEYS};
 use super::in_process;
 use super::load::{self, Client};
-use super::process::{cpu_seconds, resident_mib};
 use super::table::Floor;
 use super::wire::{Arrivals, Call, Method, Put, Requests, VALUE_BYTES};
+use crate::Outcome;
+use crate::usage::{cpu_seconds, resident_mib};
 use bytes::Bytes;
 use quorate_member::Member;
 use quorate_store::{Store, Txn};
@@ -36,7 +36,7 @@ impl Requests for Puts {
     }
 }
 
-pub(crate) async fn run(bench: &mut Bench) -> Result<(), Failure> {
+pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
     if !bench.options.grpc_only {
         for members in [1, 3] {
             in_this_process(bench, members, 256).await?;
@@ -62,7 +62,7 @@ struct Writer {
 }
 
 impl Client for Writer {
-    async fn once(&mut self) -> Result<(), Failure> {
+    async fn once(&mut self) -> Outcome<()> {
         self.key = (self.key + self.step) % KEYS;
         let mut value = vec![0; VALUE_BYTES];
         self.random.fill(&mut value);
@@ -71,7 +71,7 @@ impl Client for Writer {
     }
 }
 
-async fn in_this_process(bench: &mut Bench, members: usize, writers: u64) -> Result<(), Failure> {
+async fn in_this_process(bench: &mut Bench, members: usize, writers: u64) -> Outcome<()> {
     let dir = tempfile::tempdir_in(&bench.options.dir)?;
     let cluster = in_process::start(dir.path(), members).await?;
     let leader = &cluster[0];
@@ -91,7 +91,7 @@ async fn in_this_process(bench: &mut Bench, members: usize, writers: u64) -> Res
             Ok(())
         };
         let clients = (0..writers).map(writer).collect();
-        let seen = load::run(clients, &bench.clock, bench.options.phases, mark).await?;
+        let seen = load::run(clients, &bench.clock, bench.options.phases(), mark).await?;
         let (rate, cpu): (&[Floor], &[Floor]) = match (members, writers) {
             (1, 256) => (&[Floor::AtLeast(80e3)], &[Floor::AtMost(13.0)]),
             (3, 256) => (&[Floor::AtLeast(50e3)], &[Floor::AtMost(32.0)]),
@@ -120,7 +120,7 @@ const LONE: &[Floor] = &[Floor::TimesAtMost(&[("3.", 0.7)])];
 /// Requests per second of the open loop, which every side can handle.
 const PER_SECOND: f64 = 4000.0;
 
-async fn over_grpc(bench: &mut Bench, members: usize) -> Result<(), Failure> {
+async fn over_grpc(bench: &mut Bench, members: usize) -> Outcome<()> {
     let sides = bench.sides(members).await?;
     let size = members_text(members);
     let many = format!("put, gRPC, {CLIENTS} clients, {size}");

@@ -1,12 +1,12 @@
 //! `range`: linearizable reads of one key, over gRPC and in this process.
 
-use super::Failure;
 use super::bench::{Bench, CLIENTS, KEYS, load};
 use super::in_process;
 use super::load::Client;
-use super::process::cpu_seconds;
 use super::table::Floor;
 use super::wire::{Call, Method, Random, Requests, VALUE_BYTES, key, range};
+use crate::Outcome;
+use crate::usage::cpu_seconds;
 use bytes::Bytes;
 use quorate_member::Member;
 use quorate_store::{KeyRange, Op, RangeRequest, Store, Txn};
@@ -29,7 +29,7 @@ impl Requests for Reads {
 
 const READERS: u64 = 64;
 
-pub(crate) async fn run(bench: &mut Bench) -> Result<(), Failure> {
+pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
     if !bench.options.grpc_only {
         in_this_process(bench, 1, &[Floor::AtLeast(200e3)]).await?;
         in_this_process(bench, 3, &[]).await?;
@@ -44,14 +44,14 @@ struct Reader {
 }
 
 impl Client for Reader {
-    async fn once(&mut self) -> Result<(), Failure> {
+    async fn once(&mut self) -> Outcome<()> {
         let key = key(self.random.next() % KEYS);
         let found = self.member.range(RangeRequest::new(KeyRange::Key(key.into()))).await?;
         if found.kvs.len() == 1 { Ok(()) } else { Err("a key is missing".into()) }
     }
 }
 
-async fn in_this_process(bench: &mut Bench, members: usize, rate: &[Floor]) -> Result<(), Failure> {
+async fn in_this_process(bench: &mut Bench, members: usize, rate: &[Floor]) -> Outcome<()> {
     let dir = tempfile::tempdir_in(&bench.options.dir)?;
     let cluster = in_process::start(dir.path(), members).await?;
     let leader = &cluster[0];
@@ -75,7 +75,7 @@ async fn in_this_process(bench: &mut Bench, members: usize, rate: &[Floor]) -> R
             Ok(())
         };
         let readers = (1..=READERS).map(reader).collect();
-        let seen = super::load::run(readers, &bench.clock, bench.options.phases, mark).await?;
+        let seen = super::load::run(readers, &bench.clock, bench.options.phases(), mark).await?;
         let micros = (marks[1] - marks[0]) * 1e6 / seen.operations();
         bench.add(format!("{figure}: rate"), "/s", rate, "ours", seen.rate());
         bench.add(format!("{figure}: CPU"), "µs", &[], "ours", micros);
@@ -91,7 +91,7 @@ async fn in_this_process(bench: &mut Bench, members: usize, rate: &[Floor]) -> R
 const CPU: &[Floor] = &[Floor::TimesAtMost(&[("3.4", 0.4), ("3.5", 0.8)])];
 const RATE: &[Floor] = &[Floor::TimesAtLeast(&[("3.4", 2.0), ("3.5", 1.2)])];
 
-async fn over_grpc(bench: &mut Bench, members: usize) -> Result<(), Failure> {
+async fn over_grpc(bench: &mut Bench, members: usize) -> Outcome<()> {
     let sides = bench.sides(members).await?;
     for side in &sides {
         load(side.leader, KEYS, VALUE_BYTES).await?;

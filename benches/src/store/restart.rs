@@ -1,11 +1,11 @@
 //! `restart`: memory use with many keys, and the time until the first linearizable read after
 //! SIGKILL.
 
-use super::Failure;
 use super::bench::{Bench, Side, load};
-use super::process::resident_mib;
 use super::table::Floor;
 use super::wire::{Method, Session, VALUE_BYTES, range};
+use crate::Outcome;
+use crate::usage::resident_mib;
 use std::time::Duration;
 
 /// How long to wait before measuring the memory, so that the server is idle.
@@ -13,7 +13,7 @@ const REST: Duration = Duration::from_secs(3);
 const LOOK_AGAIN: Duration = Duration::from_millis(1);
 const GIVE_UP: Duration = Duration::from_secs(60);
 
-pub(crate) async fn run(bench: &mut Bench) -> Result<(), Failure> {
+pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
     let keys: u64 = if bench.options.quick { 100_000 } else { 1_000_000 };
     let memory = format!("{keys} keys of {VALUE_BYTES} B: RSS");
     let read = format!("kill -9 with {keys} keys: first read");
@@ -37,7 +37,7 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<(), Failure> {
 }
 
 /// The time from the start of the process until the response.
-async fn restart(bench: &Bench, side: &mut Side, keys: u64) -> Result<Duration, Failure> {
+async fn restart(bench: &Bench, side: &mut Side, keys: u64) -> Outcome<Duration> {
     side.servers.kill();
     let began = bench.clock.now();
     side.servers.start_again()?;
@@ -54,7 +54,7 @@ async fn restart(bench: &Bench, side: &mut Side, keys: u64) -> Result<Duration, 
     }
 }
 
-async fn read(side: &Side, key: u64) -> Result<Vec<u8>, Failure> {
+async fn read(side: &Side, key: u64) -> Outcome<Vec<u8>> {
     let mut session = Session::open(side.servers.first()).await?;
     session.call(Method::Range, range(key)).await
 }

@@ -1,10 +1,10 @@
 //! The cost of a round: CPU time of the servers and the client, and fsyncs of the log.
 
-use super::Failure;
 use super::phase::{Phases, Seen};
-use super::process::cpu_seconds;
 use super::server::{Servers, syncs};
 use super::wire::{Arrivals, Load, Requests, Shape};
+use crate::Outcome;
+use crate::usage::cpu_seconds;
 use quorate_seams::SharedClock;
 use std::net::SocketAddr;
 
@@ -37,7 +37,7 @@ impl Drive {
         server: SocketAddr,
         clock: &SharedClock,
         requests: impl FnMut(usize) -> R,
-    ) -> Result<Sample, Failure> {
+    ) -> Outcome<Sample> {
         let Self { connections, arrivals, shape, phases } = self;
         let load = Load { server, connections, arrivals, shape, phases };
         let pids = servers.pids();

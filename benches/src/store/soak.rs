@@ -1,12 +1,12 @@
 //! `soak`: puts of 4 KiB for minutes. A server may postpone work such as merging, compaction and
 //! writing back, but has to catch up while more requests arrive.
 
-use super::Failure;
 use super::bench::{Bench, KEYS};
 use super::phase::Phases;
-use super::process::resident_mib;
 use super::table::Floor;
 use super::wire::{Call, Method, Put, Requests};
+use crate::Outcome;
+use crate::usage::resident_mib;
 use quorate_seams::{Monotonic, SharedClock};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -75,8 +75,8 @@ impl Requests for Puts {
 }
 
 #[allow(clippy::cast_precision_loss, reason = "figures to print")]
-pub(crate) async fn run(bench: &mut Bench) -> Result<(), Failure> {
-    let whole = bench.options.soak;
+pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
+    let whole = bench.options.duration(60, 600);
     let beginning = BEGINNING.min(whole / 3);
     let figure = format!("put of 4 KiB, gRPC, {CLIENTS} clients, 1 member, {} s", whole.as_secs());
     for program in bench.programs.clone() {

@@ -52,7 +52,6 @@ impl Table {
     }
 
     /// Prints all figures. The sides are `ours` and each version of etcd.
-    #[allow(clippy::print_stdout, reason = "a bench prints its table")]
     pub(crate) fn print(&self) {
         println!("\nfigure: side, median, (least..most); ratio ours/etcd (least..most); floor");
         for figure in &self.order {

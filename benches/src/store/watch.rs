@@ -4,13 +4,13 @@
 //! event. Throughput is measured with many concurrent writes: until the last watcher has the last
 //! event.
 
-use super::Failure;
 use super::bench::{Bench, Side};
 use super::in_process;
 use super::phase::quantile;
-use super::process::cpu_seconds;
 use super::table::Floor;
 use super::wire::{Connection, Method, Put, Seen, Session, messages};
+use crate::Outcome;
+use crate::usage::cpu_seconds;
 use bytes::Bytes;
 use futures::StreamExt;
 use prost::Message;
@@ -31,7 +31,7 @@ const KEY: u64 = 0;
 /// Number of writes to keys that nobody watches.
 const BESIDE: u64 = 5000;
 
-pub(crate) async fn run(bench: &mut Bench) -> Result<(), Failure> {
+pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
     let writes = if bench.options.quick { 30 } else { 100 };
     let figure = format!("1 write to {WATCHERS} watchers");
     if !bench.options.grpc_only {
@@ -61,7 +61,7 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<(), Failure> {
 
 /// Writes per second and CPU microseconds of the server per write, while the clients watch other
 /// keys.
-async fn beside(bench: &Bench, side: &Side) -> Result<(f64, f64), Failure> {
+async fn beside(bench: &Bench, side: &Side) -> Outcome<(f64, f64)> {
     let (clock, pids) = (SharedClock::clone(&bench.clock), side.servers.pids());
     let server = side.leader;
     let round = async move || {
@@ -80,8 +80,8 @@ async fn beside(bench: &Bench, side: &Side) -> Result<(f64, f64), Failure> {
 
 /// Runs a round on a separate thread, so that the client uses at most one CPU.
 async fn alone<T: Send + 'static>(
-    round: impl AsyncFnOnce() -> Result<T, Failure> + Send + 'static,
-) -> Result<T, Failure> {
+    round: impl AsyncFnOnce() -> Outcome<T> + Send + 'static,
+) -> Outcome<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let running = std::thread::spawn(move || runtime.block_on(round()));
     running.join().map_err(|_| "the watchers panicked")?
@@ -115,7 +115,7 @@ struct Watchers {
 
 impl Watchers {
     /// Waits until the watchers have received this many events in total.
-    async fn until(&mut self, events: u64) -> Result<(), Failure> {
+    async fn until(&mut self, events: u64) -> Outcome<()> {
         tokio::select! {
             told = self.told.wait_for(|told| *told >= events) => {
                 told?;
@@ -133,8 +133,8 @@ async fn measure(
     pids: &[u32],
     watchers: &mut Watchers,
     writes: u64,
-    mut write: impl AsyncFnMut(u64) -> Result<(), Failure>,
-) -> Result<Round, Failure> {
+    mut write: impl AsyncFnMut(u64) -> Outcome<()>,
+) -> Outcome<Round> {
     let mut latencies = Vec::new();
     let mut expected = 0;
     for number in 0..writes {
@@ -159,7 +159,7 @@ async fn measure(
     Ok(Round { latencies, events_per_second, micros })
 }
 
-async fn over_grpc(bench: &Bench, side: &Side, writes: u64) -> Result<Round, Failure> {
+async fn over_grpc(bench: &Bench, side: &Side, writes: u64) -> Outcome<Round> {
     let (clock, pids) = (SharedClock::clone(&bench.clock), side.servers.pids());
     let server = side.leader;
     let round = async move || {
@@ -176,10 +176,7 @@ async fn over_grpc(bench: &Bench, side: &Side, writes: u64) -> Result<Round, Fai
 }
 
 /// Opens all watches. `key` returns the key for each.
-async fn remote_watchers(
-    server: SocketAddr,
-    key: impl Fn(u64) -> u64,
-) -> Result<Watchers, Failure> {
+async fn remote_watchers(server: SocketAddr, key: impl Fn(u64) -> u64) -> Outcome<Watchers> {
     let (count, told) = watch::channel(0);
     let (fail, failed) = watch::channel(None);
     let mut tasks = Vec::new();
@@ -197,7 +194,7 @@ async fn remote_watchers(
 }
 
 /// Opens all watches of a stream, and waits until each is confirmed.
-async fn open_watches(session: &mut Session, key: impl Fn(u64) -> u64) -> Result<(), Failure> {
+async fn open_watches(session: &mut Session, key: impl Fn(u64) -> u64) -> Outcome<()> {
     let create = |watch| {
         let key = super::wire::key(key(watch)).into();
         let create = pb::WatchCreateRequest { key, fragment: true, ..Default::default() };
@@ -221,7 +218,7 @@ async fn open_watches(session: &mut Session, key: impl Fn(u64) -> u64) -> Result
 async fn follow(
     mut session: Session,
     count: &watch::Sender<u64>,
-) -> Result<std::convert::Infallible, Failure> {
+) -> Outcome<std::convert::Infallible> {
     let mut bytes = Vec::new();
     loop {
         session.turn().await?;
@@ -235,7 +232,7 @@ async fn follow(
 }
 
 /// Reads what has arrived on the connection's only stream.
-fn drain(connection: &mut Connection, bytes: &mut Vec<u8>) -> Result<(), Failure> {
+fn drain(connection: &mut Connection, bytes: &mut Vec<u8>) -> Outcome<()> {
     while let Some(seen) = connection.next()? {
         match seen {
             Seen::Data { bytes: data, end: false, .. } => bytes.extend_from_slice(data),
@@ -270,7 +267,7 @@ fn varint(bytes: &[u8]) -> (u64, &[u8]) {
     (value, &[])
 }
 
-async fn in_this_process(bench: &Bench, writes: u64) -> Result<Round, Failure> {
+async fn in_this_process(bench: &Bench, writes: u64) -> Outcome<Round> {
     let dir = tempfile::tempdir_in(&bench.options.dir)?;
     let cluster = in_process::start(dir.path(), 1).await?;
     let member = &cluster[0];

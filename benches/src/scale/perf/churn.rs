@@ -1,13 +1,12 @@
 //! Other changes while pods are being measured.
 
-use super::super::Outcome;
 use super::super::world::World;
 use super::templates::{TOO_LARGE, Template};
 use super::{CHURN, named, nodes};
+use crate::{Failure, Outcome};
 use quorate::json;
 use quorate::resources::{DeleteOptions, Object};
 use std::convert::Infallible;
-use std::error::Error;
 use std::future::pending;
 use std::time::Duration;
 
@@ -22,7 +21,7 @@ pub(crate) enum Churn {
 }
 
 /// Runs until a write fails, and returns its error.
-pub(super) async fn run(world: &World<'_>, churn: Churn) -> Box<dyn Error> {
+pub(super) async fn run(world: &World<'_>, churn: Churn) -> Failure {
     let failed = match churn {
         Churn::Nothing => pending().await,
         Churn::Create(template, interval) => create(world, template, interval).await,

@@ -11,10 +11,11 @@ mod volumes;
 
 pub(crate) use scenarios::{SCENARIOS, Scenario};
 
+use super::Bench;
 use super::options::Size;
 use super::table::{Row, Unit, number};
 use super::world::{Passed, Until, World, is_bound};
-use super::{Bench, Outcome};
+use crate::Outcome;
 use quorate::json;
 use quorate::resources::Object;
 
@@ -63,7 +64,7 @@ async fn prepare(world: &World<'_>, scenario: &Scenario, size: &Size) -> Outcome
     nodes::create(world, size.nodes, scenario.zones).await?;
     for (at, (pods, template)) in scenario.before.iter().enumerate() {
         let (pods, like) = (share(*pods), template.pod()?);
-        let until = Until { pods, reached: &is_bound, patience: None };
+        let until = Until { pods, reached: &is_bound, time_limit: None };
         let pod =
             |number: u32| named(&like, &before(number % spaces), format!("before-{at}-{number}"));
         world.measure(until, world.create(0..pods, pod)).await?;
@@ -76,8 +77,8 @@ async fn bind(world: &World<'_>, scenario: &Scenario, pods: u32) -> Outcome<Pass
     let like = scenario.template.pod()?;
     let is_ours =
         |pod: &Object| pod.metadata.namespace.as_deref() == Some(MEASURED) && is_bound(pod);
-    let patience = Some(world.bench.options.stretched(20));
-    let until = Until { pods, reached: &is_ours, patience };
+    let time_limit = Some(world.bench.options.stretched(20));
+    let until = Until { pods, reached: &is_ours, time_limit };
     let pod = |number: u32| named(&like, MEASURED, format!("pod-{number}"));
     if scenario.has_volumes {
         world.measure(until, volumes::create(world, 0..pods, pod)).await
@@ -107,6 +108,7 @@ fn share(usual: u32, nodes: u32, usual_nodes: u32) -> u32 {
 mod tests {
     use super::super::Options;
     use super::*;
+    use clap::Parser;
     use quorate::seams::{Seams, timeout};
     use std::time::Duration;
 
@@ -119,8 +121,7 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn every_scenario_can_be_measured_on_a_few_nodes() {
-        let words = ["--divide", "1000"].map(str::to_owned);
-        let bench = Bench::new(Options::parse(&words).unwrap());
+        let bench = Bench::new(Options::parse_from(["scale", "--divide", "1000"]));
         let clock = Seams::system().clock;
         for scenario in SCENARIOS {
             let measured = timeout(&*clock, Duration::from_secs(60), measure(&bench, scenario));

@@ -1,7 +1,7 @@
 //! Node objects that are ready but have no agent.
 
-use super::super::Outcome;
 use super::super::world::World;
+use crate::Outcome;
 use quorate::json;
 use quorate::kinds::Node;
 use quorate::resources::{Change, Object};

@@ -1,7 +1,7 @@
 //! The pods of the scenarios.
 
-use super::super::Outcome;
 use super::{MEASURED, PRIORITY};
+use crate::Outcome;
 use quorate::json;
 use quorate::resources::Object;
 use quorate::serde_json::Value;

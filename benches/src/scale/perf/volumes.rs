@@ -1,8 +1,8 @@
 //! Pods with volumes.
 
-use super::super::Outcome;
 use super::super::world::World;
 use super::MEASURED;
+use crate::Outcome;
 use quorate::json;
 use quorate::resources::Object;
 use std::ops::Range;

@@ -5,7 +5,7 @@ mod programs;
 
 pub(crate) use programs::{Program, programs};
 
-use super::Failure;
+use crate::Outcome;
 use quorate_seams::{SharedClock, unused_loopback};
 use std::fs::File;
 use std::net::SocketAddr;
@@ -33,7 +33,7 @@ struct Member {
 }
 
 impl Member {
-    fn start(&mut self) -> Result<(), Failure> {
+    fn start(&mut self) -> Outcome<()> {
         self.running = Some(self.command.spawn()?);
         Ok(())
     }
@@ -62,7 +62,7 @@ impl Servers {
         flags: &[&str],
         root: &Path,
         clock: &SharedClock,
-    ) -> Result<Self, Failure> {
+    ) -> Outcome<Self> {
         let dir = tempfile::Builder::new().prefix("quorate-bench-").tempdir_in(root)?;
         let ports = unused_loopback(2 * members)?;
         let (clients, peers) = ports.split_at(members);
@@ -96,7 +96,7 @@ impl Servers {
     }
 
     /// The disk usage of all members.
-    pub(crate) fn disk_mib(&self) -> Result<f64, Failure> {
+    pub(crate) fn disk_mib(&self) -> Outcome<f64> {
         // `du` counts hard links once. It prints errors for files that disappear meanwhile.
         let said = Command::new("du").arg("-sk").arg(self.dir.path()).output()?;
         let said = String::from_utf8_lossy(&said.stdout).into_owned();
@@ -110,7 +110,7 @@ impl Servers {
     }
 
     /// Waits for a leader and returns its client address.
-    pub(crate) async fn leader(&self) -> Result<SocketAddr, Failure> {
+    pub(crate) async fn leader(&self) -> Outcome<SocketAddr> {
         let give_up = self.clock.now() + READY_WITHIN;
         while self.clock.now() < give_up {
             for member in &self.members {
@@ -130,19 +130,19 @@ impl Servers {
     }
 
     /// Restarts all members.
-    pub(crate) fn start_again(&mut self) -> Result<(), Failure> {
+    pub(crate) fn start_again(&mut self) -> Outcome<()> {
         self.members.iter_mut().try_for_each(Member::start)
     }
 }
 
 /// A metric of a server.
-pub(crate) async fn metric(server: SocketAddr, name: &str) -> Result<f64, Failure> {
+pub(crate) async fn metric(server: SocketAddr, name: &str) -> Outcome<f64> {
     let text = http::get(server, "/metrics").await?;
     let value = |line: &str| line.strip_prefix(name)?.strip_prefix(' ')?.trim().parse().ok();
     text.lines().find_map(value).ok_or_else(|| format!("{server} tells no {name}").into())
 }
 
 /// Number of fsyncs of a server's log.
-pub(crate) async fn syncs(server: SocketAddr) -> Result<f64, Failure> {
+pub(crate) async fn syncs(server: SocketAddr) -> Outcome<f64> {
     metric(server, "etcd_disk_wal_fsync_duration_seconds_count").await
 }

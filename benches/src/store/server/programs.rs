@@ -1,7 +1,7 @@
 //! Finds the programs: ours in the directory of this one; etcd as the environment specifies, in
 //! `PATH`, or where `benches/fetch-etcd` stores it.
 
-use crate::store::Failure;
+use crate::Outcome;
 use crate::store::options::Options;
 use std::path::PathBuf;
 use std::process::Command;
@@ -15,8 +15,7 @@ pub(crate) struct Program {
 }
 
 /// Our program, followed by all versions of etcd that are found.
-#[allow(clippy::print_stdout, reason = "a bench says what it leaves out")]
-pub(crate) fn programs(options: &Options) -> Result<Vec<Program>, Failure> {
+pub(crate) fn programs(options: &Options) -> Outcome<Vec<Program>> {
     let beside = std::env::current_exe()?.with_file_name("quorate-etcd");
     let path = std::env::var_os("QUORATE_ETCD").map_or(beside, PathBuf::from);
     if !path.exists() {
@@ -28,7 +27,7 @@ pub(crate) fn programs(options: &Options) -> Result<Vec<Program>, Failure> {
     if options.ours_only {
         return Ok(programs);
     }
-    for path in places() {
+    for path in candidates() {
         let Some(version) = version(&path) else { continue };
         let name = format!("etcd {version}");
         if programs.iter().all(|known| known.name != name) {
@@ -37,29 +36,29 @@ pub(crate) fn programs(options: &Options) -> Result<Vec<Program>, Failure> {
     }
     programs[1..].sort_by(|a, b| a.name.cmp(&b.name));
     if programs.len() == 1 {
-        println!("SKIP etcd: none found. Run benches/fetch-etcd, install etcd-server, or name");
+        println!("no etcd to compare with. Run benches/fetch-etcd, install etcd-server, or name");
         println!("programs in ETCD_BINS (paths with colons between them).");
     }
     Ok(programs)
 }
 
-fn places() -> Vec<PathBuf> {
-    let mut places = Vec::new();
-    for name in ["ETCD_BIN", "ETCD_BINS"] {
+fn candidates() -> Vec<PathBuf> {
+    let mut candidates = Vec::new();
+    for name in ["ETCD", "ETCD_BINS"] {
         let value = std::env::var_os(name).unwrap_or_default();
-        places.extend(std::env::split_paths(&value));
+        candidates.extend(std::env::split_paths(&value));
     }
     let path = std::env::var_os("PATH").unwrap_or_default();
-    places.extend(std::env::split_paths(&path).map(|dir| dir.join("etcd")));
+    candidates.extend(std::env::split_paths(&path).map(|dir| dir.join("etcd")));
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
     let home = || Some(PathBuf::from(std::env::var_os("HOME")?).join(".cache"));
     if let Some(cache) = cache.or_else(home) {
         let fetched = std::fs::read_dir(cache.join("quorate").join("etcd"));
         let fetched = fetched.into_iter().flatten().flatten();
-        places.extend(fetched.map(|entry| entry.path().join("etcd")));
+        candidates.extend(fetched.map(|entry| entry.path().join("etcd")));
     }
-    places.retain(|place| place.is_file());
-    places
+    candidates.retain(|file| file.is_file());
+    candidates
 }
 
 /// The version that a program reports. The first line is `etcd Version: 3.4.23`, for example.

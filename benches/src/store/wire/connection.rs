@@ -6,7 +6,7 @@
 
 use super::calls::Method;
 use super::headers::Headers;
-use crate::store::Failure;
+use crate::Outcome;
 use std::collections::VecDeque;
 
 const DATA: u8 = 0;
@@ -125,7 +125,7 @@ impl Connection {
     }
 
     /// Parses the next complete frame that concerns a stream.
-    pub(crate) fn next(&mut self) -> Result<Option<Seen<'_>>, Failure> {
+    pub(crate) fn next(&mut self) -> Outcome<Option<Seen<'_>>> {
         loop {
             let left = &self.input[self.at..];
             let Some(frame) = Frame::read(left) else {

@@ -5,7 +5,7 @@
 
 use super::calls::Method;
 use super::connection::{Connection, Seen};
-use crate::store::Failure;
+use crate::Outcome;
 use crate::store::phase::{Phase, Phases, Seen as Measured};
 use quorate_seams::{Monotonic, SharedClock, spawn};
 use std::collections::VecDeque;
@@ -69,8 +69,8 @@ impl Load {
         &self,
         clock: &SharedClock,
         mut requests: impl FnMut(usize) -> R,
-        mark: impl FnMut() -> Result<(), Failure> + Send,
-    ) -> Result<Measured, Failure> {
+        mark: impl FnMut() -> Outcome<()> + Send,
+    ) -> Outcome<Measured> {
         let phase = Arc::new(Phase::default());
         let lanes: Vec<Lane<R>> = (0..self.connections)
             .map(|number| Lane::new(self, number, requests(number), clock, &phase))
@@ -92,7 +92,7 @@ fn drive<R: Requests>(
     server: SocketAddr,
     lanes: Vec<Lane<R>>,
     phase: &Arc<Phase>,
-) -> Result<Vec<Report>, Failure> {
+) -> Outcome<Vec<Report>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let reports = runtime.block_on(async move {
         let start =
@@ -172,7 +172,7 @@ impl<R: Requests> Lane<R> {
         }
     }
 
-    async fn run(mut self, stream: TcpStream) -> Result<Report, Failure> {
+    async fn run(mut self, stream: TcpStream) -> Outcome<Report> {
         stream.set_nodelay(true)?;
         if let Arrivals::Closed { clients } = self.arrivals {
             let now = self.clock.now();
@@ -197,7 +197,7 @@ impl<R: Requests> Lane<R> {
         Ok(self.report)
     }
 
-    fn send_what_is_due(&mut self) -> Result<(), Failure> {
+    fn send_what_is_due(&mut self) -> Outcome<()> {
         let Arrivals::Open { per_second } = self.arrivals else { return Ok(()) };
         let now = self.clock.now();
         while self.due <= now && !self.phase.is_over() {
@@ -234,7 +234,7 @@ impl<R: Requests> Lane<R> {
         }
     }
 
-    fn read(&mut self, stream: &TcpStream) -> Result<(), Failure> {
+    fn read(&mut self, stream: &TcpStream) -> Outcome<()> {
         self.connection.input.reserve(64 * 1024);
         match stream.try_read_buf(&mut self.connection.input) {
             Ok(0) => return Err("the server closed the connection".into()),
@@ -253,7 +253,7 @@ impl<R: Requests> Lane<R> {
         }
     }
 
-    fn seen(&mut self, stream: u32, data: bool, end: bool, now: Monotonic) -> Result<(), Failure> {
+    fn seen(&mut self, stream: u32, data: bool, end: bool, now: Monotonic) -> Outcome<()> {
         let sent = self.open.get_mut(index(self.oldest, stream)).ok_or("an unknown stream")?;
         sent.answered |= data;
         sent.over |= end;
@@ -297,7 +297,7 @@ fn index(oldest: u32, stream: u32) -> usize {
 }
 
 /// Writes as much as possible. Returns whether everything was written.
-pub(super) fn write(stream: &TcpStream, out: &mut Vec<u8>) -> Result<bool, Failure> {
+pub(super) fn write(stream: &TcpStream, out: &mut Vec<u8>) -> Outcome<bool> {
     let mut written = 0;
     while written < out.len() {
         match stream.try_write(&out[written..]) {

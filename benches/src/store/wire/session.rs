@@ -3,7 +3,7 @@
 use super::calls::Method;
 use super::connection::{Connection, Seen};
 use super::driver::write;
-use crate::store::Failure;
+use crate::Outcome;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use tokio::io::Interest;
@@ -28,14 +28,14 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    pub(crate) async fn open(server: SocketAddr) -> Result<Self, Failure> {
+    pub(crate) async fn open(server: SocketAddr) -> Outcome<Self> {
         let stream = TcpStream::connect(server).await?;
         stream.set_nodelay(true)?;
         Ok(Self { connection: Connection::new(server.to_string()), stream })
     }
 
     /// Writes pending bytes and reads what has arrived, once.
-    pub(crate) async fn turn(&mut self) -> Result<(), Failure> {
+    pub(crate) async fn turn(&mut self) -> Outcome<()> {
         let writing = !write(&self.stream, &mut self.connection.out)?;
         let wanted =
             if writing { Interest::READABLE | Interest::WRITABLE } else { Interest::READABLE };
@@ -56,7 +56,7 @@ impl Session {
         requests: impl IntoIterator<Item = Vec<u8>>,
         at_once: usize,
         mut each: impl FnMut(&[u8]),
-    ) -> Result<(), Failure> {
+    ) -> Outcome<()> {
         let mut requests = requests.into_iter().fuse();
         let mut open = BTreeSet::new();
         let mut answers: BTreeMap<u32, Vec<u8>> = BTreeMap::new();
@@ -95,11 +95,7 @@ impl Session {
     }
 
     /// Makes one call.
-    pub(crate) async fn call(
-        &mut self,
-        method: Method,
-        request: Vec<u8>,
-    ) -> Result<Vec<u8>, Failure> {
+    pub(crate) async fn call(&mut self, method: Method, request: Vec<u8>) -> Outcome<Vec<u8>> {
         let mut answer = Vec::new();
         self.calls(method, [request], 1, |message| answer = message.to_vec()).await?;
         Ok(answer)
