@@ -7,7 +7,7 @@ use quorate::types::MemberId;
 use quorate::{Cluster, ClusterBuilder, MemberTiming};
 use std::time::{Duration, Instant};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A cluster whose nodes send heartbeats quickly, because it is ready after the first one.
 pub(crate) fn builder(dir: &tempfile::TempDir, members: u64, agents: u8) -> ClusterBuilder {
@@ -20,7 +20,7 @@ async fn time_to_ready(members: u64, agents: u8, rounds: usize) -> Outcome<Vec<f
         let dir = tempfile::tempdir()?;
         let start = Instant::now();
         let cluster = builder(&dir, members, agents).start().await?;
-        cluster.ready(LIMIT).await?;
+        cluster.ready(READY_TIMEOUT).await?;
         values.push(start.elapsed().as_secs_f64() * 1000.0);
         cluster.shutdown().await?;
     }

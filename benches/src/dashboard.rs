@@ -3,7 +3,7 @@
 
 use crate::Outcome;
 use crate::api::MiniKube;
-use crate::figure::{Figure, at};
+use crate::figure::{Figure, quantile};
 use chromium::Page;
 use quorate_test_support::chromium;
 use serde_json::{Value, json};
@@ -69,7 +69,7 @@ pub(crate) async fn run() -> Outcome<()> {
     let seen = changes(&mut page).await?;
     print("dashboard: a new pod is seen", "<= 200 ms", seen);
     let few = frames(&mut page).await?;
-    let usual = at(&few, 0.5);
+    let usual = quantile(&few, 0.5);
     print("dashboard: slow frame, scrolling 50 pods", "", few);
     crowd(&mut page, FEW, MANY).await;
     let seen = changes(&mut page).await?;
@@ -128,7 +128,7 @@ async fn frames(page: &mut Page) -> Outcome<Vec<f64>> {
         let times = times.as_array().ok_or("the page does not scroll")?.iter().map(number);
         let mut times = times.collect::<Outcome<Vec<f64>>>()?;
         times.sort_by(f64::total_cmp);
-        slow.push(at(&times, 0.95));
+        slow.push(quantile(&times, 0.95));
     }
     slow.sort_by(f64::total_cmp);
     Ok(slow)

@@ -18,8 +18,8 @@ impl Figure {
     pub(crate) fn print(mut self) {
         self.values.sort_by(f64::total_cmp);
         let Self { name, unit, target, values } = &self;
-        let (least, most) = (at(values, 0.0), at(values, 1.0));
-        let median = format!("{:.1} {unit}", at(values, 0.5));
+        let (least, most) = (quantile(values, 0.0), quantile(values, 1.0));
+        let median = format!("{:.1} {unit}", quantile(values, 0.5));
         let spread = format!("{least:.1}..{most:.1} {unit}");
         println!("{name:<44} {median:>10} {spread:>22} {:>4}  {target}", values.len());
         report::save([self.saved()]);
@@ -28,7 +28,7 @@ impl Figure {
     /// Converts this to a figure for the report. The values must be sorted.
     fn saved(self) -> Saved {
         let Self { name, unit, target, values } = self;
-        let missed = misses(target, at(&values, 0.5));
+        let missed = misses(target, quantile(&values, 0.5));
         let ours = Side { name: "ours".to_owned(), values, promise: target.to_owned(), missed };
         Saved { figure: name.to_owned(), unit: unit.to_owned(), sides: vec![ours] }
     }
@@ -51,9 +51,9 @@ fn misses(target: &str, value: f64) -> bool {
     clippy::cast_sign_loss,
     reason = "an index into a list of samples"
 )]
-pub(crate) fn at(sorted: &[f64], share: f64) -> f64 {
+pub(crate) fn quantile(sorted: &[impl Copy + Into<f64>], share: f64) -> f64 {
     let last = sorted.len().saturating_sub(1);
-    sorted.get((last as f64 * share).round() as usize).copied().unwrap_or(f64::NAN)
+    sorted.get((last as f64 * share).round() as usize).map_or(f64::NAN, |value| (*value).into())
 }
 
 #[cfg(test)]
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_target_is_held_against_the_median() {
+    fn the_median_is_compared_with_the_target() {
         for (target, value, missed) in [
             ("<= 2 election timeouts (ET, 1 s)", 2.5, true),
             ("p99 <= 1,000 ms", 999.0, false),

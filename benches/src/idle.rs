@@ -6,7 +6,7 @@ use crate::figure::Figure;
 use crate::usage::{cpu_seconds, resident_mib};
 use std::time::Duration;
 
-const WATCHED: Duration = Duration::from_secs(10);
+const MEASURE_TIME: Duration = Duration::from_secs(10);
 
 /// CPU use in percent of a core and resident memory of this process, with three members and three
 /// nodes. Measured for ten seconds, after ten seconds of rest.
@@ -18,11 +18,12 @@ pub(crate) async fn control_plane() -> Outcome<Vec<Figure>> {
     ] {
         let dir = tempfile::tempdir()?;
         let cluster = builder(&dir, members, 1).start().await?;
-        cluster.ready(WATCHED).await?;
+        cluster.ready(MEASURE_TIME).await?;
         tokio::time::sleep(Duration::from_secs(5)).await;
         let before = cpu_seconds(&[std::process::id()])?;
-        tokio::time::sleep(WATCHED).await;
-        let share = (cpu_seconds(&[std::process::id()])? - before) / WATCHED.as_secs_f64() * 100.0;
+        tokio::time::sleep(MEASURE_TIME).await;
+        let share =
+            (cpu_seconds(&[std::process::id()])? - before) / MEASURE_TIME.as_secs_f64() * 100.0;
         figures.push(Figure {
             name: cpu,
             unit: "%",

@@ -16,7 +16,6 @@ mod cluster;
 mod dashboard;
 #[cfg(feature = "cluster")]
 mod exec;
-#[cfg(feature = "scale")]
 mod figure;
 #[cfg(feature = "cluster")]
 mod idle;

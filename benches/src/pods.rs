@@ -3,7 +3,7 @@
 
 use crate::Outcome;
 use crate::cluster::builder;
-use crate::figure::{Figure, at};
+use crate::figure::{Figure, quantile};
 use quorate::Cluster;
 use quorate::kinds::Pod;
 use quorate::resources::{DeleteOptions, Kind, Object};
@@ -11,19 +11,19 @@ use quorate::types::ObjectKey;
 use std::time::{Duration, Instant};
 
 const PODS: usize = 100;
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn create_to_running() -> Outcome<Vec<Figure>> {
     let dir = tempfile::tempdir()?;
     let cluster = builder(&dir, 1, 1).start().await?;
-    cluster.ready(LIMIT).await?;
+    cluster.ready(TIMEOUT).await?;
     let mut values = Vec::new();
     for number in 0..PODS {
         values.push(one(&cluster, &format!("bench-{number}")).await?);
     }
     cluster.shutdown().await?;
     values.sort_by(f64::total_cmp);
-    let p99 = vec![at(&values, 0.99)];
+    let p99 = vec![quantile(&values, 0.99)];
     Ok(vec![
         Figure {
             name: "create to running, one process pod",
@@ -40,7 +40,7 @@ async fn one(cluster: &Cluster, name: &str) -> Outcome<f64> {
     let key = ObjectKey::namespaced("default", name);
     let start = Instant::now();
     cluster.objects().create(pod(name)?).await?;
-    let running = cluster.until(LIMIT, |snapshot| {
+    let running = cluster.until(TIMEOUT, |snapshot| {
         let pod = snapshot.get::<Pod>(&key)?;
         let phase = pod.status.as_ref()?.phase.clone()?;
         (phase == "Running").then_some(())
@@ -49,7 +49,7 @@ async fn one(cluster: &Cluster, name: &str) -> Outcome<f64> {
     let took = start.elapsed().as_secs_f64() * 1000.0;
     let options = DeleteOptions { grace_seconds: Some(1), ..DeleteOptions::default() };
     let _ = cluster.objects().delete(&Pod::group_kind(), &key, options).await?;
-    let gone = cluster.until(LIMIT, |snapshot| snapshot.get::<Pod>(&key).is_none().then_some(()));
+    let gone = cluster.until(TIMEOUT, |snapshot| snapshot.get::<Pod>(&key).is_none().then_some(()));
     gone.await.ok_or("the pod did not go")?;
     Ok(took)
 }

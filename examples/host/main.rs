@@ -16,7 +16,7 @@ use quorate::{NodeTiming, prelude::*, reconcile};
 use std::error::Error;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A reconciler that blocks its thread forever once it sees a ConfigMap named `stuck`.
 #[derive(Debug)]
@@ -61,7 +61,7 @@ async fn run(dir: &str) -> Result<(), Box<dyn Error>> {
     };
     let builder = Cluster::builder().data_dir(dir).agents(1).node_timing(timing);
     let cluster = builder.reconciler(Stuck).start().await?;
-    cluster.ready(LIMIT).await?;
+    cluster.ready(TIMEOUT).await?;
     println!("ready");
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while let Some(line) = lines.next_line().await? {
@@ -76,7 +76,7 @@ async fn run(dir: &str) -> Result<(), Box<dyn Error>> {
                 let kind = Namespace::group_kind();
                 let _ = cluster.objects().delete(&kind, &key, DeleteOptions::default()).await?;
                 let gone = |s: &Snapshot| s.object(&kind, &key).is_none().then_some(());
-                cluster.until(LIMIT, gone).await.ok_or("the namespace did not vanish")?;
+                cluster.until(TIMEOUT, gone).await.ok_or("the namespace did not vanish")?;
                 println!("deleted");
             }
             ("quit", _) => break,

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_that_join_are_not_lost_between_two_heartbeats() {
+    fn the_node_lease_outlasts_two_heartbeats_of_joined_nodes() {
         // Nodes in other processes have the default timing.
         let joined = NodeTiming::default();
         assert!(timing(true).lease > 2 * joined.heartbeat, "{:?}", timing(true));

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 const NAMESPACE: &str = "quickstart";
 const REPLICAS: usize = 6;
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const MANIFESTS: [(&str, &str); 3] = [
     ("01-namespace.yaml", include_str!("manifests/01-namespace.yaml")),
     ("02-config.yaml", include_str!("manifests/02-config.yaml")),
@@ -51,7 +51,7 @@ impl Demo {
             })
             .start()
             .await?;
-        cluster.ready(LIMIT).await?;
+        cluster.ready(TIMEOUT).await?;
         let (root, images) = (workspace.root().to_owned(), workspace.images());
         let leader = cluster.leader().map_or_else(|| "nobody".to_owned(), |id| id.to_string());
         let demo =
@@ -169,7 +169,7 @@ impl Demo {
     pub(crate) async fn restart_node(&mut self) -> Step {
         let node = self.lost_node.take().ok_or_else(|| Failure::from("no node is down"))?;
         self.cluster.restart_node(&node).await?;
-        self.cluster.ready(LIMIT).await?;
+        self.cluster.ready(TIMEOUT).await?;
         done(format!("{node} is ready again and has cleaned up after itself"))
     }
 
@@ -263,7 +263,7 @@ impl Demo {
         what: &str,
         condition: impl FnMut(&Snapshot) -> Option<T>,
     ) -> Result<T, Failure> {
-        let seen = self.cluster.until(LIMIT, condition).await;
+        let seen = self.cluster.until(TIMEOUT, condition).await;
         seen.ok_or_else(|| {
             let pods = pods(&self.cluster.snapshot());
             let states: Vec<String> = pods.iter().map(summary).collect();
@@ -304,7 +304,7 @@ async fn observe<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> Result<T
         if let Some(found) = look() {
             return Ok(found);
         }
-        if start.elapsed() > LIMIT {
+        if start.elapsed() > TIMEOUT {
             return Err(Failure::from(format!("waited 60 s for {what}")));
         }
         tokio::time::sleep(Duration::from_millis(5)).await;

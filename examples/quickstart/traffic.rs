@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 
 const CLIENTS: usize = 2;
 const PAUSE: Duration = Duration::from_millis(5);
-const LIMIT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Requests since the last call of [`Traffic::take`].
 #[derive(Clone, Debug, Default)]
@@ -52,7 +52,7 @@ impl Traffic {
 #[allow(clippy::disallowed_methods, reason = "clients outside the cluster have their own time")]
 async fn ask(address: SocketAddr, tally: Arc<Mutex<Tally>>) {
     loop {
-        let outcome = tokio::time::timeout(LIMIT, request(address)).await;
+        let outcome = tokio::time::timeout(TIMEOUT, request(address)).await;
         let outcome = outcome.unwrap_or_else(|_| Err("no answer in 5 s".to_owned()));
         {
             let mut tally = tally.lock();

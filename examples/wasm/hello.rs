@@ -16,9 +16,9 @@ use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
 /// How often connections with an incomplete request are polled.
-const LOOK: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Limit on the size of a request.
-const LONGEST: usize = 16 * 1024;
+const MAX_REQUEST_BYTES: usize = 16 * 1024;
 
 fn main() -> io::Result<()> {
     let args: Vec<String> = env::args().skip(1).collect();
@@ -34,7 +34,9 @@ fn main() -> io::Result<()> {
         listener.set_nonblocking(!clients.is_empty())?;
         match listener.accept() {
             Ok((stream, _)) => clients.push(Client::new(stream)?),
-            Err(error) if error.kind() == ErrorKind::WouldBlock => std::thread::sleep(LOOK),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                std::thread::sleep(POLL_INTERVAL)
+            }
             // The client has closed the connection before it was accepted.
             Err(error) if error.kind() == ErrorKind::ConnectionAborted => {}
             Err(error) => return Err(error),
@@ -73,7 +75,7 @@ impl Client {
             self.answer()?;
             return Ok(false);
         }
-        Ok(self.said.len() < LONGEST)
+        Ok(self.said.len() < MAX_REQUEST_BYTES)
     }
 
     fn answer(&mut self) -> io::Result<()> {

@@ -1,7 +1,7 @@
 //! How soon the controllers of a control plane in this process receive an event, with a store on disk.
 
 use crate::Outcome;
-use crate::figure::{Figure, at};
+use crate::figure::{Figure, quantile};
 use quorate::kinds::ConfigMap;
 use quorate::reconcile::CacheChange;
 use quorate::resources::{Kind, Object};
@@ -41,7 +41,7 @@ pub(crate) async fn delay() -> Outcome<Figure> {
     }
     cluster.shutdown().await?;
     values.sort_by(f64::total_cmp);
-    let p99 = vec![at(&values, 0.99)];
+    let p99 = vec![quantile(&values, 0.99)];
     Ok(Figure {
         name: "commit to a controller's event, p99",
         unit: "us",

@@ -13,7 +13,7 @@ use super::http::Connection;
 use super::ms;
 use super::process::MiniKube;
 use crate::Outcome;
-use crate::figure::{Figure, at};
+use crate::figure::{Figure, quantile};
 use quorate::seams::spawn_detached;
 use std::io;
 use std::net::SocketAddr;
@@ -27,34 +27,34 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::sleep;
 
-const PIECE: usize = 1 << 16;
+const READ_BUFFER_BYTES: usize = 1 << 16;
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 /// The namespace with long lists: 25 MiB.
 const LARGE: &str = "/api/v1/namespaces/large/configmaps";
 const OBJECTS: usize = 100;
 const OBJECT_BYTES: usize = 256 * 1024;
 /// The namespace with few changes and many watches.
-const QUIET: &str = "/api/v1/namespaces/quiet/configmaps";
+const QUIET_NAMESPACE: &str = "/api/v1/namespaces/quiet/configmaps";
 const WATCHES: u32 = 10_000;
 /// Number of connections per kind of greedy client, apart from watches.
-const OF_EACH: usize = 50;
+const CONNECTIONS_PER_KIND: usize = 50;
 /// Accepted as a request body, but too large for an object.
-const LONGEST: usize = (3 << 20) - 1024;
+const MAX_BODY_BYTES: usize = (3 << 20) - 1024;
 
 /// The longest round. Watches end after half an hour at the earliest, so all of them last for it.
 const ROUND_MINUTES: u32 = 10;
 /// How often to check whether the server is idle again.
 const IDLE_CHECKS: usize = 60;
 /// How long to measure without greedy clients in each round.
-const ALONE: Duration = Duration::from_secs(20);
-const A_SECOND: u32 = 100;
+const BASELINE_TIME: Duration = Duration::from_secs(20);
+const REQUESTS_PER_SECOND: u32 = 100;
 /// One in this many requests is a write.
 const WRITES: u32 = 10;
 /// How long a client that reads nothing waits before its next request.
-const SILENCE: Duration = Duration::from_secs(10);
+const STALL_TIME: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_secs(1);
 /// The lowest normal priority.
-const LAST: i32 = 19;
+const LOWEST_PRIORITY: i32 = 19;
 
 /// Measures one client's latency alone and beside greedy clients, in turn, until those have run for
 /// some minutes.
@@ -102,7 +102,7 @@ struct Round {
 async fn round(server: &MiniKube, length: Duration) -> Outcome<Round> {
     let address = server.address;
     until_idle(address).await?;
-    let alone = watched(address, ALONE).await?.0;
+    let alone = watched(address, BASELINE_TIME).await?.0;
     let resident = server.resident_mib()?;
     let measured = async {
         let greedy = Greedy::begin(address).await?;
@@ -119,7 +119,7 @@ async fn round(server: &MiniKube, length: Duration) -> Outcome<Round> {
 
 /// Waits until the server has nothing left to do for the greedy clients of the last round.
 async fn until_idle(address: SocketAddr) -> Outcome<()> {
-    let mut connection = Connection::open(address, PIECE).await?;
+    let mut connection = Connection::open(address, READ_BUFFER_BYTES).await?;
     for _ in 0..IDLE_CHECKS {
         let page = connection.ask("GET", "/metrics", "").await?;
         let is_idle = held(&String::from_utf8_lossy(&page))? < 0.1;
@@ -134,7 +134,7 @@ async fn until_idle(address: SocketAddr) -> Outcome<()> {
 
 fn p99(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
-    at(&values, 0.99)
+    quantile(&values, 0.99)
 }
 
 fn config_map(name: &str, bytes: usize) -> String {
@@ -145,7 +145,7 @@ fn config_map(name: &str, bytes: usize) -> String {
 }
 
 async fn prepare(address: SocketAddr) -> Outcome<()> {
-    let mut connection = Connection::open(address, PIECE).await?;
+    let mut connection = Connection::open(address, READ_BUFFER_BYTES).await?;
     for name in ["large", "quiet"] {
         let space =
             format!(r#"{{"apiVersion":"v1","kind":"Namespace","metadata":{{"name":"{name}"}}}}"#);
@@ -155,7 +155,7 @@ async fn prepare(address: SocketAddr) -> Outcome<()> {
         let map = config_map(&format!("m{number}"), OBJECT_BYTES);
         connection.ask("POST", LARGE, &map).await?;
     }
-    connection.ask("POST", QUIET, &config_map("told", 10)).await?;
+    connection.ask("POST", QUIET_NAMESPACE, &config_map("told", 10)).await?;
     connection.ask("POST", MAPS, &config_map("own", 200)).await?;
     Ok(())
 }
@@ -188,7 +188,7 @@ fn on_this_thread(address: SocketAddr, length: Duration) -> Outcome<Latencies> {
 }
 
 async fn requests(address: SocketAddr, length: Duration) -> Outcome<Latencies> {
-    let mut connection = Connection::open(address, PIECE).await?;
+    let mut connection = Connection::open(address, READ_BUFFER_BYTES).await?;
     let (path, body) = (format!("{MAPS}/own"), config_map("own", 200));
     let (mut due, mut number, mut seen) = (Instant::now(), 0, Latencies::default());
     let end = due + length;
@@ -196,7 +196,7 @@ async fn requests(address: SocketAddr, length: Duration) -> Outcome<Latencies> {
         if Instant::now() >= end {
             // Requests that were due before the end have waited at least until now.
             seen.took.push(ms(due.elapsed()));
-            due += Duration::from_secs(1) / A_SECOND;
+            due += Duration::from_secs(1) / REQUESTS_PER_SECOND;
             continue;
         }
         let waits = Instant::now() < due;
@@ -209,7 +209,7 @@ async fn requests(address: SocketAddr, length: Duration) -> Outcome<Latencies> {
         };
         seen.took.push(ms(sent.elapsed()));
         seen.waits.push(waited_for_cpu() - waited);
-        due += Duration::from_secs(1) / A_SECOND;
+        due += Duration::from_secs(1) / REQUESTS_PER_SECOND;
         number += 1;
     }
     Ok(seen)
@@ -226,7 +226,7 @@ fn waited_for_cpu() -> f64 {
 /// Runs this client and also returns the maximum memory in MiB that the server used for its
 /// clients.
 async fn watched(address: SocketAddr, length: Duration) -> Outcome<(Latencies, f64)> {
-    let mut connection = Connection::open(address, PIECE).await?;
+    let mut connection = Connection::open(address, READ_BUFFER_BYTES).await?;
     let mut working = pin!(work(address, length));
     let mut most = 0.0_f64;
     loop {
@@ -236,7 +236,7 @@ async fn watched(address: SocketAddr, length: Duration) -> Outcome<(Latencies, f
                 let page = connection.ask("GET", "/metrics", "").await?;
                 most = most.max(held(&String::from_utf8_lossy(&page))?);
                 // Sends an event to the watches.
-                let told = format!("{QUIET}/told");
+                let told = format!("{QUIET_NAMESPACE}/told");
                 connection.ask("PUT", &told, &config_map("told", page.len() % 100)).await?;
             }
         }
@@ -277,7 +277,7 @@ impl Greedy {
 fn step_back() {
     if !set_policy("--idle", "0") {
         // If this fails, the figures can only get worse.
-        let _ = rustix::process::nice(LAST);
+        let _ = rustix::process::nice(LOWEST_PRIORITY);
     }
 }
 
@@ -304,7 +304,7 @@ async fn watch(address: SocketAddr) -> Outcome<()> {
     let answered = Arc::new(Semaphore::new(0));
     for _ in 0..WATCHES {
         let mut stream = TcpStream::connect(address).await?;
-        stream.write_all(&request("GET", &format!("{QUIET}?watch=1"), "")).await?;
+        stream.write_all(&request("GET", &format!("{QUIET_NAMESPACE}?watch=1"), "")).await?;
         let answered = Arc::clone(&answered);
         drop(spawn_detached(async move {
             // The server may close some connections to make room for others.
@@ -319,10 +319,11 @@ async fn watch(address: SocketAddr) -> Outcome<()> {
 
 /// Starts all other greedy clients on the current runtime.
 fn ask(address: SocketAddr) {
-    let long = request("POST", LARGE, &config_map("long", LONGEST));
-    for _ in 0..OF_EACH {
+    let long = request("POST", LARGE, &config_map("long", MAX_BODY_BYTES));
+    for _ in 0..CONNECTIONS_PER_KIND {
         drop(spawn_detached(silent(address)));
-        for often in [request("GET", LARGE, ""), request("GET", QUIET, ""), long.clone()] {
+        for often in [request("GET", LARGE, ""), request("GET", QUIET_NAMESPACE, ""), long.clone()]
+        {
             drop(spawn_detached(without_waiting(address, often)));
         }
     }
@@ -348,7 +349,7 @@ async fn silent(address: SocketAddr) {
         };
         // Wait even if the connection was refused.
         let _stream = asked.await;
-        sleep(SILENCE).await;
+        sleep(STALL_TIME).await;
     }
 }
 
@@ -360,7 +361,7 @@ async fn without_waiting(address: SocketAddr, request: Vec<u8>) {
             let mut nowhere = sink();
             let sending = async {
                 // In pieces: the kernel copies what one call writes without letting the server in.
-                for piece in request.chunks(PIECE).cycle() {
+                for piece in request.chunks(READ_BUFFER_BYTES).cycle() {
                     if requests.write_all(piece).await.is_err() {
                         return;
                     }

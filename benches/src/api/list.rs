@@ -8,7 +8,7 @@ use quorate::seams::spawn;
 use std::net::SocketAddr;
 use std::time::Instant;
 
-const PIECE: usize = 1 << 18;
+const READ_BUFFER_BYTES: usize = 1 << 18;
 const PODS: usize = 50_000;
 const WRITERS: usize = 32;
 const READS: usize = 5;
@@ -41,7 +41,7 @@ pub(crate) async fn pods(server: &MiniKube) -> Outcome<Vec<Figure>> {
 
 /// Creates a share of the pods. No scheduler handles them.
 async fn fill(address: SocketAddr, first: usize) -> Outcome<()> {
-    let mut connection = Connection::open(address, PIECE).await?;
+    let mut connection = Connection::open(address, READ_BUFFER_BYTES).await?;
     for number in (first..PODS).step_by(WRITERS) {
         let body = format!(
             r#"{{"apiVersion":"v1","kind":"Pod","metadata":{{"name":"pod-{number}","labels":{{"app":"web"}}}},
@@ -55,7 +55,7 @@ async fn fill(address: SocketAddr, first: usize) -> Outcome<()> {
 
 /// Reads the whole list and returns its size in bytes.
 async fn read(address: SocketAddr) -> Outcome<usize> {
-    let mut connection = Connection::open(address, PIECE).await?;
+    let mut connection = Connection::open(address, READ_BUFFER_BYTES).await?;
     connection.send("GET", PATH, "").await?;
     let (mut bytes, mut end) = (0, Vec::new());
     // The response is chunked: an empty chunk ends it.

@@ -4,15 +4,15 @@ use super::http::Connection;
 use super::ms;
 use super::process::MiniKube;
 use crate::Outcome;
-use crate::figure::{Figure, at};
+use crate::figure::{Figure, quantile};
 use quorate::seams::spawn;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 /// Larger than any response here.
-const PIECE: usize = 16384;
+const READ_BUFFER_BYTES: usize = 16384;
 const CONNECTIONS: u32 = 20;
-const A_SECOND: u32 = 2000;
+const REQUESTS_PER_SECOND: u32 = 2000;
 /// One in this many requests is a create.
 const CREATES: u32 = 10;
 const MEASURED: Duration = Duration::from_secs(10);
@@ -21,7 +21,7 @@ const PATH: &str = "/api/v1/namespaces/default/configmaps";
 /// Latencies in milliseconds. They start when the request was due, so that waiting for an earlier
 /// slow request counts, but delays of this process's own timers do not.
 #[derive(Default)]
-struct Seen {
+struct Samples {
     gets: Vec<f64>,
     creates: Vec<f64>,
 }
@@ -34,11 +34,11 @@ fn config_map(name: &str) -> String {
 }
 
 pub(crate) async fn requests(server: &MiniKube) -> Outcome<Vec<Figure>> {
-    let mut first = Connection::open(server.address, PIECE).await?;
+    let mut first = Connection::open(server.address, READ_BUFFER_BYTES).await?;
     first.ask("POST", PATH, &config_map("known")).await?;
     let begin = Instant::now() + Duration::from_millis(100);
     let asking = (0..CONNECTIONS).map(|at| spawn(one(server.address, at, begin)).join());
-    let mut all = Seen::default();
+    let mut all = Samples::default();
     for seen in futures::future::join_all(asking).await {
         let seen = seen.ok_or("a task has ended early")??;
         all.gets.extend(seen.gets);
@@ -46,7 +46,7 @@ pub(crate) async fn requests(server: &MiniKube) -> Outcome<Vec<Figure>> {
     }
     let p99 = |values: &mut Vec<f64>| {
         values.sort_by(f64::total_cmp);
-        vec![at(values, 0.99)]
+        vec![quantile(values, 0.99)]
     };
     let (gets, creates) = (p99(&mut all.gets), p99(&mut all.creates));
     let figure = |name, target, values| Figure { name, unit: "ms", target, values };
@@ -59,10 +59,10 @@ pub(crate) async fn requests(server: &MiniKube) -> Outcome<Vec<Figure>> {
 }
 
 /// Runs one client, which sends its share of the requests when they are due.
-async fn one(address: SocketAddr, at: u32, begin: Instant) -> Outcome<Seen> {
-    let mut connection = Connection::open(address, PIECE).await?;
-    let apart = Duration::from_secs(1) * CONNECTIONS / A_SECOND;
-    let mut seen = Seen::default();
+async fn one(address: SocketAddr, at: u32, begin: Instant) -> Outcome<Samples> {
+    let mut connection = Connection::open(address, READ_BUFFER_BYTES).await?;
+    let apart = Duration::from_secs(1) * CONNECTIONS / REQUESTS_PER_SECOND;
+    let mut seen = Samples::default();
     let (mut due, mut number) = (begin + apart * at / CONNECTIONS, at);
     while due < begin + MEASURED {
         let waits = Instant::now() < due;

@@ -18,7 +18,7 @@ pub(crate) use process::MiniKube;
 use std::time::Duration;
 
 const STARTS: usize = 9;
-const REST: Duration = Duration::from_secs(5);
+const SETTLE_TIME: Duration = Duration::from_secs(5);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -66,7 +66,7 @@ async fn ready() -> Outcome<()> {
     }
     Figure { name: "mini-kube dev ready", unit: "ms", target: "<= 300 ms", values: ready }.print();
     let server = MiniKube::start()?;
-    tokio::time::sleep(REST).await;
+    tokio::time::sleep(SETTLE_TIME).await;
     let rest = vec![server.resident_mib()?];
     Figure { name: "idle memory", unit: "MiB", target: "<= 60 MiB", values: rest }.print();
     Ok(())

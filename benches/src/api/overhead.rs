@@ -28,14 +28,14 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 
 /// Larger than any response here.
-const PIECE: usize = 16384;
+const READ_BUFFER_BYTES: usize = 16384;
 const ROUNDS: usize = 15;
 const REQUESTS: usize = 1000;
 /// The store changes before one in this many requests.
 const CHANGES: usize = 10;
 const PUTS: usize = 100;
-const KNOWN: &str = "/api/v1/namespaces/default/configmaps/known";
-const OWN: &str = "/api/v1/namespaces/default/secrets/own";
+const CONFIG_MAP_PATH: &str = "/api/v1/namespaces/default/configmaps/known";
+const SECRET_PATH: &str = "/api/v1/namespaces/default/secrets/own";
 
 const ENCRYPTION: &str = "
 apiVersion: apiserver.config.k8s.io/v1
@@ -47,12 +47,18 @@ resources:
 ";
 
 pub(crate) async fn all() -> Outcome<Vec<Figure>> {
-    let served = Served::start().await?;
-    let get = |server: SocketAddr, path: &str| Ask { server, path: path.to_owned(), body: None };
+    let served = Servers::start().await?;
+    let get = |server: SocketAddr, path: &str| RepeatedRequest {
+        server,
+        path: path.to_owned(),
+        body: None,
+    };
     let path = "/api/v1/namespaces/strict/pods?dryRun=All".to_owned();
-    let create = Ask { server: served.open, path, body: Some(pod().to_string()) };
-    let roles = served.extra([get(served.open, KNOWN), get(served.alice, KNOWN)]).await?;
-    let node = served.extra([get(served.open, OWN), get(served.node, OWN)]).await?;
+    let create = RepeatedRequest { server: served.open, path, body: Some(pod().to_string()) };
+    let roles = served
+        .extra([get(served.open, CONFIG_MAP_PATH), get(served.alice, CONFIG_MAP_PATH)])
+        .await?;
+    let node = served.extra([get(served.open, SECRET_PATH), get(served.node, SECRET_PATH)]).await?;
     let standards = served.standards(&create).await?;
     let figure = |name, target, values| Figure { name, unit: "%", target, values };
     Ok(vec![
@@ -64,15 +70,15 @@ pub(crate) async fn all() -> Outcome<Vec<Figure>> {
 }
 
 /// A request that is repeated.
-struct Ask {
+struct RepeatedRequest {
     server: SocketAddr,
     path: String,
     body: Option<String>,
 }
 
-impl Ask {
+impl RepeatedRequest {
     async fn often(&self, objects: &Objects) -> Outcome<()> {
-        let mut connection = Connection::open(self.server, PIECE).await?;
+        let mut connection = Connection::open(self.server, READ_BUFFER_BYTES).await?;
         let (method, body) = self.body.as_deref().map_or(("GET", ""), |body| ("POST", body));
         for number in 0..REQUESTS {
             if number % CHANGES == 0 {
@@ -85,7 +91,7 @@ impl Ask {
 }
 
 /// Servers that share a store and run on one separate thread.
-struct Served {
+struct Servers {
     /// Everybody may do everything.
     open: SocketAddr,
     /// Everybody is a user with a role.
@@ -97,7 +103,7 @@ struct Served {
     time: mpsc::Sender<oneshot::Sender<Duration>>,
 }
 
-impl Served {
+impl Servers {
     async fn start() -> Outcome<Self> {
         let (time, asked) = mpsc::channel(1);
         let (begun, begins) = oneshot::channel();
@@ -118,14 +124,14 @@ impl Served {
     }
 
     /// CPU seconds of the servers' thread for all repetitions of a request.
-    async fn cost(&self, ask: &Ask) -> Outcome<f64> {
+    async fn cost(&self, ask: &RepeatedRequest) -> Outcome<f64> {
         let before = self.time().await?;
         ask.often(&self.objects).await?;
         Ok((self.time().await? - before).as_secs_f64())
     }
 
     /// By how many percent the second request costs more than the first, in each round.
-    async fn extra(&self, asks: [Ask; 2]) -> Outcome<Vec<f64>> {
+    async fn extra(&self, asks: [RepeatedRequest; 2]) -> Outcome<Vec<f64>> {
         for ask in &asks {
             ask.often(&self.objects).await?;
         }
@@ -143,7 +149,7 @@ impl Served {
 
     /// By how many percent Pod Security makes a create more expensive, in each round. It cannot be
     /// disabled, so its share is measured separately and subtracted.
-    async fn standards(&self, create: &Ask) -> Outcome<Vec<f64>> {
+    async fn standards(&self, create: &RepeatedRequest) -> Outcome<Vec<f64>> {
         let pod = Object::from_value(pod())?;
         let mut values = Vec::new();
         // The first round is a warm-up.
@@ -210,7 +216,7 @@ async fn servers() -> Outcome<(Vec<Server>, Objects)> {
     rbac.bootstrap().await?;
     let access = |user: User| {
         let nodes = Arc::new(NodeAuthorizer::new(objects.clone()));
-        let access = Access::new().with_authenticator(Arc::new(Always(user)));
+        let access = Access::new().with_authenticator(Arc::new(FixedUser(user)));
         access.with_nodes(nodes).with_rbac(Arc::clone(&rbac))
     };
     let node = User::new("system:node:one").with_group("system:nodes");
@@ -224,10 +230,10 @@ async fn servers() -> Outcome<(Vec<Server>, Objects)> {
 
 /// Authenticates everybody as the same user.
 #[derive(Debug)]
-struct Always(User);
+struct FixedUser(User);
 
 #[async_trait]
-impl Authenticator for Always {
+impl Authenticator for FixedUser {
     async fn authenticate(&self, _: &Credentials) -> Result<Option<Known>, AuthenticateError> {
         Ok(Some(self.0.clone().into()))
     }

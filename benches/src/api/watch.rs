@@ -4,14 +4,14 @@ use super::http::Connection;
 use super::ms;
 use super::process::MiniKube;
 use crate::Outcome;
-use crate::figure::{Figure, at};
+use crate::figure::{Figure, quantile};
 use quorate::seams::spawn;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Barrier, watch};
 
 /// Larger than any response here.
-const PIECE: usize = 4096;
+const READ_BUFFER_BYTES: usize = 4096;
 const WATCHERS: usize = 5000;
 const WRITES: u32 = 15;
 const PATH: &str = "/api/v1/namespaces/default/configmaps";
@@ -19,12 +19,12 @@ const PATH: &str = "/api/v1/namespaces/default/configmaps";
 /// Milliseconds until 99 % of the watchers have received the event, per write. The write's own
 /// response arrives meanwhile.
 pub(crate) async fn fan_out(server: &MiniKube) -> Outcome<Figure> {
-    let mut writer = Connection::open(server.address, PIECE).await?;
+    let mut writer = Connection::open(server.address, READ_BUFFER_BYTES).await?;
     let heard = Arc::new(Barrier::new(WATCHERS + 1));
     let (round, rounds) = watch::channel(Instant::now());
     let mut watchers = Vec::new();
     for _ in 0..WATCHERS {
-        let mut connection = Connection::open(server.address, PIECE).await?;
+        let mut connection = Connection::open(server.address, READ_BUFFER_BYTES).await?;
         connection
             .send("GET", &format!("{PATH}?watch=1&fieldSelector=metadata.name=told"), "")
             .await?;
@@ -50,7 +50,7 @@ pub(crate) async fn fan_out(server: &MiniKube) -> Outcome<Figure> {
     for write in 0..WRITES as usize {
         let mut round: Vec<f64> = all.iter().map(|times| times[write]).collect();
         round.sort_by(f64::total_cmp);
-        values.push(at(&round, 0.99));
+        values.push(quantile(&round, 0.99));
     }
     let name = "one write to 5,000 watchers, p99 of them";
     Ok(Figure { name, unit: "ms", target: "<= 100 ms", values })

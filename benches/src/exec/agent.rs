@@ -17,8 +17,8 @@ use tokio::time::sleep;
 
 const TASKS: usize = 300;
 const NODE: &str = "bench";
-const LIMIT: Duration = Duration::from_secs(60);
-const REST: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(60);
+const SETTLE_TIME: Duration = Duration::from_secs(10);
 const MEASURED: Duration = Duration::from_secs(30);
 
 /// Measures an agent with plain processes. The control plane is in this process's memory.
@@ -55,13 +55,13 @@ async fn measure(objects: &Objects, cache: &Cache, seams: &Seams) -> Outcome<(f6
         let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
         create(objects, pod).await?;
     }
-    let running = cache.until(&seams.clock, LIMIT, |snapshot| {
+    let running = cache.until(&seams.clock, TIMEOUT, |snapshot| {
         let pods = snapshot.objects(&GroupKind::new("", "Pod"));
         let runs = |pod: &Arc<Object>| pod.pointer("/status/phase") == Some(&"Running".into());
         (pods.filter(runs).count() == TASKS).then_some(())
     });
     running.await.ok_or("not all pods run")?;
-    sleep(REST).await;
+    sleep(SETTLE_TIME).await;
     let before = cpu_seconds(&[std::process::id()])?;
     sleep(MEASURED).await;
     let share = (cpu_seconds(&[std::process::id()])? - before) / MEASURED.as_secs_f64() * 100.0;

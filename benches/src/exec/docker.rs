@@ -3,7 +3,7 @@
 
 use super::task::{end, start, task};
 use crate::Outcome;
-use crate::figure::{Figure, at};
+use crate::figure::{Figure, quantile};
 use quorate::executor::TaskSpec;
 use quorate::seams::{OsRandom, Random, Seams};
 use quorate_conformance::Probe;
@@ -19,14 +19,14 @@ const ROUNDS: usize = 40;
 /// The argument of the probe that makes it idle.
 const COMMAND: &str = "hang";
 
-struct Place {
+struct Fixture {
     dir: tempfile::TempDir,
     executor: Arc<DockerExecutor>,
     socket: PathBuf,
     image: String,
 }
 
-impl Place {
+impl Fixture {
     async fn new() -> Outcome<Self> {
         let dir = tempfile::tempdir()?;
         let unique = format!("{:016x}", OsRandom.next_u128() >> 64);
@@ -90,7 +90,7 @@ async fn ask(socket: &Path, method: &str, path: &str, body: &Value) -> Outcome<V
 /// Measures both and prints the difference.
 pub(crate) async fn run() -> Outcome<()> {
     Figure::heading();
-    let place = Place::new().await?;
+    let place = Fixture::new().await?;
     let (mut ours, mut engines) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
         engines.push(place.engines().await?);
@@ -98,7 +98,7 @@ pub(crate) async fn run() -> Outcome<()> {
     }
     let median = |values: &mut Vec<f64>| {
         values.sort_by(f64::total_cmp);
-        at(values, 0.5)
+        quantile(values, 0.5)
     };
     let added = vec![median(&mut ours) - median(&mut engines)];
     place.executor.remove_image(&place.image).await?;

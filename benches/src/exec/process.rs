@@ -15,18 +15,18 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 const STARTS: usize = 300;
-const ABREAST: usize = 16;
+const CONCURRENCY: usize = 16;
 const PODS: usize = 100;
 /// Memory of the agent during the measurement. If starting a task copied the agent's page tables,
 /// it would show.
 const BALLAST: usize = 1 << 30;
 
-struct Place {
+struct Fixture {
     dir: tempfile::TempDir,
     executor: Arc<ProcessExecutor>,
 }
 
-impl Place {
+impl Fixture {
     fn new() -> Outcome<Self> {
         let dir = tempfile::tempdir()?;
         let options = ProcessOptions::new(dir.path().join("run"));
@@ -57,7 +57,7 @@ impl Place {
         let begin = Instant::now();
         let starting = specs.iter().map(|spec| start(&*self.executor, spec));
         let started: Vec<_> =
-            futures::stream::iter(starting).buffer_unordered(ABREAST).collect().await;
+            futures::stream::iter(starting).buffer_unordered(CONCURRENCY).collect().await;
         let took = begin.elapsed();
         started.into_iter().collect::<Outcome<()>>()?;
         for spec in &specs {
@@ -127,7 +127,7 @@ fn private_kib(dir: &Path) -> Outcome<f64> {
 /// Runs all measurements and prints each figure as soon as it is known.
 pub(crate) async fn run() -> Outcome<()> {
     Figure::heading();
-    let place = Place::new()?;
+    let place = Fixture::new()?;
     let print = |figures: [Figure; 2]| figures.into_iter().for_each(Figure::print);
     let ballast = vec![1_u8; BALLAST];
     let names = ["assignment to running, agent with 1 GiB", "the same, p99"];

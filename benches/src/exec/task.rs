@@ -1,7 +1,7 @@
 //! Tasks for an executor without an agent.
 
 use crate::Outcome;
-use crate::figure::{Figure, at};
+use crate::figure::{Figure, quantile};
 use quorate::executor::{Executor, Observed, Stop, TaskId, TaskSpec};
 use quorate::seams::{OsRandom, Random};
 use quorate::types::Uid;
@@ -42,7 +42,7 @@ pub(super) fn with_p99(
     mut values: Vec<f64>,
 ) -> [Figure; 2] {
     values.sort_by(f64::total_cmp);
-    let p99 = vec![at(&values, 0.99)];
+    let p99 = vec![quantile(&values, 0.99)];
     let figure = |at: usize, values| Figure { name: names[at], unit, target: targets[at], values };
     [figure(0, values), figure(1, p99)]
 }

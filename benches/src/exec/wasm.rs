@@ -28,12 +28,12 @@ const CONNECTIONS: usize = 16;
 const MEASURED: Duration = Duration::from_secs(5);
 
 /// An executor with its programs.
-struct Place {
+struct Fixture {
     dir: tempfile::TempDir,
     executor: Arc<WasmExecutor>,
 }
 
-impl Place {
+impl Fixture {
     fn new() -> Outcome<Self> {
         let dir = tempfile::tempdir()?;
         for (name, text) in [("idle", IDLE), ("service", SERVICE), ("busy", BUSY)] {
@@ -175,7 +175,7 @@ fn resident_kib() -> Outcome<f64> {
 /// Runs all measurements and prints each figure as soon as it is known.
 pub(crate) async fn run() -> Outcome<()> {
     Figure::heading();
-    let place = Place::new()?;
+    let place = Fixture::new()?;
     let one = |name, unit, target, value| Figure { name, unit, target, values: vec![value] };
     let print = |figures: [Figure; 2]| figures.into_iter().for_each(Figure::print);
     let names = ["instance of a module", "the same, p99"];

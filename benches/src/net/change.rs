@@ -3,9 +3,9 @@
 
 use super::machine::{Machine, Pod, service};
 use super::pod::{ECHO, NAME};
-use super::{Extent, PATIENCE, limited, print, until};
+use super::{Rounds, WAIT_TIMEOUT, limited, print, until};
 use crate::Outcome;
-use crate::figure::at;
+use crate::figure::quantile;
 use quorate::Cluster;
 use quorate::kinds::Node;
 use quorate::resources::Object;
@@ -16,7 +16,7 @@ use std::time::Instant;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-pub(super) async fn run(extent: Extent) -> Outcome<()> {
+pub(super) async fn run(extent: Rounds) -> Outcome<()> {
     let dir = tempfile::tempdir()?;
     let cluster = Cluster::builder().data_dir(dir.path()).agents(1).pod_networks(true);
     let cluster = cluster.start().await?;
@@ -25,8 +25,8 @@ pub(super) async fn run(extent: Extent) -> Outcome<()> {
     measured
 }
 
-async fn in_cluster(cluster: &Cluster, extent: Extent) -> Outcome<()> {
-    let first = cluster.until(PATIENCE, |snapshot| {
+async fn in_cluster(cluster: &Cluster, extent: Rounds) -> Outcome<()> {
+    let first = cluster.until(WAIT_TIMEOUT, |snapshot| {
         let node = snapshot.list::<Node>().next()?;
         let range = node.spec.as_ref()?.pod_cidr.clone()?;
         range.split('/').next()?.parse::<Ipv4Addr>().ok()
@@ -46,16 +46,18 @@ async fn in_cluster(cluster: &Cluster, extent: Extent) -> Outcome<()> {
     let (mut times, mut lost, mut ended) = (Vec::new(), 0_u32, 0_u32);
     for round in 0..extent.rounds * 30 {
         let next = (round + 1) % 2;
-        let mut open = Open::to(address).await?;
+        let mut open = OpenConnection::to(address).await?;
         let begin = Instant::now();
         lead_to(cluster, address, &pods[next]).await?;
         let told = Instant::now();
         loop {
             match who(address).await {
                 Ok(answered) if answered == b"ab"[next] => break,
-                Ok(_) if told.elapsed() > PATIENCE => return Err("a change never counts".into()),
+                Ok(_) if told.elapsed() > WAIT_TIMEOUT => {
+                    return Err("a change never counts".into());
+                }
                 Ok(_) => {}
-                Err(error) if told.elapsed() > PATIENCE => return Err(error),
+                Err(error) if told.elapsed() > WAIT_TIMEOUT => return Err(error),
                 Err(_) => lost += 1,
             }
         }
@@ -63,7 +65,7 @@ async fn in_cluster(cluster: &Cluster, extent: Extent) -> Outcome<()> {
         ended += u32::from(open.answers().await.is_err());
     }
     times.sort_by(f64::total_cmp);
-    print("endpoint change until it counts, p99", "ms", "<= 150 ms", vec![at(&times, 0.99)]);
+    print("endpoint change until it counts, p99", "ms", "<= 150 ms", vec![quantile(&times, 0.99)]);
     print("the same", "ms", "", times);
     print("connections refused meanwhile", "", "<= 0", vec![f64::from(lost)]);
     print("open connections that ended by it", "", "<= 0", vec![f64::from(ended)]);
@@ -83,7 +85,7 @@ async fn lead_to(cluster: &Cluster, address: SocketAddrV4, pod: &Pod) -> Outcome
 
 /// The name of the pod that answers at an address.
 async fn who(address: SocketAddrV4) -> Outcome<u8> {
-    limited(PATIENCE, async {
+    limited(WAIT_TIMEOUT, async {
         let mut stream = TcpStream::connect(address).await?;
         stream.write_all(&[NAME]).await?;
         Ok(stream.read_u8().await?)
@@ -92,9 +94,9 @@ async fn who(address: SocketAddrV4) -> Outcome<u8> {
 }
 
 /// A connection that should stay open.
-struct Open(TcpStream);
+struct OpenConnection(TcpStream);
 
-impl Open {
+impl OpenConnection {
     async fn to(address: SocketAddrV4) -> io::Result<Self> {
         let mut stream = TcpStream::connect(address).await?;
         stream.write_all(&[ECHO]).await?;
@@ -104,7 +106,7 @@ impl Open {
     }
 
     async fn answers(&mut self) -> Outcome<()> {
-        limited(PATIENCE, async { Ok(self.exchange().await?) }).await
+        limited(WAIT_TIMEOUT, async { Ok(self.exchange().await?) }).await
     }
 
     async fn exchange(&mut self) -> io::Result<()> {

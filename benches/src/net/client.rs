@@ -3,14 +3,14 @@
 use super::many;
 use super::pod::{ECHO, HOLD, NAME, STREAM};
 use crate::Outcome;
-use crate::figure::at;
+use crate::figure::quantile;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, SocketAddrV4, TcpStream, UdpSocket};
 use std::thread::{JoinHandle, spawn};
 use std::time::{Duration, Instant};
 
 /// How long a server may send nothing.
-const PATIENCE: Duration = Duration::from_secs(10);
+const IO_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the client that the first word selects.
 pub(super) fn run(words: &[&str]) -> Outcome<()> {
@@ -36,10 +36,10 @@ pub(super) fn run(words: &[&str]) -> Outcome<()> {
 }
 
 fn connected(address: SocketAddrV4) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect_timeout(&address.into(), PATIENCE)?;
+    let stream = TcpStream::connect_timeout(&address.into(), IO_TIMEOUT)?;
     stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_write_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(IO_TIMEOUT))?;
+    stream.set_write_timeout(Some(IO_TIMEOUT))?;
     Ok(stream)
 }
 
@@ -94,7 +94,7 @@ fn connect(addresses: &[SocketAddrV4], count: usize) -> io::Result<Vec<f64>> {
 /// Responses of a DNS server per second: all of them, and those that contain an address.
 fn ask(address: SocketAddr, time: Duration, services: usize) -> Outcome<Vec<f64>> {
     /// Queries in flight per client, and number of clients.
-    const ABREAST: usize = 32;
+    const QUERIES_IN_FLIGHT: usize = 32;
     const CLIENTS: usize = 4;
     let client = move |first: usize| -> io::Result<(usize, usize)> {
         let socket = UdpSocket::bind((std::net::Ipv4Addr::UNSPECIFIED, 0))?;
@@ -106,7 +106,7 @@ fn ask(address: SocketAddr, time: Duration, services: usize) -> Outcome<Vec<f64>
             number = (number + 1) % services;
             socket.send(&question(&format!("web-{number}")))
         };
-        for _ in 0..ABREAST {
+        for _ in 0..QUERIES_IN_FLIGHT {
             ask()?;
         }
         while begin.elapsed() < time {
@@ -218,7 +218,7 @@ fn ended<T>(client: JoinHandle<io::Result<T>>) -> Outcome<T> {
 
 fn median(mut times: Vec<f64>) -> f64 {
     times.sort_by(f64::total_cmp);
-    at(&times, 0.5)
+    quantile(&times, 0.5)
 }
 
 #[allow(clippy::cast_precision_loss, reason = "a figure has three digits")]

@@ -1,7 +1,7 @@
 //! The throughput of a node's DNS server for names of Services.
 
-use super::machine::{Machine, Served};
-use super::{Extent, busy, many, print};
+use super::machine::{Machine, ProxiedServices};
+use super::{Rounds, busy, many, print};
 use crate::Outcome;
 use quorate::network::ProxyMode;
 use quorate::seams::Seams;
@@ -10,11 +10,11 @@ use std::net::SocketAddr;
 
 const SERVICES: usize = 5000;
 
-pub(super) async fn run(extent: Extent) -> Outcome<()> {
+pub(super) async fn run(extent: Rounds) -> Outcome<()> {
     let mut machine = Machine::new([10, 77, 1, 0].into())?;
     let client = machine.pod("client").await?;
     let addresses: Vec<_> = (0..SERVICES).map(many::address).collect();
-    let served = Served::start(ProxyMode::Nftables, &addresses, &[&client]).await?;
+    let served = ProxiedServices::start(ProxyMode::Nftables, &addresses, &[&client]).await?;
     let zone = LiveZone::follow(&served.cache);
     let options = DnsOptions::default().upstreams(Upstreams::Given(Vec::new()));
     let address = SocketAddr::from(([10, 77, 1, 1], 53));

@@ -4,7 +4,7 @@
 //! connections. Each runs in its own process, where nothing else happens, with its own pod.
 
 use super::client::float;
-use super::machine::{Held, Machine, Pod, Served};
+use super::machine::{HeldProcess, Machine, Pod, ProxiedServices};
 use super::{ROLE, many, print, until};
 use crate::Outcome;
 use quorate::network::ProxyMode;
@@ -13,15 +13,15 @@ use std::net::SocketAddrV4;
 use tokio::process::Command;
 
 /// Target number of connections. Clients with the same address have about 28,000 ports.
-const MOST: usize = 20_000;
+const CONNECTIONS: usize = 20_000;
 const PROXIES: usize = 4;
 /// Services per proxy, which share its connections.
 const SERVICES: usize = 4;
 /// Connections to each Service before the first measurement, so that one-time allocations do not
 /// count.
-const FIRST: usize = 25;
+const WARMUP_CONNECTIONS: usize = 25;
 /// The proxy is idle once this many consecutive readings of its memory are equal.
-const SAME: usize = 20;
+const STABLE_READINGS: usize = 20;
 
 pub(super) async fn run() -> Outcome<()> {
     let mut machine = Machine::new([10, 77, 1, 0].into())?;
@@ -32,14 +32,15 @@ pub(super) async fn run() -> Outcome<()> {
         let role = format!("proxy {first} {}", pod.address);
         let mut proxy = Command::new(env::current_exe()?);
         proxy.arg("net").env(ROLE, &role).kill_on_drop(true);
-        let (limit, mut proxy) = Held::start(proxy, &role).await?;
+        let (limit, mut proxy) = HeldProcess::start(proxy, &role).await?;
         // The proxy reserves a part of its limit for other Services.
         let most = limit.trim().parse::<usize>()? * SERVICES / (SERVICES + 1);
-        let each = (MOST / PROXIES).min(most) / SERVICES;
+        let each = (CONNECTIONS / PROXIES).min(most) / SERVICES;
         let mut clients = Vec::new();
-        let begun = hold(&client, first, FIRST, &mut clients).await?;
+        let begun = hold(&client, first, WARMUP_CONNECTIONS, &mut clients).await?;
         let before: f64 = proxy.ask().await?.trim().parse()?;
-        let added = hold(&client, first, each.saturating_sub(FIRST), &mut clients).await?;
+        let added =
+            hold(&client, first, each.saturating_sub(WARMUP_CONNECTIONS), &mut clients).await?;
         let after: f64 = proxy.ask().await?.trim().parse()?;
         if added == 0 {
             return Err("no connection was accepted".into());
@@ -48,7 +49,7 @@ pub(super) async fn run() -> Outcome<()> {
         all += begun + added;
         kept.push((pod, proxy, clients));
     }
-    if all < MOST {
+    if all < CONNECTIONS {
         println!("{all} connections: more take a higher limit of open files (ulimit -Hn)");
     }
     print("an idle connection through the proxy", "KiB", "<= 5 KiB", sizes);
@@ -57,7 +58,12 @@ pub(super) async fn run() -> Outcome<()> {
 }
 
 /// Opens connections to each Service of a proxy, and returns how many were opened.
-async fn hold(client: &Pod, first: usize, count: usize, held: &mut Vec<Held>) -> Outcome<usize> {
+async fn hold(
+    client: &Pod,
+    first: usize,
+    count: usize,
+    held: &mut Vec<HeldProcess>,
+) -> Outcome<usize> {
     let mut opened = 0;
     for number in first..first + SERVICES {
         let role = format!("hold {} {count}", many::address(number));
@@ -72,7 +78,7 @@ async fn hold(client: &Pod, first: usize, count: usize, held: &mut Vec<Held>) ->
 /// then, for each line on standard input, its memory.
 pub(super) async fn serve(first: usize, pod: SocketAddrV4) -> Outcome<()> {
     let addresses: Vec<SocketAddrV4> = (first..first + SERVICES).map(many::address).collect();
-    let served = Served::to(ProxyMode::Userspace, &addresses, &[*pod.ip()]).await?;
+    let served = ProxiedServices::to(ProxyMode::Userspace, &addresses, &[*pod.ip()]).await?;
     println!("{}", served.proxy.limit());
     for line in std::io::stdin().lines() {
         line?;
@@ -81,7 +87,7 @@ pub(super) async fn serve(first: usize, pod: SocketAddrV4) -> Outcome<()> {
             let now = own_kib().unwrap_or(0);
             same = if now == last { same + 1 } else { 0 };
             last = now;
-            same >= SAME
+            same >= STABLE_READINGS
         });
         settled.await?;
         println!("{}", own_kib()?);

@@ -1,7 +1,7 @@
 //! The Ingress proxy compared with nginx, if installed: the same clients and pods, alternately.
 
-use super::machine::{Machine, Pod, Served};
-use super::{Extent, busy, print, ratios, until};
+use super::machine::{Machine, Pod, ProxiedServices};
+use super::{Rounds, busy, print, ratios, until};
 use crate::Outcome;
 use quorate::network::ProxyMode;
 use quorate::resources::Object;
@@ -16,14 +16,14 @@ use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 
 /// This machine's address in the pod network.
-const HERE: Ipv4Addr = Ipv4Addr::new(10, 77, 1, 1);
+const NODE_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 1, 1);
 
-pub(super) async fn run(extent: Extent) -> Outcome<()> {
+pub(super) async fn run(extent: Rounds) -> Outcome<()> {
     let mut machine = Machine::new([10, 77, 1, 0].into())?;
     let client = machine.pod("client").await?;
     let pods = [machine.pod("a").await?, machine.pod("b").await?];
     let service = SocketAddrV4::new([10, 77, 130, 1].into(), 80);
-    let served = Served::start(ProxyMode::Nftables, &[service], &pods.each_ref()).await?;
+    let served = ProxiedServices::start(ProxyMode::Nftables, &[service], &pods.each_ref()).await?;
     for object in [
         json!({ "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass",
             "metadata": { "name": "quorate" }, "spec": { "controller": quorate_ingress::CONTROLLER } }),
@@ -34,10 +34,11 @@ pub(super) async fn run(extent: Extent) -> Outcome<()> {
     ] {
         served.feeder.put(Object::from_value(object)?);
     }
-    let options = IngressOptions::default().ports(8000, 443).address(HERE.into());
+    let options = IngressOptions::default().ports(8000, 443).address(NODE_ADDRESS.into());
     let _ours = IngressProxy::start_apart(&served.cache, Seams::system(), options, |_| {});
     let dir = tempfile::tempdir()?;
-    let (ours, theirs) = (SocketAddrV4::new(HERE, 8000), SocketAddrV4::new(HERE, 8001));
+    let (ours, theirs) =
+        (SocketAddrV4::new(NODE_ADDRESS, 8000), SocketAddrV4::new(NODE_ADDRESS, 8001));
     until("the Ingress has its page", async || has_page(ours).await.is_ok_and(|it| it)).await?;
     let mut nginx = nginx(dir.path(), &pods).await;
     if nginx.is_ok() {
@@ -82,7 +83,7 @@ async fn has_page(server: SocketAddrV4) -> io::Result<bool> {
 }
 
 /// The headers that nginx adds, the same as the Ingress proxy.
-const TOLD: [&str; 6] = [
+const FORWARDED_HEADERS: [&str; 6] = [
     "Host $http_host",
     "X-Forwarded-For $remote_addr",
     "X-Forwarded-Host $http_host",
@@ -94,14 +95,14 @@ const TOLD: [&str; 6] = [
 /// nginx as a reverse proxy for the pods, configured as its manual recommends.
 async fn nginx(dir: &std::path::Path, pods: &[Pod; 2]) -> Outcome<Child> {
     let servers = pods.each_ref().map(|pod| format!("server {};", pod.address)).concat();
-    let told = TOLD.map(|header| format!("proxy_set_header {header};")).concat();
+    let told = FORWARDED_HEADERS.map(|header| format!("proxy_set_header {header};")).concat();
     let dir = dir.display();
     let config = format!(
         "daemon off; user root; worker_processes auto; pid {dir}/pid; error_log stderr error; events {{ worker_connections 1024; }}
         http {{ access_log off; client_body_temp_path {dir}/1; proxy_temp_path {dir}/2; fastcgi_temp_path {dir}/3;
         uwsgi_temp_path {dir}/4; scgi_temp_path {dir}/5; keepalive_requests 1000000;
         upstream pods {{ {servers} keepalive 64; keepalive_requests 1000000; }}
-        server {{ listen {HERE}:8001; location / {{ proxy_pass http://pods; proxy_http_version 1.1;
+        server {{ listen {NODE_ADDRESS}:8001; location / {{ proxy_pass http://pods; proxy_http_version 1.1;
         proxy_set_header Connection \"\"; {told} }} }} }}"
     );
     let path = format!("{dir}/nginx.conf");

@@ -2,7 +2,7 @@
 //! program.
 
 use super::pod::PORT;
-use super::{PATIENCE, ROLE, limited, reached, until};
+use super::{ROLE, WAIT_TIMEOUT, limited, reached, until};
 use crate::Outcome;
 use quorate::kinds::registry;
 use quorate::network::{Proxy, ProxyMode};
@@ -70,7 +70,9 @@ impl Machine {
         let output = process.stdout.take().ok_or("a pod has no output")?;
         let mut said = BufReader::new(output).lines();
         // Wait until the pod is listening.
-        limited(PATIENCE, async { Ok(said.next_line().await?) }).await?.ok_or("a pod has ended")?;
+        limited(WAIT_TIMEOUT, async { Ok(said.next_line().await?) })
+            .await?
+            .ok_or("a pod has ended")?;
         let number = process.id().ok_or("a pod has ended")?;
         let namespace = format!("/proc/{number}/ns/net");
         let begin = Instant::now();
@@ -104,7 +106,7 @@ impl Pod {
     /// Runs a client and returns its measurements.
     pub(super) async fn run(&self, role: &str) -> Outcome<Vec<f64>> {
         let mut client = self.client(role)?;
-        let ended = limited(PATIENCE, async { Ok(client.output().await?) }).await;
+        let ended = limited(WAIT_TIMEOUT, async { Ok(client.output().await?) }).await;
         let ended = ended.map_err(|error| format!("client {role:?}: {error}"))?;
         let numbers = String::from_utf8_lossy(&ended.stdout).into_owned();
         let numbers = numbers.split_whitespace().map(str::parse).collect::<Result<_, _>>()?;
@@ -117,19 +119,19 @@ impl Pod {
     }
 
     /// Starts a client that holds connections. Returns the first line that it prints.
-    pub(super) async fn hold(&self, role: &str) -> Outcome<(String, Held)> {
-        Held::start(self.client(role)?, role).await
+    pub(super) async fn hold(&self, role: &str) -> Outcome<(String, HeldProcess)> {
+        HeldProcess::start(self.client(role)?, role).await
     }
 }
 
 /// A process of this program that waits until this value is dropped.
-pub(super) struct Held {
+pub(super) struct HeldProcess {
     input: ChildStdin,
     output: Lines<BufReader<ChildStdout>>,
     _process: Child,
 }
 
-impl Held {
+impl HeldProcess {
     /// Starts the process. Returns the first line that it prints.
     pub(super) async fn start(mut program: Command, role: &str) -> Outcome<(String, Self)> {
         let mut process = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
@@ -148,7 +150,7 @@ impl Held {
     }
 
     async fn said(&mut self) -> Outcome<String> {
-        let said = limited(PATIENCE, async { Ok(self.output.next_line().await?) }).await?;
+        let said = limited(WAIT_TIMEOUT, async { Ok(self.output.next_line().await?) }).await?;
         Ok(said.ok_or("the process has ended")?)
     }
 }
@@ -164,7 +166,7 @@ pub(super) async fn clear() -> Outcome<()> {
 }
 
 /// Services with pods, and the proxy that serves them.
-pub(super) struct Served {
+pub(super) struct ProxiedServices {
     pub(super) proxy: Proxy,
     pub(super) cache: Arc<Cache>,
     pub(super) feeder: Feeder,
@@ -188,7 +190,7 @@ pub(super) fn service(number: usize, address: SocketAddrV4, pods: &[Ipv4Addr]) -
     [service, slice]
 }
 
-impl Served {
+impl ProxiedServices {
     /// Serves Services at these addresses, and waits until all are reachable.
     pub(super) async fn start(
         mode: ProxyMode,

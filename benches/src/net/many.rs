@@ -1,7 +1,7 @@
 //! Whether the number of Services affects the time to connect to one of them.
 
-use super::machine::{Machine, Pod, Served};
-use super::{Extent, print, ratios};
+use super::machine::{Machine, Pod, ProxiedServices};
+use super::{Rounds, print, ratios};
 use crate::Outcome;
 use quorate::network::ProxyMode;
 use std::net::SocketAddrV4;
@@ -18,7 +18,7 @@ pub(super) fn address(number: usize) -> SocketAddrV4 {
     SocketAddrV4::new([10, 77, net, host].into(), 80)
 }
 
-pub(super) async fn run(extent: Extent) -> Outcome<()> {
+pub(super) async fn run(extent: Rounds) -> Outcome<()> {
     let mut machine = Machine::new([10, 77, 1, 0].into())?;
     let client = machine.pod("client").await?;
     let pods = [machine.pod("a").await?, machine.pod("b").await?, machine.pod("c").await?];
@@ -70,7 +70,7 @@ async fn turn(
     client: &Pod,
 ) -> Outcome<(f64, f64)> {
     let addresses: Vec<SocketAddrV4> = (0..services).map(address).collect();
-    let served = Served::start(mode, &addresses, &pods.each_ref()).await?;
+    let served = ProxiedServices::start(mode, &addresses, &pods.each_ref()).await?;
     let after = served.after;
     let connect = format!("connect-any {services} {CONNECTIONS}");
     // Waiting for the Services has opened a connection to each, and the proxy and the pods are

@@ -32,21 +32,21 @@ const SCENARIOS: [&str; 6] = ["services", "many", "change", "dns", "ingress", "i
 const ROLE: &str = "QUORATE_BENCH_ROLE";
 
 /// Time limit of a scenario. The slowest one needs two or three minutes.
-const LONGEST: Duration = Duration::from_secs(600);
+const SCENARIO_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Time limit of a single wait within a scenario.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How much to measure.
 #[derive(Clone, Copy, Debug)]
-struct Extent {
+struct Rounds {
     /// Number of rounds, in each of which all sides are measured.
     rounds: usize,
     /// Duration of one measurement.
     turn: Duration,
 }
 
-impl Extent {
+impl Rounds {
     /// The number of rounds for figures that vary widely.
     fn often(self) -> usize {
         self.rounds.max(9)
@@ -82,14 +82,14 @@ pub(crate) async fn run(options: Options) -> Outcome<()> {
 
 async fn measure(options: &Options) -> Outcome<()> {
     let (rounds, turn) = if options.quick { (5, 500) } else { (7, 2000) };
-    let extent = Extent { rounds, turn: Duration::from_millis(turn) };
+    let extent = Rounds { rounds, turn: Duration::from_millis(turn) };
     // Pods and clients inherit the limit.
     let _ = open_files();
     machine::begin().await?;
     Figure::heading();
     let mut failed = Vec::new();
     for scenario in expand(&options.scenarios, &SCENARIOS) {
-        let measured = limited(LONGEST, async {
+        let measured = limited(SCENARIO_TIMEOUT, async {
             match scenario {
                 "services" => services::run(extent).await,
                 "many" => many::run(extent).await,
@@ -148,8 +148,8 @@ async fn limited<T>(limit: Duration, work: impl Future<Output = Outcome<T>>) -> 
 async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) -> Outcome<()> {
     let begin = Instant::now();
     while !is_so().await {
-        if begin.elapsed() > PATIENCE {
-            return Err(format!("{what}: not within {PATIENCE:?}").into());
+        if begin.elapsed() > WAIT_TIMEOUT {
+            return Err(format!("{what}: not within {WAIT_TIMEOUT:?}").into());
         }
         pause().await;
     }

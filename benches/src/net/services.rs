@@ -1,8 +1,8 @@
 //! The cost of connecting to a pod on the same machine through a Service, compared with a direct
 //! connection and with the simplest possible relay.
 
-use super::machine::{Machine, Pod, Served};
-use super::{Extent, busy, print, ratios, relay, start};
+use super::machine::{Machine, Pod, ProxiedServices};
+use super::{Rounds, busy, print, ratios, relay, start};
 use crate::Outcome;
 use quorate::network::ProxyMode;
 use std::net::SocketAddrV4;
@@ -11,7 +11,7 @@ use std::net::SocketAddrV4;
 const CONNECTIONS: usize = 1000;
 
 /// A route to the pod, with its measurements per round.
-struct Way {
+struct Route {
     name: &'static str,
     address: SocketAddrV4,
     /// Why it is no longer measured.
@@ -28,14 +28,14 @@ struct Way {
     connect: Vec<f64>,
 }
 
-impl Way {
+impl Route {
     fn new(name: &'static str, address: SocketAddrV4, begun: Outcome<()>) -> Self {
         let failed = begun.err().map(|error| error.to_string());
         let [rate, rate_cost, trip, trip_cost, connect] = [(); 5].map(|()| Vec::new());
         Self { name, address, failed, rate, rate_cost, trip, trip_cost, connect }
     }
 
-    async fn measure(&mut self, client: &Pod, extent: Extent) -> Outcome<()> {
+    async fn measure(&mut self, client: &Pod, extent: Rounds) -> Outcome<()> {
         let (address, begin) = (self.address, busy()?);
         let rate = client.run(&format!("stream {address} {}", extent.millis())).await?[0];
         let streamed = busy()?;
@@ -54,22 +54,22 @@ impl Way {
     }
 }
 
-pub(super) async fn run(extent: Extent) -> Outcome<()> {
+pub(super) async fn run(extent: Rounds) -> Outcome<()> {
     let mut machine = Machine::new([10, 77, 1, 0].into())?;
     let (server, client) = (machine.pod("a").await?, machine.pod("client").await?);
     let at = |address: [u8; 4], port| SocketAddrV4::new(address.into(), port);
     let [kernel, process] = [1, 2].map(|last| at([10, 77, 130, last], 80));
     let relayed = at([10, 77, 1, 1], 9000);
-    let by_kernel = Served::start(ProxyMode::Nftables, &[kernel], &[&server]).await;
-    let by_process = Served::start(ProxyMode::Userspace, &[process], &[&server]).await;
+    let by_kernel = ProxiedServices::start(ProxyMode::Nftables, &[kernel], &[&server]).await;
+    let by_process = ProxiedServices::start(ProxyMode::Userspace, &[process], &[&server]).await;
     // Keep both until the end, because they serve the connections.
     let (by_kernel, _kernel) = apart(by_kernel);
     let (by_process, _process) = apart(by_process);
     let mut ways = [
-        Way::new("direct connection", server.address, Ok(())),
-        Way::new("nftables", kernel, by_kernel),
-        Way::new("proxy", process, by_process),
-        Way::new("splice relay", relayed, relay::start(relayed, server.address)),
+        Route::new("direct connection", server.address, Ok(())),
+        Route::new("nftables", kernel, by_kernel),
+        Route::new("proxy", process, by_process),
+        Route::new("splice relay", relayed, relay::start(relayed, server.address)),
     ];
     for _ in 0..extent.rounds {
         for way in ways.iter_mut().filter(|way| way.failed.is_none()) {
@@ -80,10 +80,10 @@ pub(super) async fn run(extent: Extent) -> Outcome<()> {
     let started = start::run(&mut machine, extent).await;
 
     let [direct, kernel, process, relayed] = &ways;
-    let added = |way: &Way| -> Vec<f64> {
+    let added = |way: &Route| -> Vec<f64> {
         way.trip.iter().zip(&direct.trip).map(|(way, direct)| way - direct).collect()
     };
-    let rate = |way: &Way| way.rate.iter().map(|rate| rate * 8.0 / 1e9).collect();
+    let rate = |way: &Route| way.rate.iter().map(|rate| rate * 8.0 / 1e9).collect();
     print("direct connection: bytes", "Gbit/s", "", rate(direct));
     print("nftables, of a direct one: bytes", "%", ">= 95 %", ratios(&kernel.rate, &direct.rate));
     print("nftables: added to a round trip", "us", "<= 40 us", added(kernel));

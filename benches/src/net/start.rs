@@ -4,14 +4,14 @@
 //! of them are kept until the end.
 
 use super::machine::Machine;
-use super::{Extent, PATIENCE, limited, print};
+use super::{Rounds, WAIT_TIMEOUT, limited, print};
 use crate::Outcome;
 use std::process::Stdio;
 use std::time::Instant;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 
-pub(super) async fn run(machine: &mut Machine, extent: Extent) -> Outcome<()> {
+pub(super) async fn run(machine: &mut Machine, extent: Rounds) -> Outcome<()> {
     let (mut added, mut programs, mut pods) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..extent.rounds * 3 {
         // Compare with another kind of namespace, which costs almost nothing.
@@ -34,7 +34,7 @@ async fn started(own: &str) -> Outcome<(f64, Child)> {
     let mut program = program.spawn()?;
     let pipes = program.stdin.as_mut().zip(program.stdout.as_mut());
     let (input, output) = pipes.ok_or("a program has no input and output")?;
-    let answered = limited(PATIENCE, async {
+    let answered = limited(WAIT_TIMEOUT, async {
         input.write_all(b"?").await?;
         Ok(output.read_u8().await?)
     });

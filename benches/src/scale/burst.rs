@@ -2,7 +2,7 @@
 
 use super::Bench;
 use super::table::{Row, Unit, number};
-use super::world::{Until, World, is_bound, pod};
+use super::world::{PodTarget, World, is_bound, pod};
 use crate::Outcome;
 
 /// The numbers of nodes and pods, and the target times in seconds.
@@ -18,7 +18,7 @@ pub(crate) const MEDIUM: Burst = Burst { nodes: 1000, pods: 5000, bounds: (3.0, 
 pub(crate) async fn measure(bench: &Bench, burst: &Burst) -> Outcome<()> {
     let size = bench.options.size(burst.nodes, burst.pods);
     let world = World::start(bench, size.nodes).await?;
-    let until = Until { pods: size.pods, reached: &is_bound, time_limit: None };
+    let until = PodTarget { pods: size.pods, reached: &is_bound, time_limit: None };
     let writes = world.create(0..size.pods, |number| pod("burst", number));
     let passed = world.measure(until, writes).await?;
     let (pods, nodes) = (number(size.pods.into()), number(size.nodes.into()));

@@ -3,7 +3,7 @@
 use super::Bench;
 use super::options::Size;
 use super::table::{Row, Unit, number};
-use super::world::{Passed, Until, World, is_bound};
+use super::world::{Elapsed, PodTarget, World, is_bound};
 use crate::Outcome;
 use quorate::json;
 use quorate::kinds::Deployment;
@@ -47,10 +47,10 @@ pub(crate) async fn measure(bench: &Bench) -> Outcome<()> {
 }
 
 /// How many pods are bound within the time limit, and how long that takes.
-async fn one(bench: &Bench, size: Size, notes: usize) -> Outcome<Passed> {
+async fn one(bench: &Bench, size: Size, notes: usize) -> Outcome<Elapsed> {
     let world = World::start(bench, size.nodes).await?;
     let time_limit = Some(bench.options.stretched(20));
-    let until = Until { pods: size.pods, reached: &is_bound, time_limit };
+    let until = PodTarget { pods: size.pods, reached: &is_bound, time_limit };
     let deployment = deployment(size.pods, notes)?;
     let created = async { world.write([deployment]).await.map(drop) };
     let passed = world.measure(until, created).await?;

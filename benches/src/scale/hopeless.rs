@@ -2,7 +2,7 @@
 
 use super::Bench;
 use super::table::{Row, Unit, number};
-use super::world::{Begin, Until, World, is_bound, pod};
+use super::world::{PodTarget, Stopwatch, World, is_bound, pod};
 use crate::Outcome;
 use crate::usage::resident_mib;
 use quorate::json;
@@ -21,12 +21,12 @@ pub(crate) async fn measure(bench: &Bench) -> Outcome<()> {
     let world = World::start(bench, size.nodes).await?;
     let exists = |_: &Object| true;
     let time_limit = Some(bench.options.stretched(30));
-    let until = Until { pods: size.pods, reached: &exists, time_limit };
+    let until = PodTarget { pods: size.pods, reached: &exists, time_limit };
     let waiting = world.measure(until, world.create(0..size.pods, hopeless)).await?.pods;
 
     // At this point, the scheduler has not yet updated the status of all pods.
     let others = (size.pods / PER_OTHER).max(1);
-    let until = Until { pods: others, reached: &is_bound, time_limit: None };
+    let until = PodTarget { pods: others, reached: &is_bound, time_limit: None };
     let writes = world.create(0..others, |number| pod("other", number));
     let seconds = world.measure(until, writes).await?.seconds;
     let hopeless = format!("{} pods that fit nowhere", number(waiting.into()));
@@ -36,7 +36,7 @@ pub(crate) async fn measure(bench: &Bench) -> Outcome<()> {
 
     world.rest().await?;
     bench.say("watching it do nothing");
-    let begin = Begin::now()?;
+    let begin = Stopwatch::now()?;
     world.clock().sleep(bench.options.idle_time() / 3).await;
     let share = begin.passed()?.share();
     for (what, unit, measured) in [

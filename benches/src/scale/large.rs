@@ -3,9 +3,9 @@
 use super::Bench;
 use super::options::Size;
 use super::table::{Row, Unit, number};
-use super::world::{Begin, Until, World, is_bound, pod};
+use super::world::{PodTarget, Stopwatch, World, is_bound, pod};
 use crate::Outcome;
-use crate::figure::at;
+use crate::figure::quantile;
 use crate::usage::resident_mib;
 use quorate::resources::Object;
 
@@ -14,7 +14,7 @@ use quorate::resources::Object;
 const SINGLE: u32 = 200;
 const PER_NODE: u32 = 50;
 /// The prefix of their names.
-const MORE: &str = "more";
+const EXTRA_POD_PREFIX: &str = "more";
 
 /// The cluster with its number of pods, once it is filled.
 #[derive(Default)]
@@ -33,7 +33,7 @@ impl<'b> Large<'b> {
 
         let world = World::start(bench, size.nodes).await?;
         let time_limit = Some(bench.options.stretched(75));
-        let until = Until { pods: size.pods, reached: &is_bound, time_limit };
+        let until = PodTarget { pods: size.pods, reached: &is_bound, time_limit };
         let writes = world.create(0..size.pods, |number| pod("sustained", number));
         let passed = world.measure(until, writes).await?;
         bench.row(&Row {
@@ -79,7 +79,7 @@ impl<'b> Large<'b> {
         let (world, size) = self.filled(bench, 80).await?;
         world.rest().await?;
         bench.say("watching it do nothing");
-        let begin = Begin::now()?;
+        let begin = Stopwatch::now()?;
         world.clock().sleep(bench.options.idle_time()).await;
         let share = begin.passed()?.share();
         let name = name(&size);
@@ -119,15 +119,15 @@ fn name(size: &Size) -> String {
 async fn one_more(world: &World<'_>, nodes: u32, pods: u32) -> Outcome<f64> {
     world.rest().await?;
     // Ignore other pods, which may still be waiting if there was no time to bind all of them.
-    let is_ours = |pod: &Object| pod.metadata.name.starts_with(MORE) && is_bound(pod);
+    let is_ours = |pod: &Object| pod.metadata.name.starts_with(EXTRA_POD_PREFIX) && is_bound(pod);
     let mut values = Vec::new();
     for single in 0..SINGLE.min(nodes.saturating_mul(PER_NODE)) {
-        let until = Until { pods: 1, reached: &is_ours, time_limit: None };
-        let created = world.create(single..single + 1, |number| pod(MORE, number));
+        let until = PodTarget { pods: 1, reached: &is_ours, time_limit: None };
+        let created = world.create(single..single + 1, |number| pod(EXTRA_POD_PREFIX, number));
         values.push(world.measure(until, created).await?.seconds * 1000.0);
     }
     values.sort_by(f64::total_cmp);
-    let median = at(&values, 0.5);
+    let median = quantile(&values, 0.5);
     let (pods, nodes) = (number(pods.into()), number(nodes.into()));
     let what = format!("one more pod beside {pods} on {nodes} nodes, bound");
     world.bench.row(&Row::new(what, Unit::Milliseconds, median));

@@ -22,7 +22,7 @@ const SCENARIOS: [Scenario; 8] = [
 /// Consecutive scenarios of this list share a cluster.
 const ONE_CLUSTER: [&str; 3] = ["sustained", "idle", "restart"];
 /// Time limit for each scenario of [`perf`] in seconds.
-const PERF: u32 = 45;
+const PERF_TIME_LIMIT: u32 = 45;
 /// Seconds for the whole run, which takes at most ten minutes including cleanup.
 const DEFAULT_LIMIT: u32 = 580;
 
@@ -111,7 +111,7 @@ impl Options {
     /// The time limit of a scenario. It grows with the limit for the whole run.
     pub(crate) fn time_limit(&self, scenario: &str) -> Duration {
         let known = SCENARIOS.iter().find(|(name, ..)| *name == scenario);
-        self.stretched(known.map_or(PERF, |(.., seconds)| *seconds))
+        self.stretched(known.map_or(PERF_TIME_LIMIT, |(.., seconds)| *seconds))
     }
 
     /// Scales a time limit in seconds with the limit for the whole run.
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_uses_one_cluster_is_one_part() {
+    fn scenarios_that_share_a_cluster_run_in_one_part() {
         let options = parsed("small sustained idle --seconds 5 restart medium idle");
         let parts: Vec<String> = options.parts().iter().map(|part| part.join(" ")).collect();
         assert_eq!(parts, ["small", "sustained idle restart", "medium", "idle"]);
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn floors_are_for_the_usual_sizes() {
+    fn floors_apply_only_to_default_sizes() {
         let size = |line: &str| {
             let size = parsed(line).size(5000, 50_000);
             (size.nodes, size.pods, size.is_usual)
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn more_time_for_all_is_more_for_each() {
+    fn scenario_limits_scale_with_the_total_limit() {
         assert_eq!(parsed("").time_limit("small"), Duration::from_secs(20));
         assert_eq!(parsed("--limit 5800").time_limit("small"), Duration::from_secs(200));
         let seconds: u32 = SCENARIOS.iter().map(|(.., seconds)| seconds).sum();
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_that_is_no_scenario_is_refused() {
+    fn invalid_arguments_are_rejected() {
         for (word, words) in [("smal", "'small'"), ("--nodes", "required"), ("--dir", "required")] {
             let error = Options::try_parse_from(["scale", word]).unwrap_err().to_string();
             assert!(error.contains(words), "{error}");

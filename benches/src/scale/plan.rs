@@ -3,7 +3,7 @@
 
 use super::Bench;
 use super::table::{Row, Unit, number};
-use super::world::Begin;
+use super::world::Stopwatch;
 use crate::Outcome;
 use quorate::json;
 use quorate::kinds::Pod;
@@ -36,7 +36,7 @@ const CASES: [Case; 4] = [
 /// Numbers of pods per call. The result is that of the last call.
 const CALLS: [u32; 4] = [250, 1000, 4000, 16_000];
 /// A call that takes more seconds than this is the last one.
-const ENOUGH: f64 = 2.0;
+const MAX_CALL_SECONDS: f64 = 2.0;
 /// Number of different pods, which alternate so that consecutive pods are never identical.
 const KINDS: u32 = 50;
 /// Number of applications, whose pods have anti-affinity and are spread over zones.
@@ -67,7 +67,7 @@ fn place(case: &Case, nodes: u32, most: u32) -> Outcome<(f64, Option<f64>)> {
         let new = (first..first + pods).map(|number| pod(number, case.pod));
         let new = new.collect::<Outcome<Vec<PodInfo>>>()?;
         first += pods;
-        let begin = Begin::now()?;
+        let begin = Stopwatch::now()?;
         let decisions = plan(&mut state, new, &Profile::default());
         let mut passed = begin.passed()?;
         passed.pods = pods;
@@ -75,7 +75,7 @@ fn place(case: &Case, nodes: u32, most: u32) -> Outcome<(f64, Option<f64>)> {
             return Err(format!("a pod was not placed: {}", reason(other)).into());
         }
         figures = Some((passed.rate(), passed.cpu_per_pod()));
-        if passed.seconds > ENOUGH {
+        if passed.seconds > MAX_CALL_SECONDS {
             break;
         }
     }

@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_written_for_people() {
+    fn numbers_are_formatted_readably() {
         for (value, text) in [
             (0.0, "0"),
             (0.123, "0.12"),

@@ -12,7 +12,7 @@ use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// How often to check the time and the machine's free memory.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Memory that must stay free for other programs.
 const RESERVE_MIB: f64 = 1024.0;
 /// A part enforces the limits of its scenarios itself. If it takes this much longer, it is killed.
@@ -100,7 +100,7 @@ async fn abort_reason(clock: &SharedClock, end: Monotonic) -> &'static str {
         if mib("/proc/meminfo", "MemAvailable:").is_ok_and(|available| available < RESERVE_MIB) {
             return "the machine ran out of memory";
         }
-        clock.sleep(LOOK).await;
+        clock.sleep(POLL_INTERVAL).await;
     }
     "there was no time left"
 }

@@ -21,10 +21,10 @@ const QUOTA: u64 = 16 << 30;
 /// Time limit for a cluster to become ready. Scenarios have shorter limits.
 const READY: Duration = Duration::from_secs(600);
 /// A cluster is idle when it uses less than this percentage of a core.
-const CALM: f64 = 25.0;
+const IDLE_CPU_PERCENT: f64 = 25.0;
 /// How long it must stay below this limit, and the maximum number of attempts.
 const PAUSE: Duration = Duration::from_secs(1);
-const MOST_PAUSES: u32 = 30;
+const MAX_IDLE_POLLS: u32 = 30;
 
 /// A cluster in its own directory.
 pub(crate) struct World<'b> {
@@ -35,7 +35,7 @@ pub(crate) struct World<'b> {
 }
 
 /// A number of pods, and the state that they should reach.
-pub(crate) struct Until<'r> {
+pub(crate) struct PodTarget<'r> {
     pub(crate) pods: u32,
     pub(crate) reached: &'r dyn Fn(&Object) -> bool,
     /// The time limit, after which the pods so far count. Without one, wait for all.
@@ -77,10 +77,11 @@ impl<'b> World<'b> {
     /// Runs the writes, and measures the time until the pods have reached a state.
     pub(crate) async fn measure(
         &self,
-        until: Until<'_>,
+        until: PodTarget<'_>,
         writes: impl Future<Output = Outcome<()>>,
-    ) -> Outcome<Passed> {
-        let (changes, count, begin) = (self.cluster.cache().changes(), Cell::new(0), Begin::now()?);
+    ) -> Outcome<Elapsed> {
+        let (changes, count, begin) =
+            (self.cluster.cache().changes(), Cell::new(0), Stopwatch::now()?);
         let both = async { tokio::try_join!(writes, self.follow(changes, &until, &count)) };
         let done = match until.time_limit {
             None => Some(both.await),
@@ -91,14 +92,14 @@ impl<'b> World<'b> {
         } else if count.get() == 0 {
             return Err(format!("none of {} pods got there", until.pods).into());
         }
-        Ok(Passed { pods: count.get(), ..begin.passed()? })
+        Ok(Elapsed { pods: count.get(), ..begin.passed()? })
     }
 
     /// Counts the pods that reach a state, until there are enough.
     async fn follow(
         &self,
         mut changes: Changes,
-        until: &Until<'_>,
+        until: &PodTarget<'_>,
         count: &Cell<u32>,
     ) -> Outcome<()> {
         let newly = |change: &&CacheChange| {
@@ -155,7 +156,11 @@ impl<'b> World<'b> {
 
     /// Fills the cluster with running pods, without the scheduler. Returns how many are running
     /// within the time limit.
-    pub(crate) async fn fill(&self, pods: Range<u32>, time_limit: Option<Duration>) -> Outcome<u32> {
+    pub(crate) async fn fill(
+        &self,
+        pods: Range<u32>,
+        time_limit: Option<Duration>,
+    ) -> Outcome<u32> {
         let nodes = self.nodes.max(1);
         // A cluster may be filled repeatedly, if the time was too short.
         let name = format!("filled-{}", pods.start);
@@ -165,17 +170,17 @@ impl<'b> World<'b> {
             pod
         };
         let count = u32::try_from(pods.len())?;
-        let until = Until { pods: count, reached: &runs, time_limit };
+        let until = PodTarget { pods: count, reached: &runs, time_limit };
         Ok(self.measure(until, self.create(pods, bound)).await?.pods)
     }
 
     /// Waits until the cluster is idle.
     pub(crate) async fn rest(&self) -> Outcome<()> {
-        for _ in 0..MOST_PAUSES {
+        for _ in 0..MAX_IDLE_POLLS {
             self.bench.say("waiting until it is at rest");
-            let begin = Begin::now()?;
+            let begin = Stopwatch::now()?;
             self.clock().sleep(PAUSE).await;
-            if begin.passed()?.share() < CALM {
+            if begin.passed()?.share() < IDLE_CPU_PERCENT {
                 break;
             }
         }
@@ -215,13 +220,13 @@ fn runs(pod: &Object) -> bool {
 
 /// The duration of a measurement in seconds, with its number of pods.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Passed {
+pub(crate) struct Elapsed {
     pub(crate) pods: u32,
     pub(crate) seconds: f64,
     pub(crate) cpu: f64,
 }
 
-impl Passed {
+impl Elapsed {
     /// Pods per second.
     pub(crate) fn rate(&self) -> f64 {
         f64::from(self.pods) / self.seconds
@@ -240,19 +245,19 @@ impl Passed {
 
 /// The start of a measurement.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Begin {
+pub(crate) struct Stopwatch {
     at: Instant,
     cpu: f64,
 }
 
-impl Begin {
+impl Stopwatch {
     pub(crate) fn now() -> Outcome<Self> {
         Ok(Self { at: Instant::now(), cpu: cpu_seconds(&[std::process::id()])? })
     }
 
-    pub(crate) fn passed(self) -> Outcome<Passed> {
+    pub(crate) fn passed(self) -> Outcome<Elapsed> {
         let (seconds, cpu) =
             (self.at.elapsed().as_secs_f64(), cpu_seconds(&[std::process::id()])? - self.cpu);
-        Ok(Passed { pods: 0, seconds, cpu })
+        Ok(Elapsed { pods: 0, seconds, cpu })
     }
 }

@@ -1,7 +1,7 @@
 //! What all scenarios share: options, programs, the clock and the table.
 
 use super::options::Options;
-use super::sample::Drive;
+use super::sample::LoadSpec;
 use super::server::{Program, Servers};
 use super::table::{Floor, Table};
 use super::wire::{Arrivals, Method, Random, Session, Shape, put_txn};
@@ -15,7 +15,7 @@ pub(crate) const CLIENTS: usize = 1000;
 /// Number of keys that loads are spread over.
 pub(crate) const KEYS: u64 = 100_000;
 /// Number of transactions in flight while keys are being loaded.
-const LOADS_AT_ONCE: usize = 16;
+const LOADS_IN_FLIGHT: usize = 16;
 
 pub(crate) struct Bench {
     pub(crate) options: Options,
@@ -59,8 +59,8 @@ impl Bench {
     }
 
     /// The settings for a load with this many clients.
-    pub(crate) fn drive(&self, clients: usize) -> Drive {
-        Drive {
+    pub(crate) fn drive(&self, clients: usize) -> LoadSpec {
+        LoadSpec {
             connections: self.options.connections.min(clients),
             arrivals: Arrivals::Closed { clients },
             shape: Shape::Unary,
@@ -96,7 +96,7 @@ pub(crate) async fn load(server: SocketAddr, keys: u64, bytes: usize) -> Outcome
     let each = (48_000 / bytes as u64).clamp(1, 100);
     let starts = (0..keys).step_by(usize::try_from(each)?);
     let txns = starts.map(|start| put_txn(start..(start + each).min(keys), bytes, &mut random));
-    session.calls(Method::Txn, txns, LOADS_AT_ONCE, |_| ()).await
+    session.calls(Method::Txn, txns, LOADS_IN_FLIGHT, |_| ()).await
 }
 
 impl Bench {

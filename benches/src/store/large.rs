@@ -26,8 +26,8 @@ const PUTS: usize = 500;
 /// Only the disk limits how much can be stored.
 const FLAGS: [&str; 4] = ["--quota-backend-bytes", "100000000000", "--max-txn-ops", "500"];
 /// Number of connections that fill the store, and of transactions in flight on each.
-const FILLING: u64 = 4;
-const FILLS_AT_ONCE: usize = 8;
+const FILL_CONNECTIONS: u64 = 4;
+const FILLS_IN_FLIGHT: usize = 8;
 /// Time between the end of a compaction and the next one.
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -52,8 +52,8 @@ pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
 async fn fill(bench: &mut Bench, side: &Side, figure: &str) -> Outcome<()> {
     bench.say(&format!("{figure}: {}", side.name));
     let (keys, began) = (bench.options.keys(), bench.clock.now());
-    let share = keys.div_ceil(FILLING);
-    let parts = (0..FILLING).map(|part| part * share..keys.min((part + 1) * share));
+    let share = keys.div_ceil(FILL_CONNECTIONS);
+    let parts = (0..FILL_CONNECTIONS).map(|part| part * share..keys.min((part + 1) * share));
     try_join_all(parts.map(|part| put_all(side.leader, part))).await?;
     let took = bench.clock.now() - began;
     bench.add(format!("{figure}: time to fill"), "s", &[], &side.name, took.as_secs_f64());
@@ -68,7 +68,7 @@ async fn put_all(server: SocketAddr, keys: Range<u64>) -> Outcome<()> {
         let end = keys.end.min(start + PUTS as u64);
         put_txn(start..end, FORMER_VALUE, &mut random)
     });
-    session.calls(Method::Txn, txns, FILLS_AT_ONCE, |_| ()).await
+    session.calls(Method::Txn, txns, FILLS_IN_FLIGHT, |_| ()).await
 }
 
 /// Puts to random keys during compactions. Returns the 99th percentile of the latency in

@@ -3,7 +3,7 @@
 
 use super::bench::{Bench, Side, load};
 use super::table::Floor;
-use super::wire::{Method, Seen, Session};
+use super::wire::{Event, Method, Session};
 use crate::Outcome;
 use crate::usage::{peak_mib, reset_peak, resident_mib};
 use futures::future::try_join_all;
@@ -17,7 +17,7 @@ const PAGE: i64 = 500;
 
 /// How to read a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum ListMode {
     Whole,
     Pages,
     Stream,
@@ -30,15 +30,15 @@ pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
         bench.say(&format!("{figure}: {}", program.name));
         let side = bench.side(&program, 1).await?;
         load(side.leader, keys, VALUE_BYTES).await?;
-        for way in [Way::Whole, Way::Pages, Way::Stream] {
+        for way in [ListMode::Whole, ListMode::Pages, ListMode::Stream] {
             // etcd supports streams only since 3.7.
-            if way == Way::Stream && side.name != "ours" {
+            if way == ListMode::Stream && side.name != "ours" {
                 continue;
             }
             let (how, memory): (_, &[Floor]) = match way {
-                Way::Whole => ("one answer", &[]),
-                Way::Pages => ("pages of 500", &[]),
-                Way::Stream => ("streamed", &[Floor::AtMost(64.0)]),
+                ListMode::Whole => ("one answer", &[]),
+                ListMode::Pages => ("pages of 500", &[]),
+                ListMode::Stream => ("streamed", &[Floor::AtMost(64.0)]),
             };
             let (extra, seconds) = measure(bench, &side, keys, way).await?;
             bench.add(format!("{figure}, {how}: extra RSS"), "MiB", memory, &side.name, extra);
@@ -49,7 +49,7 @@ pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
 }
 
 /// The additional resident memory, and the seconds until the last list was complete.
-async fn measure(bench: &Bench, side: &Side, keys: u64, way: Way) -> Outcome<(f64, f64)> {
+async fn measure(bench: &Bench, side: &Side, keys: u64, way: ListMode) -> Outcome<(f64, f64)> {
     let pids = side.servers.pids();
     let before = resident_mib(&pids)?;
     reset_peak(&pids)?;
@@ -65,7 +65,7 @@ async fn measure(bench: &Bench, side: &Side, keys: u64, way: Way) -> Outcome<(f6
 }
 
 /// Reads a list to its end and returns its size in bytes.
-async fn list(side: &Side, way: Way) -> Outcome<u64> {
+async fn list(side: &Side, way: ListMode) -> Outcome<u64> {
     let mut session = Session::open(side.leader).await?;
     let mut key = b"/bench/".to_vec();
     let mut bytes = 0;
@@ -73,13 +73,13 @@ async fn list(side: &Side, way: Way) -> Outcome<u64> {
         let request = pb::RangeRequest {
             key: std::mem::take(&mut key).into(),
             range_end: b"/bench0".as_slice().into(),
-            limit: if way == Way::Pages { PAGE } else { 0 },
+            limit: if way == ListMode::Pages { PAGE } else { 0 },
             ..Default::default()
         };
         let method = match way {
-            Way::Whole => Method::Range,
-            Way::Stream => Method::RangeStream,
-            Way::Pages => {
+            ListMode::Whole => Method::Range,
+            ListMode::Stream => Method::RangeStream,
+            ListMode::Pages => {
                 let answer = session.call(Method::Range, request.encode_to_vec()).await?;
                 bytes += answer.len() as u64;
                 let answer = pb::RangeResponse::decode(&answer[..])?;
@@ -103,11 +103,11 @@ async fn count(session: &mut Session, method: Method, request: &[u8]) -> Outcome
         session.turn().await?;
         while let Some(seen) = session.connection.next()? {
             let over = match seen {
-                Seen::Data { bytes: data, end, .. } => {
+                Event::Data { bytes: data, end, .. } => {
                     bytes += data.len() as u64;
                     end
                 }
-                Seen::End { .. } => true,
+                Event::End { .. } => true,
             };
             if over {
                 return Ok(bytes);

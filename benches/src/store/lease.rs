@@ -13,9 +13,9 @@ use std::time::Duration;
 const LONG: i64 = 3600;
 /// TTL in seconds of leases that should expire.
 const SHORT: i64 = 10;
-const GIVE_UP: Duration = Duration::from_secs(120);
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
-const AT_ONCE: usize = 256;
+const TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const IN_FLIGHT: usize = 256;
 
 pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
     let sides = bench.sides(1).await?;
@@ -85,7 +85,7 @@ async fn grant(side: &Side, count: usize, ttl: i64) -> Outcome<Vec<i64>> {
     let read = |message: &[u8]| {
         leases.extend(pb::LeaseGrantResponse::decode(message).map(|granted| granted.id));
     };
-    session.calls(Method::LeaseGrant, requests, AT_ONCE, read).await?;
+    session.calls(Method::LeaseGrant, requests, IN_FLIGHT, read).await?;
     Ok(leases)
 }
 
@@ -104,15 +104,15 @@ async fn expiry(bench: &mut Bench) -> Outcome<()> {
             pb::PutRequest { key, lease, ..Default::default() }.encode_to_vec()
         });
         let mut session = Session::open(side.leader).await?;
-        session.calls(Method::Put, puts, AT_ONCE, |_| ()).await?;
+        session.calls(Method::Put, puts, IN_FLIGHT, |_| ()).await?;
         if bench.clock.now() >= ends {
             return Err("the leases ended before all keys were put: too slow a server".into());
         }
         while left(&mut session).await? > 0 {
-            if bench.clock.now() > ends + GIVE_UP {
+            if bench.clock.now() > ends + TIMEOUT {
                 return Err(format!("{}: leases do not end", side.name).into());
             }
-            bench.clock.sleep(LOOK_AGAIN).await;
+            bench.clock.sleep(POLL_INTERVAL).await;
         }
         let late = bench.clock.now() - ends;
         bench.add(&figure, "s", &[Floor::AtMost(3.0)], &side.name, late.as_secs_f64());

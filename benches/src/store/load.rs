@@ -1,6 +1,6 @@
 //! A closed-loop load in this process: each client has one request in flight.
 
-use super::phase::{Phase, Phases, Seen};
+use super::phase::{Phase, Phases, Samples};
 use crate::Outcome;
 use quorate_seams::{Clock, SharedClock, spawn};
 use std::future::Future;
@@ -19,7 +19,7 @@ pub(crate) async fn run<C: Client>(
     clock: &SharedClock,
     phases: Phases,
     mark: impl FnMut() -> Outcome<()>,
-) -> Outcome<Seen> {
+) -> Outcome<Samples> {
     let phase = Arc::new(Phase::default());
     let start = |client| {
         let (phase, clock) = (Arc::clone(&phase), Arc::clone(clock));
@@ -31,7 +31,7 @@ pub(crate) async fn run<C: Client>(
     for task in running {
         reports.push(task.join().await.ok_or("a client panicked")??);
     }
-    Ok(Seen::new(reports, lasted))
+    Ok(Samples::new(reports, lasted))
 }
 
 async fn drive<C: Client>(

@@ -1,13 +1,14 @@
 //! The phases of every load: warm-up, measurement, end.
 
 use crate::Outcome;
+use crate::figure::quantile;
 use quorate_seams::SharedClock;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 use std::time::Duration;
 
 const MEASURED: u8 = 1;
-const OVER: u8 = 2;
+const FINISHED: u8 = 2;
 
 /// Number of calls that may fail before a load is aborted. A single failure says little about the
 /// other calls.
@@ -26,12 +27,12 @@ impl Phase {
     }
 
     pub(crate) fn is_over(&self) -> bool {
-        self.at.load(Ordering::Relaxed) >= OVER
+        self.at.load(Ordering::Relaxed) >= FINISHED
     }
 
     /// Ends the load immediately.
     pub(crate) fn fail(&self) {
-        self.at.store(OVER, Ordering::Relaxed);
+        self.at.store(FINISHED, Ordering::Relaxed);
     }
 
     /// Counts a failed call.
@@ -70,7 +71,7 @@ impl Phases {
         phase.at.store(MEASURED, Ordering::Relaxed);
         clock.sleep(self.measured).await;
         let early = phase.is_over();
-        phase.at.store(OVER, Ordering::Relaxed);
+        phase.at.store(FINISHED, Ordering::Relaxed);
         let lasted = clock.now() - began;
         first.and(mark())?;
         if early { Err("the load ended while it was measured".into()) } else { Ok(lasted) }
@@ -79,7 +80,7 @@ impl Phases {
 
 /// The measurements of a load.
 #[derive(Debug, Default)]
-pub(crate) struct Seen {
+pub(crate) struct Samples {
     /// The duration of the measured phase.
     lasted: Duration,
     /// The latency of each request in microseconds, sorted, by class.
@@ -88,7 +89,7 @@ pub(crate) struct Seen {
     pub(crate) refused: usize,
 }
 
-impl Seen {
+impl Samples {
     /// Merges the reports of all drivers, which consist of classes and latencies in microseconds.
     pub(crate) fn new(reports: Vec<Vec<(usize, u32)>>, lasted: Duration) -> Self {
         let mut latencies: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
@@ -114,17 +115,4 @@ impl Seen {
     pub(crate) fn quantile(&self, class: usize, share: f64) -> f64 {
         self.latencies.get(&class).map_or(f64::NAN, |sorted| quantile(sorted, share))
     }
-}
-
-/// A quantile of sorted values.
-#[allow(
-    clippy::cast_precision_loss,
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "an index into a list of samples"
-)]
-pub(crate) fn quantile(sorted: &[u32], share: f64) -> f64 {
-    let last = sorted.len().saturating_sub(1);
-    let at = (last as f64 * share).round() as usize;
-    sorted.get(at).map_or(f64::NAN, |micros| f64::from(*micros))
 }

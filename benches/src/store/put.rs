@@ -116,7 +116,7 @@ async fn in_this_process(bench: &mut Bench, members: usize, writers: u64) -> Out
 
 const CPU: &[Floor] = &[Floor::TimesAtMost(&[("3.", 0.55)])];
 const RATE: &[Floor] = &[Floor::TimesAtLeast(&[("3.", 1.4)])];
-const LONE: &[Floor] = &[Floor::TimesAtMost(&[("3.", 0.7)])];
+const SINGLE_CLIENT: &[Floor] = &[Floor::TimesAtMost(&[("3.", 0.7)])];
 /// Requests per second of the open loop, which every side can handle.
 const PER_SECOND: f64 = 4000.0;
 
@@ -144,8 +144,8 @@ async fn over_grpc(bench: &mut Bench, members: usize) -> Outcome<()> {
             let drive = bench.drive(1);
             let sample = drive.run(&side.servers, side.leader, &bench.clock, Puts::new).await?;
             let (p50, p99) = (sample.seen.quantile(0, 0.5), sample.seen.quantile(0, 0.99));
-            bench.add(format!("{lone}: p50"), "ms", LONE, &side.name, p50 / 1e3);
-            bench.add(format!("{lone}: p99"), "ms", LONE, &side.name, p99 / 1e3);
+            bench.add(format!("{lone}: p50"), "ms", SINGLE_CLIENT, &side.name, p50 / 1e3);
+            bench.add(format!("{lone}: p99"), "ms", SINGLE_CLIENT, &side.name, p99 / 1e3);
         }
     }
     for side in &sides {

@@ -9,9 +9,9 @@ use crate::usage::resident_mib;
 use std::time::Duration;
 
 /// How long to wait before measuring the memory, so that the server is idle.
-const REST: Duration = Duration::from_secs(3);
-const LOOK_AGAIN: Duration = Duration::from_millis(1);
-const GIVE_UP: Duration = Duration::from_secs(60);
+const SETTLE_TIME: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
     let keys: u64 = if bench.options.quick { 100_000 } else { 1_000_000 };
@@ -21,7 +21,7 @@ pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
     for side in &sides {
         bench.say(&format!("{memory}: {}", side.name));
         load(side.leader, keys, VALUE_BYTES).await?;
-        bench.clock.sleep(REST).await;
+        bench.clock.sleep(SETTLE_TIME).await;
         let rss = resident_mib(&side.servers.pids())?;
         let floor = [Floor::TimesAtMost(&[("3.", 0.5)])];
         bench.add(&memory, "MiB", &floor, &side.name, rss);
@@ -47,10 +47,10 @@ async fn restart(bench: &Bench, side: &mut Side, keys: u64) -> Outcome<Duration>
             let found = answer.windows(VALUE_BYTES).next().is_some();
             return if found { Ok(took) } else { Err("a key is missing after the restart".into()) };
         }
-        if bench.clock.now() - began > GIVE_UP {
+        if bench.clock.now() - began > TIMEOUT {
             return Err(format!("{} does not serve after the restart", side.name).into());
         }
-        bench.clock.sleep(LOOK_AGAIN).await;
+        bench.clock.sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -1,6 +1,6 @@
 //! The cost of a round: CPU time of the servers and the client, and fsyncs of the log.
 
-use super::phase::{Phases, Seen};
+use super::phase::{Phases, Samples};
 use super::server::{Servers, syncs};
 use super::wire::{Arrivals, Load, Requests, Shape};
 use crate::Outcome;
@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 /// The measurements of one round over gRPC.
 #[derive(Debug)]
 pub(crate) struct Sample {
-    pub(crate) seen: Seen,
+    pub(crate) seen: Samples,
     /// CPU microseconds of all servers per request.
     pub(crate) server_micros: f64,
     /// CPU microseconds of the client, this process, per request.
@@ -22,14 +22,14 @@ pub(crate) struct Sample {
 
 /// The settings of a round.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Drive {
+pub(crate) struct LoadSpec {
     pub(crate) connections: usize,
     pub(crate) arrivals: Arrivals,
     pub(crate) shape: Shape,
     pub(crate) phases: Phases,
 }
 
-impl Drive {
+impl LoadSpec {
     /// Runs a load against one server of a cluster, and measures all servers.
     pub(crate) async fn run<R: Requests>(
         self,

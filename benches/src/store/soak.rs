@@ -15,7 +15,7 @@ use std::time::Duration;
 const CLIENTS: usize = 256;
 const VALUE: usize = 4096;
 /// The initial phase, in which servers can postpone work.
-const BEGINNING: Duration = Duration::from_secs(40);
+const INITIAL_PHASE: Duration = Duration::from_secs(40);
 /// The history is compacted every minute, and only the disk limits its size.
 const FLAGS: [&str; 6] = [
     "--quota-backend-bytes",
@@ -77,7 +77,7 @@ impl Requests for Puts {
 #[allow(clippy::cast_precision_loss, reason = "figures to print")]
 pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
     let whole = bench.options.duration(60, 600);
-    let beginning = BEGINNING.min(whole / 3);
+    let beginning = INITIAL_PHASE.min(whole / 3);
     let figure = format!("put of 4 KiB, gRPC, {CLIENTS} clients, 1 member, {} s", whole.as_secs());
     for program in bench.programs.clone() {
         bench.say(&format!("{figure}: {}", program.name));

@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_floor_is_held_against_the_side_that_it_names() {
+    fn a_floor_is_compared_with_the_named_peer() {
         let mut table = Table::default();
         let floors = [Floor::AtLeast(10.0), Floor::TimesAtMost(&[("3.4", 0.5), ("3.5", 0.1)])];
         for (side, value) in [("ours", 12.0), ("etcd 3.4.23", 30.0), ("etcd 3.5.1", 60.0)] {

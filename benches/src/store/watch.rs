@@ -6,10 +6,10 @@
 
 use super::bench::{Bench, Side};
 use super::in_process;
-use super::phase::quantile;
 use super::table::Floor;
-use super::wire::{Connection, Method, Put, Seen, Session, messages};
+use super::wire::{Connection, Event, Method, Put, Session, messages};
 use crate::Outcome;
+use crate::figure::quantile;
 use crate::usage::cpu_seconds;
 use bytes::Bytes;
 use futures::StreamExt;
@@ -29,7 +29,7 @@ const BURST: u64 = 50;
 /// The key that all clients watch.
 const KEY: u64 = 0;
 /// Number of writes to keys that nobody watches.
-const BESIDE: u64 = 5000;
+const UNWATCHED_WRITES: u64 = 5000;
 
 pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
     let writes = if bench.options.quick { 30 } else { 100 };
@@ -67,11 +67,11 @@ async fn beside(bench: &Bench, side: &Side) -> Outcome<(f64, f64)> {
     let round = async move || {
         let _watchers = remote_watchers(server, |watch| KEY + 1 + watch).await?;
         let (mut session, mut put) = (Session::open(server).await?, Put::new(1));
-        let puts: Vec<_> = (0..BESIDE).map(|_| put.message(KEY).to_vec()).collect();
+        let puts: Vec<_> = (0..UNWATCHED_WRITES).map(|_| put.message(KEY).to_vec()).collect();
         let (began, cpu) = (clock.now(), cpu_seconds(&pids)?);
         session.calls(Method::Put, puts, 100, |_| ()).await?;
         #[allow(clippy::cast_precision_loss, reason = "a small number")]
-        let writes = BESIDE as f64;
+        let writes = UNWATCHED_WRITES as f64;
         let rate = writes / (clock.now() - began).as_secs_f64();
         Ok((rate, (cpu_seconds(&pids)? - cpu) * 1e6 / writes))
     };
@@ -235,7 +235,7 @@ async fn follow(
 fn drain(connection: &mut Connection, bytes: &mut Vec<u8>) -> Outcome<()> {
     while let Some(seen) = connection.next()? {
         match seen {
-            Seen::Data { bytes: data, end: false, .. } => bytes.extend_from_slice(data),
+            Event::Data { bytes: data, end: false, .. } => bytes.extend_from_slice(data),
             _ => return Err("a watch stream has ended".into()),
         }
     }

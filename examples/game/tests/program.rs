@@ -11,7 +11,7 @@ use std::time::Duration;
 
 const FILES: [&str; 2] = ["app.yaml", "images/server/latest"];
 /// How often a condition is checked, every 20 ms.
-const LOOKS: usize = 3000;
+const MAX_POLLS: usize = 3000;
 
 /// A folder with the program and its files.
 fn folder() -> tempfile::TempDir {
@@ -61,7 +61,7 @@ impl Drop for Game {
 }
 
 fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    for _ in 0..LOOKS {
+    for _ in 0..MAX_POLLS {
         if let Some(found) = look() {
             return found;
         }
@@ -70,7 +70,7 @@ fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     panic!("never so: {what}");
 }
 
-#[allow(clippy::disallowed_methods, reason = "a pause between two looks at a condition")]
+#[allow(clippy::disallowed_methods, reason = "a pause between two polls of a condition")]
 fn pause() {
     std::thread::sleep(Duration::from_millis(20));
 }
@@ -101,7 +101,7 @@ fn runs(process: &str) -> bool {
 }
 
 #[test]
-fn the_program_runs_and_serves_its_pod_ends_when_asked_and_finds_the_pod_again() {
+fn the_program_serves_its_pod_stops_on_signals_and_readopts_it() {
     let dir = folder();
     let nodes = dir.path().join("data/nodes");
     let mut game = Game::start(dir.path());

@@ -6,12 +6,12 @@ use crate::load::Load;
 use crate::pods::{pods, ready};
 use crate::report::Failure;
 use crate::spike::SPIKE;
-use crate::stage::{LIMIT, Stage};
+use crate::stage::{Stage, TIMEOUT};
 use quorate::reconcile::Snapshot;
 use std::time::Duration;
 
 /// The number of pods that the autoscaler wants for a spike.
-const ENOUGH: usize = 5;
+const SPIKE_REPLICAS: usize = 5;
 /// Time for new pods to warm up.
 const SETTLE: Duration = Duration::from_secs(5);
 const ROUNDS: usize = 7;
@@ -30,11 +30,11 @@ impl Stage {
         let start = self.clock.now();
         let at_least =
             |count: usize| move |it: &Snapshot| (ready(it, "serving").len() >= count).then_some(());
-        self.until("more pods", LIMIT, at_least(usual + 1)).await?;
+        self.until("more pods", TIMEOUT, at_least(usual + 1)).await?;
         let grown = self.clock.now() - start;
         tell("recommender: another pod in a spike", "s", "<= 3 s", &[grown.as_secs_f64()]);
 
-        self.until("enough pods", LIMIT, at_least(ENOUGH)).await?;
+        self.until("enough pods", TIMEOUT, at_least(SPIKE_REPLICAS)).await?;
         self.clock.sleep(SETTLE).await;
         load.take().unfailing()?;
         let (mut half, mut most) = (Vec::new(), Vec::new());
@@ -51,7 +51,7 @@ impl Stage {
 
         let end = self.clock.now();
         let fewer = |it: &Snapshot| (pods(it, "serving").len() == usual).then_some(());
-        self.until("the surplus pods to go", 2 * LIMIT, fewer).await?;
+        self.until("the surplus pods to go", 2 * TIMEOUT, fewer).await?;
         let shrunk = self.clock.now() - end;
         tell("recommender: as few pods as before a spike", "s", "<= 60 s", &[shrunk.as_secs_f64()]);
         Ok("all are measured".to_owned())

@@ -3,15 +3,15 @@
 use crate::pods::{node, ready};
 use crate::raters::Raters;
 use crate::report::Failure;
-use crate::stage::{LIMIT, Stage, is_whole};
+use crate::stage::{Stage, TIMEOUT, is_whole};
 
 /// Number of ratings between two checks.
-const SOME: usize = 50;
+const RATINGS_PER_CHECK: usize = 50;
 
 impl Stage {
     async fn more_ratings(&self, raters: &Raters) -> Result<(), Failure> {
         let before = raters.acknowledged();
-        let more = async || (raters.acknowledged() >= before + SOME).then_some(());
+        let more = async || (raters.acknowledged() >= before + RATINGS_PER_CHECK).then_some(());
         self.observe("people to rate", more).await
     }
 
@@ -28,7 +28,7 @@ impl Stage {
         self.cluster.kill_node(&lost).await?;
         self.more_ratings(raters).await?;
         let moved = |snapshot: &_| is_whole(snapshot, &lost).then_some(());
-        self.until("pods on other nodes", LIMIT, moved).await?;
+        self.until("pods on other nodes", TIMEOUT, moved).await?;
         self.more_ratings(raters).await?;
         let checked = raters.check(&self.viewers).await?;
         self.cluster.restart_node(&lost).await?;

@@ -12,7 +12,7 @@ use quorate::serde_json::Value;
 use std::fs;
 
 /// Requests per second while models and versions change.
-pub(crate) const CALM: u32 = 100;
+pub(crate) const BASE_RATE: u32 = 100;
 
 impl Stage {
     fn models(&self) -> Shelf {
@@ -42,7 +42,7 @@ impl Stage {
 
     /// Checks that a rating leads to a new model, which all pods switch to without failing a request.
     pub(crate) async fn new_model(&self) -> Result<String, Failure> {
-        let load = Load::start(&self.address("serving")?, CALM, self.population);
+        let load = Load::start(&self.address("serving")?, BASE_RATE, self.population);
         let known = self.newest().map_or(0, |(number, _)| number);
         self.rate(known).await?;
         let mut all = load.take();
@@ -83,7 +83,7 @@ impl Stage {
                 .then_some(now.len())
         };
         let count = self.observe("every pod to refuse the file", refused).await?;
-        let load = Load::start(&self.address("serving")?, CALM, self.population);
+        let load = Load::start(&self.address("serving")?, BASE_RATE, self.population);
         self.observe("answers", async || (load.answered() >= 50).then_some(())).await?;
         let tally = load.finish().await?.flawless()?;
         fs::remove_file(damaged)?;

@@ -1,7 +1,7 @@
 //! Clients that rate films all the time and remember every acknowledged rating, to check that none is lost.
 
 use crate::report::Failure;
-use movie_recommender::web::Caller;
+use movie_recommender::web::HttpClient;
 use movie_recommender::{Catalogue, FilmId, Viewers};
 use quorate::json;
 use quorate_seams::sync::Mutex;
@@ -63,7 +63,7 @@ impl Raters {
 
 /// Each client rates each film once, so that there is only one right value.
 async fn rate(address: String, number: u32, journal: Arc<Mutex<Journal>>) {
-    let (clock, caller) = (SystemClock::shared(), Caller::default());
+    let (clock, caller) = (SystemClock::shared(), HttpClient::default());
     let viewer = format!("viewer-{number:04}");
     for (at, film) in Catalogue::get().films().iter().enumerate() {
         let stars = [0.5, 1.5, 2.5, 3.5, 4.5][at % 5];

@@ -4,7 +4,7 @@
 //! `http_requests_per_second`.
 
 use crate::pods::is_ready;
-use movie_recommender::web::Caller;
+use movie_recommender::web::HttpClient;
 use quorate::async_trait;
 use quorate::controllers::{Metrics, MetricsError, PodSample};
 use quorate::kinds::Pod;
@@ -30,7 +30,7 @@ impl Rates {
     pub(crate) fn follow(&self, cache: Arc<Cache>) -> Task<()> {
         let rates = self.clone();
         spawn(async move {
-            let (clock, caller) = (SystemClock::shared(), Caller::default());
+            let (clock, caller) = (SystemClock::shared(), HttpClient::default());
             let mut before = BTreeMap::new();
             loop {
                 let mut counts = BTreeMap::new();
@@ -69,7 +69,7 @@ fn is_scraped(pod: &Typed<Pod>) -> bool {
 }
 
 /// The value of a metric without labels, if the pod responds.
-pub(crate) async fn metric(caller: &Caller, pod: &Typed<Pod>, name: &str) -> Option<u64> {
+pub(crate) async fn metric(caller: &HttpClient, pod: &Typed<Pod>, name: &str) -> Option<u64> {
     let ip = pod.status.as_ref()?.pod_ip.as_ref()?;
     let port = pod.metadata().annotations.get("prometheus.io/port")?;
     let page = caller.get(&format!("http://{ip}:{port}/metrics")).await.ok()?;

@@ -1,10 +1,10 @@
 //! The step that rolls out a new version of a service.
 
 use crate::load::Load;
-use crate::models::CALM;
+use crate::models::BASE_RATE;
 use crate::pods::{NAMESPACE, pods};
 use crate::report::Failure;
-use crate::stage::{LIMIT, Stage, is_whole};
+use crate::stage::{Stage, TIMEOUT, is_whole};
 use quorate::json;
 use quorate::kinds::Deployment;
 use quorate::reconcile::Snapshot;
@@ -18,7 +18,7 @@ const VERSION: &str = "movies.example/version";
 impl Stage {
     /// Replaces all serving pods by a rolling update, and checks that no request fails.
     pub(crate) async fn new_version(&self) -> Result<String, Failure> {
-        let load = Load::start(&self.address("serving")?, CALM, self.population);
+        let load = Load::start(&self.address("serving")?, BASE_RATE, self.population);
         let changed = |template: &mut Value| {
             template["metadata"]["annotations"][VERSION] = json!("2");
             Some(())
@@ -29,7 +29,7 @@ impl Stage {
             let new = pods.iter().all(|pod| pod.metadata().annotations.contains_key(VERSION));
             (new && is_whole(snapshot, "")).then_some(pods.len())
         };
-        let count = self.until("pods of the new version", LIMIT, replaced).await?;
+        let count = self.until("pods of the new version", TIMEOUT, replaced).await?;
         let tally = load.finish().await?.flawless()?;
         Ok(format!("{count} new pods have taken over; {tally}"))
     }

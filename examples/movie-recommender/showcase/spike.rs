@@ -3,7 +3,7 @@
 use crate::load::Load;
 use crate::pods::{pods, ready, running};
 use crate::report::{Failure, hold, time};
-use crate::stage::{LIMIT, Stage};
+use crate::stage::{Stage, TIMEOUT};
 use std::time::Duration;
 
 /// Requests per second.
@@ -20,13 +20,13 @@ impl Stage {
         let load = Load::start(&self.address("serving")?, SPIKE, self.population);
         let start = self.clock.now();
         let more = |snapshot: &_| (running(snapshot, "serving") > usual).then_some(());
-        self.until("more pods", LIMIT / 2, more).await?;
+        self.until("more pods", TIMEOUT / 2, more).await?;
         let begun = self.clock.now() - start;
         if promised {
             hold("another pod", begun, GROWTH)?;
         }
         let more = |snapshot: &_| (ready(snapshot, "serving").len() > usual).then_some(());
-        self.until("more pods that answer", LIMIT / 2, more).await?;
+        self.until("more pods that answer", TIMEOUT / 2, more).await?;
         let grown = self.clock.now() - start;
         let first = load.take().unfailing()?;
         self.clock.sleep(then).await;
@@ -43,14 +43,14 @@ impl Stage {
     pub(crate) async fn calm(&self, usual: usize) -> Result<String, Failure> {
         let start = self.clock.now();
         let fewer = |snapshot: &_| (pods(snapshot, "serving").len() == usual).then_some(());
-        self.until("the surplus pods to go", LIMIT, fewer).await?;
+        self.until("the surplus pods to go", TIMEOUT, fewer).await?;
         Ok(format!("{usual} pods again after {}", time(self.clock.now() - start)))
     }
 
     /// Sends the requests of a spike for a while, and reports the result without checking it.
     pub(crate) async fn surge(&self) -> Result<String, Failure> {
         let load = Load::start(&self.address("serving")?, SPIKE, self.population);
-        self.clock.sleep(LIMIT / 3).await;
+        self.clock.sleep(TIMEOUT / 3).await;
         let tally = load.finish().await?;
         let pods = ready(&self.cluster.snapshot(), "serving").len();
         Ok(format!("{SPIKE} requests/s: {pods} pods; {tally}"))

@@ -5,7 +5,7 @@ use crate::rates::Rates;
 use crate::report::Failure;
 use crate::workspace::Workspace;
 use movie_recommender::Viewers;
-use movie_recommender::web::Caller;
+use movie_recommender::web::HttpClient;
 use quorate::kinds::{CronJob, Deployment, Job, Namespace, PersistentVolume, Service};
 use quorate::reconcile::Snapshot;
 use quorate::resources::{DeleteOptions, Kind, Object};
@@ -16,7 +16,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// Limit on the time of any single wait.
-pub(crate) const LIMIT: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 const NODES: u8 = 3;
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -24,7 +24,7 @@ pub(crate) struct Stage {
     pub(crate) cluster: Cluster,
     pub(crate) workspace: Workspace,
     pub(crate) viewers: Viewers,
-    pub(crate) caller: Caller,
+    pub(crate) caller: HttpClient,
     pub(crate) clock: SharedClock,
     /// The number of viewers in the data set.
     pub(crate) population: u32,
@@ -49,10 +49,10 @@ impl Stage {
             .serve("127.0.0.1:0")
             .start();
         let cluster = started.await?;
-        cluster.ready(LIMIT).await?;
+        cluster.ready(TIMEOUT).await?;
         let api = cluster.api_url().ok_or("the API is not served")?;
         let viewers = Viewers::connect(api, NAMESPACE)?;
-        let (caller, clock) = (Caller::default(), SystemClock::shared());
+        let (caller, clock) = (HttpClient::default(), SystemClock::shared());
         let _rates = rates.follow(cluster.cache().clone());
         Ok(Self { cluster, workspace, viewers, caller, clock, population, _rates })
     }
@@ -116,7 +116,7 @@ impl Stage {
             snapshot.get::<CronJob>(&key)?.status.as_ref()?.last_successful_time.clone()
         };
         // It is due once a minute.
-        self.until("a scheduled job", 2 * LIMIT, ran).await?;
+        self.until("a scheduled job", 2 * TIMEOUT, ran).await?;
         Ok("the job runs every minute by itself".to_owned())
     }
 
@@ -126,7 +126,7 @@ impl Stage {
             let job = snapshot.get::<Job>(&key)?;
             job.status.as_ref()?.succeeded.filter(|count| *count > 0).map(drop)
         };
-        self.until(&format!("job {name}"), LIMIT, done).await
+        self.until(&format!("job {name}"), TIMEOUT, done).await
     }
 
     /// Waits until every Deployment has exactly the pods that it should have. Returns their numbers.
@@ -136,7 +136,7 @@ impl Stage {
             (is_whole(snapshot, "") && wanted(snapshot).all(|(app, wanted)| exact(&app, wanted)))
                 .then_some(())
         };
-        self.until("all pods", LIMIT, settled).await?;
+        self.until("all pods", TIMEOUT, settled).await?;
         let count = |(app, wanted): (String, usize)| format!("{wanted} × {app}");
         Ok(wanted(&self.cluster.snapshot()).map(count).collect::<Vec<_>>().join(", "))
     }
@@ -161,13 +161,13 @@ impl Stage {
         what: &str,
         mut look: impl AsyncFnMut() -> Option<T>,
     ) -> Result<T, Failure> {
-        let end = self.clock.now() + LIMIT;
+        let end = self.clock.now() + TIMEOUT;
         loop {
             if let Some(found) = look().await {
                 return Ok(found);
             }
             if self.clock.now() > end {
-                return Err(format!("waited {} s for {what}", LIMIT.as_secs()).into());
+                return Err(format!("waited {} s for {what}", TIMEOUT.as_secs()).into());
             }
             self.clock.sleep(PAUSE).await;
         }
@@ -201,7 +201,7 @@ impl Stage {
             let key = ObjectKey::cluster(name);
             let _ = self.cluster.objects().delete(&kind, &key, DeleteOptions::default()).await?;
             let gone = |snapshot: &Snapshot| snapshot.object(&kind, &key).is_none().then_some(());
-            self.until(&format!("the end of {kind} {name}"), LIMIT, gone).await?;
+            self.until(&format!("the end of {kind} {name}"), TIMEOUT, gone).await?;
         }
         self.cluster.shutdown().await?;
         self.workspace.remove()

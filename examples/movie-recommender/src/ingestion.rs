@@ -12,7 +12,7 @@ use serde_json::json;
 /// Limit on the length of a display name, in characters.
 const NAME: usize = 80;
 /// Number of viewers that are written at the same time.
-const AT_ONCE: usize = 8;
+const CONCURRENCY: usize = 8;
 
 /// The service.
 ///
@@ -112,6 +112,6 @@ pub async fn import(viewers: &Viewers, count: u32) -> Result<usize, Error> {
             }
         }
     };
-    let written = stream::iter(0..count).map(add).buffer_unordered(AT_ONCE);
+    let written = stream::iter(0..count).map(add).buffer_unordered(CONCURRENCY);
     written.try_fold(0, |sum, ratings| async move { Ok(sum + ratings) }).await
 }

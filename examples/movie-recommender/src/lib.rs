@@ -19,11 +19,11 @@ pub mod training;
 mod viewers;
 
 pub use movie_recommender_model::{
-    Case, Catalogue, Features, Film, FilmId, Genre, HeldOut, Knowledge, Lacking, Model, ModelError,
-    NoRating, Pick, Population, Ratings, Recommendations, Shelf, Stars, Taste, TrainError,
-    Training, Unusable,
+    Case, Catalogue, Features, Film, FilmId, Genre, HeldOut, Knowledge, Model, ModelError,
+    NoRating, Pick, Population, Ratings, RecommendError, Recommendations, Shelf, Stars, Taste,
+    TrainError, Training, Unusable,
 };
 pub use movie_recommender_web as web;
 pub use page::UserInterface;
 pub use serving::Serving;
-pub use viewers::{Unconnected, Viewer, ViewerSpec, Viewers};
+pub use viewers::{ConnectError, Viewer, ViewerSpec, Viewers};

@@ -6,7 +6,7 @@
 use crate::viewers::{Viewer, Viewers};
 use crate::web::{Refusal, Reply, Request, Service};
 use hyper::StatusCode;
-use movie_recommender_model::{Features, Knowledge, Lacking, Model, Ratings, Shelf};
+use movie_recommender_model::{Features, Knowledge, Model, Ratings, RecommendError, Shelf};
 use quorate_api_client::Reflected;
 use quorate_metrics::{Page, Type};
 use quorate_resources::Object;
@@ -20,9 +20,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// Time between two checks of the volume.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a request waits for a rating that the viewer has just given.
-const NEWS: Duration = Duration::from_secs(1);
+const FRESH_RATING_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The service.
 ///
@@ -127,7 +127,7 @@ impl Serving {
                     take(&mut self.write(), number, value);
                 }
             }
-            self.clock.sleep(LOOK).await;
+            self.clock.sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -139,17 +139,17 @@ impl Serving {
             let mut seen = self.seen.subscribe();
             // After that time, an older state is better than no response.
             let news = async { drop(seen.wait_for(|seen| *seen >= revision).await) };
-            timeout(&*self.clock, NEWS, news).await;
+            timeout(&*self.clock, FRESH_RATING_TIMEOUT, news).await;
         }
         let case = self.read().of(viewer).map_err(refusal)?;
         Ok(Reply::text("application/json", case.recommend()))
     }
 }
 
-fn refusal(lacking: Lacking) -> Refusal {
+fn refusal(lacking: RecommendError) -> Refusal {
     let status = match lacking {
-        Lacking::Viewer(_) => StatusCode::NOT_FOUND,
-        Lacking::Files => StatusCode::SERVICE_UNAVAILABLE,
+        RecommendError::Viewer(_) => StatusCode::NOT_FOUND,
+        RecommendError::Files => StatusCode::SERVICE_UNAVAILABLE,
     };
     Refusal::new(status, lacking)
 }

@@ -28,13 +28,13 @@ pub enum Failed {
 
 /// Trains a model after each change of the ratings, with a pause in between. Never ends.
 pub async fn train(viewers: &Viewers, models: &Shelf, training: Training, pause: Duration) {
-    let known = Known::default();
+    let known = RatingCache::default();
     tokio::join!(known.follow(viewers), known.learn(models, training, pause));
 }
 
 /// The ratings of all viewers.
 #[derive(Debug, Default)]
-struct Known {
+struct RatingCache {
     /// Sorted by the names of the viewers, so that the same ratings always give the same model.
     ratings: Mutex<BTreeMap<String, Ratings>>,
     changed: Notify,
@@ -44,7 +44,7 @@ fn named(viewer: Viewer) -> (String, Ratings) {
     (viewer.metadata.name, viewer.spec.ratings)
 }
 
-impl Known {
+impl RatingCache {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Ratings>> {
         self.ratings.lock()
     }

@@ -15,7 +15,7 @@ use std::time::Duration;
 use thiserror::Error;
 
 /// How long a write is retried while the store has no leader.
-const PATIENCE: Duration = Duration::from_secs(15);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// A user who rates films.
@@ -57,7 +57,7 @@ impl Kind for Viewer {
 
 /// Why there is no connection to the cluster.
 #[derive(Debug, Error)]
-pub enum Unconnected {
+pub enum ConnectError {
     /// The environment lacks a variable.
     #[error("the variable {0} is not set")]
     Variable(&'static str),
@@ -83,8 +83,8 @@ impl Viewers {
     ///
     /// # Errors
     /// A variable is missing or invalid.
-    pub fn of_pod() -> Result<Self, Unconnected> {
-        let variable = |name| std::env::var(name).map_err(|_| Unconnected::Variable(name));
+    pub fn of_pod() -> Result<Self, ConnectError> {
+        let variable = |name| std::env::var(name).map_err(|_| ConnectError::Variable(name));
         Self::connect(&variable("API_SERVER")?, &variable("NAMESPACE")?)
     }
 
@@ -92,7 +92,7 @@ impl Viewers {
     ///
     /// # Errors
     /// The URLs are invalid.
-    pub fn connect(servers: &str, namespace: &str) -> Result<Self, Unconnected> {
+    pub fn connect(servers: &str, namespace: &str) -> Result<Self, ConnectError> {
         let options = ClientOptions::new(servers.split(','))?.name("movie-recommender");
         let mut registry = Registry::new();
         registry.register(KindInfo::of::<Viewer>())?;
@@ -156,7 +156,7 @@ impl Viewers {
     /// There is no such viewer, or the store does not respond for a long time. The rating may have been written all the
     /// same.
     pub async fn rate(&self, viewer: &str, film: FilmId, stars: Stars) -> Result<Revision, Error> {
-        let end = self.clock.now() + PATIENCE;
+        let end = self.clock.now() + RETRY_TIMEOUT;
         loop {
             match self.try_rate(viewer, film, stars).await {
                 // The viewer was changed at the same time, or the store is electing a leader.

@@ -9,13 +9,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A cluster with one member. Its pods use the program `host` as their shim, which its `main` supports.
 async fn cluster(data: &Path, agents: u8) -> Result<Cluster, quorate::Error> {
     let builder = Cluster::builder().data_dir(data).agents(agents);
     let cluster = builder.shim(env!("CARGO_BIN_EXE_host")).start().await?;
-    cluster.ready(LIMIT).await?;
+    cluster.ready(TIMEOUT).await?;
     Ok(cluster)
 }
 
@@ -30,7 +30,7 @@ fn pod(name: &str, image: &str) -> String {
 /// The reason and the message that explain why the pod's container waits.
 async fn waiting(cluster: &Cluster, name: &str) -> (String, String) {
     let key = ObjectKey::namespaced("default", name);
-    let reason = cluster.until(LIMIT, |snapshot| {
+    let reason = cluster.until(TIMEOUT, |snapshot| {
         let pod = snapshot.get::<Pod>(&key)?;
         let status = pod.status.as_ref()?.container_statuses.as_ref()?.first()?.clone();
         let waiting = status.state?.waiting?;
@@ -42,7 +42,7 @@ async fn waiting(cluster: &Cluster, name: &str) -> (String, String) {
 
 async fn runs(cluster: &Cluster, name: &str) {
     let key = ObjectKey::namespaced("default", name);
-    let running = cluster.until(LIMIT, |snapshot| {
+    let running = cluster.until(TIMEOUT, |snapshot| {
         let pod = snapshot.get::<Pod>(&key)?;
         let phase = pod.status.as_ref()?.phase.clone()?;
         (phase == "Running").then_some(())
@@ -55,7 +55,7 @@ async fn remove(cluster: &Cluster, name: &str) {
     let (kind, key) = (GroupKind::new("", "Pod"), ObjectKey::namespaced("default", name));
     let _ = cluster.objects().delete(&kind, &key, Default::default()).await.unwrap();
     let gone =
-        cluster.until(LIMIT, |snapshot| snapshot.object(&kind, &key).is_none().then_some(()));
+        cluster.until(TIMEOUT, |snapshot| snapshot.object(&kind, &key).is_none().then_some(()));
     gone.await.unwrap_or_else(|| panic!("pod {name} does not go"));
 }
 
@@ -78,7 +78,7 @@ async fn a_missing_executable_is_named_in_the_pods_status_and_the_rest_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_a_file_with_one_bad_document_the_ones_before_it_stay_and_nothing_of_it() {
+async fn apply_stops_at_an_invalid_document_and_keeps_earlier_ones() {
     const GOOD: &str = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: good, namespace: default}\ndata: {a: b}\n";
     let bad = [
         ("spec: [", "line"),
@@ -112,7 +112,7 @@ async fn of_a_file_with_one_bad_document_the_ones_before_it_stay_and_nothing_of_
         assert!(error.contains(&file), "{error:?} names the file {file}");
         assert!(error.contains("document 2"), "{error:?} names the document");
         assert!(error.contains(expected), "{error:?} says {expected:?}");
-        let seen = cluster.until(LIMIT, |snapshot| {
+        let seen = cluster.until(TIMEOUT, |snapshot| {
             snapshot.get::<ConfigMap>(&ObjectKey::namespaced("default", "good"))
         });
         assert!(seen.await.is_some(), "the first document of case {number} stays applied");
@@ -154,7 +154,7 @@ async fn a_directory_of_another_cluster_or_in_use_is_refused_and_goes_on_working
 
     let again = cluster(dir.path(), 0).await.unwrap();
     let key = ObjectKey::namespaced("default", "kept");
-    let kept = again.until(LIMIT, |snapshot| snapshot.get::<ConfigMap>(&key));
+    let kept = again.until(TIMEOUT, |snapshot| snapshot.get::<ConfigMap>(&key));
     assert!(kept.await.is_some(), "what was there is still there");
     again.shutdown().await.unwrap();
 }
@@ -185,7 +185,7 @@ async fn a_clock_that_was_set_back_a_day_stops_nothing() {
     let seams = Seams { clock: Arc::new(DayBefore(SystemClock::shared())), ..Seams::system() };
     let builder = Cluster::builder().data_dir(dir.path()).agents(1).seams(seams);
     let again = builder.shim(env!("CARGO_BIN_EXE_host")).start().await.unwrap();
-    again.ready(LIMIT).await.unwrap();
+    again.ready(TIMEOUT).await.unwrap();
     again.apply("new.yaml", &pod("new", "file:///bin/sleep")).await.unwrap();
     runs(&again, "new").await;
     runs(&again, "kept").await;

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const POD: &str = "
 apiVersion: v1
 kind: Pod
@@ -25,14 +25,14 @@ spec:
 async fn start(data: &Path) -> Result<Cluster, Error> {
     let builder = Cluster::builder().data_dir(data).agents(1);
     let cluster = builder.shim(env!("CARGO_BIN_EXE_host")).start().await?;
-    cluster.ready(LIMIT).await?;
+    cluster.ready(TIMEOUT).await?;
     Ok(cluster)
 }
 
 /// The ID of the pod's container, once it runs, and the number of its restarts.
 async fn running(cluster: &Cluster) -> (String, i32) {
     let key = ObjectKey::namespaced("default", "sleeper");
-    let container = cluster.until(LIMIT, |snapshot| {
+    let container = cluster.until(TIMEOUT, |snapshot| {
         let pod = snapshot.get::<Pod>(&key)?;
         let status = pod.status.as_ref()?.container_statuses.as_ref()?.first()?.clone();
         status.state?.running?;
@@ -42,7 +42,7 @@ async fn running(cluster: &Cluster) -> (String, i32) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_directory_in_use_is_refused_and_says_by_whom() {
+async fn a_locked_directory_is_refused_and_names_its_holder() {
     let dir = tempfile::tempdir().unwrap();
     let mut other = Command::new(env!("CARGO_BIN_EXE_host"))
         .arg(dir.path())
@@ -157,7 +157,7 @@ async fn a_full_disk_ends_the_cluster_with_the_reason_and_its_next_start_finds_t
         assert!(written < 4000, "256 MB fit a small disk");
     }
     let clock = SystemClock::shared();
-    let ended = timeout(&*clock, LIMIT, cluster.run_until_signal()).await;
+    let ended = timeout(&*clock, TIMEOUT, cluster.run_until_signal()).await;
     let error = ended.expect("the cluster ends").unwrap_err().to_string();
     assert!(error.contains("disk is full"), "{error}");
 

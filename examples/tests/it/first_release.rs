@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A robot, and how many arms it should have.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -72,13 +72,13 @@ impl Reconciler for Workshop {
 }
 
 #[tokio::test]
-async fn a_reconciler_that_edits_json_and_a_recorder_of_news_do_their_work() {
+async fn first_release_reconcilers_and_event_recorders_work() {
     let builder = Cluster::builder().kind(KindInfo::of::<Robot>()).reconciler(Workshop).bare();
     let cluster = builder.start().await.unwrap();
     let manifest = "apiVersion: example.dev/v1\nkind: Robot\nmetadata: {name: r2, namespace: default}\nspec: {arms: 3}\n";
     cluster.apply("robot.yaml", manifest).await.unwrap();
     let key = ObjectKey::namespaced("default", "r2");
-    let ready = cluster.until(LIMIT, |snapshot| {
+    let ready = cluster.until(TIMEOUT, |snapshot| {
         let mounted = snapshot.get::<Robot>(&key)?.status.as_ref()?.mounted;
         snapshot.object(&Robot::group_kind(), &key).filter(|_| mounted == 3)
     });
@@ -87,7 +87,7 @@ async fn a_reconciler_that_edits_json_and_a_recorder_of_news_do_their_work() {
     let recorder = Recorder::start("host", cluster.cache().clone(), cluster.objects().clone());
     let message = "all arms are mounted".to_owned();
     recorder.tell(News { regarding, kind: EventType::Normal, reason: "Ready", message });
-    let event = cluster.until(LIMIT, |snapshot| {
+    let event = cluster.until(TIMEOUT, |snapshot| {
         let mut events = snapshot.list::<Event>();
         events.find(|event| event.reason.as_deref() == Some("Ready"))?.message.clone()
     });
@@ -116,7 +116,7 @@ impl PreFilter for Emptiest {
 }
 
 #[test]
-fn a_scheduler_plugin_that_looks_and_judges_is_asked() {
+fn first_release_scheduler_plugins_are_called() {
     let pod = |name: &str| {
         let manifest = json!({
             "apiVersion": "v1",

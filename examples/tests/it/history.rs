@@ -9,24 +9,24 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// How long Kubernetes keeps old revisions, and how often their number is checked.
-const KEPT: Duration = Duration::from_secs(300);
+const RETENTION: Duration = Duration::from_secs(300);
 /// How often a sleeping task checks the clock.
-const LOOK: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The machine's clock, which a test can advance.
 #[derive(Clone, Debug)]
-struct Forwarded {
+struct FastForwardClock {
     real: SharedClock,
     seconds: Arc<AtomicU64>,
 }
 
-impl Forwarded {
+impl FastForwardClock {
     fn ahead(&self) -> Duration {
         Duration::from_secs(self.seconds.load(Ordering::Relaxed))
     }
 }
 
-impl Clock for Forwarded {
+impl Clock for FastForwardClock {
     fn now(&self) -> Monotonic {
         self.real.now() + self.ahead()
     }
@@ -39,7 +39,7 @@ impl Clock for Forwarded {
         let clock = self.clone();
         Box::pin(async move {
             while clock.now() < deadline {
-                clock.real.sleep(LOOK).await;
+                clock.real.sleep(POLL_INTERVAL).await;
             }
         })
     }
@@ -47,7 +47,7 @@ impl Clock for Forwarded {
 
 /// How much time passes until the store of a cluster has compacted an old value.
 async fn forgotten_after(builder: ClusterBuilder) -> Duration {
-    let clock = Forwarded { real: SystemClock::shared(), seconds: Arc::default() };
+    let clock = FastForwardClock { real: SystemClock::shared(), seconds: Arc::default() };
     let begun = clock.now();
     let seams = Seams { clock: Arc::new(clock.clone()), ..Seams::system() };
     let cluster = builder.bare().seams(seams).start().await.unwrap();
@@ -65,15 +65,15 @@ async fn forgotten_after(builder: ClusterBuilder) -> Duration {
             Err(error) => panic!("{error}"),
         }
         clock.seconds.fetch_add(10, Ordering::Relaxed);
-        clock.real.sleep(5 * LOOK).await;
+        clock.real.sleep(5 * POLL_INTERVAL).await;
     }
     panic!("the first value is still there after {:?}", clock.now() - begun);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn old_versions_are_kept_for_minutes_unless_somebody_wants_it_otherwise() {
+async fn history_is_compacted_after_five_minutes_by_default() {
     let by_default = forgotten_after(Cluster::builder()).await;
-    assert!(by_default >= KEPT, "{by_default:?}");
+    assert!(by_default >= RETENTION, "{by_default:?}");
     let by_revisions = forgotten_after(Cluster::builder().history_revisions(2)).await;
-    assert!(by_revisions >= KEPT, "{by_revisions:?}");
+    assert!(by_revisions >= RETENTION, "{by_revisions:?}");
 }

@@ -10,12 +10,12 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn start(data: &Path, members: u64) -> Cluster {
     let builder = Cluster::builder().data_dir(data).members(members).agents(1);
     let cluster = builder.shim(env!("CARGO_BIN_EXE_host")).start().await.unwrap();
-    cluster.ready(LIMIT).await.unwrap();
+    cluster.ready(TIMEOUT).await.unwrap();
     cluster
 }
 
@@ -40,7 +40,7 @@ fn web() -> ObjectKey {
 
 /// The Service's address.
 async fn service(cluster: &Cluster) -> Ipv4Addr {
-    let address = cluster.until(LIMIT, |snapshot| {
+    let address = cluster.until(TIMEOUT, |snapshot| {
         snapshot.get::<Service>(&web())?.spec.as_ref()?.cluster_ip.as_ref()?.parse().ok()
     });
     address.await.expect("the Service has an address")
@@ -48,7 +48,7 @@ async fn service(cluster: &Cluster) -> Ipv4Addr {
 
 /// The pod's address, once its container is ready after this many restarts.
 async fn pod(cluster: &Cluster, restarts: i32) -> Ipv4Addr {
-    let ready = cluster.until(LIMIT, |snapshot| {
+    let ready = cluster.until(TIMEOUT, |snapshot| {
         let status = snapshot.get::<Pod>(&web())?.status.clone()?;
         let container = status.container_statuses?.into_iter().next()?;
         let ready = container.ready && container.restart_count == restarts;
@@ -75,7 +75,7 @@ async fn answer(cluster: &Cluster) -> String {
 async fn end(cluster: Cluster) {
     let kind = quorate::types::GroupKind::new("", "Pod");
     let _ = cluster.objects().delete(&kind, &web(), Default::default()).await.unwrap();
-    let gone = cluster.until(LIMIT, |all| all.object(&kind, &web()).is_none().then_some(()));
+    let gone = cluster.until(TIMEOUT, |all| all.object(&kind, &web()).is_none().then_some(()));
     gone.await.expect("the pod goes");
     cluster.shutdown().await.unwrap();
 }

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Host {
     process: Child,
@@ -75,7 +75,7 @@ impl Host {
             if wanted(&pods) {
                 return pods;
             }
-            assert!(start.elapsed() < LIMIT, "waited for {what}: {pods:#?}");
+            assert!(start.elapsed() < TIMEOUT, "waited for {what}: {pods:#?}");
             pause();
         }
     }
@@ -91,7 +91,7 @@ fn now() -> Instant {
     Instant::now()
 }
 
-#[allow(clippy::disallowed_methods, reason = "a pause between two looks at a condition")]
+#[allow(clippy::disallowed_methods, reason = "a pause between two polls of a condition")]
 fn pause() {
     std::thread::sleep(Duration::from_millis(20));
 }
@@ -151,7 +151,7 @@ fn a_killed_host_finds_all_twenty_pods_again_and_restarts_none() {
         .map(|(_, pod)| pid(pod))
         .collect();
     while ending.iter().any(|pid| is_alive(pid)) {
-        assert!(start.elapsed() < LIMIT, "tasks go on although they were told to end");
+        assert!(start.elapsed() < TIMEOUT, "tasks go on although they were told to end");
         pause();
     }
 

@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 
 /// How often a condition is checked, every 20 ms.
-const LOOKS: usize = 3000;
+const MAX_POLLS: usize = 3000;
 const MAP: &str = "{apiVersion: v1, kind: ConfigMap, metadata: {name: stuck}}";
 
 #[test]
@@ -31,7 +31,7 @@ fn the_second_signal_ends_a_shutdown_that_hangs() {
 
     // Before it listens for signals the first would end it, which the exit code tells apart.
     let status = format!("/proc/{}/status", host.id());
-    let listens = (0..LOOKS).any(|_| {
+    let listens = (0..MAX_POLLS).any(|_| {
         pause();
         catches(&fs::read_to_string(&status).expect("host runs"), Signal::TERM)
     });
@@ -43,7 +43,7 @@ fn the_second_signal_ends_a_shutdown_that_hangs() {
     assert!(matches!(code, Some(130 | 143)), "{code:?}");
 }
 
-#[allow(clippy::disallowed_methods, reason = "a pause between two looks at a condition")]
+#[allow(clippy::disallowed_methods, reason = "a pause between two polls of a condition")]
 fn pause() {
     std::thread::sleep(std::time::Duration::from_millis(20));
 }

@@ -14,7 +14,7 @@ pub(crate) use scenarios::{SCENARIOS, Scenario};
 use super::Bench;
 use super::options::Size;
 use super::table::{Row, Unit, number};
-use super::world::{Passed, Until, World, is_bound};
+use super::world::{Elapsed, PodTarget, World, is_bound};
 use crate::Outcome;
 use quorate::json;
 use quorate::resources::Object;
@@ -64,7 +64,7 @@ async fn prepare(world: &World<'_>, scenario: &Scenario, size: &Size) -> Outcome
     nodes::create(world, size.nodes, scenario.zones).await?;
     for (at, (pods, template)) in scenario.before.iter().enumerate() {
         let (pods, like) = (share(*pods), template.pod()?);
-        let until = Until { pods, reached: &is_bound, time_limit: None };
+        let until = PodTarget { pods, reached: &is_bound, time_limit: None };
         let pod =
             |number: u32| named(&like, &before(number % spaces), format!("before-{at}-{number}"));
         world.measure(until, world.create(0..pods, pod)).await?;
@@ -73,12 +73,12 @@ async fn prepare(world: &World<'_>, scenario: &Scenario, size: &Size) -> Outcome
 }
 
 /// Creates the measured pods.
-async fn bind(world: &World<'_>, scenario: &Scenario, pods: u32) -> Outcome<Passed> {
+async fn bind(world: &World<'_>, scenario: &Scenario, pods: u32) -> Outcome<Elapsed> {
     let like = scenario.template.pod()?;
     let is_ours =
         |pod: &Object| pod.metadata.namespace.as_deref() == Some(MEASURED) && is_bound(pod);
     let time_limit = Some(world.bench.options.stretched(20));
-    let until = Until { pods, reached: &is_ours, time_limit };
+    let until = PodTarget { pods, reached: &is_ours, time_limit };
     let pod = |number: u32| named(&like, MEASURED, format!("pod-{number}"));
     if scenario.has_volumes {
         world.measure(until, volumes::create(world, 0..pods, pod)).await
@@ -89,7 +89,7 @@ async fn bind(world: &World<'_>, scenario: &Scenario, pods: u32) -> Outcome<Pass
 
 /// A namespace of initial pods.
 fn before(number: u32) -> String {
-    format!("{}{number}", templates::BEFORE)
+    format!("{}{number}", templates::INITIAL_NAMESPACE_PREFIX)
 }
 
 fn named(like: &Object, namespace: &str, name: String) -> Object {

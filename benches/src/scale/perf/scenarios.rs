@@ -28,7 +28,7 @@ pub(crate) struct Scenario {
     pub(super) churn: Churn,
 }
 
-const USUAL: Scenario = Scenario {
+const DEFAULTS: Scenario = Scenario {
     name: "",
     floor: None,
     nodes: 5000,
@@ -51,7 +51,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         floor: Some(680.0),
         before: &[(1000, PLAIN)],
         pods: 10_000,
-        ..USUAL
+        ..DEFAULTS
     },
     Scenario {
         name: "SchedulingPodAntiAffinity",
@@ -59,7 +59,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         before: &[(1000, ANTI_AFFINITY)],
         pods: 2000,
         template: ANTI_AFFINITY,
-        ..USUAL
+        ..DEFAULTS
     },
     Scenario {
         name: "SchedulingPodAffinity",
@@ -67,7 +67,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         zones: ONE_ZONE,
         before: &[(5000, AFFINITY)],
         template: AFFINITY,
-        ..USUAL
+        ..DEFAULTS
     },
     Scenario {
         name: "TopologySpreading",
@@ -75,7 +75,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         zones: THREE_ZONES,
         before: &[(5000, PLAIN)],
         template: SPREAD,
-        ..USUAL
+        ..DEFAULTS
     },
     Scenario {
         name: "PreferredTopologySpreading",
@@ -83,14 +83,14 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         zones: THREE_ZONES,
         before: &[(5000, PLAIN)],
         template: PREFERRED_SPREAD,
-        ..USUAL
+        ..DEFAULTS
     },
     Scenario {
         name: "SchedulingCSIPVs",
         floor: Some(48.0),
         before: &[(5000, PLAIN)],
         has_volumes: true,
-        ..USUAL
+        ..DEFAULTS
     },
     Scenario {
         name: "Unschedulable",
@@ -98,7 +98,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         before: &[(100, PLAIN)],
         pods: 10_000,
         churn: Churn::Create(TOO_LARGE, INTERVAL),
-        ..USUAL
+        ..DEFAULTS
     },
     Scenario {
         name: "PreemptionBasic",
@@ -106,14 +106,14 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         before: &[(4000, LOW_PRIORITY)],
         pods: 1000,
         template: HIGH_PRIORITY,
-        ..USUAL
+        ..DEFAULTS
     },
     Scenario {
         name: "SchedulingWithMixedChurn",
         floor: Some(710.0),
         pods: 10_000,
         churn: Churn::Recreate(Duration::from_secs(1)),
-        ..USUAL
+        ..DEFAULTS
     },
     Scenario {
         name: "SchedulingNodeAffinity",
@@ -122,21 +122,21 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         before: &[(5000, NODE_AFFINITY)],
         pods: 10_000,
         template: NODE_AFFINITY,
-        ..USUAL
+        ..DEFAULTS
     },
     Scenario {
         name: "SchedulingPreferredPodAffinity",
         floor: Some(90.0),
         before: &[(5000, PREFERRED_AFFINITY)],
         template: PREFERRED_AFFINITY,
-        ..USUAL
+        ..DEFAULTS
     },
     Scenario {
         name: "SchedulingPreferredPodAntiAffinity",
         floor: Some(90.0),
         before: &[(5000, PREFERRED_ANTI_AFFINITY)],
         template: PREFERRED_ANTI_AFFINITY,
-        ..USUAL
+        ..DEFAULTS
     },
     Scenario {
         name: "SchedulingRequiredPodAntiAffinityWithNSSelector",
@@ -146,7 +146,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         namespaces: 100,
         pods: 2000,
         template: NAMESPACE_SELECTOR,
-        ..USUAL
+        ..DEFAULTS
     },
     Scenario {
         name: "MixedSchedulingBasePod",
@@ -159,13 +159,13 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
             (2000, PREFERRED_AFFINITY),
             (2000, PREFERRED_ANTI_AFFINITY),
         ],
-        ..USUAL
+        ..DEFAULTS
     },
     Scenario {
         name: "PreemptionAsync",
         floor: Some(570.0),
         before: &[(20_000, LOW_PRIORITY)],
         churn: Churn::Create(HIGH_PRIORITY, INTERVAL),
-        ..USUAL
+        ..DEFAULTS
     },
 ];

@@ -7,7 +7,7 @@ use quorate::resources::Object;
 use quorate::serde_json::Value;
 
 /// The prefix of the initial pods' namespaces.
-pub(super) const BEFORE: &str = "before-";
+pub(super) const INITIAL_NAMESPACE_PREFIX: &str = "before-";
 
 const HOST: &str = "kubernetes.io/hostname";
 const ZONE: &str = "topology.kubernetes.io/zone";
@@ -97,7 +97,7 @@ fn color(color: &str) -> Value {
 
 /// An affinity term for pods of this color, both measured and initial ones.
 fn term(of: &str, topology: &str) -> Value {
-    let namespaces = [format!("{BEFORE}0"), MEASURED.to_owned()];
+    let namespaces = [format!("{INITIAL_NAMESPACE_PREFIX}0"), MEASURED.to_owned()];
     json!({ "labelSelector": color(of), "topologyKey": topology, "namespaces": namespaces })
 }
 

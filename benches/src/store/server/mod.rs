@@ -14,8 +14,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
 
-const READY_WITHIN: Duration = Duration::from_secs(60);
-const LOOK_AGAIN: Duration = Duration::from_millis(2);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// A cluster of one or three members, each in its own process. Dropping it kills them.
 #[derive(Debug)]
@@ -111,7 +111,7 @@ impl Servers {
 
     /// Waits for a leader and returns its client address.
     pub(crate) async fn leader(&self) -> Outcome<SocketAddr> {
-        let give_up = self.clock.now() + READY_WITHIN;
+        let give_up = self.clock.now() + READY_TIMEOUT;
         while self.clock.now() < give_up {
             for member in &self.members {
                 let leads = metric(member.client, "etcd_server_is_leader").await;
@@ -119,7 +119,7 @@ impl Servers {
                     return Ok(member.client);
                 }
             }
-            self.clock.sleep(10 * LOOK_AGAIN).await;
+            self.clock.sleep(10 * POLL_INTERVAL).await;
         }
         Err("no member leads".into())
     }

@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_put_changed_in_place_is_a_put() {
+    fn a_patched_put_request_decodes() {
         let mut put = Put::new(7);
         let first = pb::PutRequest::decode(put.message(1234)).unwrap();
         assert_eq!(first.key, key(1234));

@@ -28,11 +28,11 @@ const LARGEST_WINDOW: u32 = 0x7fff_ffff;
 /// The initial window size of HTTP/2.
 const FIRST_WINDOW: u32 = 65_535;
 /// Number of received bytes after which to enlarge the connection's window again.
-const GIVE_BACK: u32 = 1 << 28;
+const WINDOW_UPDATE_BYTES: u32 = 1 << 28;
 
 /// What has arrived.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Seen<'a> {
+pub(crate) enum Event<'a> {
     /// Message bytes on a stream.
     Data { stream: u32, bytes: &'a [u8], end: bool },
     /// The stream has ended without more bytes.
@@ -125,7 +125,7 @@ impl Connection {
     }
 
     /// Parses the next complete frame that concerns a stream.
-    pub(crate) fn next(&mut self) -> Outcome<Option<Seen<'_>>> {
+    pub(crate) fn next(&mut self) -> Outcome<Option<Event<'_>>> {
         loop {
             let left = &self.input[self.at..];
             let Some(frame) = Frame::read(left) else {
@@ -146,9 +146,9 @@ impl Connection {
                 DATA => {
                     self.give_back(frame.length);
                     let bytes = &self.input[payload];
-                    return Ok(Some(Seen::Data { stream: frame.stream, bytes, end }));
+                    return Ok(Some(Event::Data { stream: frame.stream, bytes, end }));
                 }
-                HEADERS if end => return Ok(Some(Seen::End { stream: frame.stream })),
+                HEADERS if end => return Ok(Some(Event::End { stream: frame.stream })),
                 RST_STREAM | GOAWAY => {
                     let payload = &self.input[payload];
                     return Err(format!("the server gave up: frame {frame:?} {payload:?}").into());
@@ -189,7 +189,7 @@ impl Connection {
 
     fn give_back(&mut self, bytes: usize) {
         self.received += u32::try_from(bytes).unwrap_or(0);
-        if self.received >= GIVE_BACK {
+        if self.received >= WINDOW_UPDATE_BYTES {
             head(&mut self.out, 4, WINDOW_UPDATE, 0, 0);
             self.out.extend_from_slice(&self.received.to_be_bytes());
             self.received = 0;
@@ -244,18 +244,18 @@ mod tests {
     }
 
     #[test]
-    fn frames_are_seen_once_they_are_whole() {
+    fn frames_are_parsed_once_complete() {
         let mut connection = connection();
         let mut bytes = frame(SETTINGS, 0, 0, &[]);
         bytes.extend(frame(DATA, 0, 1, b"abc"));
         bytes.extend(frame(HEADERS, END_HEADERS | END_STREAM, 1, b"trailers"));
         let (early, late) = bytes.split_at(bytes.len() - 3);
         connection.input.extend_from_slice(early);
-        let seen = Seen::Data { stream: 1, bytes: b"abc", end: false };
+        let seen = Event::Data { stream: 1, bytes: b"abc", end: false };
         assert_eq!(connection.next().unwrap(), Some(seen));
         assert_eq!(connection.next().unwrap(), None);
         connection.input.extend_from_slice(late);
-        assert_eq!(connection.next().unwrap(), Some(Seen::End { stream: 1 }));
+        assert_eq!(connection.next().unwrap(), Some(Event::End { stream: 1 }));
         assert_eq!(connection.next().unwrap(), None);
         assert_eq!(connection.out, frame(SETTINGS, ACK, 0, &[]));
         connection.input.extend(frame(GOAWAY, 0, 0, &[0; 8]));
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_wait_for_the_window_in_their_order() {
+    fn flow_control_keeps_messages_in_order() {
         let mut connection = connection();
         connection.window = 20;
         connection.call(Method::Put, &[7; 16], true);

@@ -4,9 +4,9 @@
 //! an open loop, requests are due at fixed times, and the delay of a late one counts as latency.
 
 use super::calls::Method;
-use super::connection::{Connection, Seen};
+use super::connection::{Connection, Event};
 use crate::Outcome;
-use crate::store::phase::{Phase, Phases, Seen as Measured};
+use crate::store::phase::{Phase, Phases, Samples};
 use quorate_seams::{Monotonic, SharedClock, spawn};
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -17,7 +17,7 @@ use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 /// Maximum number of pending requests per connection in an open loop.
-const MOST_OPEN: usize = 20_000;
+const MAX_PENDING: usize = 20_000;
 /// Precision of the times at which requests are due.
 const TICK: Duration = Duration::from_millis(1);
 
@@ -70,17 +70,17 @@ impl Load {
         clock: &SharedClock,
         mut requests: impl FnMut(usize) -> R,
         mark: impl FnMut() -> Outcome<()> + Send,
-    ) -> Outcome<Measured> {
+    ) -> Outcome<Samples> {
         let phase = Arc::new(Phase::default());
-        let lanes: Vec<Lane<R>> = (0..self.connections)
-            .map(|number| Lane::new(self, number, requests(number), clock, &phase))
+        let lanes: Vec<ClientConnection<R>> = (0..self.connections)
+            .map(|number| ClientConnection::new(self, number, requests(number), clock, &phase))
             .collect();
         let (server, watched) = (self.server, Arc::clone(&phase));
         let driving = std::thread::spawn(move || drive(server, lanes, &watched));
         let lasted = self.phases.pass(clock, &phase, mark).await;
         // The thread ends soon, because the end of the load has been signalled.
         let reports = driving.join().map_err(|_| "the load panicked")??;
-        let mut seen = Measured::new(reports, lasted?);
+        let mut seen = Samples::new(reports, lasted?);
         seen.refused = phase.refused();
         Ok(seen)
     }
@@ -90,13 +90,14 @@ type Report = Vec<(usize, u32)>;
 
 fn drive<R: Requests>(
     server: SocketAddr,
-    lanes: Vec<Lane<R>>,
+    lanes: Vec<ClientConnection<R>>,
     phase: &Arc<Phase>,
 ) -> Outcome<Vec<Report>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let reports = runtime.block_on(async move {
-        let start =
-            |lane: Lane<R>| spawn(async move { lane.run(TcpStream::connect(server).await?).await });
+        let start = |lane: ClientConnection<R>| {
+            spawn(async move { lane.run(TcpStream::connect(server).await?).await })
+        };
         let running: Vec<_> = lanes.into_iter().map(start).collect();
         let mut reports = Vec::new();
         for task in running {
@@ -122,7 +123,7 @@ struct Sent {
 }
 
 /// One connection with its clients.
-struct Lane<R> {
+struct ClientConnection<R> {
     connection: Connection,
     requests: R,
     arrivals: Arrivals,
@@ -138,7 +139,7 @@ struct Lane<R> {
     report: Report,
 }
 
-impl<R: Requests> Lane<R> {
+impl<R: Requests> ClientConnection<R> {
     fn new(
         load: &Load,
         number: usize,
@@ -201,9 +202,9 @@ impl<R: Requests> Lane<R> {
         let Arrivals::Open { per_second } = self.arrivals else { return Ok(()) };
         let now = self.clock.now();
         while self.due <= now && !self.phase.is_over() {
-            if self.unanswered >= MOST_OPEN {
+            if self.unanswered >= MAX_PENDING {
                 return Err(
-                    format!("{MOST_OPEN} requests wait: {per_second}/s are too many").into()
+                    format!("{MAX_PENDING} requests wait: {per_second}/s are too many").into()
                 );
             }
             self.send(0, self.due);
@@ -246,8 +247,8 @@ impl<R: Requests> Lane<R> {
         loop {
             let (stream, data, end) = match self.connection.next()? {
                 None => return Ok(()),
-                Some(Seen::Data { stream, end, .. }) => (stream, true, end),
-                Some(Seen::End { stream }) => (stream, false, true),
+                Some(Event::Data { stream, end, .. }) => (stream, true, end),
+                Some(Event::End { stream }) => (stream, false, true),
             };
             self.seen(stream, data, end, now)?;
         }

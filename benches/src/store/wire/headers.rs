@@ -3,7 +3,7 @@
 use super::calls::Method;
 
 /// The first index of the dynamic table.
-const FIRST: usize = 62;
+const FIRST_DYNAMIC_INDEX: usize = 62;
 
 /// The fields that vary. `:method: POST` and `:scheme: http` are in the static table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ impl Headers {
     fn append_field(&mut self, field: Field, out: &mut Vec<u8>) {
         if let Some(at) = self.introduced.iter().position(|known| *known == field) {
             // The newest field has the lowest index.
-            let number = FIRST + self.introduced.len() - 1 - at;
+            let number = FIRST_DYNAMIC_INDEX + self.introduced.len() - 1 - at;
             out.push(0x80 | u8::try_from(number).unwrap_or(0x7e));
             return;
         }
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_introduced_is_sent_by_number() {
+    fn repeated_headers_use_the_hpack_dynamic_table() {
         let mut headers = Headers::new("127.0.0.1:2379".to_owned());
         let mut first = Vec::new();
         headers.append(Method::Put, &mut first);

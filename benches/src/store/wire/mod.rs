@@ -12,6 +12,6 @@ mod headers;
 mod session;
 
 pub(crate) use calls::{Method, Put, Random, VALUE_BYTES, key, put_txn, range};
-pub(crate) use connection::{Connection, Seen};
+pub(crate) use connection::{Connection, Event};
 pub(crate) use driver::{Arrivals, Call, Load, Requests, Shape};
 pub(crate) use session::{Session, messages};

@@ -1,7 +1,7 @@
 //! A connection for unmeasured work: creating keys, granting leases and opening watches.
 
 use super::calls::Method;
-use super::connection::{Connection, Seen};
+use super::connection::{Connection, Event};
 use super::driver::write;
 use crate::Outcome;
 use std::collections::{BTreeMap, BTreeSet};
@@ -72,11 +72,11 @@ impl Session {
             self.turn().await?;
             while let Some(seen) = self.connection.next()? {
                 let (stream, over) = match seen {
-                    Seen::Data { stream, bytes, end } => {
+                    Event::Data { stream, bytes, end } => {
                         answers.entry(stream).or_default().extend_from_slice(bytes);
                         (stream, end)
                     }
-                    Seen::End { stream } => (stream, true),
+                    Event::End { stream } => (stream, true),
                 };
                 if over {
                     open.remove(&stream);

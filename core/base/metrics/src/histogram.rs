@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_fall_into_the_first_bound_that_holds_them() {
+    fn durations_fall_into_the_first_matching_bucket() {
         let histogram = Histogram::new(&[1_000, 2_000, 8_192_000]);
         for micros in [10, 1_000, 1_001, 9_000_000] {
             histogram.observe(Duration::from_micros(micros));

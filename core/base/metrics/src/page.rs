@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_reads_as_prometheus_wants_it() {
+    fn a_page_is_in_the_prometheus_text_format() {
         let mut page = Page::default();
         page.one("a_total", Type::Counter, "What it counts.", 7);
         page.one("plain", Type::Gauge, "", 1);

@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn facts_are_found_in_their_lines() {
+    fn proc_files_are_parsed() {
         let limits = "Max processes  10 20 processes\nMax open files   1024  4096   files\n";
         assert_eq!(number(limits, "Max open files"), Some(1024));
         assert_eq!(number("Name:\tx\nVmRSS:\t   2048 kB\n", "VmRSS:"), Some(2048));
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn this_process_is_known() {
+    fn the_current_process_is_read() {
         if !Path::new("/proc/self/stat").exists() {
             return;
         }

@@ -56,7 +56,7 @@ fn ask(address: &str, head: &str, body: &[u8]) -> String {
 }
 
 #[test]
-fn web_pages_get_nothing_and_too_large_a_body_gets_an_answer() {
+fn cross_origin_requests_and_oversized_bodies_are_rejected() {
     let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let kube = MiniKube::start(dir.path(), &kubectl, &["--agents", "0", "--host", "dev.test"]);
@@ -81,7 +81,7 @@ fn web_pages_get_nothing_and_too_large_a_body_gets_an_answer() {
 }
 
 #[test]
-fn a_namespace_takes_only_pods_that_cannot_take_over_their_node() {
+fn pod_security_labels_reject_privileged_pods() {
     let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let kube = MiniKube::start(dir.path(), &kubectl, &["--agents", "0"]);
@@ -106,7 +106,7 @@ fn a_namespace_takes_only_pods_that_cannot_take_over_their_node() {
 }
 
 #[test]
-fn who_may_edit_a_namespace_cannot_run_processes_on_the_machine() {
+fn a_namespace_editor_cannot_run_host_processes() {
     let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let options = ["--tls", "--agents", "0", "--pod-security", "baseline"];
@@ -124,7 +124,7 @@ fn who_may_edit_a_namespace_cannot_run_processes_on_the_machine() {
 }
 
 #[test]
-fn a_node_reads_what_its_pods_name_and_nothing_else() {
+fn a_node_reads_only_objects_referenced_by_its_pods() {
     let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     image(dir.path(), "sh", Path::new("/bin/sh"));

@@ -1,13 +1,13 @@
 //! A cluster of several processes whose address range has been taken by another cluster on the
 //! machine.
 
+use super::harness::http_get;
 use super::processes::{Program, World, pause};
 use quorate::network::{LoopbackRange, RangeOwner, RangeRegistry};
-use std::io::{Read, Write};
 use std::net::{IpAddr, TcpStream};
 
 /// Maximum number of times that a condition is checked, every 50 ms.
-const LOOKS: u32 = 2400;
+const MAX_POLLS: u32 = 2400;
 
 const WEB: &str = r#"
 apiVersion: v1
@@ -35,7 +35,7 @@ spec:
 
 /// The addresses of the Service and its pod, once the pod responds through the Service.
 fn answering(world: &World) -> (IpAddr, IpAddr) {
-    for _ in 0..LOOKS {
+    for _ in 0..MAX_POLLS {
         let service = world.run(0, "get service web -o jsonpath={.spec.clusterIP}", "");
         let pods = world.run(0, "get pods -l app=web -o jsonpath={.items[*].status.podIP}", "");
         let address = |output: &std::process::Output| -> Option<IpAddr> {
@@ -43,20 +43,13 @@ fn answering(world: &World) -> (IpAddr, IpAddr) {
         };
         if let (Some(service), Some(pod)) = (address(&service), address(&pods))
             && range(service) == range(pod)
-            && answers(service)
+            && http_get((service, 80), "/").is_ok_and(|answer| answer.contains("pod: "))
         {
             return (service, pod);
         }
         pause();
     }
     panic!("the Service never answers");
-}
-
-fn answers(service: IpAddr) -> bool {
-    let Ok(mut stream) = TcpStream::connect((service, 80)) else { return false };
-    let mut answer = String::new();
-    let asked = stream.write_all(b"GET / HTTP/1.1\r\n\r\n");
-    asked.and_then(|()| stream.read_to_string(&mut answer)).is_ok() && answer.contains("pod: ")
 }
 
 fn range(address: IpAddr) -> LoopbackRange {
@@ -87,7 +80,7 @@ fn servers_and_nodes_move_together_to_addresses_that_are_free() {
     world.servers[0].ready();
 
     let mut moved = answering(&world);
-    for _ in 0..LOOKS {
+    for _ in 0..MAX_POLLS {
         if range(moved.1) != old {
             break;
         }

@@ -2,10 +2,9 @@
 //! the demo's manifests, while each of them is killed once. Everything converges, no pod is
 //! restarted, and no acknowledged write is lost.
 
+use super::harness::http_get;
 use super::processes::{World, pause, processes};
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 
 const MANIFESTS: &str = concat!(
     include_str!("../../../quickstart/manifests/01-namespace.yaml"),
@@ -28,20 +27,12 @@ fn answer(world: &World) -> String {
     let line = "get service hello -n quickstart -o jsonpath={.spec.clusterIP}";
     let address = format!("{}:8080", world.kubectl(0, line, ""));
     for _ in 0..1200 {
-        if let Some(text) = ask(&address) {
+        if let Some(text) = http_get(&address, "/").ok().filter(|text| text.contains("version: ")) {
             return text;
         }
         pause();
     }
     panic!("nobody answers at {address}");
-}
-
-fn ask(address: &str) -> Option<String> {
-    let mut stream = TcpStream::connect(address).ok()?;
-    stream.write_all(b"GET / HTTP/1.1\r\nhost: hello\r\n\r\n").ok()?;
-    let mut text = String::new();
-    stream.read_to_string(&mut text).ok()?;
-    text.contains("version: ").then_some(text)
 }
 
 #[test]

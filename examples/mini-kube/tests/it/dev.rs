@@ -63,7 +63,7 @@ fn followed(of: &MiniKube, pod: &str) -> String {
 }
 
 #[test]
-fn over_tls_everybody_may_do_what_their_roles_say() {
+fn rbac_is_enforced_with_tls() {
     let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let kube = MiniKube::start(dir.path(), &kubectl, &["--tls"]);
@@ -107,7 +107,7 @@ fn over_tls_everybody_may_do_what_their_roles_say() {
 }
 
 #[test]
-fn a_deployment_rolls_out_on_hundreds_of_nodes_that_are_nothing_but_objects() {
+fn a_deployment_rolls_out_on_hundreds_of_simulated_nodes() {
     let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let bounds = ["--history", "1m", "--quota", "1Gi"];

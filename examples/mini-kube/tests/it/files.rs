@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 #[test]
-fn data_is_for_its_owner_alone_and_a_lost_log_is_named() {
+fn data_is_private_and_a_missing_raft_log_is_reported() {
     let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");

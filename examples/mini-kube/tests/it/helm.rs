@@ -98,7 +98,7 @@ fn hooks_run_tests_pass_and_secrets_are_kept() {
 }
 
 #[test]
-fn a_chart_brings_its_own_kind() {
+fn a_chart_installs_its_crd() {
     let dir = tempfile::tempdir().unwrap();
     let Some(helm) = Helm::start(dir.path()) else { return };
     let kube = &helm.kube;

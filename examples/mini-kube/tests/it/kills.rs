@@ -18,7 +18,7 @@ use std::time::Duration;
 /// Number of kills after which all results are checked.
 const ROUND: u64 = 50;
 /// Maximum number of times that a condition is checked, every 50 ms.
-const LOOKS: u32 = 2400;
+const MAX_POLLS: u32 = 2400;
 
 fn number(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
@@ -113,7 +113,7 @@ impl Churn {
         };
         let kept = self.tasks.values().filter(|task| !task.deleted).count();
         let mut pods = Vec::new();
-        for _ in 0..LOOKS {
+        for _ in 0..MAX_POLLS {
             pods = self.pods.list(&ListParams::default()).await.unwrap().items;
             if pods.len() == kept && pods.iter().all(ended) {
                 return pods;
@@ -126,7 +126,7 @@ impl Churn {
 
     /// The output of a pod, once its node responds again.
     async fn log(&self, name: &str) -> String {
-        for _ in 0..LOOKS {
+        for _ in 0..MAX_POLLS {
             if let Ok(log) = self.pods.logs(name, &LogParams::default()).await {
                 return log;
             }
@@ -172,7 +172,7 @@ impl Churn {
 }
 
 #[tokio::test]
-async fn a_killed_agent_loses_doubles_and_invents_nothing() {
+async fn a_killed_agent_neither_loses_nor_duplicates_containers() {
     let (kills, seed) = (number("QUORATE_AGENT_KILLS", 10), number("QUORATE_SEED", 1));
     let Some(mut world) = World::start(1, 1) else { return };
     world.kubectl(0, "wait node --all --for=condition=Ready --timeout=120s", "");

@@ -6,6 +6,7 @@
 mod access;
 mod addresses;
 mod cluster;
+mod command_line;
 mod dev;
 mod files;
 mod first_release;

@@ -33,7 +33,7 @@ fn votes(role: &str) -> bool {
 }
 
 #[test]
-fn a_server_that_has_lost_its_disk_is_replaced_by_one_of_its_name() {
+fn member_replace_recovers_a_server_that_lost_its_disk() {
     let Some(mut world) = World::start(3, 0) else { return };
     world.kubectl(0, "create configmap before --from-literal=at=1", "");
     let [a, c] = ["a", "c"].map(|name| world.root.path().join(name));
@@ -69,7 +69,7 @@ fn a_server_that_has_lost_its_disk_is_replaced_by_one_of_its_name() {
 }
 
 #[test]
-fn a_backup_is_taken_while_serving_and_becomes_another_cluster() {
+fn an_online_backup_restores_to_a_new_cluster() {
     let Some(kubectl) = installed("kubectl") else { return };
     let Some(world) = World::start(3, 0) else { return };
     world.kubectl(1, "create configmap kept --from-literal=at=1", "");
@@ -94,7 +94,7 @@ fn a_backup_is_taken_while_serving_and_becomes_another_cluster() {
 }
 
 #[test]
-fn the_leader_hands_over_and_is_removed() {
+fn leadership_is_transferred_and_the_old_leader_removed() {
     let Some(mut world) = World::start(3, 0) else { return };
     let root = world.root.path().to_owned();
     let first = until_listed(&root.join("a"), |_, role| role == "leader");
@@ -117,7 +117,7 @@ fn the_leader_hands_over_and_is_removed() {
 }
 
 #[test]
-fn the_only_server_that_is_left_goes_on_alone_and_takes_in_others() {
+fn force_new_cluster_recovers_from_quorum_loss() {
     let Some(mut world) = World::start(3, 0) else { return };
     world.kubectl(0, "create configmap kept --from-literal=at=1", "");
     // This server has all committed entries, because it responds to a consistent read.
@@ -178,7 +178,7 @@ kubectl --user ada auth whoami -o jsonpath='{.status.userInfo.username} {.status
 "#;
 
 #[test]
-fn a_person_gets_a_certificate_on_request() {
+fn an_approved_csr_yields_a_client_certificate() {
     let Some(_) = installed("openssl") else { return };
     let Some(world) = World::start(1, 0) else { return };
     let root = world.root.path();

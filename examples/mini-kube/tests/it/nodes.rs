@@ -21,7 +21,7 @@ fn assert_powerless(run: impl Fn(&str) -> Output) {
 }
 
 #[test]
-fn a_join_token_buys_the_certificate_of_one_node() {
+fn a_join_token_bootstraps_the_certificate_of_one_node() {
     let Some(mut world) = World::start(1, 1) else { return };
     let joined = succeeded("token create", &token(&world, "create --description demo"));
     let mut edge = world.agent("edge", joined.trim());

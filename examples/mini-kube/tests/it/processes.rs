@@ -220,7 +220,7 @@ impl World {
     }
 }
 
-#[allow(clippy::disallowed_methods, reason = "between two looks at a condition")]
+#[allow(clippy::disallowed_methods, reason = "between two polls of a condition")]
 pub(crate) fn pause() {
     std::thread::sleep(Duration::from_millis(50));
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 #[test]
-fn the_python_client_does_its_jobs() {
+fn the_python_client_works() {
     let python = std::env::var("PYTHON").unwrap_or_else(|_| "python3".to_owned());
     let known = Command::new(&python).args(["-c", "import kubernetes"]).output();
     let known = known.is_ok_and(|output| output.status.success());

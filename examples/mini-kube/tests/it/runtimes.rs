@@ -1,11 +1,9 @@
 //! The quickstart's manifests on the other executors. Only the runtime class, the image and the
 //! grace period differ.
 
-use super::harness::{MiniKube, succeeded};
+use super::harness::{MiniKube, http_get, succeeded};
 use super::processes::pause;
 use quorate_test_support::{Need, installed, require};
-use std::io::{self, Read, Write};
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -22,15 +20,6 @@ const GREETING: &str = "Hello from a cluster inside one process";
 /// The socket of Docker Engine.
 const ENGINE: &str = "/var/run/docker.sock";
 
-/// The response of any pod that the service proxy chooses.
-fn ask(address: &str) -> io::Result<String> {
-    let mut stream = TcpStream::connect((address, 8080))?;
-    stream.write_all(b"GET / HTTP/1.1\r\nhost: hello\r\nconnection: close\r\n\r\n")?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    if answer.is_empty() { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(answer) }
-}
-
 /// Runs the manifests with another runtime class and image, and sends requests to the Service. The
 /// grace period is short, because a program without a handler for SIGTERM ignores it if it is the
 /// first process of a container.
@@ -44,11 +33,12 @@ fn quickstart(kube: &MiniKube, class: &str, image: &str, greeting: &str) {
     kube.ok("-n quickstart rollout status deployment/hello --timeout 120s", "");
     let address = kube.ok("-n quickstart get service hello -o jsonpath={.spec.clusterIP}", "");
     // The proxy learns of ready pods slightly later than other clients.
-    let answers = |_| ask(&address).inspect_err(|_| pause()).is_ok();
+    let answers = |_| http_get((&*address, 8080), "/").inspect_err(|_| pause()).is_ok();
     assert!((0..1200).any(answers), "nobody answers at {address}");
     for _ in 0..20 {
         // The proxy may choose a pod of the previous rollout that is still terminating.
-        let answer = (0..1200).find_map(|_| ask(&address).inspect_err(|_| pause()).ok());
+        let answer =
+            (0..1200).find_map(|_| http_get((&*address, 8080), "/").inspect_err(|_| pause()).ok());
         let answer = answer.expect("somebody goes on answering");
         assert!(answer.starts_with("HTTP/1.1 200 OK") && answer.contains(greeting), "{answer}");
     }

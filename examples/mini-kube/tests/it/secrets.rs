@@ -35,7 +35,7 @@ fn configure(dir: &Path, keys: &[(&str, char)]) -> String {
 }
 
 #[test]
-fn no_secret_is_on_the_disk_and_keys_can_change() {
+fn secrets_are_encrypted_at_rest_and_keys_rotate() {
     let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let start = |more: &[&str]| {
@@ -108,7 +108,7 @@ rules:
 ";
 
 #[test]
-fn the_audit_log_says_who_did_what_and_no_secret() {
+fn the_audit_log_records_users_and_verbs_but_no_secret() {
     let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let (policy, log) = (dir.path().join("policy.yaml"), dir.path().join("audit.log"));
@@ -173,7 +173,7 @@ spec:
 }
 
 #[test]
-fn no_log_of_a_cluster_tells_a_secret_of_its_pods() {
+fn trace_logs_contain_no_secret() {
     let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let log = dir.path().join("log");

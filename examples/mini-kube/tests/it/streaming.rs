@@ -42,7 +42,7 @@ spec:
 "#;
 
 /// A pod that can only be reached from its own network.
-const SHY: &str = r#"
+const LOOPBACK_ONLY_POD: &str = r#"
 apiVersion: v1
 kind: Pod
 metadata: {name: shy}
@@ -174,7 +174,7 @@ fn everything(name: &str) {
     runs(&kube);
     ports(&kube, "pod/web");
     if require(Need::Privilege("network namespaces"), own_network()).is_some() {
-        kube.ok("apply -f -", SHY);
+        kube.ok("apply -f -", LOOPBACK_ONLY_POD);
         kube.ok("wait pod/shy --for=condition=Ready --timeout=120s", "");
         while !kube.ok("logs shy", "").contains("listens on") {
             pause();
@@ -185,11 +185,11 @@ fn everything(name: &str) {
 }
 
 #[test]
-fn pods_are_talked_to() {
+fn exec_attach_cp_and_port_forward_work() {
     everything("kubectl");
 }
 
 #[test]
-fn pods_are_talked_to_by_an_old_client() {
+fn exec_attach_cp_and_port_forward_work_with_kubectl_1_20() {
     everything("kubectl-1.20");
 }

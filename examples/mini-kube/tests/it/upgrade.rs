@@ -24,7 +24,7 @@ const RUN: &str = "get pod keeper -o jsonpath={.metadata.uid}/{.status.container
                    {.status.containerStatuses[0].state.running.startedAt}";
 
 /// Number of writes that must be acknowledged between two steps.
-const SOME: usize = 5;
+const WRITES_PER_STEP: usize = 5;
 
 fn older_release() -> Release {
     match std::env::var_os("QUORATE_OLDER") {
@@ -56,7 +56,7 @@ impl Writes {
     }
 
     fn wait_for_more(&self) {
-        let enough = self.acknowledged.load(Ordering::Relaxed) + SOME;
+        let enough = self.acknowledged.load(Ordering::Relaxed) + WRITES_PER_STEP;
         while self.acknowledged.load(Ordering::Relaxed) < enough {
             pause();
         }

@@ -2,7 +2,7 @@
 
 use crate::files::Files;
 use crate::now;
-use movie_recommender_model::{Features, Knowledge, Lacking, Model};
+use movie_recommender_model::{Features, Knowledge, Model, RecommendError};
 use quorate_metrics::{FORMAT, Page, Type};
 use serde_json::json;
 use std::path::Path;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How long a request waits for a rating that the viewer has just given.
-const NEWS: Duration = Duration::from_secs(1);
+const FRESH_RATING_TIMEOUT: Duration = Duration::from_secs(1);
 const JSON: &str = "application/json";
 
 /// A parsed request.
@@ -61,10 +61,10 @@ impl Answer {
         Self { status, kind: JSON, body: json!({ "error": reason }).to_string().into() }
     }
 
-    fn lacking(lacking: &Lacking) -> Self {
+    fn lacking(lacking: &RecommendError) -> Self {
         let status = match lacking {
-            Lacking::Viewer(_) => 404,
-            Lacking::Files => 503,
+            RecommendError::Viewer(_) => 404,
+            RecommendError::Files => 503,
         };
         Self::refusal(status, &lacking.to_string())
     }
@@ -134,7 +134,9 @@ impl Answers {
         match question.revision().map(str::parse::<u64>) {
             Some(Err(_)) => return Some(Answer::refusal(400, "revision must be a number")),
             // After that time, an older state is better than no response.
-            Some(Ok(wanted)) if self.seen < wanted && question.asked.elapsed() < NEWS => {
+            Some(Ok(wanted))
+                if self.seen < wanted && question.asked.elapsed() < FRESH_RATING_TIMEOUT =>
+            {
                 return None;
             }
             _ => {}

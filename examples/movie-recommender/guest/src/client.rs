@@ -8,7 +8,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 /// Limit on the size of a request's head.
-const LONGEST: usize = 16 * 1024;
+const MAX_HEAD_BYTES: usize = 16 * 1024;
 /// A connection is closed after this time without any data.
 const IDLE: Duration = Duration::from_secs(10);
 /// Limit on the requests of one connection, so that clients also reach newer pods.
@@ -100,7 +100,9 @@ impl Client {
         while !self.gone {
             match self.stream.read(&mut piece) {
                 // A client that sends too much at once is not read any further.
-                Ok(length) if length == 0 || self.heard.len() > 2 * LONGEST => self.gone = true,
+                Ok(length) if length == 0 || self.heard.len() > 2 * MAX_HEAD_BYTES => {
+                    self.gone = true;
+                }
                 Ok(_) if self.leaving => {}
                 Ok(length) => self.heard.extend_from_slice(&piece[..length]),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
@@ -126,7 +128,7 @@ impl Client {
                 self.leaving = head.last || self.answered + 1 >= REQUESTS;
                 Some(head.question)
             }
-            Ok(None) if self.heard.len() < LONGEST => None,
+            Ok(None) if self.heard.len() < MAX_HEAD_BYTES => None,
             Ok(None) => self.refuse("the head of the request is too long"),
             Err(error) => self.refuse(&error.to_string()),
         }
@@ -186,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_head_is_read_once_it_is_whole() {
+    fn a_request_head_is_parsed_once_complete() {
         let text = b"GET /popular HTTP/1.1\r\nhost: x\r\n\r\nGET";
         assert!(head(&text[..20]).unwrap().is_none());
         let found = head(text).unwrap().unwrap();
@@ -200,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn who_says_nothing_does_not_keep_a_place() {
+    fn idle_connections_are_closed() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let _other_end = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let client = Client::new(listener.accept().unwrap().0).unwrap();

@@ -145,7 +145,7 @@ mod tests {
     use std::path::Path;
 
     #[test]
-    fn ratings_count_once_all_are_there() {
+    fn ratings_apply_once_the_initial_list_is_complete() {
         let mut answers = Answers::new(Path::new("/none"));
         let mut feed = feed();
         let viewer = |kind: &str, name: &str, version: u32, stars: &str| {

@@ -21,12 +21,12 @@ use std::time::{Duration, Instant};
 /// Limit on simultaneous connections; further ones are closed.
 const CONNECTIONS: usize = 1024;
 /// Time between two checks of the volume, and between two attempts to reach the API.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the loop sleeps shortly after activity, and otherwise.
-const NAP: Duration = Duration::from_millis(1);
-const SLEEP: Duration = Duration::from_millis(20);
+const ACTIVE_SLEEP: Duration = Duration::from_millis(1);
+const IDLE_SLEEP: Duration = Duration::from_millis(20);
 /// How long after the last activity the short sleep applies.
-const AWAKE: Duration = Duration::from_secs(2);
+const ACTIVE_PERIOD: Duration = Duration::from_secs(2);
 
 /// The sources of ratings, models and features.
 #[derive(Clone, Debug)]
@@ -57,14 +57,14 @@ pub fn serve(listener: &TcpListener, source: Source) -> io::Result<Infallible> {
     let mut server = Server::new(source);
     let (mut looked, mut busy) = (None, now());
     loop {
-        if looked.is_none_or(|looked: Instant| looked.elapsed() >= LOOK) {
+        if looked.is_none_or(|looked: Instant| looked.elapsed() >= POLL_INTERVAL) {
             server.look();
             looked = Some(now());
         }
         if server.attend(listener) {
             busy = now();
         } else {
-            rest(if busy.elapsed() < AWAKE { NAP } else { SLEEP });
+            rest(if busy.elapsed() < ACTIVE_PERIOD { ACTIVE_SLEEP } else { IDLE_SLEEP });
         }
     }
 }

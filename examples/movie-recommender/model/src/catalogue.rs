@@ -1,6 +1,6 @@
 //! The films: generated, as many as in MovieLens 100K, and the same in every service.
 
-use crate::random::Draw;
+use crate::random::Rng;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -154,7 +154,7 @@ impl Catalogue {
     }
 
     fn generate() -> Self {
-        let draw = Draw::new(SEED);
+        let draw = Rng::new(SEED);
         let mut titles = BTreeSet::new();
         let film = |id| {
             let title = original(title(&draw), &mut titles);
@@ -181,7 +181,7 @@ impl Catalogue {
     }
 }
 
-fn title(draw: &Draw) -> String {
+fn title(draw: &Rng) -> String {
     let (adjective, thing) = (draw.pick(&ADJECTIVES), draw.pick(&THINGS));
     let (place, first) = (draw.pick(&PLACES), draw.below(PEOPLE.len()));
     // Another person.

@@ -5,7 +5,7 @@ use crate::{Catalogue, Film, Pick, Ratings};
 use serde::{Deserialize, Serialize};
 
 /// The mean of all films counts like this many additional ratings of each film.
-const DOUBT: f32 = 25.0;
+const PRIOR_WEIGHT: f32 = 25.0;
 
 /// The statistics of one film.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -47,7 +47,9 @@ impl Features {
     /// The films with the best ratings. A film with few ratings is drawn towards the mean.
     #[must_use]
     pub fn best_rated(&self, count: usize) -> Vec<Pick> {
-        let stars = |it: &Figures| (it.stars + DOUBT * self.mean) / (it.ratings as f32 + DOUBT);
+        let stars = |it: &Figures| {
+            (it.stars + PRIOR_WEIGHT * self.mean) / (it.ratings as f32 + PRIOR_WEIGHT)
+        };
         self.first(count, stars).map(|(film, expected)| Pick { film, expected }).collect()
     }
 
@@ -69,7 +71,7 @@ mod tests {
     use crate::Stars;
 
     #[test]
-    fn one_enthusiast_does_not_make_the_best_film() {
+    fn a_single_high_rating_does_not_rank_first() {
         let rated = |film: &str, stars| {
             Ratings([(film.parse().unwrap(), Stars::try_from(stars).unwrap())].into())
         };

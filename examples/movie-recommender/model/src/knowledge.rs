@@ -25,7 +25,7 @@ pub struct Knowledge {
 
 /// Why there is no response.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum Lacking {
+pub enum RecommendError {
     /// There is no viewer of this name.
     #[error("there is no viewer {0:?}")]
     Viewer(String),
@@ -49,10 +49,10 @@ impl Knowledge {
     ///
     /// # Errors
     /// There is no such viewer, or no model.
-    pub fn of(&self, viewer: &str) -> Result<Case, Lacking> {
+    pub fn of(&self, viewer: &str) -> Result<Case, RecommendError> {
         let rated = self.viewers.get(viewer).cloned();
-        let rated = rated.ok_or_else(|| Lacking::Viewer(viewer.to_owned()))?;
-        let (number, model) = self.model.clone().ok_or(Lacking::Files)?;
+        let rated = rated.ok_or_else(|| RecommendError::Viewer(viewer.to_owned()))?;
+        let (number, model) = self.model.clone().ok_or(RecommendError::Files)?;
         Ok(Case { rated, number, model, features: self.features.clone() })
     }
 
@@ -60,8 +60,8 @@ impl Knowledge {
     ///
     /// # Errors
     /// There are no statistics yet.
-    pub fn popular(&self) -> Result<Vec<u8>, Lacking> {
-        let features = self.features.as_ref().ok_or(Lacking::Files)?;
+    pub fn popular(&self) -> Result<Vec<u8>, RecommendError> {
+        let features = self.features.as_ref().ok_or(RecommendError::Files)?;
         // Serializing texts and numbers cannot fail.
         Ok(serde_json::to_vec(&features.most_seen(SEEN)).unwrap_or_default())
     }

@@ -13,7 +13,7 @@ mod shelf;
 
 pub use catalogue::{Catalogue, Film, FilmId, Genre};
 pub use features::Features;
-pub use knowledge::{Case, Knowledge, Lacking};
+pub use knowledge::{Case, Knowledge, RecommendError};
 pub use model::{HeldOut, Model, ModelError, Pick, Recommendations, Taste, TrainError, Training};
 pub use population::Population;
 pub use rating::{NoRating, Ratings, Stars};

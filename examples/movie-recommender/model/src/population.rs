@@ -4,7 +4,7 @@
 //! and tones, and are more or less generous; some films are seen by many and most by few. The rest is noise.
 
 use crate::catalogue::{Catalogue, Film, Genre};
-use crate::random::Draw;
+use crate::random::Rng;
 use crate::rating::{Ratings, Stars};
 
 const SEED: u64 = 1994;
@@ -14,7 +14,7 @@ const TONES: usize = 3;
 const RATED: (usize, f32) = (20, 86.0);
 
 #[derive(Debug)]
-struct Nature {
+struct Traits {
     quality: f32,
     tones: [f32; TONES],
     /// The cumulative audience of this film and all films before it.
@@ -24,19 +24,19 @@ struct Nature {
 /// Generates the ratings of any number of viewers.
 #[derive(Debug)]
 pub struct Population {
-    films: Vec<Nature>,
+    films: Vec<Traits>,
 }
 
 impl Default for Population {
     fn default() -> Self {
-        let draw = Draw::new(SEED);
+        let draw = Rng::new(SEED);
         let mut ranks: Vec<usize> = (0..Catalogue::get().films().len()).collect();
         draw.shuffle(&mut ranks);
         let mut audience = 0.0;
         let nature = |rank: usize| {
             audience += 1.0 / (rank as f32 + 30.0);
             let tones = std::array::from_fn(|_| draw.normal());
-            Nature { quality: 0.4 * draw.normal(), tones, audience }
+            Traits { quality: 0.4 * draw.normal(), tones, audience }
         };
         Self { films: ranks.into_iter().map(nature).collect() }
     }
@@ -46,7 +46,7 @@ impl Population {
     /// The ratings of a viewer, given by a number.
     #[must_use]
     pub fn ratings(&self, viewer: u32) -> Ratings {
-        let draw = Draw::new(SEED ^ (u64::from(viewer) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let draw = Rng::new(SEED ^ (u64::from(viewer) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let tastes: [f32; Genre::COUNT] = std::array::from_fn(|_| draw.normal());
         let tones: [f32; TONES] = std::array::from_fn(|_| draw.normal());
         let generosity = 0.35 * draw.normal();
@@ -71,7 +71,7 @@ impl Population {
 }
 
 /// How many films a viewer has seen: a few in most cases, hundreds in some.
-fn rated(draw: &Draw) -> usize {
+fn rated(draw: &Rng) -> usize {
     let more = -(1.0 - draw.unit()).ln() * RATED.1;
     RATED.0 + (0..500).take_while(|count| (*count as f32) < more).count()
 }

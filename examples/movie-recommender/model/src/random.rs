@@ -4,9 +4,9 @@ use std::cell::Cell;
 
 /// A sequence of random numbers (SplitMix64, Steele and others 2014).
 #[derive(Debug)]
-pub(crate) struct Draw(Cell<u64>);
+pub(crate) struct Rng(Cell<u64>);
 
-impl Draw {
+impl Rng {
     pub(crate) fn new(seed: u64) -> Self {
         Self(Cell::new(seed))
     }

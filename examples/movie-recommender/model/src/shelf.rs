@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 /// Number of files of a kind that are kept.
-const KEPT: usize = 5;
+const MAX_FILES: usize = 5;
 /// Limit on the bytes that are read from a file, since anything may be on a shared volume.
-const LARGEST: usize = 16 * 1024 * 1024;
+const MAX_FILE_BYTES: usize = 16 * 1024 * 1024;
 
 /// Files of one kind in a directory: `model-000001`, `model-000002` and so on.
 #[derive(Clone, Debug)]
@@ -27,7 +27,7 @@ pub enum Unusable {
     #[error("{0}")]
     Io(#[from] io::Error),
     /// It is far larger than any file that is written here.
-    #[error("it is larger than {} bytes", LARGEST)]
+    #[error("it is larger than {} bytes", MAX_FILE_BYTES)]
     TooLarge,
     /// Its contents differ from what was written.
     #[error("its checksum is wrong")]
@@ -131,7 +131,7 @@ impl Shelf {
 
     /// Removes old files, and drafts that killed writers have left.
     fn prune(&self) -> io::Result<()> {
-        let Some(oldest) = self.numbers()?.get(KEPT - 1).copied() else { return Ok(()) };
+        let Some(oldest) = self.numbers()?.get(MAX_FILES - 1).copied() else { return Ok(()) };
         for (number, rest) in self.files()?.into_iter().filter(|(number, _)| *number < oldest) {
             let mut path = self.path(number);
             if !rest.is_empty() {
@@ -156,8 +156,8 @@ fn write(path: &Path, contents: &[u8]) -> io::Result<()> {
 
 fn contents(path: &Path) -> Result<Vec<u8>, Unusable> {
     let mut bytes = Vec::new();
-    File::open(path)?.take(LARGEST as u64 + 1).read_to_end(&mut bytes)?;
-    if bytes.len() > LARGEST {
+    File::open(path)?.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > MAX_FILE_BYTES {
         return Err(Unusable::TooLarge);
     }
     let (checksum, contents) = bytes.split_first_chunk().ok_or(Unusable::Damaged)?;
@@ -203,7 +203,7 @@ mod tests {
         assert_eq!(found, Some((2, "two".to_owned())), "the last good one");
         assert_eq!((told.len(), &refused), (3, &vec![9, 8, 7]));
         assert_eq!(newer(&shelf, 2, &mut refused), (None, vec![]), "told once");
-        File::create(shelf.path(99)).unwrap().set_len(LARGEST as u64 + 1).unwrap();
+        File::create(shelf.path(99)).unwrap().set_len(MAX_FILE_BYTES as u64 + 1).unwrap();
         let (_, told) = newer(&shelf, 2, &mut refused);
         assert!(told[0].contains("larger than"), "{told:?}");
         fs::remove_file(shelf.path(99)).unwrap();
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn old_files_and_abandoned_drafts_go() {
+    fn old_and_temporary_files_are_removed() {
         let dir = tempfile::tempdir().unwrap();
         let shelf = Shelf::new(dir.path(), "model");
         fs::write(dir.path().join("model-000001.123"), b"of a writer that was killed").unwrap();

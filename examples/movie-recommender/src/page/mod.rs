@@ -4,7 +4,7 @@
 //! recommendations to serving, which it finds as Services of the same namespace.
 
 use crate::viewers::Viewers;
-use crate::web::{Caller, Refusal, Reply, Request, Service};
+use crate::web::{HttpClient, Refusal, Reply, Request, Service};
 use hyper::StatusCode;
 use movie_recommender_model::Catalogue;
 use tokio::sync::Mutex;
@@ -18,7 +18,7 @@ const STYLE: &str = include_str!("page.css");
 #[derive(Debug)]
 pub struct UserInterface {
     viewers: Viewers,
-    caller: Caller,
+    caller: HttpClient,
     ingestion: Upstream,
     serving: Upstream,
 }
@@ -46,7 +46,7 @@ impl UserInterface {
     fn of(viewers: Viewers, ingestion: Option<String>, serving: Option<String>) -> Self {
         let upstream = |name, address| Upstream { name, address: Mutex::new(address) };
         let (ingestion, serving) = (upstream("ingestion", ingestion), upstream("serving", serving));
-        Self { viewers, caller: Caller::default(), ingestion, serving }
+        Self { viewers, caller: HttpClient::default(), ingestion, serving }
     }
 
     async fn pass(&self, request: &Request, to: &Upstream) -> Result<Reply, Refusal> {

@@ -3,7 +3,7 @@
 use crate::world::{NAMESPACE, World, publish};
 use hyper::{Method, StatusCode};
 use movie_recommender::ingestion::import;
-use movie_recommender::web::Caller;
+use movie_recommender::web::HttpClient;
 use movie_recommender::{Catalogue, Stars, Viewers};
 use movie_recommender_guest::{Source, serve};
 use quorate::Cluster;
@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-const LIMIT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The program of the component also runs natively, which makes it easy to compare with the service.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -85,7 +85,7 @@ async fn two_lines_of_the_manifest_make_serving_webassembly() {
     // Nodes need a shim for processes, although no process runs here.
     let builder = Cluster::builder().data_dir(data.path()).shim(env!("CARGO_BIN_EXE_showcase"));
     let cluster = builder.agents(1).serve("127.0.0.1:0").start().await.unwrap();
-    cluster.ready(LIMIT).await.unwrap();
+    cluster.ready(TIMEOUT).await.unwrap();
     let api = cluster.api_address().unwrap();
     let place = volume.path().display().to_string();
     let apply = async |text: &str| {
@@ -96,7 +96,7 @@ async fn two_lines_of_the_manifest_make_serving_webassembly() {
     apply(&service.replace("8001", &api.port().to_string())).await;
     let address = async |name: &str| {
         let key = ObjectKey::namespaced(NAMESPACE, name);
-        let found = cluster.until(LIMIT, |objects| {
+        let found = cluster.until(TIMEOUT, |objects| {
             let service = objects.get::<Service>(&key)?;
             let spec = service.spec.as_ref()?;
             Some(format!("{}:{}", spec.cluster_ip.as_ref()?, spec.ports.as_ref()?.first()?.port))
@@ -123,11 +123,11 @@ async fn two_lines_of_the_manifest_make_serving_webassembly() {
     let address = address("serving").await;
     let url = format!("http://{address}/recommendations/viewer-0042");
     let answered = async || {
-        let answer = Caller::default().get(&url).await.ok()?;
+        let answer = HttpClient::default().get(&url).await.ok()?;
         answer.status.is_success().then_some(answer.body)
     };
     let clock = quorate_seams::SystemClock::shared();
-    let end = clock.now() + LIMIT;
+    let end = clock.now() + TIMEOUT;
     let body = loop {
         if let Some(body) = answered().await {
             break body;

@@ -22,7 +22,7 @@ async fn enter(page: &mut Page) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_rates_a_film_sees_the_list_change() {
+async fn rating_a_film_updates_the_list() {
     let Some((_world, mut page)) = open().await else { return };
     page.picture("films-welcome").await;
     enter(&mut page).await;
@@ -54,7 +54,7 @@ async fn who_rates_a_film_sees_the_list_change() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_is_not_known_any_more_begins_anew() {
+async fn a_deleted_viewer_starts_over() {
     let Some((world, mut page)) = open().await else { return };
     page.run("localStorage.setItem('viewer', 'nobody');").await;
     page.visit(&format!("http://{}/", world.page)).await;
@@ -65,7 +65,7 @@ async fn whoever_is_not_known_any_more_begins_anew() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_comes_before_the_services_are_there_need_not_come_again() {
+async fn the_page_retries_until_the_services_are_up() {
     let world = World::new().await;
     let known = ViewerSpec { display_name: NAME.to_owned(), ..ViewerSpec::default() };
     world.viewers.add(Some("early"), known).await.unwrap();

@@ -4,7 +4,7 @@ use crate::world::{NAMESPACE, World};
 use futures::future::join_all;
 use hyper::{Method, StatusCode};
 use movie_recommender::ingestion::import;
-use movie_recommender::web::{Caller, Refusal, Reply, Request, Server, Service};
+use movie_recommender::web::{HttpClient, Refusal, Reply, Request, Server, Service};
 use movie_recommender::{Catalogue, Stars};
 use quorate_seams::spawn;
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ use std::sync::Arc;
 use tokio::sync::{Notify, oneshot};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_rates_films_is_recommended_others() {
+async fn ratings_lead_to_recommendations_of_other_films() {
     let world = World::new().await;
     let imported = import(&world.viewers, 200).await.unwrap();
     assert!(imported > 10_000, "{imported}");
@@ -57,7 +57,7 @@ async fn ratings_at_the_same_time_are_all_kept() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_wrong_is_refused_with_its_reason() {
+async fn invalid_requests_are_rejected_with_a_reason() {
     let world = World::new().await;
     import(&world.viewers, 1).await.unwrap();
     let (post, put) = (Method::POST, Method::PUT);
@@ -96,7 +96,7 @@ async fn what_is_wrong_is_refused_with_its_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_somebody_writes_by_hand_holds_up_nobody_else() {
+async fn a_malformed_viewer_does_not_block_others() {
     let world = World::new().await;
     let by_hand = json!({
         "apiVersion": "movies.example/v1", "kind": "Viewer",
@@ -126,7 +126,7 @@ impl Service for Slow {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_that_ends_answers_who_has_asked() {
+async fn shutdown_drains_requests_in_flight() {
     let ((allow, allowed), (end, ended)) = (oneshot::channel(), oneshot::channel::<()>());
     let asked = Arc::new(Notify::new());
     let slow = Slow(Some(allowed).into(), asked.clone());
@@ -134,11 +134,11 @@ async fn a_server_that_ends_answers_who_has_asked() {
     let url = format!("http://{}/", server.address().unwrap());
     let running = spawn(server.run(slow, async { drop(ended.await) }));
     let same = url.clone();
-    let asking = spawn(async move { Caller::default().get(&same).await.unwrap().body });
+    let asking = spawn(async move { HttpClient::default().get(&same).await.unwrap().body });
     asked.notified().await;
     end.send(()).unwrap();
     allow.send(()).unwrap();
     assert_eq!(asking.join().await.unwrap(), "done");
     running.join().await.unwrap();
-    assert!(Caller::default().get(&url).await.is_err(), "nobody is there any more");
+    assert!(HttpClient::default().get(&url).await.is_err(), "nobody is there any more");
 }

@@ -2,7 +2,7 @@
 
 use hyper::{Method, StatusCode};
 use movie_recommender::ingestion::{Ingestion, import};
-use movie_recommender::web::{Caller, Server, Service};
+use movie_recommender::web::{HttpClient, Server, Service};
 use movie_recommender::{Features, Ratings, Serving, Shelf, Training, UserInterface, Viewers};
 use quorate::Cluster;
 use quorate_seams::{SystemClock, Task, spawn};
@@ -25,7 +25,7 @@ pub(crate) struct World {
     pub(crate) serving: String,
     /// The address of the page.
     pub(crate) page: String,
-    caller: Caller,
+    caller: HttpClient,
     _tasks: Vec<Task<()>>,
 }
 
@@ -52,7 +52,7 @@ impl World {
         let (serving, third) = run(serving).await;
         let people = UserInterface::between(viewers.clone(), &ingestion, &serving);
         let (page, fourth) = run(people).await;
-        let (caller, _tasks) = (Caller::default(), vec![first, second, third, fourth]);
+        let (caller, _tasks) = (HttpClient::default(), vec![first, second, third, fourth]);
         Self { cluster, api, viewers, volume, ingestion, serving, page, caller, _tasks }
     }
 
@@ -118,5 +118,5 @@ pub(crate) async fn publish(viewers: &Viewers, volume: &Path) -> u64 {
 
 /// The body of a response to `GET`.
 pub(crate) async fn get(url: &str) -> String {
-    String::from_utf8(Caller::default().get(url).await.unwrap().body.to_vec()).unwrap()
+    String::from_utf8(HttpClient::default().get(url).await.unwrap().body.to_vec()).unwrap()
 }

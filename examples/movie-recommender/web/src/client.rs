@@ -13,19 +13,19 @@ use std::time::Duration;
 use thiserror::Error;
 
 /// Timeout of a request.
-const LIMIT: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long an idle connection is kept: shorter than servers keep it.
 const IDLE: Duration = Duration::from_secs(5);
 
 /// The error of a request without a response.
 #[derive(Clone, Debug, Error)]
 #[error("{url}: {reason}")]
-pub struct Lost {
+pub struct RequestError {
     url: String,
     reason: String,
 }
 
-impl Lost {
+impl RequestError {
     pub(crate) fn new(url: &str, reason: &impl ToString) -> Self {
         Self { url: url.to_owned(), reason: reason.to_string() }
     }
@@ -42,12 +42,12 @@ pub struct Answer {
 
 /// A client that reuses its connections.
 #[derive(Clone, Debug)]
-pub struct Caller {
+pub struct HttpClient {
     client: Client<HttpConnector, Full<Bytes>>,
     clock: SharedClock,
 }
 
-impl Default for Caller {
+impl Default for HttpClient {
     fn default() -> Self {
         let mut connector = HttpConnector::new();
         connector.set_nodelay(true);
@@ -59,12 +59,12 @@ impl Default for Caller {
     }
 }
 
-impl Caller {
+impl HttpClient {
     /// Sends a `GET` request.
     ///
     /// # Errors
     /// There is no response.
-    pub async fn get(&self, url: &str) -> Result<Answer, Lost> {
+    pub async fn get(&self, url: &str) -> Result<Answer, RequestError> {
         self.send(Method::GET, url, Bytes::new()).await
     }
 
@@ -77,7 +77,7 @@ impl Caller {
         method: Method,
         url: &str,
         body: impl Into<Bytes>,
-    ) -> Result<Answer, Lost> {
+    ) -> Result<Answer, RequestError> {
         let body = body.into();
         match self.once(method.clone(), url, body.clone()).await {
             Err(_) if method.is_idempotent() => self.once(method, url, body).await,
@@ -85,8 +85,8 @@ impl Caller {
         }
     }
 
-    async fn once(&self, method: Method, url: &str, body: Bytes) -> Result<Answer, Lost> {
-        let lost = |reason: String| Lost::new(url, &reason);
+    async fn once(&self, method: Method, url: &str, body: Bytes) -> Result<Answer, RequestError> {
+        let lost = |reason: String| RequestError::new(url, &reason);
         let request = Request::builder().method(method).uri(url).body(Full::new(body));
         let request = request.map_err(|error| lost(error.to_string()))?;
         let answer = async {
@@ -96,8 +96,8 @@ impl Caller {
             let body = response.into_body().collect().await.map_err(|error| lost(chain(&error)))?;
             Ok(Answer { status, body: body.to_bytes() })
         };
-        let answer = timeout(&*self.clock, LIMIT, answer).await;
-        answer.unwrap_or_else(|| Err(lost(format!("no answer within {LIMIT:?}"))))
+        let answer = timeout(&*self.clock, REQUEST_TIMEOUT, answer).await;
+        answer.unwrap_or_else(|| Err(lost(format!("no answer within {REQUEST_TIMEOUT:?}"))))
     }
 }
 

@@ -9,7 +9,7 @@ mod client;
 mod line;
 mod server;
 
-pub use client::{Answer, Caller, Lost};
+pub use client::{Answer, HttpClient, RequestError};
 pub use line::Line;
 pub use server::{Server, terminated};
 

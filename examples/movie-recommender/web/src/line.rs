@@ -1,6 +1,6 @@
 //! A client for measurements. It costs so little that the measured times are those of the server.
 
-use super::{Answer, Lost};
+use super::{Answer, RequestError};
 use httparse::{EMPTY_HEADER, Response, Status};
 use hyper::StatusCode;
 use hyper::body::Bytes;
@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// Timeout of a request.
-const LIMIT: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One connection, which carries one request after another.
 #[derive(Debug)]
@@ -34,17 +34,18 @@ impl Line {
     ///
     /// # Errors
     /// There is no response.
-    pub async fn get(&mut self, path: &str) -> Result<Answer, Lost> {
+    pub async fn get(&mut self, path: &str) -> Result<Answer, RequestError> {
         let clock = self.clock.clone();
-        let answer = timeout(&*clock, LIMIT, async {
+        let answer = timeout(&*clock, REQUEST_TIMEOUT, async {
             match self.once(path).await {
                 Err(_) => self.once(path).await,
                 answer => answer,
             }
         });
-        let late = || io::Error::new(ErrorKind::TimedOut, format!("no answer within {LIMIT:?}"));
+        let late =
+            || io::Error::new(ErrorKind::TimedOut, format!("no answer within {REQUEST_TIMEOUT:?}"));
         let answer = answer.await.unwrap_or_else(|| Err(late()));
-        answer.map_err(|error| Lost::new(&format!("http://{}{path}", self.address), &error))
+        answer.map_err(|error| RequestError::new(&format!("http://{}{path}", self.address), &error))
     }
 
     async fn once(&mut self, path: &str) -> io::Result<Answer> {
@@ -94,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_is_read_once_it_is_whole() {
+    fn a_response_is_parsed_once_complete() {
         let text = b"HTTP/1.1 404 Not Found\r\nContent-Length: 4\r\nconnection: close\r\n\r\nnone";
         for end in 0..text.len() {
             assert!(whole(&text[..end]).unwrap().is_none(), "{end}");

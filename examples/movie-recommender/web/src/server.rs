@@ -32,11 +32,11 @@ const CONNECTIONS: usize = 1024;
 /// Limit on the requests of one connection.
 const REQUESTS: u32 = 100;
 /// Limit on the size of a body.
-const LARGEST: usize = 64 * 1024;
+const MAX_BODY_BYTES: usize = 64 * 1024;
 /// A larger body is read up to this size, because a client that is still sending does not read the response.
-const PATIENCE: usize = 16 * 1024 * 1024;
+const MAX_DISCARDED_BYTES: usize = 16 * 1024 * 1024;
 /// Timeout for a request to arrive, and for an idle connection.
-const ARRIVAL: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the server keeps serving after it is told to stop: longer than the proxy takes to send it nothing more.
 const DRAIN: Duration = Duration::from_secs(1);
 /// The pages load nothing from other hosts, and inline scripts are forbidden.
@@ -128,7 +128,7 @@ impl Server {
         drop(accepting);
         close.send_replace(true);
         // Every connection holds a receiver.
-        timeout(&*shared.clock, ARRIVAL, close.closed()).await;
+        timeout(&*shared.clock, READ_TIMEOUT, close.closed()).await;
     }
 }
 
@@ -168,7 +168,7 @@ impl Shared {
         let mut served = pin!(
             hyper::server::conn::http1::Builder::new()
                 .timer(TokioTimer::new())
-                .header_read_timeout(ARRIVAL)
+                .header_read_timeout(READ_TIMEOUT)
                 .serve_connection(TokioIo::new(stream), answer)
         );
         // An error means that the client has disconnected or does not speak HTTP, and has got a response if possible.
@@ -185,7 +185,7 @@ impl Shared {
         request: hyper::Request<Incoming>,
         last: bool,
     ) -> Result<Response<Full<Bytes>>, Infallible> {
-        let outcome = match timeout(&*self.clock, ARRIVAL, read(request)).await {
+        let outcome = match timeout(&*self.clock, READ_TIMEOUT, read(request)).await {
             Some(Ok(request)) => self.answer(request).await,
             Some(Err(refusal)) => Err(refusal),
             None => Err(Refusal::new(StatusCode::REQUEST_TIMEOUT, "request body timeout")),
@@ -242,14 +242,14 @@ async fn read(request: hyper::Request<Incoming>) -> Result<Request, Refusal> {
         let frame = frame.map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, error))?;
         let Ok(data) = frame.into_data() else { continue };
         size += data.len();
-        if size <= LARGEST {
+        if size <= MAX_BODY_BYTES {
             bytes.extend_from_slice(&data);
-        } else if size > PATIENCE {
+        } else if size > MAX_DISCARDED_BYTES {
             break;
         }
     }
-    if size > LARGEST {
-        let reason = format!("the body is larger than {LARGEST} bytes");
+    if size > MAX_BODY_BYTES {
+        let reason = format!("the body is larger than {MAX_BODY_BYTES} bytes");
         return Err(Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, reason));
     }
     let (path, query) =

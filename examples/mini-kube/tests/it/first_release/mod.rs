@@ -68,7 +68,7 @@ fn until_restarted(kube: &MiniKube) {
 }
 
 #[test]
-fn a_cluster_of_the_first_release_goes_on() {
+fn a_data_directory_of_the_first_release_still_works() {
     let Some(kubectl) = installed("kubectl") else { return };
     let dir = tempfile::tempdir().unwrap();
     let mut tar = Command::new("tar");

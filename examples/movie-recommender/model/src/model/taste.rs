@@ -7,7 +7,7 @@ use crate::rating::{Ratings, Stars};
 /// The bias and the factors.
 const UNKNOWNS: usize = FACTORS + 1;
 /// The weight of the assumption that a viewer is average; each rating has the weight 1.
-const DOUBT: f32 = 1.0;
+const PRIOR_WEIGHT: f32 = 1.0;
 
 /// The parameters of one viewer.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -26,7 +26,7 @@ impl Model {
     pub(super) fn taste_of(&self, ratings: impl Iterator<Item = (FilmId, Stars)>) -> Taste {
         let mut equations = [[0.0; UNKNOWNS + 1]; UNKNOWNS];
         for (at, equation) in equations.iter_mut().enumerate() {
-            equation[at] = DOUBT;
+            equation[at] = PRIOR_WEIGHT;
         }
         for (film, stars) in ratings {
             let Some(at) = Catalogue::get().position(film) else { continue };

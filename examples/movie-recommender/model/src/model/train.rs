@@ -2,7 +2,7 @@
 
 use super::{Factors, FilmPart, HeldOut, Model, dot};
 use crate::catalogue::{Catalogue, FilmId};
-use crate::random::Draw;
+use crate::random::Rng;
 use crate::rating::{Ratings, Stars};
 use thiserror::Error;
 
@@ -44,7 +44,7 @@ pub enum TrainError {
 }
 
 /// A rating for the training, with the indexes of viewer and film.
-struct Lesson {
+struct Sample {
     viewer: usize,
     film: usize,
     stars: f32,
@@ -62,7 +62,7 @@ impl Training {
             return Err(TrainError::TooFew(count));
         }
         let mean = lessons.iter().map(|lesson| lesson.stars).sum::<f32>() / lessons.len() as f32;
-        let draw = Draw::new(SEED);
+        let draw = Rng::new(SEED);
         let mut films = parts(Catalogue::get().films().len(), &draw);
         let mut tastes = parts(viewers.len(), &draw);
         for epoch in 0..self.epochs {
@@ -88,7 +88,7 @@ impl Training {
         &self,
         rate: f32,
         mean: f32,
-        lesson: &Lesson,
+        lesson: &Sample,
         viewer: &mut FilmPart,
         film: &mut FilmPart,
     ) {
@@ -128,15 +128,15 @@ impl Model {
 }
 
 /// Biases of zero, and small random factors.
-fn parts(count: usize, draw: &Draw) -> Vec<FilmPart> {
+fn parts(count: usize, draw: &Rng) -> Vec<FilmPart> {
     let factors = || -> Factors { std::array::from_fn(|_| 0.1 * draw.normal()) };
     (0..count).map(|_| FilmPart { bias: 0.0, factors: factors() }).collect()
 }
 
-fn lessons(viewers: &[Ratings]) -> Vec<Lesson> {
+fn lessons(viewers: &[Ratings]) -> Vec<Sample> {
     let lesson = |viewer: usize, film: FilmId, stars: Stars| {
         let place = Catalogue::get().position(film).filter(|_| !is_held_out(viewer, film))?;
-        Some(Lesson { viewer, film: place, stars: stars.stars() })
+        Some(Sample { viewer, film: place, stars: stars.stars() })
     };
     let of = |(viewer, rated): (usize, &Ratings)| {
         rated.0.iter().filter_map(|(film, stars)| lesson(viewer, *film, *stars)).collect::<Vec<_>>()
@@ -146,7 +146,7 @@ fn lessons(viewers: &[Ratings]) -> Vec<Lesson> {
 
 /// Whether a rating is held out. The choice depends only on viewer and film.
 fn is_held_out(viewer: usize, film: FilmId) -> bool {
-    Draw::new(((viewer as u64) << 32) | u64::from(film.number())).below(HELD_OUT) == 0
+    Rng::new(((viewer as u64) << 32) | u64::from(film.number())).below(HELD_OUT) == 0
 }
 
 #[cfg(test)]
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_model_predicts_what_it_has_not_seen_and_survives_its_file() {
+    fn a_model_predicts_held_out_ratings_and_round_trips() {
         let viewers = viewers(300);
         let model = Training::default().run(&viewers).unwrap();
         let HeldOut { error, error_of_mean, ratings } = model.held_out;
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_training_that_goes_wrong_gives_no_model() {
+    fn a_diverging_training_yields_no_model() {
         let viewers = viewers(50);
         let wild = Training { rate: 5.0, ..Training::default() };
         assert!(matches!(wild.run(&viewers), Err(TrainError::Diverged { .. })));

@@ -1,0 +1,32 @@
+//! The parts of the command line that need a process: variables, exit codes and output.
+
+use super::harness::{mini_kube, succeeded, text};
+use std::process::Command;
+
+#[test]
+fn options_come_from_the_environment_unless_the_command_line_has_them() {
+    let run = |line: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
+        command.env("MINI_KUBE_KUBECONFIG", "/missing/variable").env("MINI_KUBE_DATA_DIR", "");
+        command.env("MINI_KUBE_TOKEN", "sesame").env("MINI_KUBE_POD_NETWORKS", "1");
+        command.args(line.split(' ')).output().unwrap()
+    };
+    for (line, cause) in [
+        ("store status", "/missing/variable"),
+        ("store status --data-dir /missing/option", "/missing/option/kubeconfig"),
+        ("dev --data-dir /dev/null/d --shared-network", "exclude each other"),
+    ] {
+        let error = text(&run(line).stderr);
+        assert!(error.contains(cause), "{line}: {error}");
+    }
+    let help = succeeded("help", &run("agent --help"));
+    assert!(help.contains("MINI_KUBE_TOKEN") && !help.contains("sesame"), "{help}");
+}
+
+#[test]
+fn version_and_completions_succeed_and_usage_errors_exit_with_2() {
+    let output = |line| succeeded(line, &mini_kube(line));
+    assert!(output("--version").starts_with(concat!("mini-kube ", env!("CARGO_PKG_VERSION"))));
+    assert!(output("completions bash").contains("--data-dir"));
+    assert_eq!(mini_kube("dev").status.code(), Some(2));
+}
