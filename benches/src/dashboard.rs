@@ -1,8 +1,9 @@
 //! `quorate-bench dashboard`: how fast the page loads, how soon it shows a change, and how smoothly
 //! it scrolls, in a headless Chromium.
 
-use crate::api::{MiniKube, Outcome};
-use crate::figure::{Figure, at};
+use crate::Outcome;
+use crate::api::MiniKube;
+use crate::figure::{Figure, quantile};
 use chromium::Page;
 use quorate_test_support::chromium;
 use serde_json::{Value, json};
@@ -68,7 +69,7 @@ pub(crate) async fn run() -> Outcome<()> {
     let seen = changes(&mut page).await?;
     print("dashboard: a new pod is seen", "<= 200 ms", seen);
     let few = frames(&mut page).await?;
-    let usual = at(&few, 0.5);
+    let usual = quantile(&few, 0.5);
     print("dashboard: slow frame, scrolling 50 pods", "", few);
     crowd(&mut page, FEW, MANY).await;
     let seen = changes(&mut page).await?;
@@ -127,7 +128,7 @@ async fn frames(page: &mut Page) -> Outcome<Vec<f64>> {
         let times = times.as_array().ok_or("the page does not scroll")?.iter().map(number);
         let mut times = times.collect::<Outcome<Vec<f64>>>()?;
         times.sort_by(f64::total_cmp);
-        slow.push(at(&times, 0.95));
+        slow.push(quantile(&times, 0.95));
     }
     slow.sort_by(f64::total_cmp);
     Ok(slow)

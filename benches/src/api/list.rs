@@ -2,12 +2,13 @@
 
 use super::http::Connection;
 use super::process::MiniKube;
-use super::{Outcome, now};
+use crate::Outcome;
 use crate::figure::Figure;
 use quorate::seams::spawn;
 use std::net::SocketAddr;
+use std::time::Instant;
 
-const PIECE: usize = 1 << 18;
+const READ_BUFFER_BYTES: usize = 1 << 18;
 const PODS: usize = 50_000;
 const WRITERS: usize = 32;
 const READS: usize = 5;
@@ -21,7 +22,7 @@ pub(crate) async fn pods(server: &MiniKube) -> Outcome<Vec<Figure>> {
     }
     let (mut rates, mut growth) = (Vec::new(), Vec::new());
     for _ in 0..READS {
-        let begin = now();
+        let begin = Instant::now();
         let (bytes, grown) = server.growth_mib(read(server.address)).await?;
         #[allow(clippy::cast_precision_loss, reason = "far below 2^52")]
         rates.push(bytes as f64 / 1e6 / begin.elapsed().as_secs_f64());
@@ -40,7 +41,7 @@ pub(crate) async fn pods(server: &MiniKube) -> Outcome<Vec<Figure>> {
 
 /// Creates a share of the pods. No scheduler handles them.
 async fn fill(address: SocketAddr, first: usize) -> Outcome<()> {
-    let mut connection = Connection::open(address, PIECE).await?;
+    let mut connection = Connection::open(address, READ_BUFFER_BYTES).await?;
     for number in (first..PODS).step_by(WRITERS) {
         let body = format!(
             r#"{{"apiVersion":"v1","kind":"Pod","metadata":{{"name":"pod-{number}","labels":{{"app":"web"}}}},
@@ -54,7 +55,7 @@ async fn fill(address: SocketAddr, first: usize) -> Outcome<()> {
 
 /// Reads the whole list and returns its size in bytes.
 async fn read(address: SocketAddr) -> Outcome<usize> {
-    let mut connection = Connection::open(address, PIECE).await?;
+    let mut connection = Connection::open(address, READ_BUFFER_BYTES).await?;
     connection.send("GET", PATH, "").await?;
     let (mut bytes, mut end) = (0, Vec::new());
     // The response is chunked: an empty chunk ends it.

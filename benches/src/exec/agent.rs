@@ -1,8 +1,8 @@
 //! The cost of an agent whose tasks are idle.
 
-use super::task::{Outcome, pause};
+use crate::Outcome;
 use crate::figure::Figure;
-use crate::idle::{cpu_seconds, resident_mib};
+use crate::usage::{cpu_seconds, resident_mib};
 use quorate::agent::{Agent, AgentOptions, StopMode};
 use quorate::process::{ProcessExecutor, ProcessOptions};
 use quorate::reconcile::Cache;
@@ -13,11 +13,12 @@ use quorate::types::GroupKind;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::sleep;
 
 const TASKS: usize = 300;
 const NODE: &str = "bench";
-const LIMIT: Duration = Duration::from_secs(60);
-const REST: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(60);
+const SETTLE_TIME: Duration = Duration::from_secs(10);
 const MEASURED: Duration = Duration::from_secs(30);
 
 /// Measures an agent with plain processes. The control plane is in this process's memory.
@@ -54,17 +55,17 @@ async fn measure(objects: &Objects, cache: &Cache, seams: &Seams) -> Outcome<(f6
         let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
         create(objects, pod).await?;
     }
-    let running = cache.until(&seams.clock, LIMIT, |snapshot| {
+    let running = cache.until(&seams.clock, TIMEOUT, |snapshot| {
         let pods = snapshot.objects(&GroupKind::new("", "Pod"));
         let runs = |pod: &Arc<Object>| pod.pointer("/status/phase") == Some(&"Running".into());
         (pods.filter(runs).count() == TASKS).then_some(())
     });
     running.await.ok_or("not all pods run")?;
-    pause(REST).await;
-    let before = cpu_seconds()?;
-    pause(MEASURED).await;
-    let share = (cpu_seconds()? - before) / MEASURED.as_secs_f64() * 100.0;
-    Ok((share, resident_mib()?))
+    sleep(SETTLE_TIME).await;
+    let before = cpu_seconds(&[std::process::id()])?;
+    sleep(MEASURED).await;
+    let share = (cpu_seconds(&[std::process::id()])? - before) / MEASURED.as_secs_f64() * 100.0;
+    Ok((share, resident_mib(&[std::process::id()])?))
 }
 
 async fn create(objects: &Objects, object: Value) -> Outcome<()> {

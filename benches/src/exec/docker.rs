@@ -1,8 +1,9 @@
 //! The overhead of the Docker executor compared with the engine's own create and start, alternately
 //! and with the same image.
 
-use super::task::{Outcome, end, now, start, task};
-use crate::figure::{Figure, at};
+use super::task::{end, start, task};
+use crate::Outcome;
+use crate::figure::{Figure, quantile};
 use quorate::executor::TaskSpec;
 use quorate::seams::{OsRandom, Random, Seams};
 use quorate_conformance::Probe;
@@ -10,6 +11,7 @@ use quorate_docker::{DockerExecutor, DockerOptions};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 
@@ -17,14 +19,14 @@ const ROUNDS: usize = 40;
 /// The argument of the probe that makes it idle.
 const COMMAND: &str = "hang";
 
-struct Place {
+struct Fixture {
     dir: tempfile::TempDir,
     executor: Arc<DockerExecutor>,
     socket: PathBuf,
     image: String,
 }
 
-impl Place {
+impl Fixture {
     async fn new() -> Outcome<Self> {
         let dir = tempfile::tempdir()?;
         let unique = format!("{:016x}", OsRandom.next_u128() >> 64);
@@ -45,7 +47,7 @@ impl Place {
 
     /// Milliseconds from an assignment to a running container.
     async fn ours(&self) -> Outcome<f64> {
-        let (spec, begin) = (self.task(), now());
+        let (spec, begin) = (self.task(), Instant::now());
         start(&*self.executor, &spec).await?;
         let took = begin.elapsed().as_secs_f64() * 1e3;
         end(&*self.executor, &spec).await?;
@@ -56,7 +58,7 @@ impl Place {
     async fn engines(&self) -> Outcome<f64> {
         let host = json!({"NetworkMode": "host", "LogConfig": {"Type": "local"}});
         let container = json!({"Image": self.image, "Cmd": [COMMAND], "HostConfig": host});
-        let begin = now();
+        let begin = Instant::now();
         let made = ask(&self.socket, "POST", "/containers/create", &container).await?;
         let id = made["Id"].as_str().ok_or("the engine names no container")?;
         ask(&self.socket, "POST", &format!("/containers/{id}/start"), &json!({})).await?;
@@ -88,7 +90,7 @@ async fn ask(socket: &Path, method: &str, path: &str, body: &Value) -> Outcome<V
 /// Measures both and prints the difference.
 pub(crate) async fn run() -> Outcome<()> {
     Figure::heading();
-    let place = Place::new().await?;
+    let place = Fixture::new().await?;
     let (mut ours, mut engines) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
         engines.push(place.engines().await?);
@@ -96,7 +98,7 @@ pub(crate) async fn run() -> Outcome<()> {
     }
     let median = |values: &mut Vec<f64>| {
         values.sort_by(f64::total_cmp);
-        at(values, 0.5)
+        quantile(values, 0.5)
     };
     let added = vec![median(&mut ours) - median(&mut engines)];
     place.executor.remove_image(&place.image).await?;

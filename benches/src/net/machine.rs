@@ -2,7 +2,8 @@
 //! program.
 
 use super::pod::PORT;
-use super::{Outcome, PATIENCE, ROLE, limited, now, reached, until};
+use super::{ROLE, WAIT_TIMEOUT, limited, reached, until};
+use crate::Outcome;
 use quorate::kinds::registry;
 use quorate::network::{Proxy, ProxyMode};
 use quorate::reconcile::{Cache, Feeder};
@@ -16,6 +17,7 @@ use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::process::Stdio;
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::TcpStream;
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
@@ -68,10 +70,12 @@ impl Machine {
         let output = process.stdout.take().ok_or("a pod has no output")?;
         let mut said = BufReader::new(output).lines();
         // Wait until the pod is listening.
-        limited(PATIENCE, async { Ok(said.next_line().await?) }).await?.ok_or("a pod has ended")?;
+        limited(WAIT_TIMEOUT, async { Ok(said.next_line().await?) })
+            .await?
+            .ok_or("a pod has ended")?;
         let number = process.id().ok_or("a pod has ended")?;
         let namespace = format!("/proc/{number}/ns/net");
-        let begin = now();
+        let begin = Instant::now();
         self.network.connect(File::open(&namespace)?, address)?;
         let connected = begin.elapsed().as_secs_f64() * 1e3;
         let address = SocketAddrV4::new(address, PORT);
@@ -102,7 +106,7 @@ impl Pod {
     /// Runs a client and returns its measurements.
     pub(super) async fn run(&self, role: &str) -> Outcome<Vec<f64>> {
         let mut client = self.client(role)?;
-        let ended = limited(PATIENCE, async { Ok(client.output().await?) }).await;
+        let ended = limited(WAIT_TIMEOUT, async { Ok(client.output().await?) }).await;
         let ended = ended.map_err(|error| format!("client {role:?}: {error}"))?;
         let numbers = String::from_utf8_lossy(&ended.stdout).into_owned();
         let numbers = numbers.split_whitespace().map(str::parse).collect::<Result<_, _>>()?;
@@ -115,19 +119,19 @@ impl Pod {
     }
 
     /// Starts a client that holds connections. Returns the first line that it prints.
-    pub(super) async fn hold(&self, role: &str) -> Outcome<(String, Held)> {
-        Held::start(self.client(role)?, role).await
+    pub(super) async fn hold(&self, role: &str) -> Outcome<(String, HeldProcess)> {
+        HeldProcess::start(self.client(role)?, role).await
     }
 }
 
 /// A process of this program that waits until this value is dropped.
-pub(super) struct Held {
+pub(super) struct HeldProcess {
     input: ChildStdin,
     output: Lines<BufReader<ChildStdout>>,
     _process: Child,
 }
 
-impl Held {
+impl HeldProcess {
     /// Starts the process. Returns the first line that it prints.
     pub(super) async fn start(mut program: Command, role: &str) -> Outcome<(String, Self)> {
         let mut process = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
@@ -146,7 +150,7 @@ impl Held {
     }
 
     async fn said(&mut self) -> Outcome<String> {
-        let said = limited(PATIENCE, async { Ok(self.output.next_line().await?) }).await?;
+        let said = limited(WAIT_TIMEOUT, async { Ok(self.output.next_line().await?) }).await?;
         Ok(said.ok_or("the process has ended")?)
     }
 }
@@ -162,7 +166,7 @@ pub(super) async fn clear() -> Outcome<()> {
 }
 
 /// Services with pods, and the proxy that serves them.
-pub(super) struct Served {
+pub(super) struct ProxiedServices {
     pub(super) proxy: Proxy,
     pub(super) cache: Arc<Cache>,
     pub(super) feeder: Feeder,
@@ -186,7 +190,7 @@ pub(super) fn service(number: usize, address: SocketAddrV4, pods: &[Ipv4Addr]) -
     [service, slice]
 }
 
-impl Served {
+impl ProxiedServices {
     /// Serves Services at these addresses, and waits until all are reachable.
     pub(super) async fn start(
         mode: ProxyMode,
@@ -209,7 +213,7 @@ impl Served {
                 feeder.put(Object::from_value(object)?);
             }
         }
-        let (policies, seams, begin) = (Arc::clone(&cache), Seams::system(), now());
+        let (policies, seams, begin) = (Arc::clone(&cache), Seams::system(), Instant::now());
         let proxy = Proxy::start_in(mode, Arc::clone(&cache), policies, seams, Default::default());
         let mut served = Self { proxy, cache, feeder, after: 0.0 };
         if mode == ProxyMode::Nftables {

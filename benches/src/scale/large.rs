@@ -1,11 +1,12 @@
 //! A large cluster: a continuous stream of pods, one more pod, an idle cluster, and a restart.
 
+use super::Bench;
 use super::options::Size;
 use super::table::{Row, Unit, number};
-use super::world::{Begin, Until, World, is_bound, pod};
-use super::{Bench, Outcome};
-use crate::figure::at;
-use crate::idle::resident_mib;
+use super::world::{PodTarget, Stopwatch, World, is_bound, pod};
+use crate::Outcome;
+use crate::figure::quantile;
+use crate::usage::resident_mib;
 use quorate::resources::Object;
 
 /// Number of pods that are created one by one to measure the latency, and how many of them fit on a
@@ -13,7 +14,7 @@ use quorate::resources::Object;
 const SINGLE: u32 = 200;
 const PER_NODE: u32 = 50;
 /// The prefix of their names.
-const MORE: &str = "more";
+const EXTRA_POD_PREFIX: &str = "more";
 
 /// The cluster with its number of pods, once it is filled.
 #[derive(Default)]
@@ -31,8 +32,8 @@ impl<'b> Large<'b> {
         small.cluster.shutdown().await?;
 
         let world = World::start(bench, size.nodes).await?;
-        let patience = Some(bench.options.stretched(75));
-        let until = Until { pods: size.pods, reached: &is_bound, patience };
+        let time_limit = Some(bench.options.stretched(75));
+        let until = PodTarget { pods: size.pods, reached: &is_bound, time_limit };
         let writes = world.create(0..size.pods, |number| pod("sustained", number));
         let passed = world.measure(until, writes).await?;
         bench.row(&Row {
@@ -65,8 +66,8 @@ impl<'b> Large<'b> {
             None => (World::start(bench, size.nodes).await?, 0),
         };
         if pods < size.pods {
-            let patience = Some(bench.options.stretched(seconds));
-            pods += world.fill(pods..size.pods, patience).await?;
+            let time_limit = Some(bench.options.stretched(seconds));
+            pods += world.fill(pods..size.pods, time_limit).await?;
         }
         size.is_usual &= pods >= size.pods;
         size.pods = pods;
@@ -78,13 +79,13 @@ impl<'b> Large<'b> {
         let (world, size) = self.filled(bench, 80).await?;
         world.rest().await?;
         bench.say("watching it do nothing");
-        let begin = Begin::now()?;
-        world.clock().sleep(bench.options.watched).await;
+        let begin = Stopwatch::now()?;
+        world.clock().sleep(bench.options.idle_time()).await;
         let share = begin.passed()?.share();
         let name = name(&size);
         for (what, unit, bounds, measured) in [
             ("CPU", Unit::Percent, (15.0, 3.0), share),
-            ("memory", Unit::Mebibytes, (2048.0, 1024.0), resident_mib()?),
+            ("memory", Unit::Mebibytes, (2048.0, 1024.0), resident_mib(&[std::process::id()])?),
         ] {
             bench.row(&Row {
                 bounds: size.is_usual.then_some(bounds),
@@ -118,15 +119,15 @@ fn name(size: &Size) -> String {
 async fn one_more(world: &World<'_>, nodes: u32, pods: u32) -> Outcome<f64> {
     world.rest().await?;
     // Ignore other pods, which may still be waiting if there was no time to bind all of them.
-    let is_ours = |pod: &Object| pod.metadata.name.starts_with(MORE) && is_bound(pod);
+    let is_ours = |pod: &Object| pod.metadata.name.starts_with(EXTRA_POD_PREFIX) && is_bound(pod);
     let mut values = Vec::new();
     for single in 0..SINGLE.min(nodes.saturating_mul(PER_NODE)) {
-        let until = Until { pods: 1, reached: &is_ours, patience: None };
-        let created = world.create(single..single + 1, |number| pod(MORE, number));
+        let until = PodTarget { pods: 1, reached: &is_ours, time_limit: None };
+        let created = world.create(single..single + 1, |number| pod(EXTRA_POD_PREFIX, number));
         values.push(world.measure(until, created).await?.seconds * 1000.0);
     }
     values.sort_by(f64::total_cmp);
-    let median = at(&values, 0.5);
+    let median = quantile(&values, 0.5);
     let (pods, nodes) = (number(pods.into()), number(nodes.into()));
     let what = format!("one more pod beside {pods} on {nodes} nodes, bound");
     world.bench.row(&Row::new(what, Unit::Milliseconds, median));

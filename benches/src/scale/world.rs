@@ -1,7 +1,8 @@
 //! A cluster with its client. Measures how long pods take to reach a state.
 
-use super::{Bench, Outcome};
-use crate::idle::cpu_seconds;
+use super::Bench;
+use crate::Outcome;
+use crate::usage::cpu_seconds;
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate::reconcile::{CacheChange, Changes};
 use quorate::resources::{Change, Object};
@@ -20,10 +21,10 @@ const QUOTA: u64 = 16 << 30;
 /// Time limit for a cluster to become ready. Scenarios have shorter limits.
 const READY: Duration = Duration::from_secs(600);
 /// A cluster is idle when it uses less than this percentage of a core.
-const CALM: f64 = 25.0;
+const IDLE_CPU_PERCENT: f64 = 25.0;
 /// How long it must stay below this limit, and the maximum number of attempts.
 const PAUSE: Duration = Duration::from_secs(1);
-const MOST_PAUSES: u32 = 30;
+const MAX_IDLE_POLLS: u32 = 30;
 
 /// A cluster in its own directory.
 pub(crate) struct World<'b> {
@@ -34,11 +35,11 @@ pub(crate) struct World<'b> {
 }
 
 /// A number of pods, and the state that they should reach.
-pub(crate) struct Until<'r> {
+pub(crate) struct PodTarget<'r> {
     pub(crate) pods: u32,
     pub(crate) reached: &'r dyn Fn(&Object) -> bool,
     /// The time limit, after which the pods so far count. Without one, wait for all.
-    pub(crate) patience: Option<Duration>,
+    pub(crate) time_limit: Option<Duration>,
 }
 
 impl<'b> World<'b> {
@@ -63,7 +64,7 @@ impl<'b> World<'b> {
     pub(crate) async fn restart(self) -> Outcome<(Self, f64)> {
         let Self { cluster, bench, dir, nodes } = self;
         cluster.shutdown().await?;
-        let begin = now();
+        let begin = Instant::now();
         let cluster = start(full(nodes), &dir).await?;
         let took = begin.elapsed().as_secs_f64();
         Ok((Self { cluster, bench, dir, nodes }, took))
@@ -76,28 +77,29 @@ impl<'b> World<'b> {
     /// Runs the writes, and measures the time until the pods have reached a state.
     pub(crate) async fn measure(
         &self,
-        until: Until<'_>,
+        until: PodTarget<'_>,
         writes: impl Future<Output = Outcome<()>>,
-    ) -> Outcome<Passed> {
-        let (changes, count, begin) = (self.cluster.cache().changes(), Cell::new(0), Begin::now()?);
+    ) -> Outcome<Elapsed> {
+        let (changes, count, begin) =
+            (self.cluster.cache().changes(), Cell::new(0), Stopwatch::now()?);
         let both = async { tokio::try_join!(writes, self.follow(changes, &until, &count)) };
-        let done = match until.patience {
+        let done = match until.time_limit {
             None => Some(both.await),
-            Some(patience) => timeout(&**self.clock(), patience, both).await,
+            Some(time_limit) => timeout(&**self.clock(), time_limit, both).await,
         };
         if let Some(done) = done {
             done?;
         } else if count.get() == 0 {
             return Err(format!("none of {} pods got there", until.pods).into());
         }
-        Ok(Passed { pods: count.get(), ..begin.passed()? })
+        Ok(Elapsed { pods: count.get(), ..begin.passed()? })
     }
 
     /// Counts the pods that reach a state, until there are enough.
     async fn follow(
         &self,
         mut changes: Changes,
-        until: &Until<'_>,
+        until: &PodTarget<'_>,
         count: &Cell<u32>,
     ) -> Outcome<()> {
         let newly = |change: &&CacheChange| {
@@ -145,7 +147,7 @@ impl<'b> World<'b> {
         numbers: Range<u32>,
         work: impl FnMut(Range<u32>) -> F,
     ) -> Outcome<()> {
-        let (size, end) = (self.bench.options.batch, numbers.end);
+        let (size, end) = (self.bench.options.batch(), numbers.end);
         let batches =
             numbers.step_by(size as usize).map(|first| first..end.min(first.saturating_add(size)));
         let works = stream::iter(batches).map(work).buffer_unordered(CLIENTS);
@@ -154,7 +156,11 @@ impl<'b> World<'b> {
 
     /// Fills the cluster with running pods, without the scheduler. Returns how many are running
     /// within the time limit.
-    pub(crate) async fn fill(&self, pods: Range<u32>, patience: Option<Duration>) -> Outcome<u32> {
+    pub(crate) async fn fill(
+        &self,
+        pods: Range<u32>,
+        time_limit: Option<Duration>,
+    ) -> Outcome<u32> {
         let nodes = self.nodes.max(1);
         // A cluster may be filled repeatedly, if the time was too short.
         let name = format!("filled-{}", pods.start);
@@ -164,17 +170,17 @@ impl<'b> World<'b> {
             pod
         };
         let count = u32::try_from(pods.len())?;
-        let until = Until { pods: count, reached: &runs, patience };
+        let until = PodTarget { pods: count, reached: &runs, time_limit };
         Ok(self.measure(until, self.create(pods, bound)).await?.pods)
     }
 
     /// Waits until the cluster is idle.
     pub(crate) async fn rest(&self) -> Outcome<()> {
-        for _ in 0..MOST_PAUSES {
+        for _ in 0..MAX_IDLE_POLLS {
             self.bench.say("waiting until it is at rest");
-            let begin = Begin::now()?;
+            let begin = Stopwatch::now()?;
             self.clock().sleep(PAUSE).await;
-            if begin.passed()?.share() < CALM {
+            if begin.passed()?.share() < IDLE_CPU_PERCENT {
                 break;
             }
         }
@@ -214,13 +220,13 @@ fn runs(pod: &Object) -> bool {
 
 /// The duration of a measurement in seconds, with its number of pods.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Passed {
+pub(crate) struct Elapsed {
     pub(crate) pods: u32,
     pub(crate) seconds: f64,
     pub(crate) cpu: f64,
 }
 
-impl Passed {
+impl Elapsed {
     /// Pods per second.
     pub(crate) fn rate(&self) -> f64 {
         f64::from(self.pods) / self.seconds
@@ -239,23 +245,19 @@ impl Passed {
 
 /// The start of a measurement.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Begin {
+pub(crate) struct Stopwatch {
     at: Instant,
     cpu: f64,
 }
 
-impl Begin {
+impl Stopwatch {
     pub(crate) fn now() -> Outcome<Self> {
-        Ok(Self { at: now(), cpu: cpu_seconds()? })
+        Ok(Self { at: Instant::now(), cpu: cpu_seconds(&[std::process::id()])? })
     }
 
-    pub(crate) fn passed(self) -> Outcome<Passed> {
-        let (seconds, cpu) = (self.at.elapsed().as_secs_f64(), cpu_seconds()? - self.cpu);
-        Ok(Passed { pods: 0, seconds, cpu })
+    pub(crate) fn passed(self) -> Outcome<Elapsed> {
+        let (seconds, cpu) =
+            (self.at.elapsed().as_secs_f64(), cpu_seconds(&[std::process::id()])? - self.cpu);
+        Ok(Elapsed { pods: 0, seconds, cpu })
     }
-}
-
-#[allow(clippy::disallowed_methods, reason = "benches measure real time")]
-fn now() -> Instant {
-    Instant::now()
 }

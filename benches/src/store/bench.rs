@@ -1,11 +1,11 @@
 //! What all scenarios share: options, programs, the clock and the table.
 
-use super::Failure;
 use super::options::Options;
-use super::sample::Drive;
+use super::sample::LoadSpec;
 use super::server::{Program, Servers};
 use super::table::{Floor, Table};
 use super::wire::{Arrivals, Method, Random, Session, Shape, put_txn};
+use crate::Outcome;
 use quorate_seams::SharedClock;
 use std::io::IsTerminal;
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ pub(crate) const CLIENTS: usize = 1000;
 /// Number of keys that loads are spread over.
 pub(crate) const KEYS: u64 = 100_000;
 /// Number of transactions in flight while keys are being loaded.
-const LOADS_AT_ONCE: usize = 16;
+const LOADS_IN_FLIGHT: usize = 16;
 
 pub(crate) struct Bench {
     pub(crate) options: Options,
@@ -33,7 +33,7 @@ pub(crate) struct Side {
 
 impl Bench {
     /// Starts a cluster for every side.
-    pub(crate) async fn sides(&self, members: usize) -> Result<Vec<Side>, Failure> {
+    pub(crate) async fn sides(&self, members: usize) -> Outcome<Vec<Side>> {
         let mut sides = Vec::new();
         for program in &self.programs {
             sides.push(self.side(program, members).await?);
@@ -41,7 +41,7 @@ impl Bench {
         Ok(sides)
     }
 
-    pub(crate) async fn side(&self, program: &Program, members: usize) -> Result<Side, Failure> {
+    pub(crate) async fn side(&self, program: &Program, members: usize) -> Outcome<Side> {
         self.side_with(program, members, &[]).await
     }
 
@@ -51,7 +51,7 @@ impl Bench {
         program: &Program,
         members: usize,
         flags: &[&str],
-    ) -> Result<Side, Failure> {
+    ) -> Outcome<Side> {
         let dir = &self.options.dir;
         let servers = Servers::start(program, members, flags, dir, &self.clock).await?;
         let leader = servers.leader().await?;
@@ -59,12 +59,12 @@ impl Bench {
     }
 
     /// The settings for a load with this many clients.
-    pub(crate) fn drive(&self, clients: usize) -> Drive {
-        Drive {
+    pub(crate) fn drive(&self, clients: usize) -> LoadSpec {
+        LoadSpec {
             connections: self.options.connections.min(clients),
             arrivals: Arrivals::Closed { clients },
             shape: Shape::Unary,
-            phases: self.options.phases,
+            phases: self.options.phases(),
         }
     }
 
@@ -80,7 +80,6 @@ impl Bench {
     }
 
     /// Shows on a terminal what is being done.
-    #[allow(clippy::print_stderr, reason = "a bench says what it does meanwhile")]
     pub(crate) fn say(&self, text: &str) {
         if std::io::stderr().is_terminal() {
             eprintln!("… {text}");
@@ -89,7 +88,7 @@ impl Bench {
 }
 
 /// Creates keys from zero on, with values of this size.
-pub(crate) async fn load(server: SocketAddr, keys: u64, bytes: usize) -> Result<(), Failure> {
+pub(crate) async fn load(server: SocketAddr, keys: u64, bytes: usize) -> Outcome<()> {
     let mut session = Session::open(server).await?;
     let mut random = Random::new(keys);
     // Each transaction fits into the initial HTTP/2 window of a stream (64 KiB) and into the
@@ -97,7 +96,7 @@ pub(crate) async fn load(server: SocketAddr, keys: u64, bytes: usize) -> Result<
     let each = (48_000 / bytes as u64).clamp(1, 100);
     let starts = (0..keys).step_by(usize::try_from(each)?);
     let txns = starts.map(|start| put_txn(start..(start + each).min(keys), bytes, &mut random));
-    session.calls(Method::Txn, txns, LOADS_AT_ONCE, |_| ()).await
+    session.calls(Method::Txn, txns, LOADS_IN_FLIGHT, |_| ()).await
 }
 
 impl Bench {

@@ -1,11 +1,11 @@
 //! `large-list`: five clients list all keys at the same time: in one response, in pages, and as a
 //! stream.
 
-use super::Failure;
 use super::bench::{Bench, Side, load};
-use super::process::{peak_mib, reset_peak, resident_mib};
 use super::table::Floor;
-use super::wire::{Method, Seen, Session};
+use super::wire::{Event, Method, Session};
+use crate::Outcome;
+use crate::usage::{peak_mib, reset_peak, resident_mib};
 use futures::future::try_join_all;
 use prost::Message;
 use quorate_etcd::proto::etcdserverpb as pb;
@@ -17,28 +17,28 @@ const PAGE: i64 = 500;
 
 /// How to read a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum ListMode {
     Whole,
     Pages,
     Stream,
 }
 
-pub(crate) async fn run(bench: &mut Bench) -> Result<(), Failure> {
+pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
     let keys: u64 = if bench.options.quick { 15_000 } else { 150_000 };
     let figure = format!("{LISTS} lists of {keys} x 10 kB at once");
     for program in bench.programs.clone() {
         bench.say(&format!("{figure}: {}", program.name));
         let side = bench.side(&program, 1).await?;
         load(side.leader, keys, VALUE_BYTES).await?;
-        for way in [Way::Whole, Way::Pages, Way::Stream] {
+        for way in [ListMode::Whole, ListMode::Pages, ListMode::Stream] {
             // etcd supports streams only since 3.7.
-            if way == Way::Stream && side.name != "ours" {
+            if way == ListMode::Stream && side.name != "ours" {
                 continue;
             }
             let (how, memory): (_, &[Floor]) = match way {
-                Way::Whole => ("one answer", &[]),
-                Way::Pages => ("pages of 500", &[]),
-                Way::Stream => ("streamed", &[Floor::AtMost(64.0)]),
+                ListMode::Whole => ("one answer", &[]),
+                ListMode::Pages => ("pages of 500", &[]),
+                ListMode::Stream => ("streamed", &[Floor::AtMost(64.0)]),
             };
             let (extra, seconds) = measure(bench, &side, keys, way).await?;
             bench.add(format!("{figure}, {how}: extra RSS"), "MiB", memory, &side.name, extra);
@@ -49,7 +49,7 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<(), Failure> {
 }
 
 /// The additional resident memory, and the seconds until the last list was complete.
-async fn measure(bench: &Bench, side: &Side, keys: u64, way: Way) -> Result<(f64, f64), Failure> {
+async fn measure(bench: &Bench, side: &Side, keys: u64, way: ListMode) -> Outcome<(f64, f64)> {
     let pids = side.servers.pids();
     let before = resident_mib(&pids)?;
     reset_peak(&pids)?;
@@ -65,7 +65,7 @@ async fn measure(bench: &Bench, side: &Side, keys: u64, way: Way) -> Result<(f64
 }
 
 /// Reads a list to its end and returns its size in bytes.
-async fn list(side: &Side, way: Way) -> Result<u64, Failure> {
+async fn list(side: &Side, way: ListMode) -> Outcome<u64> {
     let mut session = Session::open(side.leader).await?;
     let mut key = b"/bench/".to_vec();
     let mut bytes = 0;
@@ -73,13 +73,13 @@ async fn list(side: &Side, way: Way) -> Result<u64, Failure> {
         let request = pb::RangeRequest {
             key: std::mem::take(&mut key).into(),
             range_end: b"/bench0".as_slice().into(),
-            limit: if way == Way::Pages { PAGE } else { 0 },
+            limit: if way == ListMode::Pages { PAGE } else { 0 },
             ..Default::default()
         };
         let method = match way {
-            Way::Whole => Method::Range,
-            Way::Stream => Method::RangeStream,
-            Way::Pages => {
+            ListMode::Whole => Method::Range,
+            ListMode::Stream => Method::RangeStream,
+            ListMode::Pages => {
                 let answer = session.call(Method::Range, request.encode_to_vec()).await?;
                 bytes += answer.len() as u64;
                 let answer = pb::RangeResponse::decode(&answer[..])?;
@@ -96,18 +96,18 @@ async fn list(side: &Side, way: Way) -> Result<u64, Failure> {
 }
 
 /// Reads a response without storing it.
-async fn count(session: &mut Session, method: Method, request: &[u8]) -> Result<u64, Failure> {
+async fn count(session: &mut Session, method: Method, request: &[u8]) -> Outcome<u64> {
     session.connection.call(method, request, true);
     let mut bytes = 0;
     loop {
         session.turn().await?;
         while let Some(seen) = session.connection.next()? {
             let over = match seen {
-                Seen::Data { bytes: data, end, .. } => {
+                Event::Data { bytes: data, end, .. } => {
                     bytes += data.len() as u64;
                     end
                 }
-                Seen::End { .. } => true,
+                Event::End { .. } => true,
             };
             if over {
                 return Ok(bytes);

@@ -1,18 +1,17 @@
 //! Runs the program as a user does: alone in a folder, without this repository and without `quorate-shim`.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![allow(clippy::print_stdout, reason = "says what it skips")]
 
+use quorate_test_support::installed;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 const FILES: [&str; 2] = ["app.yaml", "images/server/latest"];
 /// How often a condition is checked, every 20 ms.
-const LOOKS: usize = 3000;
+const MAX_POLLS: usize = 3000;
 
 /// A folder with the program and its files.
 fn folder() -> tempfile::TempDir {
@@ -62,7 +61,7 @@ impl Drop for Game {
 }
 
 fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    for _ in 0..LOOKS {
+    for _ in 0..MAX_POLLS {
         if let Some(found) = look() {
             return found;
         }
@@ -71,7 +70,7 @@ fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     panic!("never so: {what}");
 }
 
-#[allow(clippy::disallowed_methods, reason = "a pause between two looks at a condition")]
+#[allow(clippy::disallowed_methods, reason = "a pause between two polls of a condition")]
 fn pause() {
     std::thread::sleep(Duration::from_millis(20));
 }
@@ -91,16 +90,10 @@ fn logs(dir: &Path) -> Vec<(PathBuf, String)> {
 }
 
 /// Runs kubectl with the administrator's kubeconfig. Returns whether its output contains a text.
-fn answers(dir: &Path, words: &str, text: &str) -> bool {
-    let mut kubectl = Command::new("kubectl");
+fn answers(kubectl: &Path, dir: &Path, words: &str, text: &str) -> bool {
+    let mut kubectl = Command::new(kubectl);
     kubectl.args(words.split(' ')).env("KUBECONFIG", dir.join("data/kubeconfig")).env("HOME", dir);
-    match kubectl.output() {
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            println!("SKIP: no kubectl on the path");
-            true
-        }
-        output => String::from_utf8_lossy(&output.unwrap().stdout).contains(text),
-    }
+    String::from_utf8_lossy(&kubectl.output().unwrap().stdout).contains(text)
 }
 
 fn runs(process: &str) -> bool {
@@ -108,7 +101,7 @@ fn runs(process: &str) -> bool {
 }
 
 #[test]
-fn the_program_runs_and_serves_its_pod_ends_when_asked_and_finds_the_pod_again() {
+fn the_program_serves_its_pod_stops_on_signals_and_readopts_it() {
     let dir = folder();
     let nodes = dir.path().join("data/nodes");
     let mut game = Game::start(dir.path());
@@ -116,9 +109,13 @@ fn the_program_runs_and_serves_its_pod_ends_when_asked_and_finds_the_pod_again()
     let [(path, text)] = &found[..] else { panic!("one pod: {found:?}") };
     assert!(!path.starts_with(nodes.join("node-1")), "{path:?}");
     let process = text.trim_end().rsplit_once(' ').unwrap().1;
-    until("its log is read", || answers(dir.path(), "logs chess", "game on").then_some(()));
-    let exec = "exec chess -- /bin/echo checkmate";
-    until("a command runs in it", || answers(dir.path(), exec, "checkmate\n").then_some(()));
+    if let Some(kubectl) = installed("kubectl") {
+        let answers = |words, text| answers(&kubectl, dir.path(), words, text).then_some(());
+        until("its log is read", || answers("logs chess", "game on"));
+        until("a command runs in it", || {
+            answers("exec chess -- /bin/echo checkmate", "checkmate\n")
+        });
+    }
     game.signal(Signal::TERM);
     assert!(game.ended().success());
     assert!(runs(process));

@@ -5,7 +5,7 @@ mod programs;
 
 pub(crate) use programs::{Program, programs};
 
-use super::Failure;
+use crate::Outcome;
 use quorate_seams::{SharedClock, unused_loopback};
 use std::fs::File;
 use std::net::SocketAddr;
@@ -14,8 +14,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
 
-const READY_WITHIN: Duration = Duration::from_secs(60);
-const LOOK_AGAIN: Duration = Duration::from_millis(2);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// A cluster of one or three members, each in its own process. Dropping it kills them.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ struct Member {
 }
 
 impl Member {
-    fn start(&mut self) -> Result<(), Failure> {
+    fn start(&mut self) -> Outcome<()> {
         self.running = Some(self.command.spawn()?);
         Ok(())
     }
@@ -62,7 +62,7 @@ impl Servers {
         flags: &[&str],
         root: &Path,
         clock: &SharedClock,
-    ) -> Result<Self, Failure> {
+    ) -> Outcome<Self> {
         let dir = tempfile::Builder::new().prefix("quorate-bench-").tempdir_in(root)?;
         let ports = unused_loopback(2 * members)?;
         let (clients, peers) = ports.split_at(members);
@@ -96,7 +96,7 @@ impl Servers {
     }
 
     /// The disk usage of all members.
-    pub(crate) fn disk_mib(&self) -> Result<f64, Failure> {
+    pub(crate) fn disk_mib(&self) -> Outcome<f64> {
         // `du` counts hard links once. It prints errors for files that disappear meanwhile.
         let said = Command::new("du").arg("-sk").arg(self.dir.path()).output()?;
         let said = String::from_utf8_lossy(&said.stdout).into_owned();
@@ -110,8 +110,8 @@ impl Servers {
     }
 
     /// Waits for a leader and returns its client address.
-    pub(crate) async fn leader(&self) -> Result<SocketAddr, Failure> {
-        let give_up = self.clock.now() + READY_WITHIN;
+    pub(crate) async fn leader(&self) -> Outcome<SocketAddr> {
+        let give_up = self.clock.now() + READY_TIMEOUT;
         while self.clock.now() < give_up {
             for member in &self.members {
                 let leads = metric(member.client, "etcd_server_is_leader").await;
@@ -119,7 +119,7 @@ impl Servers {
                     return Ok(member.client);
                 }
             }
-            self.clock.sleep(10 * LOOK_AGAIN).await;
+            self.clock.sleep(10 * POLL_INTERVAL).await;
         }
         Err("no member leads".into())
     }
@@ -130,19 +130,19 @@ impl Servers {
     }
 
     /// Restarts all members.
-    pub(crate) fn start_again(&mut self) -> Result<(), Failure> {
+    pub(crate) fn start_again(&mut self) -> Outcome<()> {
         self.members.iter_mut().try_for_each(Member::start)
     }
 }
 
 /// A metric of a server.
-pub(crate) async fn metric(server: SocketAddr, name: &str) -> Result<f64, Failure> {
+pub(crate) async fn metric(server: SocketAddr, name: &str) -> Outcome<f64> {
     let text = http::get(server, "/metrics").await?;
     let value = |line: &str| line.strip_prefix(name)?.strip_prefix(' ')?.trim().parse().ok();
     text.lines().find_map(value).ok_or_else(|| format!("{server} tells no {name}").into())
 }
 
 /// Number of fsyncs of a server's log.
-pub(crate) async fn syncs(server: SocketAddr) -> Result<f64, Failure> {
+pub(crate) async fn syncs(server: SocketAddr) -> Outcome<f64> {
     metric(server, "etcd_disk_wal_fsync_duration_seconds_count").await
 }

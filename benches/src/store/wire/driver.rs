@@ -4,9 +4,9 @@
 //! an open loop, requests are due at fixed times, and the delay of a late one counts as latency.
 
 use super::calls::Method;
-use super::connection::{Connection, Seen};
-use crate::store::Failure;
-use crate::store::phase::{Phase, Phases, Seen as Measured};
+use super::connection::{Connection, Event};
+use crate::Outcome;
+use crate::store::phase::{Phase, Phases, Samples};
 use quorate_seams::{Monotonic, SharedClock, spawn};
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -17,7 +17,7 @@ use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 /// Maximum number of pending requests per connection in an open loop.
-const MOST_OPEN: usize = 20_000;
+const MAX_PENDING: usize = 20_000;
 /// Precision of the times at which requests are due.
 const TICK: Duration = Duration::from_millis(1);
 
@@ -69,18 +69,18 @@ impl Load {
         &self,
         clock: &SharedClock,
         mut requests: impl FnMut(usize) -> R,
-        mark: impl FnMut() -> Result<(), Failure> + Send,
-    ) -> Result<Measured, Failure> {
+        mark: impl FnMut() -> Outcome<()> + Send,
+    ) -> Outcome<Samples> {
         let phase = Arc::new(Phase::default());
-        let lanes: Vec<Lane<R>> = (0..self.connections)
-            .map(|number| Lane::new(self, number, requests(number), clock, &phase))
+        let lanes: Vec<ClientConnection<R>> = (0..self.connections)
+            .map(|number| ClientConnection::new(self, number, requests(number), clock, &phase))
             .collect();
         let (server, watched) = (self.server, Arc::clone(&phase));
         let driving = std::thread::spawn(move || drive(server, lanes, &watched));
         let lasted = self.phases.pass(clock, &phase, mark).await;
         // The thread ends soon, because the end of the load has been signalled.
         let reports = driving.join().map_err(|_| "the load panicked")??;
-        let mut seen = Measured::new(reports, lasted?);
+        let mut seen = Samples::new(reports, lasted?);
         seen.refused = phase.refused();
         Ok(seen)
     }
@@ -90,13 +90,14 @@ type Report = Vec<(usize, u32)>;
 
 fn drive<R: Requests>(
     server: SocketAddr,
-    lanes: Vec<Lane<R>>,
+    lanes: Vec<ClientConnection<R>>,
     phase: &Arc<Phase>,
-) -> Result<Vec<Report>, Failure> {
+) -> Outcome<Vec<Report>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let reports = runtime.block_on(async move {
-        let start =
-            |lane: Lane<R>| spawn(async move { lane.run(TcpStream::connect(server).await?).await });
+        let start = |lane: ClientConnection<R>| {
+            spawn(async move { lane.run(TcpStream::connect(server).await?).await })
+        };
         let running: Vec<_> = lanes.into_iter().map(start).collect();
         let mut reports = Vec::new();
         for task in running {
@@ -122,7 +123,7 @@ struct Sent {
 }
 
 /// One connection with its clients.
-struct Lane<R> {
+struct ClientConnection<R> {
     connection: Connection,
     requests: R,
     arrivals: Arrivals,
@@ -138,7 +139,7 @@ struct Lane<R> {
     report: Report,
 }
 
-impl<R: Requests> Lane<R> {
+impl<R: Requests> ClientConnection<R> {
     fn new(
         load: &Load,
         number: usize,
@@ -172,7 +173,7 @@ impl<R: Requests> Lane<R> {
         }
     }
 
-    async fn run(mut self, stream: TcpStream) -> Result<Report, Failure> {
+    async fn run(mut self, stream: TcpStream) -> Outcome<Report> {
         stream.set_nodelay(true)?;
         if let Arrivals::Closed { clients } = self.arrivals {
             let now = self.clock.now();
@@ -197,13 +198,13 @@ impl<R: Requests> Lane<R> {
         Ok(self.report)
     }
 
-    fn send_what_is_due(&mut self) -> Result<(), Failure> {
+    fn send_what_is_due(&mut self) -> Outcome<()> {
         let Arrivals::Open { per_second } = self.arrivals else { return Ok(()) };
         let now = self.clock.now();
         while self.due <= now && !self.phase.is_over() {
-            if self.unanswered >= MOST_OPEN {
+            if self.unanswered >= MAX_PENDING {
                 return Err(
-                    format!("{MOST_OPEN} requests wait: {per_second}/s are too many").into()
+                    format!("{MAX_PENDING} requests wait: {per_second}/s are too many").into()
                 );
             }
             self.send(0, self.due);
@@ -234,7 +235,7 @@ impl<R: Requests> Lane<R> {
         }
     }
 
-    fn read(&mut self, stream: &TcpStream) -> Result<(), Failure> {
+    fn read(&mut self, stream: &TcpStream) -> Outcome<()> {
         self.connection.input.reserve(64 * 1024);
         match stream.try_read_buf(&mut self.connection.input) {
             Ok(0) => return Err("the server closed the connection".into()),
@@ -246,14 +247,14 @@ impl<R: Requests> Lane<R> {
         loop {
             let (stream, data, end) = match self.connection.next()? {
                 None => return Ok(()),
-                Some(Seen::Data { stream, end, .. }) => (stream, true, end),
-                Some(Seen::End { stream }) => (stream, false, true),
+                Some(Event::Data { stream, end, .. }) => (stream, true, end),
+                Some(Event::End { stream }) => (stream, false, true),
             };
             self.seen(stream, data, end, now)?;
         }
     }
 
-    fn seen(&mut self, stream: u32, data: bool, end: bool, now: Monotonic) -> Result<(), Failure> {
+    fn seen(&mut self, stream: u32, data: bool, end: bool, now: Monotonic) -> Outcome<()> {
         let sent = self.open.get_mut(index(self.oldest, stream)).ok_or("an unknown stream")?;
         sent.answered |= data;
         sent.over |= end;
@@ -297,7 +298,7 @@ fn index(oldest: u32, stream: u32) -> usize {
 }
 
 /// Writes as much as possible. Returns whether everything was written.
-pub(super) fn write(stream: &TcpStream, out: &mut Vec<u8>) -> Result<bool, Failure> {
+pub(super) fn write(stream: &TcpStream, out: &mut Vec<u8>) -> Outcome<bool> {
     let mut written = 0;
     while written < out.len() {
         match stream.try_write(&out[written..]) {

@@ -2,11 +2,9 @@
 //! the demo's manifests, while each of them is killed once. Everything converges, no pod is
 //! restarted, and no acknowledged write is lost.
 
-use super::harness::find;
+use super::harness::http_get;
 use super::processes::{World, pause, processes};
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 
 const MANIFESTS: &str = concat!(
     include_str!("../../../quickstart/manifests/01-namespace.yaml"),
@@ -29,7 +27,7 @@ fn answer(world: &World) -> String {
     let line = "get service hello -n quickstart -o jsonpath={.spec.clusterIP}";
     let address = format!("{}:8080", world.kubectl(0, line, ""));
     for _ in 0..1200 {
-        if let Some(text) = ask(&address) {
+        if let Some(text) = http_get(&address, "/").ok().filter(|text| text.contains("version: ")) {
             return text;
         }
         pause();
@@ -37,20 +35,9 @@ fn answer(world: &World) -> String {
     panic!("nobody answers at {address}");
 }
 
-fn ask(address: &str) -> Option<String> {
-    let mut stream = TcpStream::connect(address).ok()?;
-    stream.write_all(b"GET / HTTP/1.1\r\nhost: hello\r\n\r\n").ok()?;
-    let mut text = String::new();
-    stream.read_to_string(&mut text).ok()?;
-    text.contains("version: ").then_some(text)
-}
-
 #[test]
 fn servers_and_agents_are_killed_and_everything_converges() {
-    if find("kubectl").is_none() {
-        return;
-    }
-    let mut world = World::start(3, 3);
+    let Some(mut world) = World::start(3, 3) else { return };
     world.kubectl(0, "wait node --all --for=condition=Ready --timeout=120s", "");
     assert_eq!(world.kubectl(1, "get nodes -o name", "").lines().count(), 3);
     world.kubectl(1, "apply -f -", MANIFESTS);

@@ -3,18 +3,19 @@
 use crate::world::{NAMESPACE, World, publish};
 use hyper::{Method, StatusCode};
 use movie_recommender::ingestion::import;
-use movie_recommender::web::Caller;
+use movie_recommender::web::HttpClient;
 use movie_recommender::{Catalogue, Stars, Viewers};
 use movie_recommender_guest::{Source, serve};
 use quorate::Cluster;
 use quorate::kinds::{Pod, Service};
 use quorate::types::ObjectKey;
+use quorate_test_support::{Need, require};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-const LIMIT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The program of the component also runs natively, which makes it easy to compare with the service.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -59,10 +60,8 @@ fn component() -> Option<PathBuf> {
     const TARGET: &str = "wasm32-wasip2";
     let rustc = |words: &[&str]| Command::new("rustc").args(words).output().unwrap();
     let library = rustc(&["--print", "target-libdir", "--target", TARGET]).stdout;
-    if !Path::new(String::from_utf8(library).unwrap().trim()).is_dir() {
-        println!("SKIP: rustup target add {TARGET}");
-        return None;
-    }
+    let found = Path::new(String::from_utf8(library).unwrap().trim()).is_dir();
+    require(Need::Platform("the target wasm32-wasip2"), found)?;
     let to = Path::new(env!("CARGO_TARGET_TMPDIR")).join("guest");
     let mut cargo = Command::new("cargo");
     cargo.args(["build", "--release", "--target", TARGET, "--package", "movie-recommender-guest"]);
@@ -86,7 +85,7 @@ async fn two_lines_of_the_manifest_make_serving_webassembly() {
     // Nodes need a shim for processes, although no process runs here.
     let builder = Cluster::builder().data_dir(data.path()).shim(env!("CARGO_BIN_EXE_showcase"));
     let cluster = builder.agents(1).serve("127.0.0.1:0").start().await.unwrap();
-    cluster.ready(LIMIT).await.unwrap();
+    cluster.ready(TIMEOUT).await.unwrap();
     let api = cluster.api_address().unwrap();
     let place = volume.path().display().to_string();
     let apply = async |text: &str| {
@@ -97,7 +96,7 @@ async fn two_lines_of_the_manifest_make_serving_webassembly() {
     apply(&service.replace("8001", &api.port().to_string())).await;
     let address = async |name: &str| {
         let key = ObjectKey::namespaced(NAMESPACE, name);
-        let found = cluster.until(LIMIT, |objects| {
+        let found = cluster.until(TIMEOUT, |objects| {
             let service = objects.get::<Service>(&key)?;
             let spec = service.spec.as_ref()?;
             Some(format!("{}:{}", spec.cluster_ip.as_ref()?, spec.ports.as_ref()?.first()?.port))
@@ -124,11 +123,11 @@ async fn two_lines_of_the_manifest_make_serving_webassembly() {
     let address = address("serving").await;
     let url = format!("http://{address}/recommendations/viewer-0042");
     let answered = async || {
-        let answer = Caller::default().get(&url).await.ok()?;
+        let answer = HttpClient::default().get(&url).await.ok()?;
         answer.status.is_success().then_some(answer.body)
     };
     let clock = quorate_seams::SystemClock::shared();
-    let end = clock.now() + LIMIT;
+    let end = clock.now() + TIMEOUT;
     let body = loop {
         if let Some(body) = answered().await {
             break body;

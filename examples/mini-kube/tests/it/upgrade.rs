@@ -1,0 +1,136 @@
+//! Upgrades three servers and a node from the first release to this one, one at a time, while
+//! clients write and a pod runs.
+//!
+//! In an ordinary run, the first release is simulated by this program, restricted to the formats
+//! that the first release can read. `make upgrade FROM=c816afe` builds the real one.
+
+use super::harness::text;
+use super::processes::{NAMES, Release, World, pause};
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+const KEEPER: &str = r#"
+apiVersion: v1
+kind: Pod
+metadata: {name: keeper}
+spec:
+  terminationGracePeriodSeconds: 0
+  containers:
+    - {name: main, image: sh, args: ["-c", "exec sleep 100000"]}
+"#;
+
+/// This output changes if the pod or its container is restarted.
+const RUN: &str = "get pod keeper -o jsonpath={.metadata.uid}/{.status.containerStatuses[0].restartCount}/\
+                   {.status.containerStatuses[0].state.running.startedAt}";
+
+/// Number of writes that must be acknowledged between two steps.
+const WRITES_PER_STEP: usize = 5;
+
+fn older_release() -> Release {
+    match std::env::var_os("QUORATE_OLDER") {
+        Some(program) => Release { program: program.into(), cluster_version: None },
+        None => Release { cluster_version: Some("3"), ..Release::current() },
+    }
+}
+
+/// The state of clients that write to all servers.
+#[derive(Default)]
+struct Writes {
+    acknowledged: AtomicUsize,
+    ended: AtomicBool,
+}
+
+impl Writes {
+    /// Creates ConfigMaps until it is stopped. Returns the names of those that were acknowledged.
+    fn run(&self, world: &World) -> Vec<String> {
+        let mut names = Vec::new();
+        for number in (0..).take_while(|_| !self.ended.load(Ordering::Relaxed)) {
+            let name = format!("write-{number}");
+            let line = format!("create configmap {name} --request-timeout=5s");
+            if world.run(number % NAMES.len(), &line, "").status.success() {
+                self.acknowledged.fetch_add(1, Ordering::Relaxed);
+                names.push(name);
+            }
+        }
+        names
+    }
+
+    fn wait_for_more(&self) {
+        let enough = self.acknowledged.load(Ordering::Relaxed) + WRITES_PER_STEP;
+        while self.acknowledged.load(Ordering::Relaxed) < enough {
+            pause();
+        }
+    }
+}
+
+/// Stops the writes, even if the test fails.
+struct StopOnDrop<'w>(&'w Writes);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.ended.store(true, Ordering::Relaxed);
+    }
+}
+
+#[test]
+fn servers_and_a_node_are_upgraded_one_at_a_time_and_its_pod_runs_on() {
+    let (older, newer) = (older_release(), Release::current());
+    let Some(mut world) = World::of_servers(&older, 3, |_| String::new()) else { return };
+    // Servers with sufficient privileges would give pods private addresses, with which the older
+    // release does not start.
+    world.servers[0].switch_to(&newer);
+    world.kubectl(0, "create service clusterip early --tcp=80", "");
+    let address = world.kubectl(0, "get service early -o jsonpath={.spec.clusterIP}", "");
+    assert!(address.starts_with("127."), "{address}");
+    world.servers[0].switch_to(&older);
+
+    let at = world.root.path().display();
+    let options = format!("--token-file {at}/a/join-token --images {at}/images");
+    let mut node = world.agent_of(&older, "edge", &options);
+    node.ready();
+    world.kubectl(0, "apply -f -", KEEPER);
+    world.kubectl(0, "wait pod/keeper --for=condition=Ready --timeout=60s", "");
+    let run = world.kubectl(0, RUN, "");
+
+    // The writer borrows the world meanwhile.
+    let (writes, mut servers) = (Writes::default(), std::mem::take(&mut world.servers));
+    let written = std::thread::scope(|scope| {
+        let writer = scope.spawn(|| writes.run(&world));
+        let stop = StopOnDrop(&writes);
+        // A downgrade is possible until all servers have been upgraded.
+        for (at, release) in [(0, &newer), (1, &newer), (1, &older), (1, &newer), (2, &newer)] {
+            servers[at].switch_to(release);
+            writes.wait_for_more();
+        }
+        drop(stop);
+        writer.join().unwrap()
+    });
+    world.servers = servers;
+    let found = world.kubectl(2, "get configmaps -o name", "");
+    let found: BTreeSet<&str> = found.lines().collect();
+    for name in written {
+        assert!(
+            found.contains(&*format!("configmap/{name}")),
+            "{name} was acknowledged: {found:?}"
+        );
+    }
+
+    // The node has joined with the token that all nodes shared. It goes on working for the new
+    // servers, and gets its own certificate as soon as it is upgraded.
+    assert!(older.cluster_version.is_some() || !world.root.path().join("edge/node.pem").exists());
+    world.kubectl(2, "apply -f -", &KEEPER.replace("keeper", "later"));
+    world.kubectl(2, "wait pod/later --for=condition=Ready --timeout=60s", "");
+    assert_eq!(world.kubectl(2, "exec later -- /bin/echo reached", ""), "reached\n");
+    world.kubectl(2, "logs later", "");
+    world.kubectl(2, "delete pod later", "");
+    node.switch_to(&newer);
+    let whoami = "auth whoami -o jsonpath={.status.userInfo.username}";
+    while text(&world.run_as_node("edge", whoami).stdout) != "system:node:edge" {
+        pause();
+    }
+    while !world.run(0, "exec keeper -- /bin/true", "").status.success() {
+        pause();
+    }
+    assert_eq!(world.kubectl(1, RUN, ""), run, "the pod has run on");
+    world.kubectl(1, "delete pod keeper", "");
+}
