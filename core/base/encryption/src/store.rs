@@ -17,14 +17,14 @@ use tokio::sync::watch;
 /// Encrypts what is written, and decrypts what is read. Encrypted values cannot be compared: equal values are encrypted
 /// differently.
 #[derive(Debug)]
-pub(super) struct EncryptedStore {
+pub struct EncryptedStore {
     store: SharedStore,
     with: Arc<Encryption>,
     random: SharedRandom,
 }
 
 /// Encrypts a value; `None` if the configuration does not encrypt this key.
-pub(super) fn seal(
+pub(crate) fn seal(
     with: &Encryption,
     random: &SharedRandom,
     key: &[u8],
@@ -37,7 +37,7 @@ pub(super) fn seal(
     with.seal(key, value, &salt)
 }
 
-pub(super) fn unreadable(error: &EncryptionError) -> Error {
+pub(crate) fn unreadable(error: &EncryptionError) -> Error {
     Error::Invalid { reason: error.to_string() }
 }
 
@@ -80,7 +80,8 @@ fn open_batch(with: &Encryption, batch: WatchBatch) -> Result<WatchBatch, Error>
 }
 
 impl EncryptedStore {
-    pub(super) fn new(store: SharedStore, with: Arc<Encryption>, random: SharedRandom) -> Self {
+    /// Wraps a store. `random` provides the salt of each value.
+    pub fn new(store: SharedStore, with: Arc<Encryption>, random: SharedRandom) -> Self {
         Self { store, with, random }
     }
 
@@ -189,7 +190,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_way_into_the_store_seals_and_every_way_out_opens() {
+    async fn writes_are_encrypted_and_reads_and_watches_decrypted() {
         let (plain, store) = store();
         let watch = WatchRequest::new(KeyRange::prefix("/registry/")).with_prev_kv();
         let mut events = store.watch(watch).await.unwrap();

@@ -18,23 +18,26 @@ use std::time::Duration;
 
 /// The key that records where encrypted values may be.
 const MARKER: &str = "/quorate/encryption";
+/// The target by which log filters select these messages.
+const LOG_TARGET: &str = "quorate::encryption::rewrite";
 /// The newest format of encrypted values that this program reads, and the one that it writes.
 const FORMAT: u32 = 1;
 /// The number of values that are read at once.
-const PAGE: usize = 200;
+const PAGE_SIZE: usize = 200;
 /// Pause before the next attempt.
-const PAUSE: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The record of which keys may have encrypted values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Marker {
+pub struct Marker {
     /// The newest format of encrypted values.
     format: u32,
     prefixes: Vec<String>,
 }
 
 impl Marker {
-    pub(super) async fn read(store: &SharedStore) -> Result<Option<Self>, Error> {
+    /// Reads the record; `None` if no value is encrypted.
+    pub async fn read(store: &SharedStore) -> Result<Option<Self>, Error> {
         let found = store.range(RangeRequest::key(MARKER)).await?;
         found.kvs.first().map(|kv| Self::parse(&kv.value)).transpose()
     }
@@ -52,7 +55,7 @@ impl Marker {
     }
 
     /// Adds the keys that a configuration encrypts.
-    pub(super) async fn announce(store: &SharedStore, with: &Encryption) -> Result<(), Error> {
+    pub async fn announce(store: &SharedStore, with: &Encryption) -> Result<(), Error> {
         if !with.seals() {
             return Ok(());
         }
@@ -97,12 +100,12 @@ fn malformed(error: &serde_json::Error) -> Error {
 
 /// Rewrites all values that do not match the configuration, and then those that other servers write: until they have
 /// the same configuration, they encrypt with a former key. Runs until it is dropped.
-pub(super) async fn all(store: SharedStore, with: Arc<Encryption>, seams: Seams) {
+pub async fn rewrite_all(store: SharedStore, with: Arc<Encryption>, seams: Seams) {
     loop {
         if let Err(error) = keep_current(&store, &with, &seams).await {
-            tracing::warn!(%error, "cannot re-encrypt all stored values, retrying");
+            tracing::warn!(target: LOG_TARGET, %error, "cannot re-encrypt all stored values, retrying");
         }
-        seams.clock.sleep(PAUSE).await;
+        seams.clock.sleep(RETRY_INTERVAL).await;
     }
 }
 
@@ -115,7 +118,7 @@ async fn keep_current(store: &SharedStore, with: &Encryption, seams: &Seams) -> 
     }
     let count = once(store, with, seams).await?;
     if count > 0 {
-        tracing::info!(count, "re-encrypted stored values to match the configuration");
+        tracing::info!(target: LOG_TARGET, count, "re-encrypted stored values to match the configuration");
     }
     while let Some(batch) = changes.next().await {
         let batch = batch?;
@@ -142,7 +145,7 @@ async fn once(store: &SharedStore, with: &Encryption, seams: &Seams) -> Result<u
     let before = Marker::read(store).await?;
     let (mut count, mut failure) = (0, None);
     for prefix in concerned(store, with).await? {
-        let mut request = RangeRequest::prefix(prefix).limit(PAGE);
+        let mut request = RangeRequest::prefix(prefix).limit(PAGE_SIZE);
         loop {
             let page = store.page(request.clone()).await?;
             for kv in page.kvs.iter().filter(|kv| !with.is_current(&kv.key, &kv.value)) {
@@ -213,11 +216,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_other_servers_write_with_the_former_key_is_rewritten_too() {
+    async fn values_written_with_an_old_key_are_rewritten() {
         let (seams, former, next) = (Seams::system(), with(&["old"]), with(&["new", "old"]));
         let (store, next) = (MemoryStore::new(seams.clock.clone()), Arc::new(next));
         let store: SharedStore = store;
-        let _rewriting = spawn(all(store.clone(), Arc::clone(&next), seams.clone()));
+        let _rewriting = spawn(rewrite_all(store.clone(), Arc::clone(&next), seams.clone()));
         for value in ["first", "second"] {
             let sealed = seal(&former, &seams.random, KEY.as_bytes(), value.as_bytes()).unwrap();
             store.txn(Txn::put(KEY, sealed)).await.unwrap();

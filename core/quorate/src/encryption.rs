@@ -1,23 +1,12 @@
-//! Encryption at rest. Values are encrypted on their way into the store and decrypted on their way out, so that the
-//! Raft log, the state, snapshots and backups contain no readable Secrets.
-//!
-//! Place: around the formation, whose members are the only way to the store. `quorate-auth` decides what is encrypted,
-//! and how. [`EncryptedStore`] applies that to requests, and [`rewrite`] to values that are already stored.
-//!
-//! ```text
-//! /quorate/encryption    which keys may have sealed values; there as long as one has
-//! ```
+//! Puts `quorate-encryption` around every member of the store, which are the only way to it.
 //!
 //! Invariants: a cluster whose store contains encrypted values does not start without a configuration; nothing is
 //! encrypted before every member can read it.
 
-mod rewrite;
-mod store;
-
 use crate::Error;
 use crate::formation::{Formation, RunningMember};
 use async_trait::async_trait;
-use quorate_auth::encryption::Encryption;
+use quorate_encryption::{EncryptedStore, Encryption, Marker, rewrite_all};
 use quorate_member::Member;
 use quorate_reconcile::while_leading;
 use quorate_resources::manifest;
@@ -25,11 +14,9 @@ use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Seams, Task, timeout};
 use quorate_store::SharedStore;
 use quorate_types::MemberId;
-use rewrite::Marker;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use store::EncryptedStore;
 
 /// Keys in the store that hold signing keys for certificates and tokens. They are not objects, but encrypted like
 /// Secrets.
@@ -38,7 +25,7 @@ const CREDENTIALS: [&str; 2] = ["/quorate/mini-kube/credentials", "/quorate/pod-
 /// The cluster version from which on all members can read encrypted values. Earlier ones take them for damaged objects.
 const READ_SINCE: u8 = 4;
 /// Interval at which the cluster's version is checked.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Waits until every member can read encrypted values.
 async fn all_can_read(
@@ -48,7 +35,7 @@ async fn all_can_read(
 ) -> Result<(), Error> {
     let rises = async {
         while version() < READ_SINCE {
-            clock.sleep(LOOK_AGAIN).await;
+            clock.sleep(POLL_INTERVAL).await;
         }
     };
     let reason = "a server does not respond or runs a release that cannot read encrypted values: \
@@ -158,7 +145,7 @@ impl EncryptedMember {
         Marker::announce(&store, with).await?;
         let (with, seams) = (Arc::clone(with), self.seams.clone());
         let rewriting = while_leading(store.clone(), move |_| {
-            rewrite::all(store.clone(), Arc::clone(&with), seams.clone())
+            rewrite_all(store.clone(), Arc::clone(&with), seams.clone())
         });
         *self.rewriting.lock() = Some(rewriting);
         Ok(())
@@ -219,7 +206,7 @@ mod tests {
     use std::sync::atomic::{AtomicU8, Ordering};
 
     #[test]
-    fn nothing_is_sealed_before_all_members_can_read_it() {
+    fn encryption_waits_for_the_cluster_version() {
         let (clock, version) = (ManualClock::new(), AtomicU8::new(3));
         let limit = Duration::from_secs(60);
         let wait = || {
@@ -235,7 +222,7 @@ mod tests {
         let mut waits = wait();
         assert!((&mut waits).now_or_never().is_none());
         version.store(READ_SINCE, Ordering::Relaxed);
-        clock.advance(LOOK_AGAIN);
+        clock.advance(POLL_INTERVAL);
         (&mut waits).now_or_never().expect("an end").unwrap();
     }
 }
