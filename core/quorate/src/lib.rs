@@ -13,8 +13,6 @@
 
 #[cfg(all(feature = "server", feature = "worker"))]
 mod admin;
-#[cfg(any(feature = "process", feature = "wasm"))]
-mod blobs;
 mod builder;
 mod cluster;
 #[cfg(feature = "server")]
@@ -62,8 +60,6 @@ mod worker;
 
 #[cfg(all(feature = "server", feature = "worker"))]
 pub use admin::{AdminClient, IntegrityReport, MemberHash, MemberInfo};
-#[cfg(any(feature = "process", feature = "wasm"))]
-pub use blobs::BlobStore;
 pub use builder::{Backend, ClusterBuilder, MemberTiming, NodeTiming};
 pub use cluster::Cluster;
 #[cfg(feature = "server")]
@@ -75,6 +71,8 @@ pub use metrics_server::MetricsServer;
 pub use node::NodeContext;
 #[cfg(feature = "raft")]
 pub use peers::Peers;
+#[cfg(any(feature = "process", feature = "wasm"))]
+pub use quorate_blobs::BlobStore;
 pub use quorate_macros::main;
 #[cfg(feature = "process")]
 pub use quorate_process::maybe_shim;

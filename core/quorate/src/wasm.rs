@@ -17,7 +17,10 @@ pub(crate) fn wasm_executor(nodes: u8) -> Option<ExecutorFactory> {
         let mut options = WasmOptions::new(context.dir.join("wasm"));
         options.node.clone_from(&context.name);
         options.pool = pool;
-        options.blobs = crate::blobs::of(&context.store);
+        options.blobs = context
+            .store
+            .clone()
+            .map(|store| std::sync::Arc::new(crate::BlobStore::new(store)) as _);
         let outbound: Result<Vec<_>, _> =
             around(context.address).iter().map(|end| end.parse()).collect();
         options.network = Network { outbound: outbound.map_err(failed)?, inbound: false };

@@ -60,7 +60,10 @@ impl ProcessPods {
             crate::node::executor_factory(move |context: &NodeContext| {
                 let mut options = ProcessOptions::new(context.dir.join("process"));
                 options.images.clone_from(&pods.images);
-                options.blobs = crate::blobs::of(&context.store);
+                options.blobs = context
+                    .store
+                    .clone()
+                    .map(|store| std::sync::Arc::new(crate::BlobStore::new(store)) as _);
                 options.shim = pods.command();
                 let executor = ProcessExecutor::new(options, context.seams.clone());
                 let failed = |error: quorate_executor::Error| Error::Node {

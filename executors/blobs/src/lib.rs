@@ -1,5 +1,7 @@
 //! Programs that the cluster keeps in its store, each under the digest of its content.
 //!
+//! Place: between the store and `quorate-images`, whose source of `blob://` images this is.
+//!
 //! A blob is stored in chunks, because requests have a size limit. Its entry is written last: a blob without an entry
 //! does not exist. If two processes store the same content, they write the same keys and values.
 
@@ -8,14 +10,13 @@ use quorate_images::{Blobs, Digest};
 use quorate_store::{Error, KeyRange, Op, RangeRequest, SharedStore, Txn};
 use std::fmt;
 use std::io;
-use std::sync::Arc;
 
 /// Prefixes of the keys of entries and chunks; the digest follows.
 const ENTRIES: &str = "/quorate/blobs/entries/";
-const PIECES: &str = "/quorate/blobs/pieces/";
+const CHUNKS: &str = "/quorate/blobs/pieces/";
 
 /// The size of a chunk.
-const PIECE: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// Programs in the cluster's store. Pods on any node run them as the image `blob://sha256:…`.
 #[derive(Clone)]
@@ -39,8 +40,8 @@ impl BlobStore {
         if self.length(&digest).await?.is_some() {
             return Ok(digest);
         }
-        for (at, piece) in content.chunks(PIECE).enumerate() {
-            self.store.txn(Txn::put(piece_key(&digest, at), piece.to_vec())).await?;
+        for (at, chunk) in content.chunks(CHUNK_BYTES).enumerate() {
+            self.store.txn(Txn::put(chunk_key(&digest, at), chunk.to_vec())).await?;
         }
         let length = content.len().to_string();
         self.store.txn(Txn::put(entry_key(&digest), length)).await?;
@@ -53,7 +54,7 @@ impl BlobStore {
     /// The store does not answer.
     pub async fn remove(&self, digest: &Digest) -> Result<(), Error> {
         self.store.txn(Txn::delete(entry_key(digest))).await?;
-        let range = KeyRange::prefix(format!("{PIECES}{}/", digest.hex()));
+        let range = KeyRange::prefix(format!("{CHUNKS}{}/", digest.hex()));
         self.store.txn(Txn::ops([Op::Delete { range, prev_kv: false }])).await?;
         Ok(())
     }
@@ -76,47 +77,29 @@ impl BlobStore {
         let found = self.store.range(RangeRequest::key(entry_key(digest))).await?;
         Ok(found.kvs.first().and_then(|kv| number(&kv.value)))
     }
-
-    /// The content of a blob; `None` if it does not exist or is being deleted.
-    async fn content(&self, digest: &Digest, limit: u64) -> Result<Option<Vec<u8>>, ReadError> {
-        let Some(length) = self.length(digest).await? else { return Ok(None) };
-        if length > limit {
-            return Err(ReadError::Large);
-        }
-        let mut content = Vec::new();
-        for at in 0..usize::try_from(length).unwrap_or(usize::MAX).div_ceil(PIECE) {
-            let found = self.store.range(RangeRequest::key(piece_key(digest, at))).await?;
-            let Some(piece) = found.kvs.first() else { return Ok(None) };
-            content.extend_from_slice(&piece.value);
-        }
-        Ok(Some(content))
-    }
-}
-
-/// The source of blobs for a node's executors, if the node shares a process with the store.
-pub(crate) fn of(store: &Option<SharedStore>) -> Option<Arc<dyn Blobs>> {
-    let store = store.clone()?;
-    Some(Arc::new(BlobStore::new(store)))
-}
-
-enum ReadError {
-    Large,
-    Store(Error),
-}
-
-impl From<Error> for ReadError {
-    fn from(error: Error) -> Self {
-        Self::Store(error)
-    }
 }
 
 #[async_trait]
 impl Blobs for BlobStore {
     async fn read(&self, digest: &Digest, limit: u64) -> io::Result<Option<Vec<u8>>> {
-        self.content(digest, limit).await.map_err(|error| match error {
-            ReadError::Large => io::ErrorKind::FileTooLarge.into(),
-            ReadError::Store(error) => io::Error::other(error),
-        })
+        let Some(length) = self.length(digest).await.map_err(io::Error::other)? else {
+            return Ok(None);
+        };
+        if length > limit {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        let mut content = Vec::new();
+        for at in 0..usize::try_from(length).unwrap_or(usize::MAX).div_ceil(CHUNK_BYTES) {
+            let found = self
+                .store
+                .range(RangeRequest::key(chunk_key(digest, at)))
+                .await
+                .map_err(io::Error::other)?;
+            // The blob is being deleted.
+            let Some(chunk) = found.kvs.first() else { return Ok(None) };
+            content.extend_from_slice(&chunk.value);
+        }
+        Ok(Some(content))
     }
 }
 
@@ -130,8 +113,8 @@ fn entry_key(digest: &Digest) -> String {
     format!("{ENTRIES}{}", digest.hex())
 }
 
-fn piece_key(digest: &Digest, at: usize) -> String {
-    format!("{PIECES}{}/{at:06}", digest.hex())
+fn chunk_key(digest: &Digest, at: usize) -> String {
+    format!("{CHUNKS}{}/{at:06}", digest.hex())
 }
 
 fn number(text: &[u8]) -> Option<u64> {
@@ -148,7 +131,7 @@ mod tests {
     async fn content_of_any_length_comes_back() {
         let blobs = BlobStore::new(MemoryStore::new(SystemClock::shared()));
         let mut all = Vec::new();
-        for length in [0, 1, PIECE - 1, PIECE, PIECE + 1, 3 * PIECE] {
+        for length in [0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, CHUNK_BYTES + 1, 3 * CHUNK_BYTES] {
             let content: Vec<u8> = (0..=255).cycle().take(length).collect();
             let digest = blobs.put(&content).await.unwrap();
             assert_eq!(blobs.put(&content).await.unwrap(), digest);
@@ -164,7 +147,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_too_long_is_not_read() {
+    async fn a_blob_above_the_limit_is_not_read() {
         let blobs = BlobStore::new(MemoryStore::new(SystemClock::shared()));
         let digest = blobs.put(&[7; 100]).await.unwrap();
         let refused = blobs.read(&digest, 99).await.unwrap_err();
