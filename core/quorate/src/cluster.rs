@@ -6,12 +6,9 @@ mod manifests;
 mod ready;
 mod signals;
 
-use crate::builder::DirLock;
 use crate::control_plane::{ControlPlane, Reconcilers, Scheduling};
-use crate::endpoints::Endpoints;
-use crate::formation::{Formation, RunningMember};
 use crate::ingress::{Ingress, IngressProxy};
-use crate::maintenance::Upkeep;
+use crate::maintenance::StoreHandle;
 use crate::node::{Node, NodeRecipe, Nodes};
 use crate::range::{Range, Source};
 use crate::serve::Served;
@@ -20,6 +17,9 @@ use crate::{ClusterBuilder, Error};
 use form::Started;
 use futures::future::BoxFuture;
 use quorate_agent::{Agent, LogOptions};
+use quorate_embedded::DirLock;
+use quorate_embedded::FailoverStore;
+use quorate_embedded::{MemberLauncher, RunningMember};
 use quorate_network::{Proxy, ProxyOptions, ProxyStats};
 use quorate_reconcile::{Cache, RuntimeMetrics, Snapshot};
 use quorate_resources::{Admission, Objects, Registry};
@@ -44,7 +44,7 @@ pub(crate) struct Parts {
     pub(crate) registry: Arc<Registry>,
     /// `None` once the cluster is formed.
     pub(crate) range: Option<Source>,
-    pub(crate) formation: Arc<dyn Formation>,
+    pub(crate) launcher: Arc<dyn MemberLauncher>,
     pub(crate) reconcilers: Reconcilers,
     /// Metrics of the reconcilers beside all members of this process.
     pub(crate) controllers: RuntimeMetrics,
@@ -55,17 +55,17 @@ pub(crate) struct Parts {
     pub(crate) nodes: NodeRecipe,
     pub(crate) agents: u8,
     pub(crate) simulated: Option<SimulatedNodes>,
-    pub(crate) patience: Duration,
+    pub(crate) retry_timeout: Duration,
 }
 
 /// A member with its control plane.
-pub(crate) struct Seat {
+pub(crate) struct LocalMember {
     pub(crate) member: Arc<dyn RunningMember>,
     control_plane: ControlPlane,
 }
 
 /// The members that run in this process.
-pub(crate) type Seats = Arc<Mutex<BTreeMap<MemberId, Seat>>>;
+pub(crate) type LocalMembers = Arc<Mutex<BTreeMap<MemberId, LocalMember>>>;
 
 /// A running cluster: the store members, control plane, nodes and service proxy of this process.
 ///
@@ -74,11 +74,11 @@ pub(crate) type Seats = Arc<Mutex<BTreeMap<MemberId, Seat>>>;
 pub struct Cluster {
     parts: Parts,
     range: Range,
-    endpoints: Arc<Endpoints>,
+    endpoints: Arc<FailoverStore>,
     objects: Objects,
     cache: Arc<Cache>,
-    seats: Seats,
-    pub(crate) upkeep: Upkeep,
+    seats: LocalMembers,
+    pub(crate) upkeep: StoreHandle,
     pub(crate) nodes: Nodes,
     proxy: Option<Proxy>,
     ingress: Option<IngressProxy>,
@@ -90,7 +90,7 @@ pub struct Cluster {
 impl fmt::Debug for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Cluster")
-            .field("members", &self.parts.formation.ids())
+            .field("members", &self.parts.launcher.ids())
             .field("agents", &self.parts.agents)
             .finish_non_exhaustive()
     }
@@ -117,7 +117,7 @@ impl Cluster {
     }
 
     #[cfg(feature = "server")]
-    pub(crate) fn endpoints(&self) -> Arc<Endpoints> {
+    pub(crate) fn endpoints(&self) -> Arc<FailoverStore> {
         self.endpoints.clone()
     }
 
@@ -210,7 +210,7 @@ impl Cluster {
             let reason = "is already running".to_owned();
             return Err(Error::Member { member: id, reason });
         }
-        let member = self.parts.formation.start(id).await?;
+        let member = self.parts.launcher.start(id).await?;
         match self.seat(member.clone()).await {
             Ok(seat) => {
                 self.endpoints.insert(id, member.store());
@@ -226,11 +226,11 @@ impl Cluster {
         }
     }
 
-    async fn seat(&self, member: Arc<dyn RunningMember>) -> Result<Seat, Error> {
+    async fn seat(&self, member: Arc<dyn RunningMember>) -> Result<LocalMember, Error> {
         member.ready(form::MEMBER_READY).await?;
         // No shared cache: the process's cache may still be looking for a member that answers.
         let control_plane = self.parts.control_plane(member.clone(), self.range.get(), None);
-        Ok(Seat { control_plane: control_plane.await?, member })
+        Ok(LocalMember { control_plane: control_plane.await?, member })
     }
 
     /// Simulates a power failure of a node: its agent and its workloads vanish without notice.
@@ -288,11 +288,6 @@ impl Cluster {
             }
         }
         Err(failure)
-    }
-
-    #[cfg(all(feature = "raft", feature = "server"))]
-    pub(crate) async fn running_members(&self) -> Vec<Arc<dyn RunningMember>> {
-        self.upkeep.running().await
     }
 
     /// The agent in this process that runs a pod.

@@ -19,8 +19,8 @@ mod published;
 #[cfg(feature = "server")]
 pub(crate) use pod_api::PodApi;
 
-use crate::formation::RunningMember;
 use crate::{Cluster, store_full};
+use quorate_embedded::RunningMember;
 use quorate_reconcile::{Cache, Reconciler, Running, Runtime, RuntimeMetrics, while_leading};
 use quorate_resources::Objects;
 use quorate_scheduler::{Scheduler, SchedulerOptions, SchedulerProfile};

@@ -3,9 +3,8 @@
 //! Invariants: a cluster whose store contains encrypted values does not start without a configuration; nothing is
 //! encrypted before every member can read it.
 
-use crate::Error;
-use crate::formation::{Formation, RunningMember};
 use async_trait::async_trait;
+use quorate_embedded::{Error, MemberLauncher, RunningMember};
 use quorate_encryption::{EncryptedStore, Encryption, Marker, rewrite_all};
 use quorate_member::Member;
 use quorate_reconcile::while_leading;
@@ -40,7 +39,7 @@ async fn all_can_read(
     };
     let reason = "a server does not respond or runs a release that cannot read encrypted values: \
                   upgrade all servers before you configure encryption";
-    let refused = || Error::Builder { field: "encryption_config", reason: reason.to_owned() };
+    let refused = || Error::Setting { field: "encryption_config", reason: reason.to_owned() };
     timeout(clock, limit, rises).await.ok_or_else(refused)
 }
 
@@ -49,7 +48,7 @@ pub(crate) fn read(path: &Path) -> Result<Encryption, Error> {
     let bytes =
         std::fs::read(path).map_err(|source| Error::Io { path: path.to_owned(), source })?;
     let name = path.display().to_string();
-    let fault = |reason: String| Error::Builder {
+    let fault = |reason: String| Error::Setting {
         field: "encryption_config",
         reason: format!("{name}: {reason}"),
     };
@@ -59,10 +58,10 @@ pub(crate) fn read(path: &Path) -> Result<Encryption, Error> {
     Ok(encryption.with_secrets(CREDENTIALS))
 }
 
-/// A formation whose members encrypt what they store.
+/// A launcher whose members encrypt what they store.
 #[derive(Debug)]
 pub(crate) struct Encrypted {
-    formation: Arc<dyn Formation>,
+    launcher: Arc<dyn MemberLauncher>,
     /// `None` if there is no configuration.
     with: Option<Arc<Encryption>>,
     seams: Seams,
@@ -70,36 +69,28 @@ pub(crate) struct Encrypted {
 
 impl Encrypted {
     pub(crate) fn new(
-        formation: Arc<dyn Formation>,
+        launcher: Arc<dyn MemberLauncher>,
         with: Option<Encryption>,
         seams: &Seams,
     ) -> Self {
-        Self { formation, with: with.map(Arc::new), seams: seams.clone() }
+        Self { launcher, with: with.map(Arc::new), seams: seams.clone() }
     }
 }
 
 #[async_trait]
-impl Formation for Encrypted {
+impl MemberLauncher for Encrypted {
     fn ids(&self) -> Vec<MemberId> {
-        self.formation.ids()
+        self.launcher.ids()
     }
 
     async fn start(&self, id: MemberId) -> Result<Arc<dyn RunningMember>, Error> {
-        let member = self.formation.start(id).await?;
+        let member = self.launcher.start(id).await?;
         let (with, seams) = (self.with.clone(), self.seams.clone());
         Ok(Arc::new(EncryptedMember { member, with, seams, rewriting: Mutex::default() }))
     }
 
-    async fn restore(&self, backup: &Path) -> Result<(), Error> {
-        self.formation.restore(backup).await
-    }
-
-    async fn settle(&self) -> Result<(), Error> {
-        self.formation.settle().await
-    }
-
-    fn peers(&self) -> Option<&crate::Peers> {
-        self.formation.peers()
+    fn peer_scheme(&self) -> Option<&'static str> {
+        self.launcher.peer_scheme()
     }
 }
 
@@ -131,7 +122,7 @@ impl EncryptedMember {
         let Some(with) = &self.with else {
             if Marker::read(&store).await?.is_some() {
                 let reason = "the store holds encrypted values: name the file that has their keys";
-                return Err(Error::Builder { field: "encryption_config", reason: reason.into() });
+                return Err(Error::Setting { field: "encryption_config", reason: reason.into() });
             }
             return Ok(());
         };

@@ -103,6 +103,20 @@ impl Error {
     }
 }
 
+impl From<quorate_embedded::Error> for Error {
+    fn from(error: quorate_embedded::Error) -> Self {
+        use quorate_embedded::Error as Embedded;
+        match error {
+            Embedded::Setting { field, reason } => Self::Builder { field, reason },
+            Embedded::Layout { path, reason } => Self::Layout { path, reason },
+            Embedded::Io { path, source } => Self::Io { path, source },
+            Embedded::Member { member, reason } => Self::Member { member, reason },
+            Embedded::Store(error) => Self::Store(error),
+            other => Self::other(other),
+        }
+    }
+}
+
 /// Conversions from errors that a main function meets besides those of the cluster.
 macro_rules! from_others {
     ($($other:ty),* $(,)?) => {$(

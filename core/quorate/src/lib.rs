@@ -1,6 +1,14 @@
 #![doc = include_str!("../README.md")]
 // The future that starts a member contains the futures of every layer below it.
 #![recursion_limit = "256"]
+#![cfg_attr(docsrs, feature(doc_cfg))]
+#![cfg_attr(
+    not(all(feature = "process", feature = "raft", feature = "server", feature = "worker")),
+    allow(
+        dead_code,
+        reason = "what only a feature uses is checked in the build that has them all"
+    )
+)]
 //!
 //! # Parts
 //!
@@ -20,26 +28,17 @@ mod common;
 mod containers;
 mod control_plane;
 #[cfg(feature = "raft")]
-mod durable;
-#[cfg(feature = "raft")]
 mod encryption;
-mod endpoints;
 mod error;
-mod formation;
-mod in_memory;
 #[cfg(feature = "server")]
 mod ingress;
 #[cfg(not(feature = "server"))]
 #[path = "ingress/none.rs"]
 mod ingress;
-#[cfg_attr(not(feature = "raft"), allow(dead_code, reason = "only members are kept on disk"))]
-mod layout;
 mod maintenance;
 #[cfg(feature = "worker")]
 mod metrics_server;
 mod node;
-#[cfg(feature = "raft")]
-mod peers;
 pub mod prelude;
 mod range;
 mod run;
@@ -60,7 +59,7 @@ mod worker;
 
 #[cfg(all(feature = "server", feature = "worker"))]
 pub use admin::{AdminClient, IntegrityReport, MemberHash, MemberInfo};
-pub use builder::{Backend, ClusterBuilder, MemberTiming, NodeTiming};
+pub use builder::{Backend, ClusterBuilder, NodeTiming};
 pub use cluster::Cluster;
 #[cfg(feature = "server")]
 pub use control_plane::pod_api::PodApi;
@@ -69,10 +68,11 @@ pub use maintenance::{Maintenance, StoreSize};
 #[cfg(feature = "worker")]
 pub use metrics_server::MetricsServer;
 pub use node::NodeContext;
-#[cfg(feature = "raft")]
-pub use peers::Peers;
 #[cfg(any(feature = "process", feature = "wasm"))]
 pub use quorate_blobs::BlobStore;
+pub use quorate_embedded::MemberTiming;
+#[cfg(feature = "raft")]
+pub use quorate_embedded::Peers;
 pub use quorate_macros::main;
 #[cfg(feature = "process")]
 pub use quorate_process::maybe_shim;

@@ -3,9 +3,9 @@
 //! Place: on top of the store members in this process, which carry out each operation. History is compacted and space
 //! is freed automatically; these functions are for operators who want to inspect the store, or cannot wait.
 
-use crate::cluster::{Seat, Seats};
-use crate::formation::{Formation, RunningMember};
+use crate::cluster::{LocalMember, LocalMembers};
 use crate::{Cluster, Error};
+use quorate_embedded::{MemberLauncher, RunningMember};
 use quorate_network::ClusterRange;
 use quorate_resources::Objects;
 use quorate_store::{Error as StoreError, RangeRequest};
@@ -23,35 +23,33 @@ mod members;
 /// Inspects and changes the store of a cluster: disk space, history, backups and members. See [`Cluster::maintenance`].
 #[derive(Clone, Copy, Debug)]
 pub struct Maintenance<'a> {
-    upkeep: &'a Upkeep,
+    upkeep: &'a StoreHandle,
 }
 
 /// The parts of a cluster that maintenance needs. It does not keep members running.
 #[derive(Clone)]
-#[cfg_attr(not(feature = "raft"), allow(dead_code, reason = "members in memory need little of it"))]
-pub(crate) struct Upkeep {
-    seats: Weak<Mutex<BTreeMap<MemberId, Seat>>>,
-    formation: Arc<dyn Formation>,
+pub(crate) struct StoreHandle {
+    seats: Weak<Mutex<BTreeMap<MemberId, LocalMember>>>,
+    launcher: Arc<dyn MemberLauncher>,
     objects: Objects,
     range: ClusterRange,
 }
 
-impl fmt::Debug for Upkeep {
+impl fmt::Debug for StoreHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Upkeep").field("members", &self.formation.ids()).finish_non_exhaustive()
+        f.debug_struct("StoreHandle").field("members", &self.launcher.ids()).finish_non_exhaustive()
     }
 }
 
-#[cfg_attr(not(feature = "raft"), allow(dead_code, reason = "members in memory need little of it"))]
-impl Upkeep {
+impl StoreHandle {
     pub(crate) fn new(
-        seats: &Seats,
-        formation: &Arc<dyn Formation>,
+        seats: &LocalMembers,
+        launcher: &Arc<dyn MemberLauncher>,
         objects: &Objects,
         range: ClusterRange,
     ) -> Self {
-        let (seats, formation) = (Arc::downgrade(seats), Arc::clone(formation));
-        Self { seats, formation, objects: objects.clone(), range }
+        let (seats, launcher) = (Arc::downgrade(seats), Arc::clone(launcher));
+        Self { seats, launcher, objects: objects.clone(), range }
     }
 
     pub(crate) fn maintenance(&self) -> Maintenance<'_> {
@@ -98,6 +96,11 @@ impl Cluster {
 }
 
 impl Maintenance<'_> {
+    /// The store's leader, as far as this process knows.
+    pub(crate) fn leader(&self) -> Option<MemberId> {
+        self.upkeep.objects.store().status().leader
+    }
+
     /// Compacts all history now, and returns the oldest revision that can still be read. Interrupted watches and
     /// paginated lists must start again.
     ///

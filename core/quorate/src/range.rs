@@ -9,10 +9,10 @@
 //! claims the range; if it ends, another one takes over.
 
 use crate::Error;
-use crate::formation::Members;
-use crate::layout::{Identity, Layout};
 use futures::future::join_all;
 use quorate_agent::PodAddresses;
+use quorate_embedded::Members;
+use quorate_embedded::{Identity, Layout};
 use quorate_kinds::{Namespace, Node};
 use quorate_network::{AgreedRange, ClusterRange, RangeClaim, RangeOwner, RangeRegistry, renumber};
 use quorate_resources::{Kind, Objects, Selector};
@@ -41,7 +41,6 @@ pub(crate) enum Source {
     /// The range belongs to this process, and is released when it ends.
     Process,
     /// The range is recorded in a data directory with all members.
-    #[cfg_attr(not(feature = "raft"), allow(dead_code, reason = "only members are kept on disk"))]
     Directory(Layout, Identity, RangeClaim),
     /// The members agree on a range. The file identifies the data directory of this process's member.
     Agreement(PathBuf),
@@ -49,7 +48,6 @@ pub(crate) enum Source {
 
 impl Source {
     /// Claims the range of a data directory. A new directory gets the id of a new cluster.
-    #[cfg_attr(not(feature = "raft"), allow(dead_code, reason = "only members are kept on disk"))]
     pub(crate) async fn directory(
         layout: &Layout,
         members: u64,
@@ -58,13 +56,13 @@ impl Source {
         let before = layout.read(seams, members)?;
         layout.check_not_in_use(&*seams.clock).await?;
         layout.prepare(seams)?;
-        let wanted = before.as_ref().map(Identity::range);
+        let wanted = before.as_ref().map(|identity| ClusterRange::new(identity.range()));
         let owner = RangeOwner { file: layout.file(), cluster: None };
         let claim = RangeRegistry::shared().claim(&seams.clock, &owner, wanted).await?;
         let range = claim.range();
         let identity = match before.clone() {
-            Some(identity) => identity.moved_to(range),
-            None => Identity::new(seams, members, range),
+            Some(identity) => identity.moved_to(range.octet()),
+            None => Identity::new(seams, members, range.octet()),
         };
         if let Some(old) = wanted.filter(|old| *old != range) {
             warn_of_move(&owner, old, range);
@@ -120,7 +118,7 @@ impl Range {
                 // The store of a restored cluster still names the range of the original one.
                 let noted = AgreedRange::read(objects.store()).await?;
                 let restored = noted.get().filter(|range| range.loopback() != self.range);
-                let former = identity.former_ranges().into_iter();
+                let former = identity.former_ranges().into_iter().map(ClusterRange::new);
                 // Pods and Services may also have the private addresses that belong to a former range.
                 let former = former.flat_map(|range| range.private().chain([range]));
                 for former in former.chain(restored) {
@@ -307,8 +305,8 @@ async fn keep(range: ClusterRange, clock: SharedClock) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::formation::RunningMember;
     use async_trait::async_trait;
+    use quorate_embedded::{Error, RunningMember};
     use quorate_store::MemoryStore;
     use quorate_types::MemberId;
     use std::sync::Arc;

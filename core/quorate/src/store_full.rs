@@ -4,7 +4,7 @@
 //! Events use the reserve that a full store has for its control plane. While space is being freed, the reserve may be
 //! used up as well; the event about the namespace `default` is then retried at the next check.
 
-use crate::formation::RunningMember;
+use quorate_embedded::RunningMember;
 use quorate_kinds::{Namespace, Node};
 use quorate_reconcile::{Cache, EventBuilder, EventType, while_leading};
 use quorate_resources::{Error, Kind as _, Object, Objects, timestamp};

@@ -3,31 +3,15 @@
 use super::ClusterBuilder;
 use crate::Error;
 use quorate_store::AutoCompaction;
-use quorate_types::limits::DEFAULT_QUOTA_BYTES;
 use std::time::Duration;
 
-/// Kubernetes' interval. Watches that reconnect within it resume; later ones must list again.
-const KEPT: Duration = Duration::from_secs(300);
 /// With less, the buffers of the database alone would take a large part of the quota.
-const LEAST_QUOTA: u64 = 16 * 1024 * 1024;
+const MIN_QUOTA_BYTES: u64 = 16 * 1024 * 1024;
 
-/// How long the store keeps history, and how large it may grow.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct History {
-    pub(crate) kept: AutoCompaction,
-    pub(crate) quota: u64,
-}
-
-impl Default for History {
-    fn default() -> Self {
-        Self { kept: AutoCompaction::Periodic(KEPT), quota: DEFAULT_QUOTA_BYTES }
-    }
-}
-
-impl History {
-    pub(crate) fn check(&self) -> Result<(), Error> {
+impl ClusterBuilder {
+    pub(super) fn check_limits(&self) -> Result<(), Error> {
         let fail = |field, reason: &str| Err(Error::Builder { field, reason: reason.to_owned() });
-        match self.kept {
+        match self.history.kept {
             AutoCompaction::Periodic(time) if time < Duration::from_secs(1) => {
                 return fail("history", "must be a second or longer, so that watches can continue");
             }
@@ -36,14 +20,12 @@ impl History {
             }
             _ => {}
         }
-        if self.quota < LEAST_QUOTA {
+        if self.history.quota < MIN_QUOTA_BYTES {
             return fail("quota", "must be 16 MiB or more");
         }
         Ok(())
     }
-}
 
-impl ClusterBuilder {
     /// How long the store keeps old revisions of its objects: 5 minutes by default, as in Kubernetes.
     ///
     /// An interrupted watch or paginated list can resume within that time. After it, the client must list again, which

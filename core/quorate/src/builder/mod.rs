@@ -2,10 +2,7 @@
 
 mod backend;
 mod controllers;
-#[cfg(feature = "raft")]
-mod encryption;
 mod history;
-mod lock;
 mod node_options;
 mod nodes;
 mod paths;
@@ -13,30 +10,28 @@ mod plugins;
 mod pod_security;
 mod process;
 #[cfg(feature = "raft")]
-mod restore;
+mod raft;
 mod serving;
 mod start;
 mod stop_pods;
 mod timing;
 
 pub use backend::Backend;
-pub(crate) use history::History;
-pub(crate) use lock::DirLock;
 pub(crate) use node_options::NodeOptions;
 #[cfg(feature = "worker")]
 pub(crate) use node_options::node_settings;
 pub(crate) use paths::{absolute, warn_of_missing};
 pub(crate) use process::ProcessPods;
 pub(crate) use serving::Serving;
-pub use timing::{MemberTiming, NodeTiming};
+pub use timing::NodeTiming;
 
-use crate::formation::Formation;
 use crate::ingress::Ingress;
-use crate::layout::Layout;
 use crate::simulated::SimulatedNodes;
 use controllers::Controllers;
 use plugins::Plugins;
 use quorate_controllers::Metrics;
+use quorate_embedded::MemberLauncher;
+use quorate_embedded::{MemberSettings, MemberTiming, StoreLimits};
 use quorate_network::ProxyOptions;
 use quorate_reconcile::Reconciler;
 use quorate_resources::{Admission, Kind, KindInfo};
@@ -64,16 +59,14 @@ pub struct ClusterBuilder {
     proxy: Option<ProxyOptions>,
     pub(crate) ingress: Ingress,
     seams: Option<Seams>,
-    apart: Option<FormationFactory>,
-    history: History,
+    peer_launcher: Option<LauncherFactory>,
+    history: StoreLimits,
     serving: Serving,
-    #[cfg(feature = "raft")]
     encryption_config: Option<PathBuf>,
 }
 
-/// Creates a formation of which only one member runs in this process.
-type FormationFactory =
-    Arc<dyn Fn(&Layout, MemberTiming, History, &Seams) -> Arc<dyn Formation> + Send + Sync>;
+/// Creates a launcher of which only one member runs in this process.
+type LauncherFactory = Arc<dyn Fn(MemberSettings) -> Arc<dyn MemberLauncher> + Send + Sync>;
 
 impl fmt::Debug for ClusterBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -104,10 +97,9 @@ impl Default for ClusterBuilder {
             proxy: Some(ProxyOptions::default()),
             ingress: Ingress::default(),
             seams: None,
-            apart: None,
-            history: History::default(),
+            peer_launcher: None,
+            history: StoreLimits::default(),
             serving: Serving::default(),
-            #[cfg(feature = "raft")]
             encryption_config: None,
         }
     }
@@ -176,20 +168,6 @@ impl ClusterBuilder {
     #[must_use]
     pub fn proxy(mut self, options: Option<ProxyOptions>) -> Self {
         self.proxy = options;
-        self
-    }
-
-    /// Runs one store member in this process, and each of the others in a process of its own; use it in place of
-    /// [`Self::members`]. The first start waits for all members, later ones for a majority. Nodes join through the API.
-    #[cfg(feature = "raft")]
-    #[must_use]
-    pub fn peers(mut self, peers: crate::Peers) -> Self {
-        self.members = u64::try_from(peers.count()).unwrap_or(u64::MAX);
-        self.apart = Some(Arc::new(move |layout, timing, history, seams| {
-            let (peers, layout) = (peers.clone(), layout.clone());
-            let timing = start::raft_timing(timing);
-            Arc::new(crate::peers::Apart::new(peers, layout, timing, history, seams.clone()))
-        }));
         self
     }
 

@@ -3,13 +3,13 @@
 use super::{Backend, NodeTiming, ProcessPods, absolute, warn_of_missing};
 use crate::Error;
 use crate::containers::docker_executor;
-use crate::formation::Members;
 use crate::node::{ExecutorFactory, NodeContext, executor_factory};
 use crate::range::{OwnNetworks, PodRange, Users};
 use crate::wasm::wasm_executor;
 use futures::future::try_join_all;
 use quorate_agent::csi::VolumeDriver;
 use quorate_agent::{AgentBuilder, AgentOptions, Capacity, NodeResources};
+use quorate_embedded::Members;
 use quorate_executor::SharedExecutor;
 use quorate_network::ClusterRange;
 use quorate_resources::Objects;

@@ -1,26 +1,21 @@
 //! Starting the cluster that a builder describes.
 
-use super::{ClusterBuilder, DirLock, History, MemberTiming, NodeTiming};
+use super::{ClusterBuilder, NodeTiming};
 use crate::cluster::Parts;
 use crate::control_plane::Reconcilers;
-use crate::formation::Formation;
-use crate::in_memory::InMemory;
-use crate::layout::Layout;
 use crate::node::NodeRecipe;
 use crate::range::Source;
 use crate::simulated::SimulatedNodes;
 use crate::{Cluster, Error};
 use futures::future::BoxFuture;
 use quorate_controllers::{ControllerOptions, DefaultTolerationSeconds, NodeLifecycleOptions};
+use quorate_embedded::{DirLock, Layout, MemberLauncher, MemberSettings, MemoryLauncher};
 use quorate_reconcile::RuntimeMetrics;
 use quorate_resources::Registry;
 use quorate_seams::Seams;
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// The source of the cluster's address range, its members, and the directory of its nodes.
-type Ground = (Source, Arc<dyn Formation>, PathBuf);
 
 impl ClusterBuilder {
     /// Creates the cluster, or restarts it from its data directory. Returns once the store has a leader and everything
@@ -49,10 +44,12 @@ impl ClusterBuilder {
         let seams = self.seams.clone().unwrap_or_else(Seams::system);
         let registry = Arc::new(self.registry()?);
         let reconcilers = self.reconcilers();
-        let (range, formation, nodes_dir) = self.formation(&seams).await?;
+        let nodes_dir =
+            self.data_dir.as_ref().map(|dir| Layout::new(dir).nodes()).unwrap_or_default();
+        let (range, launcher) = self.launcher(&seams).await?;
         #[cfg(feature = "raft")]
-        let formation = self.encrypted(formation, &seams).await?;
-        let (data_dir, peers) = (self.data_dir.clone(), self.apart.is_some());
+        let launcher = self.encrypted(launcher, &seams).await?;
+        let (data_dir, peers) = (self.data_dir.clone(), self.peer_launcher.is_some());
         let entrance = self.serving.clone().open(data_dir, peers, &seams).await?;
         let executors = self.node.factories(self.agents, self.data_dir.as_deref());
         let tolerations = DefaultTolerationSeconds::new(self.node_lifecycle());
@@ -63,7 +60,7 @@ impl ClusterBuilder {
             seams,
             registry,
             range: Some(range),
-            formation,
+            launcher,
             reconcilers,
             controllers: RuntimeMetrics::default(),
             scheduler,
@@ -74,7 +71,7 @@ impl ClusterBuilder {
             agents: self.agents,
             simulated: self.simulated,
             // As an etcd client does: five seconds and two elections.
-            patience: Duration::from_secs(5) + 4 * self.member_timing.election,
+            retry_timeout: Duration::from_secs(5) + 4 * self.member_timing.election,
         };
         let cluster = Cluster::form(parts).await?;
         match entrance {
@@ -86,7 +83,7 @@ impl ClusterBuilder {
     pub(super) fn check(&self) -> Result<(), Error> {
         let fail = |field, reason: &str| Err(Error::Builder { field, reason: reason.to_owned() });
         if !matches!(self.members, 1 | 3 | 5) {
-            let (field, reason) = match self.apart {
+            let (field, reason) = match self.peer_launcher {
                 None => ("members", "must be 1, 3 or 5, so that a majority is always possible"),
                 Some(_) => {
                     ("peers", "must be 1, 3 or 5 to form a cluster: join if it exists already")
@@ -97,13 +94,13 @@ impl ClusterBuilder {
         if self.data_dir.is_none() && self.members > 1 {
             return fail("members", "more than one member requires a data_dir");
         }
-        if self.data_dir.is_none() && self.apart.is_some() {
+        if self.data_dir.is_none() && self.peer_launcher.is_some() {
             return fail("peers", "require a data_dir");
         }
         if self.data_dir.is_none() && self.agents > 0 {
             return fail("agents", "require a data_dir for their journals and logs");
         }
-        if self.agents > 0 && self.apart.is_some() {
+        if self.agents > 0 && self.peer_launcher.is_some() {
             return fail(
                 "agents",
                 "must have processes of their own if the members do: see Worker",
@@ -115,7 +112,7 @@ impl ClusterBuilder {
         if self.node.timing.lease <= self.node.timing.heartbeat {
             return fail("node_timing", "lease must be longer than heartbeat");
         }
-        self.history.check()?;
+        self.check_limits()?;
         self.controllers.check()
     }
 
@@ -156,66 +153,37 @@ impl ClusterBuilder {
         })
     }
 
-    async fn formation(&self, seams: &Seams) -> Result<Ground, Error> {
-        let Some(dir) = &self.data_dir else {
-            let formation = Arc::new(InMemory::new(seams.clock.clone(), self.history.kept));
-            return Ok((Source::Process, formation, PathBuf::new()));
-        };
-        let layout = Layout::new(dir);
-        let (timing, history) = (self.member_timing, self.history);
-        if let Some(apart) = &self.apart {
-            let formation = apart(&layout, timing, history, seams);
-            return Ok((Source::Agreement(layout.only_member()), formation, layout.nodes()));
+    /// The source of the cluster's address range, and what starts its members.
+    async fn launcher(&self, seams: &Seams) -> Result<(Source, Arc<dyn MemberLauncher>), Error> {
+        match (&self.data_dir, &self.peer_launcher) {
+            (None, _) => {
+                let launcher = MemoryLauncher::new(seams.clock.clone(), self.history.kept);
+                Ok((Source::Process, Arc::new(launcher)))
+            }
+            (Some(dir), Some(make)) => {
+                let range = Source::Agreement(Layout::new(dir).only_member());
+                Ok((range, make(self.member_settings(dir, seams))))
+            }
+            #[cfg(feature = "raft")]
+            (Some(dir), None) => self.on_disk(dir, seams).await,
+            #[cfg(not(feature = "raft"))]
+            (Some(_), None) => {
+                let reason = "requires the feature \"raft\" of the quorate crate".to_owned();
+                Err(Error::Builder { field: "data_dir", reason })
+            }
         }
-        let (range, formation) = on_disk(&layout, self.members, timing, history, seams).await?;
-        Ok((range, formation, layout.nodes()))
     }
-}
 
-#[cfg(feature = "raft")]
-async fn on_disk(
-    layout: &Layout,
-    members: u64,
-    timing: MemberTiming,
-    history: History,
-    seams: &Seams,
-) -> Result<(Source, Arc<dyn Formation>), Error> {
-    let (range, identity) = Source::directory(layout, members, seams).await?;
-    let timing = raft_timing(timing);
-    let layout = layout.clone();
-    let formation = crate::durable::Durable::new(identity, layout, timing, history, seams.clone());
-    Ok((range, Arc::new(formation)))
-}
-
-/// A Raft member waits for the old leader's lease, which is as long as the longest election timeout, before its own
-/// random timeout starts.
-#[cfg(feature = "raft")]
-pub(super) fn raft_timing(timing: MemberTiming) -> quorate_member::Timing {
-    quorate_member::Timing {
-        heartbeat: timing.heartbeat,
-        election_min: timing.election * 2 / 5,
-        election_max: timing.election * 9 / 10,
+    pub(super) fn member_settings(&self, dir: &Path, seams: &Seams) -> MemberSettings {
+        MemberSettings::new(Layout::new(dir), self.member_timing, self.history, seams.clone())
     }
-}
-
-#[cfg(not(feature = "raft"))]
-#[allow(clippy::unused_async, reason = "with the feature it waits")]
-async fn on_disk(
-    _: &Layout,
-    _: u64,
-    _: MemberTiming,
-    _: History,
-    _: &Seams,
-) -> Result<(Source, Arc<dyn Formation>), Error> {
-    let reason = "requires the feature \"raft\" of the quorate crate".to_owned();
-    Err(Error::Builder { field: "data_dir", reason })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::formation::RunningMember;
     use async_trait::async_trait;
+    use quorate_embedded::{Error, RunningMember};
     use quorate_seams::SystemClock;
     use quorate_seams::sync::Mutex;
     use quorate_store::{MemoryStore, SharedStore};
@@ -241,7 +209,7 @@ mod tests {
     }
 
     #[async_trait]
-    impl Formation for Broken {
+    impl MemberLauncher for Broken {
         fn ids(&self) -> Vec<MemberId> {
             vec![MemberId(1), MemberId(2), MemberId(3)]
         }
@@ -276,13 +244,13 @@ mod tests {
     async fn members_are_stopped_in_order_if_another_cannot_start() {
         for (starts, expected) in [(false, vec![1, 3]), (true, vec![1, 2, 3])] {
             let dir = tempfile::tempdir().unwrap();
-            let formation = Broken { starts, stopped: Log::default() };
-            let made = formation.clone();
+            let launcher = Broken { starts, stopped: Log::default() };
+            let made = launcher.clone();
             let mut builder = Cluster::builder().data_dir(dir.path());
-            builder.apart = Some(Arc::new(move |_, _, _, _| Arc::new(made.clone())));
+            builder.peer_launcher = Some(Arc::new(move |_| Arc::new(made.clone())));
             let error = builder.start().await.unwrap_err().to_string();
             assert_eq!(error, "member 2: is broken");
-            let stopped = formation.stopped.lock().clone();
+            let stopped = launcher.stopped.lock().clone();
             assert_eq!(stopped, expected.into_iter().map(MemberId).collect::<Vec<_>>());
         }
     }

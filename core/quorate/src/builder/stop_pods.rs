@@ -1,9 +1,9 @@
 //! Stopping the pods that a cluster or a node has left running.
 
-use super::{ClusterBuilder, DirLock};
-use crate::layout::Layout;
+use super::ClusterBuilder;
 use crate::{Error, NodeContext};
 use futures::future::{BoxFuture, join_all};
+use quorate_embedded::{DirLock, Layout};
 use quorate_seams::Seams;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Heartbeats and timeouts of members and nodes.
+//! Heartbeats and timeouts of nodes.
 
 use std::time::Duration;
 
@@ -20,21 +20,5 @@ impl Default for NodeTiming {
             lease: Duration::from_secs(40),
             evict_after: Duration::from_secs(300),
         }
-    }
-}
-
-/// Heartbeat interval and election timeout of the store's members.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MemberTiming {
-    /// Interval of the leader's heartbeats; 100 ms by default, as in etcd.
-    pub heartbeat: Duration,
-    /// The election timeout; 1 s by default, as in etcd. A follower starts an election after a random 1.3 to 1.8 times
-    /// this time without a heartbeat, so that writes resume within twice this time.
-    pub election: Duration,
-}
-
-impl Default for MemberTiming {
-    fn default() -> Self {
-        Self { heartbeat: Duration::from_millis(100), election: Duration::from_secs(1) }
     }
 }

@@ -1,14 +1,14 @@
 //! Starts all parts of a cluster, or none: if one cannot start, the others are stopped in order.
 
-use super::{Cluster, DEFAULT_NAMESPACE, Parts, Seat, Seats};
+use super::{Cluster, DEFAULT_NAMESPACE, LocalMember, LocalMembers, Parts};
 use crate::Error;
 use crate::control_plane::ControlPlane;
-use crate::endpoints::Endpoints;
-use crate::formation::{Members, RunningMember};
-use crate::maintenance::Upkeep;
+use crate::maintenance::StoreHandle;
 use crate::node::Node;
 use crate::range::{Range, Source, Users};
 use futures::future::{join_all, try_join_all};
+use quorate_embedded::FailoverStore;
+use quorate_embedded::{Members, RunningMember};
 use quorate_kinds as kinds;
 use quorate_network::{LoopbackRange, NodeAddresses, Proxy, ServiceAddresses};
 use quorate_reconcile::{Cache, Context};
@@ -45,7 +45,7 @@ impl Started {
             control_plane.stop().await;
         }
         for member in self.members.into_values() {
-            outcome = outcome.and(member.shut_down().await);
+            outcome = outcome.and(member.shut_down().await.map_err(Error::from));
         }
         outcome
     }
@@ -68,9 +68,9 @@ impl Cluster {
     }
 
     async fn assemble(mut parts: Parts, started: &mut Started) -> Result<Self, Error> {
-        let endpoints = Endpoints::new(parts.seams.clone(), parts.patience);
-        let formation = parts.formation.clone();
-        let members = formation.ids().into_iter().map(|id| (id, formation.start(id)));
+        let endpoints = FailoverStore::new(parts.seams.clone(), parts.retry_timeout);
+        let launcher = parts.launcher.clone();
+        let members = launcher.ids().into_iter().map(|id| (id, launcher.start(id)));
         all(members.collect(), &mut started.members).await?;
         try_join_all(started.members.values().map(|member| member.ready(MEMBER_READY))).await?;
         for (id, member) in &started.members {
@@ -95,10 +95,10 @@ impl Cluster {
         parts.populate(range.get(), &objects, &cache, started).await?;
         let Started { members, mut control_planes, nodes } = std::mem::take(started);
         let seats = members.into_iter().filter_map(|(id, member)| {
-            Some((id, Seat { member, control_plane: control_planes.remove(&id)? }))
+            Some((id, LocalMember { member, control_plane: control_planes.remove(&id)? }))
         });
-        let seats: Seats = Arc::new(Mutex::new(seats.collect()));
-        let upkeep = Upkeep::new(&seats, &parts.formation, &objects, range.get());
+        let seats: LocalMembers = Arc::new(Mutex::new(seats.collect()));
+        let upkeep = StoreHandle::new(&seats, &parts.launcher, &objects, range.get());
         let proxy = |options| {
             let proxy = Proxy::start(cache.clone(), parts.seams.clone(), options);
             proxy.with_events(cache.clone(), objects.clone())
@@ -179,7 +179,7 @@ impl Parts {
 }
 
 /// Waits until every future has ended, and keeps what has started even if something else failed.
-async fn all<K: Ord, T, F: Future<Output = Result<T, Error>>>(
+async fn all<K: Ord, T, E: Into<Error>, F: Future<Output = Result<T, E>>>(
     starting: Vec<(K, F)>,
     started: &mut BTreeMap<K, T>,
 ) -> Result<(), Error> {
@@ -188,7 +188,7 @@ async fn all<K: Ord, T, F: Future<Output = Result<T, Error>>>(
     for (key, result) in keys.into_iter().zip(join_all(starting).await) {
         match result {
             Ok(value) => drop(started.insert(key, value)),
-            Err(error) => outcome = outcome.and(Err(error)),
+            Err(error) => outcome = outcome.and(Err(error.into())),
         }
     }
     outcome

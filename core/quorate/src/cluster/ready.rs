@@ -1,6 +1,6 @@
 //! Waiting until a cluster is ready.
 
-use super::{Cluster, Seat};
+use super::{Cluster, LocalMember};
 use crate::Error;
 use crate::node::Node;
 use futures::future::BoxFuture;
@@ -70,9 +70,9 @@ impl Cluster {
         while self.endpoints.range(RangeRequest::key("/")).await.is_err() {
             self.parts.seams.clock.sleep(PAUSE).await;
         }
-        let here = self.parts.formation.ids();
+        let here = self.parts.launcher.ids();
         let seats = self.seats.lock().await;
-        let active = |(id, seat): (&MemberId, &Seat)| (*id, seat.control_plane.active());
+        let active = |(id, seat): (&MemberId, &LocalMember)| (*id, seat.control_plane.active());
         let mut active: BTreeMap<_, _> = seats.iter().map(active).collect();
         drop(seats);
         let mut status = self.endpoints.status_watch();

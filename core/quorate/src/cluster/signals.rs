@@ -53,7 +53,7 @@ impl Cluster {
             members.iter().map(|member| member.failed()).collect();
         while let Some(failure) = failures.next().await {
             if failures.len() <= members.len() / 2 {
-                return failure;
+                return failure.into();
             }
         }
         std::future::pending().await

@@ -5,7 +5,7 @@
 //! another server nor a wall clock, and renewals write nothing.
 
 use super::published::{differing, is_passing, slice};
-use crate::maintenance::Upkeep;
+use crate::maintenance::StoreHandle;
 use crate::serve::machine::Reachable;
 use quorate_kinds::EndpointSlice;
 use quorate_resources::{DeleteOptions, Error, Kind, Objects, decode_stored};
@@ -51,7 +51,7 @@ impl EndpointLease {
 
     /// Renews the lease and keeps the endpoint in place, for as long as it is polled. These are separate loops, because
     /// admission webhooks may delay writes.
-    pub(super) async fn keep(&self, upkeep: &Upkeep, mut address: Reachable, port: u16) {
+    pub(super) async fn keep(&self, upkeep: &StoreHandle, mut address: Reachable, port: u16) {
         let clock = &*self.objects.seams().clock;
         let renewing = async {
             let mut is_failing = false;
@@ -99,7 +99,7 @@ impl EndpointLease {
     }
 
     /// A full store must not keep the server out of the Service.
-    async fn reserve(&self, upkeep: &Upkeep) -> Objects {
+    async fn reserve(&self, upkeep: &StoreHandle) -> Objects {
         match upkeep.running().await.first() {
             Some(member) => self.objects.over(member.reserve()),
             None => self.objects.clone(),

@@ -2,8 +2,7 @@
 
 use super::{Maintenance, StoreSize};
 use crate::Error;
-use crate::durable::failed;
-use crate::formation::RunningMember;
+use quorate_embedded::{RunningMember, raft_member};
 use quorate_member::{Alarm, Integrity, Member, Metrics};
 use quorate_network::AgreedRange;
 use std::io::Write;
@@ -52,8 +51,11 @@ impl Maintenance<'_> {
     pub async fn backup(&self, file: impl Into<PathBuf> + Send) -> Result<u64, Error> {
         let file = file.into();
         let running = self.any_to_copy().await?;
-        let member = durable(&running, "backed up")?;
-        member.backup(file).await.map_err(|error| failed(member.id(), &error))
+        let member = raft_member(&running, "backed up")?;
+        Ok(member
+            .backup(file)
+            .await
+            .map_err(|error| quorate_embedded::Error::member(member.id(), &error))?)
     }
 
     /// Like [`Self::backup`], but to a writer. Returns the writer, flushed, and the size in bytes.
@@ -62,8 +64,11 @@ impl Maintenance<'_> {
     /// The writer failed, and what it has received is not a usable backup; or the store is kept in memory.
     pub async fn backup_to<W: Write + Send + 'static>(&self, writer: W) -> Result<(W, u64), Error> {
         let running = self.any_to_copy().await?;
-        let member = durable(&running, "backed up")?;
-        member.backup_to(writer).await.map_err(|error| failed(member.id(), &error))
+        let member = raft_member(&running, "backed up")?;
+        Ok(member
+            .backup_to(writer)
+            .await
+            .map_err(|error| quorate_embedded::Error::member(member.id(), &error))?)
     }
 
     /// Compares the data of all members, including those in other processes. Each member reads its whole history for
@@ -73,7 +78,7 @@ impl Maintenance<'_> {
     /// No leader answers, or the store is kept in memory.
     pub async fn verify(&self) -> Result<Integrity, Error> {
         let running = self.any().await?;
-        Ok(durable(&running, "compared")?.verify().await?)
+        Ok(raft_member(&running, "compared")?.verify().await?)
     }
 
     /// The alarms of all members. [`AlarmKind::NoSpace`](quorate_member::AlarmKind::NoSpace) is cleared automatically
@@ -118,9 +123,8 @@ impl Maintenance<'_> {
     }
 
     /// Fails if the store is kept in memory and cannot be backed up.
-    #[cfg(feature = "server")]
     pub(crate) async fn check_copyable(&self) -> Result<(), Error> {
-        durable(&self.any().await?, "backed up").map(drop)
+        Ok(raft_member(&self.any().await?, "backed up").map(drop)?)
     }
 
     /// Returns any member to back up, since all have the same data. First it notes the address range in the store, for
@@ -131,15 +135,4 @@ impl Maintenance<'_> {
         AgreedRange::read(&store).await?.note(&store, self.upkeep.range).await?;
         Ok(running)
     }
-}
-
-/// The member of the replicated store; an error if the store is kept in memory.
-pub(super) fn durable<'a>(
-    running: &'a Arc<dyn RunningMember>,
-    what: &str,
-) -> Result<&'a Member, Error> {
-    running.durable().ok_or_else(|| Error::Member {
-        member: running.store().status().member,
-        reason: format!("keeps all data in memory and cannot be {what}: set data_dir"),
-    })
 }

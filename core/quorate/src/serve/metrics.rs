@@ -5,8 +5,10 @@
 //! for a disk.
 
 use crate::Cluster;
-use crate::endpoints::Endpoints;
 use crate::node::{Node, Nodes};
+use futures::FutureExt;
+use quorate_embedded::FailoverStore;
+use quorate_embedded::RunningMember;
 use quorate_metrics::{Page, Type};
 use quorate_network::{Connections, ServiceTraffic};
 use quorate_reconcile::RuntimeMetrics;
@@ -36,20 +38,23 @@ const SERVICES: [(&str, Type, Read<Connections>); 3] = [
 /// Reads all values anew for each request.
 pub(super) struct ClusterMetrics {
     controllers: RuntimeMetrics,
-    endpoints: Arc<Endpoints>,
+    endpoints: Arc<FailoverStore>,
     traffic: Option<ServiceTraffic>,
     nodes: Nodes,
-    peers: Peers,
+    /// The only member in this process, if there is just one.
+    only_member: Option<Arc<dyn RunningMember>>,
 }
 
 impl ClusterMetrics {
     pub(super) fn of(cluster: &Cluster) -> Self {
+        // Nothing else holds the lock: members are only started and stopped once the API is served.
+        let mut running = cluster.upkeep.running().now_or_never().unwrap_or_default();
         Self {
             controllers: cluster.controller_metrics(),
             endpoints: cluster.endpoints(),
             traffic: cluster.traffic(),
             nodes: cluster.nodes.clone(),
-            peers: Peers::of(cluster),
+            only_member: running.pop().filter(|_| running.is_empty()),
         }
     }
 
@@ -90,7 +95,10 @@ impl fmt::Display for ClusterMetrics {
         for leader in statuses.iter().filter_map(|status| status.leader).collect::<BTreeSet<_>>() {
             page.value(name, &[("member", &leader.to_string())], 1);
         }
-        self.peers.write(&mut page);
+        #[cfg(feature = "raft")]
+        if let Some(member) = &self.only_member {
+            quorate_embedded::write_metrics(&**member, &mut page);
+        }
         let traffic = self.traffic.as_ref().map(ServiceTraffic::read).unwrap_or_default();
         for (name, kind, read) in SERVICES {
             page.head(name, kind, "");
@@ -105,67 +113,5 @@ impl fmt::Display for ClusterMetrics {
         }
         self.panics(&mut page);
         write!(f, "{}{}", self.controllers, page.into_text())
-    }
-}
-
-/// The store's other members, as seen by the only member in this process.
-#[cfg(not(feature = "raft"))]
-struct Peers;
-
-#[cfg(not(feature = "raft"))]
-impl Peers {
-    fn of(_: &Cluster) -> Self {
-        Self
-    }
-
-    fn write(&self, _: &mut Page) {}
-}
-
-/// The store's other members, as seen by the only member in this process.
-#[cfg(feature = "raft")]
-struct Peers(Option<Arc<dyn crate::formation::RunningMember>>);
-
-#[cfg(feature = "raft")]
-impl Peers {
-    fn of(cluster: &Cluster) -> Self {
-        // Nothing else holds the lock: members are only started and stopped once the API is served.
-        let running = futures::FutureExt::now_or_never(cluster.running_members());
-        let mut running = running.unwrap_or_default();
-        let alone = running.len() == 1;
-        Self(running.pop().filter(|_| alone))
-    }
-
-    fn write(&self, page: &mut Page) {
-        let Some(running) = &self.0 else { return };
-        let Some(member) = running.durable() else { return };
-        let name = "quorate_full";
-        page.head(name, Type::Gauge, "Whether the store has reached its quota.");
-        let full = u8::from(running.is_full());
-        page.value(name, &[("member", &member.id().to_string())], full);
-        let name = "quorate_member_info";
-        page.head(name, Type::Gauge, "All members of the store.");
-        for one in member.members() {
-            let (id, role) = (one.id.to_string(), format!("{:?}", one.role).to_lowercase());
-            page.value(name, &[("member", &id), ("name", &one.name), ("role", &role)], 1);
-        }
-        let name = "quorate_cluster_version";
-        page.head(name, Type::Gauge, "Highest format version that all members support.");
-        let version = u64::from(member.core().cluster_version());
-        page.value(name, &[("member", &member.id().to_string())], version);
-        let name = "quorate_log_last_index";
-        page.head(name, Type::Gauge, "");
-        page.value(name, &[("member", &member.id().to_string())], member.log_position().0.0);
-        let followers = member.core().consensus().followers();
-        let name = "quorate_follower_matched_index";
-        page.head(name, Type::Gauge, "");
-        for one in &followers {
-            page.value(name, &[("member", &one.id.to_string())], one.matched.unwrap_or_default());
-        }
-        let name = "quorate_follower_silent_seconds";
-        page.head(name, Type::Gauge, "");
-        for one in &followers {
-            let Some(silent) = one.silent else { continue };
-            page.value(name, &[("member", &one.id.to_string())], silent.as_secs_f64());
-        }
     }
 }

@@ -10,7 +10,7 @@
 //! the paths in `nonResourceURLs`.
 
 use crate::Error;
-use crate::maintenance::{Maintenance, Upkeep};
+use crate::maintenance::{Maintenance, StoreHandle};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
@@ -30,7 +30,7 @@ const PIECES: usize = 16;
 
 /// Serves these paths.
 #[derive(Debug)]
-pub(super) struct UpkeepPaths(pub(super) Upkeep);
+pub(super) struct UpkeepPaths(pub(super) StoreHandle);
 
 #[async_trait]
 impl Paths for UpkeepPaths {
@@ -157,7 +157,7 @@ impl Write for Pieces {
 }
 
 /// Creates a backup while the client downloads it.
-fn backup(upkeep: Upkeep) -> BoxStream<'static, io::Result<Bytes>> {
+fn backup(upkeep: StoreHandle) -> BoxStream<'static, io::Result<Bytes>> {
     let (to, from) = mpsc::channel(PIECES);
     let making = spawn(async move {
         let pieces = Pieces { buffer: Vec::with_capacity(PIECE), to };

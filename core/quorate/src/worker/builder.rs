@@ -3,10 +3,11 @@
 use super::endpoint::{Callers, Endpoint};
 use super::remote::{Identity, Remote};
 use super::{CERTIFICATE, Worker, address, duplicate, failed, follow, network, nodes, range};
-use crate::builder::{DirLock, NodeOptions, absolute, node_settings};
+use crate::builder::{NodeOptions, absolute, node_settings};
 use crate::{Error, NodeContext, NodeTiming};
 use quorate_agent::{Agent, AgentOptions, Capacity, NodeResources, PodAddresses};
 use quorate_api_client::{Client, ClientOptions, JoinToken};
+use quorate_embedded::DirLock;
 use quorate_network::{Proxy, ProxyOptions};
 use quorate_reconcile::{Cache, SyncingCache};
 use quorate_resources::{Object, Registry};

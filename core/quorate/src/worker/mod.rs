@@ -29,8 +29,9 @@ pub use builder::WorkerBuilder;
 pub use reach::NodeEndpoints;
 
 use crate::Error;
-use crate::builder::{DirLock, absolute};
+use crate::builder::absolute;
 use quorate_agent::{Agent, StopMode};
+use quorate_embedded::DirLock;
 use quorate_seams::{Task, TaskSet};
 use std::fmt;
 use std::path::PathBuf;

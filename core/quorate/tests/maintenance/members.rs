@@ -136,3 +136,16 @@ async fn a_member_that_has_moved_takes_in_others() {
         cluster.shutdown().await.unwrap();
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn membership_cannot_change_without_a_running_member() {
+    let dir = tempfile::tempdir().unwrap();
+    let address = quorate::seams::unused_loopback(1).unwrap()[0];
+    let peers = Peers::new("a", [("a".to_owned(), address)].into());
+    let cluster =
+        Cluster::builder().data_dir(dir.path()).peers(peers).bare().start().await.unwrap();
+    cluster.kill_member(cluster.maintenance().members().await[0].id).await.unwrap();
+    let unknown = cluster.maintenance().remove_member("b").await.unwrap_err().to_string();
+    assert!(unknown.contains("no member of the store runs"), "{unknown}");
+    cluster.shutdown().await.unwrap();
+}

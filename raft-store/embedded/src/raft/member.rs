@@ -1,91 +1,44 @@
-//! A formation whose members keep their data on disk and replicate it with Raft over loopback addresses.
+//! A member that keeps its data on disk and replicates it with Raft.
 
-use crate::Error;
-use crate::builder::History;
-use crate::formation::{Formation, RunningMember};
-use crate::layout::{Identity, Layout, is_released};
+use crate::layout::is_released;
+use crate::{Error, MemberTiming, RunningMember, StoreLimits};
 use async_trait::async_trait;
 use quorate_member::{Member, MemberOptions, Retention, Timing, WhenFull};
 use quorate_seams::{Clock, Seams, Task, spawn, spawn_detached, timeout};
 use quorate_store::{SharedStore, auto_compact};
 use quorate_types::MemberId;
-use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
 
-/// The port that etcd uses between members.
-const PEER_PORT: u16 = 2380;
 /// How long to wait for members that are just starting to report which versions they can read.
-const STARTING: Duration = Duration::from_secs(10);
+const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval at which the cluster's version is checked.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-#[derive(Debug)]
-pub(crate) struct Durable {
-    identity: Identity,
-    layout: Layout,
-    timing: Timing,
-    history: History,
-    seams: Seams,
+/// The member of the replicated store; an error if the store is kept in memory, and so cannot be `what`.
+pub fn raft_member<'a>(
+    running: &'a Arc<dyn RunningMember>,
+    what: &str,
+) -> Result<&'a Member, Error> {
+    running.durable().ok_or_else(|| Error::Member {
+        member: running.store().status().member,
+        reason: format!("keeps all data in memory and cannot be {what}: set data_dir"),
+    })
 }
 
-impl Durable {
-    pub(crate) fn new(
-        identity: Identity,
-        layout: Layout,
-        timing: Timing,
-        history: History,
-        seams: Seams,
-    ) -> Self {
-        Self { identity, layout, timing, history, seams }
+/// A Raft member waits for the old leader's lease, which is as long as the longest election timeout, before its own
+/// random timeout starts.
+pub(super) fn raft_timing(timing: MemberTiming) -> Timing {
+    Timing {
+        heartbeat: timing.heartbeat,
+        election_min: timing.election * 2 / 5,
+        election_max: timing.election * 9 / 10,
     }
 }
 
-impl Identity {
-    pub(crate) fn address(&self, id: MemberId) -> SocketAddr {
-        let number = u8::try_from(id.0.saturating_sub(1)).unwrap_or(u8::MAX);
-        SocketAddr::from((self.range().member_address(number), PEER_PORT))
-    }
-}
-
-#[async_trait]
-impl Formation for Durable {
-    fn ids(&self) -> Vec<MemberId> {
-        (1..=self.identity.members).map(MemberId).collect()
-    }
-
-    async fn start(&self, id: MemberId) -> Result<Arc<dyn RunningMember>, Error> {
-        let peers: BTreeMap<MemberId, String> =
-            self.ids().into_iter().map(|id| (id, self.identity.address(id).to_string())).collect();
-        let (dir, address) = (self.layout.member(id), self.identity.address(id));
-        let mut options = MemberOptions::new(self.identity.cluster, id, dir, address)
-            .peers(peers.clone())
-            .timing(self.timing);
-        // The cluster may have moved to another address range since it was formed.
-        options.addresses = peers;
-        Ok(Arc::new(DurableMember::start(options, self.history, &self.seams).await?))
-    }
-}
-
-pub(crate) fn failed(member: MemberId, error: &dyn std::error::Error) -> Error {
-    let (text, subject) = (error.to_string(), format!("member {:x} ", member.0));
-    Error::Member { member, reason: text.strip_prefix(&subject).unwrap_or(&text).to_owned() }
-}
-
-/// Adds the name of the member to an error about it.
-pub(crate) fn named(name: &str, error: Error) -> Error {
-    match error {
-        Error::Member { member, reason } if !name.is_empty() => {
-            Error::Member { member, reason: format!("({name}): {reason}") }
-        }
-        other => other,
-    }
-}
-
-/// As [`failed`], for a member that does not start.
+/// As [`Error::member`], for a member that does not start.
 fn not_started(id: MemberId, error: &quorate_member::Error) -> Error {
     let listening = match error {
         quorate_member::Error::Listen { addr, source } => Some((addr.to_string(), source)),
@@ -100,7 +53,7 @@ fn not_started(id: MemberId, error: &quorate_member::Error) -> Error {
             );
             Error::Member { member: id, reason }
         }
-        None => failed(id, error),
+        None => Error::member(id, error),
     }
 }
 
@@ -108,14 +61,14 @@ fn not_started(id: MemberId, error: &quorate_member::Error) -> Error {
 #[derive(Debug)]
 pub(crate) struct DurableMember {
     pub(crate) member: Member,
-    _upkeep: Task<()>,
+    _compactor: Task<()>,
 }
 
 impl DurableMember {
     /// Starts a member that compacts its history and recovers automatically when it is full.
     pub(crate) async fn start(
         options: MemberOptions,
-        history: History,
+        history: StoreLimits,
         seams: &Seams,
     ) -> Result<Self, Error> {
         let id = options.id;
@@ -132,11 +85,11 @@ impl DurableMember {
         let member = Member::start(options, seams.clone()).await;
         let member = member.map_err(|error| not_started(id, &error))?;
         let (core, clock) = (member.core().clone(), seams.clock.clone());
-        let upkeep = async move {
+        let compact = async move {
             core.ask_for_vote().await;
             auto_compact(&core, &clock, history.kept).await;
         };
-        Ok(Self { member, _upkeep: spawn(upkeep) })
+        Ok(Self { member, _compactor: spawn(compact) })
     }
 }
 
@@ -172,7 +125,7 @@ impl RunningMember for DurableMember {
 
     async fn ready(&self, limit: Duration) -> Result<(), Error> {
         let ready = self.member.wait_ready(limit).await;
-        ready.map(|_| ()).map_err(|error| failed(self.member.id(), &error))
+        ready.map(|_| ()).map_err(|error| Error::member(self.member.id(), &error))
     }
 
     async fn all_read(&self, version: u8, clock: &dyn Clock) -> bool {
@@ -183,22 +136,22 @@ impl RunningMember for DurableMember {
                 if common.is_some_and(|common| common < version) {
                     return false;
                 }
-                clock.sleep(LOOK_AGAIN).await;
+                clock.sleep(POLL_INTERVAL).await;
             }
             true
         };
-        timeout(clock, STARTING, rises).await.unwrap_or(false)
+        timeout(clock, VERSION_TIMEOUT, rises).await.unwrap_or(false)
     }
 
     async fn failed(&self) -> Error {
         match self.member.ended().await {
-            Err(error) => failed(self.member.id(), &error),
+            Err(error) => Error::member(self.member.id(), &error),
             Ok(()) => std::future::pending().await,
         }
     }
 
     async fn shut_down(&self) -> Result<(), Error> {
-        self.member.shutdown().await.map_err(|error| failed(self.member.id(), &error))
+        self.member.shutdown().await.map_err(|error| Error::member(self.member.id(), &error))
     }
 
     async fn kill(&self) {
@@ -212,12 +165,12 @@ mod tests {
     use quorate_types::ClusterId;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn all_members_read_what_the_version_of_their_cluster_has_brought() {
+    async fn all_members_support_the_cluster_version_and_no_later_one() {
         let dir = tempfile::tempdir().unwrap();
         let (seams, address) = (Seams::system(), quorate_seams::unused_loopback(1).unwrap()[0]);
         let options = MemberOptions::new(ClusterId(7), MemberId(1), dir.path().join("m"), address);
-        let member = DurableMember::start(options, History::default(), &seams).await.unwrap();
-        member.ready(STARTING).await.unwrap();
+        let member = DurableMember::start(options, StoreLimits::default(), &seams).await.unwrap();
+        member.ready(VERSION_TIMEOUT).await.unwrap();
         assert!(member.all_read(4, &*seams.clock).await);
         assert!(!member.all_read(u8::MAX, &*seams.clock).await);
         member.shut_down().await.unwrap();

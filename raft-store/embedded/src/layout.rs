@@ -10,7 +10,6 @@
 //! Invariant: a directory with another format or another number of members is rejected and left unchanged.
 
 use crate::Error;
-use quorate_network::LoopbackRange;
 use quorate_seams::disk::{self, Open};
 use quorate_seams::{Clock, Seams, timeout};
 use quorate_types::{ClusterId, MemberId};
@@ -23,12 +22,12 @@ use std::time::Duration;
 
 const FORMAT: u32 = 1;
 /// How long a member that this process has dropped may take to stop, and how often this is checked.
-const STOPPING: Duration = Duration::from_secs(10);
-const LOOK: Duration = Duration::from_millis(10);
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The content of `cluster.json`.
+/// The content of `cluster.json`. A range of loopback addresses is given by its second octet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Identity {
+pub struct Identity {
     format: u32,
     pub(crate) cluster: ClusterId,
     pub(crate) members: u64,
@@ -43,50 +42,53 @@ pub(crate) struct Identity {
 
 /// What `cluster.json` has in every format.
 #[derive(Deserialize)]
-struct Numbered {
+struct FormatHeader {
     format: u32,
 }
 
 impl Identity {
-    pub(crate) fn new(seams: &Seams, members: u64, range: LoopbackRange) -> Self {
+    /// A new cluster with a random id.
+    pub fn new(seams: &Seams, members: u64, octet: u8) -> Self {
         let cluster = ClusterId(seams.random.next_u64());
-        let (loopback_octet, former_octets) = (range.octet(), BTreeSet::new());
+        let (loopback_octet, former_octets) = (octet, BTreeSet::new());
         Self { format: FORMAT, cluster, members, loopback_octet, former_octets, formed: false }
     }
 
     /// The same cluster in this range. Addresses in the store still have to be changed.
-    pub(crate) fn moved_to(mut self, range: LoopbackRange) -> Self {
-        if self.loopback_octet != range.octet() {
+    pub fn moved_to(mut self, octet: u8) -> Self {
+        if self.loopback_octet != octet {
             self.former_octets.insert(self.loopback_octet);
-            self.former_octets.remove(&range.octet());
-            self.loopback_octet = range.octet();
+            self.former_octets.remove(&octet);
+            self.loopback_octet = octet;
         }
         self
     }
 
     /// The same cluster, once its members run and the store contains no addresses of former ranges.
-    pub(crate) fn settled(&self) -> Self {
+    pub fn settled(&self) -> Self {
         Self { former_octets: BTreeSet::new(), formed: true, ..self.clone() }
     }
 
     /// Former ranges whose addresses may still be in the store.
-    pub(crate) fn former_ranges(&self) -> Vec<LoopbackRange> {
-        self.former_octets.iter().copied().map(LoopbackRange::new).collect()
+    pub fn former_ranges(&self) -> Vec<u8> {
+        self.former_octets.iter().copied().collect()
     }
 
-    pub(crate) fn range(&self) -> LoopbackRange {
-        LoopbackRange::new(self.loopback_octet)
+    /// The range in which the members listen.
+    pub fn range(&self) -> u8 {
+        self.loopback_octet
     }
 }
 
 /// The paths in a data directory.
 #[derive(Clone, Debug)]
-pub(crate) struct Layout {
+pub struct Layout {
     root: PathBuf,
 }
 
 impl Layout {
-    pub(crate) fn new(root: impl Into<PathBuf>) -> Self {
+    /// The layout below this directory.
+    pub fn new(root: impl Into<PathBuf>) -> Self {
         let root = root.into();
         // Pods and their shims have other working directories.
         Self { root: std::path::absolute(&root).unwrap_or(root) }
@@ -106,21 +108,23 @@ impl Layout {
         Ok(self.only_member())
     }
 
-    pub(crate) fn only_member(&self) -> PathBuf {
+    /// The directory of a member whose peers are in other processes.
+    pub fn only_member(&self) -> PathBuf {
         self.root.join("member")
     }
 
-    pub(crate) fn nodes(&self) -> PathBuf {
+    /// The directory that contains that of each node.
+    pub fn nodes(&self) -> PathBuf {
         self.root.join("nodes")
     }
 
     /// The file that exists for as long as the directory belongs to a cluster.
-    pub(crate) fn file(&self) -> PathBuf {
+    pub fn file(&self) -> PathBuf {
         self.root.join("cluster.json")
     }
 
     /// Fails if another process runs members here, because nothing in the directory may then be changed.
-    pub(crate) async fn check_not_in_use(&self, clock: &dyn Clock) -> Result<(), Error> {
+    pub async fn check_not_in_use(&self, clock: &dyn Clock) -> Result<(), Error> {
         if !is_released(&self.member(MemberId(1)), clock).await {
             let reason = "is in use by another process: stop that one first".to_owned();
             return Err(Error::Layout { path: self.root.clone(), reason });
@@ -135,7 +139,7 @@ impl Layout {
     }
 
     /// Reads `cluster.json`, and checks that it fits; `None` if the directory is new.
-    pub(crate) fn read(&self, seams: &Seams, members: u64) -> Result<Option<Identity>, Error> {
+    pub fn read(&self, seams: &Seams, members: u64) -> Result<Option<Identity>, Error> {
         let path = self.file();
         if !seams.disk.exists(&path) {
             return self.check_unused(seams).map(|()| None);
@@ -145,7 +149,7 @@ impl Layout {
         let foreign = |error: serde_json::Error| {
             refuse(format!("not written by this program ({error}): choose another directory"))
         };
-        let Numbered { format: found } = serde_json::from_slice(&bytes).map_err(foreign)?;
+        let FormatHeader { format: found } = serde_json::from_slice(&bytes).map_err(foreign)?;
         if found != FORMAT {
             return Err(refuse(format!(
                 "has format {found}, but this program reads format {FORMAT}: use the version that wrote it"
@@ -168,7 +172,8 @@ impl Layout {
         Ok(Some(identity))
     }
 
-    pub(crate) fn write(&self, seams: &Seams, identity: &Identity) -> Result<(), Error> {
+    /// Replaces `cluster.json`.
+    pub fn write(&self, seams: &Seams, identity: &Identity) -> Result<(), Error> {
         let path = self.file();
         seams.disk.create_dir_all(&self.root).map_err(|source| io(&self.root, source))?;
         let text = serde_json::to_vec_pretty(identity)
@@ -177,7 +182,7 @@ impl Layout {
     }
 
     /// Creates the directory if necessary, and checks that this user can write to it.
-    pub(crate) fn prepare(&self, seams: &Seams) -> Result<(), Error> {
+    pub fn prepare(&self, seams: &Seams) -> Result<(), Error> {
         let probe = self.root.join("cluster.json.tmp");
         let disk = &*seams.disk;
         let written = disk.create_dir_all(&self.root).and_then(|()| {
@@ -214,10 +219,10 @@ pub(crate) async fn is_released(member: &Path, clock: &dyn Clock) -> bool {
     };
     let released = async {
         while is_held() {
-            clock.sleep(LOOK).await;
+            clock.sleep(POLL_INTERVAL).await;
         }
     };
-    timeout(clock, STOPPING, released).await.is_some()
+    timeout(clock, STOP_TIMEOUT, released).await.is_some()
 }
 
 /// The error for a data directory that is not writable, with a remedy.
@@ -246,7 +251,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (layout, seams) = (Layout::new(dir.path()), Seams::system());
         assert_eq!(layout.read(&seams, 3).unwrap(), None);
-        let identity = Identity::new(&seams, 3, LoopbackRange::new(20));
+        let identity = Identity::new(&seams, 3, 20);
         layout.write(&seams, &identity).unwrap();
         assert_eq!(layout.read(&seams, 3).unwrap().as_ref(), Some(&identity));
         let error = layout.read(&seams, 1).unwrap_err().to_string();
@@ -271,7 +276,7 @@ mod tests {
         std::fs::write(layout.file(), &written).unwrap();
         let first = layout.read(&seams, 1).unwrap().expect("as the first release wrote it");
         assert!(first.former_ranges().is_empty());
-        let [a, b, c] = [16, 17, 18].map(LoopbackRange::new);
+        let [a, b, c] = [16, 17, 18];
         let moved = first.clone().moved_to(b).moved_to(b).moved_to(c);
         layout.write(&seams, &moved).unwrap();
         let moved = layout.read(&seams, 1).unwrap().unwrap();
@@ -281,10 +286,10 @@ mod tests {
     }
 
     #[test]
-    fn members_that_have_run_are_not_begun_anew() {
+    fn missing_member_data_is_refused_once_the_cluster_has_formed() {
         let dir = tempfile::tempdir().unwrap();
         let (layout, seams) = (Layout::new(dir.path()), Seams::system());
-        let identity = Identity::new(&seams, 1, LoopbackRange::new(20));
+        let identity = Identity::new(&seams, 1, 20);
         layout.write(&seams, &identity).unwrap();
         assert!(layout.read(&seams, 1).unwrap().is_some(), "a first start was broken off");
         layout.write(&seams, &identity.settled()).unwrap();

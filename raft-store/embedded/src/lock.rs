@@ -9,24 +9,26 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 
 /// The file that is locked; it contains the process id of the holder.
-const NAME: &str = "lock";
+const LOCK_FILE: &str = "lock";
 
 /// All names of any group together show that a cluster or node has used the directory before.
-const MARKS: [&[&str]; 4] = [&[NAME], &["cluster.json"], &["member/identity"], &["journal", "run"]];
+const MARKER_FILES: [&[&str]; 4] =
+    [&[LOCK_FILE], &["cluster.json"], &["member/identity"], &["journal", "run"]];
 
 /// An exclusive lock on a directory, held until the value is dropped or the process ends, however it ends.
 #[derive(Debug)]
-pub(crate) struct DirLock {
+pub struct DirLock {
     _file: File,
 }
 
 impl DirLock {
     /// Locks a directory, and creates it if necessary.
-    pub(crate) fn take(dir: &Path) -> Result<Self, Error> {
-        let path = dir.join(NAME);
+    pub fn take(dir: &Path) -> Result<Self, Error> {
+        let path = dir.join(LOCK_FILE);
         let io = |source| unusable(dir, &source);
         // An earlier run may have left its directory readable to others. The first release made no lock file.
-        let is_ours = MARKS.iter().any(|names| names.iter().all(|name| dir.join(name).exists()));
+        let is_ours =
+            MARKER_FILES.iter().any(|names| names.iter().all(|name| dir.join(name).exists()));
         DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(io)?;
         let mut options = File::options();
         let file =
@@ -79,13 +81,13 @@ mod tests {
     }
 
     #[test]
-    fn nobody_else_can_read_it_also_if_an_earlier_release_has_made_it() {
+    fn the_directory_and_its_lock_are_made_private() {
         use std::os::unix::fs::PermissionsExt;
         let root = tempfile::tempdir().unwrap();
         let dir = root.path().join("data");
         for _ in 0..2 {
             drop(DirLock::take(&dir).unwrap());
-            for (path, wanted) in [(dir.clone(), 0o700), (dir.join(NAME), 0o600)] {
+            for (path, wanted) in [(dir.clone(), 0o700), (dir.join(LOCK_FILE), 0o600)] {
                 let mode = std::fs::metadata(&path).unwrap().permissions().mode() & 0o777;
                 assert_eq!(mode, wanted, "{}: {mode:o}", path.display());
                 std::fs::set_permissions(&path, PermissionsExt::from_mode(wanted | 0o044)).unwrap();
@@ -105,7 +107,7 @@ mod tests {
             drop(DirLock::take(root.path()).unwrap());
             std::fs::metadata(root.path()).unwrap().permissions().mode() & 0o777
         };
-        for names in &MARKS[1..] {
+        for names in &MARKER_FILES[1..] {
             assert_eq!(mode_after(names), 0o700, "{names:?}");
         }
         assert_eq!(mode_after(&["journal"]), 0o755, "other directories have a journal, too");

@@ -19,15 +19,15 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// Pause before the next attempt if a member could not answer.
-const PAUSE: Duration = Duration::from_millis(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A store whose members may come and go.
 #[derive(Debug)]
-pub(crate) struct Endpoints {
+pub struct FailoverStore {
     members: Mutex<Members>,
     seams: Seams,
     /// How long a request is retried.
-    patience: Duration,
+    retry_timeout: Duration,
     status: watch::Sender<Status>,
     follower: Mutex<Option<Task<()>>>,
 }
@@ -38,20 +38,21 @@ struct Members {
     preferred: Option<MemberId>,
 }
 
-impl Endpoints {
-    pub(crate) fn new(seams: Seams, patience: Duration) -> Arc<Self> {
+impl FailoverStore {
+    /// A store without members, which retries each request for this time.
+    pub fn new(seams: Seams, retry_timeout: Duration) -> Arc<Self> {
         Arc::new(Self {
             members: Mutex::default(),
             seams,
-            patience,
+            retry_timeout,
             status: watch::Sender::new(Status::default()),
             follower: Mutex::default(),
         })
     }
 
     /// Adds a member, or replaces its store.
-    pub(crate) fn insert(&self, id: MemberId, store: SharedStore) {
-        let mut members = self.lock();
+    pub fn insert(&self, id: MemberId, store: SharedStore) {
+        let mut members = self.members.lock();
         members.stores.insert(id, store);
         if members.preferred.is_none() {
             self.prefer(&mut members, id);
@@ -59,8 +60,8 @@ impl Endpoints {
     }
 
     /// Removes a member.
-    pub(crate) fn remove(&self, id: MemberId) {
-        let mut members = self.lock();
+    pub fn remove(&self, id: MemberId) {
+        let mut members = self.members.lock();
         members.stores.remove(&id);
         if members.preferred == Some(id) {
             members.preferred = None;
@@ -71,13 +72,8 @@ impl Endpoints {
     }
 
     /// The status of each member in this process.
-    #[cfg(feature = "server")]
-    pub(crate) fn statuses(&self) -> Vec<Status> {
-        self.lock().stores.values().map(|store| store.status()).collect()
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, Members> {
-        self.members.lock()
+    pub fn statuses(&self) -> Vec<Status> {
+        self.members.lock().stores.values().map(|store| store.status()).collect()
     }
 
     /// Sends requests to this member from now on, and forwards its status.
@@ -98,14 +94,14 @@ impl Endpoints {
     }
 
     fn current(&self) -> Option<(MemberId, SharedStore)> {
-        let members = self.lock();
+        let members = self.members.lock();
         let id = members.preferred?;
         Some((id, members.stores.get(&id)?.clone()))
     }
 
     /// Prefers the next member instead of one that could not answer, unless that has already happened.
     fn leave(&self, id: MemberId) {
-        let mut members = self.lock();
+        let mut members = self.members.lock();
         if members.preferred != Some(id) {
             return;
         }
@@ -121,7 +117,7 @@ impl Endpoints {
         F: Fn(SharedStore) -> Fut,
         Fut: Future<Output = Result<T, Error>>,
     {
-        let give_up = self.seams.clock.now() + self.patience;
+        let give_up = self.seams.clock.now() + self.retry_timeout;
         loop {
             let error = match self.current() {
                 Some((id, store)) => match request(store).await {
@@ -150,7 +146,7 @@ impl Endpoints {
         let mut asked = 1;
         loop {
             match self.ask(&request).await {
-                Err(Error::Fatal { .. }) if asked < self.lock().stores.len() => asked += 1,
+                Err(Error::Fatal { .. }) if asked < self.members.lock().stores.len() => asked += 1,
                 settled => return settled,
             }
         }
@@ -161,7 +157,7 @@ impl Endpoints {
         if self.seams.clock.now() >= give_up {
             return None;
         }
-        self.seams.clock.sleep(PAUSE).await;
+        self.seams.clock.sleep(RETRY_INTERVAL).await;
         Some(())
     }
 }
@@ -171,7 +167,7 @@ fn may_move_on(error: &Error) -> bool {
 }
 
 #[async_trait]
-impl Store for Endpoints {
+impl Store for FailoverStore {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         let request = &request;
         self.read(|store| async move { store.range(request.clone()).await }).await
@@ -235,8 +231,8 @@ mod tests {
         MemoryStore::new(SystemClock::shared())
     }
 
-    fn over(stores: [&Arc<MemoryStore>; 2]) -> Arc<Endpoints> {
-        let endpoints = Endpoints::new(Seams::system(), Duration::from_secs(5));
+    fn over(stores: [&Arc<MemoryStore>; 2]) -> Arc<FailoverStore> {
+        let endpoints = FailoverStore::new(Seams::system(), Duration::from_secs(5));
         for (id, store) in (1..).zip(stores) {
             endpoints.insert(MemberId(id), store.clone());
         }
@@ -244,7 +240,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_member_that_certainly_did_nothing_is_passed_over() {
+    async fn an_unavailable_member_is_failed_over() {
         let (one, two) = (member(), member());
         one.fail_next(Error::unavailable("stopping"));
         over([&one, &two]).txn(Txn::put("key", "value")).await.unwrap();

@@ -1,4 +1,4 @@
-//! Formations start the members of a cluster, whatever kind of store these are.
+//! Launchers start the members of a cluster, whatever kind of store these are.
 
 use crate::Error;
 use async_trait::async_trait;
@@ -12,41 +12,37 @@ use std::time::Duration;
 
 /// Starts the members of one cluster that run in this process.
 #[async_trait]
-pub(crate) trait Formation: Send + Sync + fmt::Debug {
+pub trait MemberLauncher: Send + Sync + fmt::Debug {
     /// The ids of these members.
     fn ids(&self) -> Vec<MemberId>;
     /// Starts a member. The first start helps to form the cluster; later ones rejoin it.
     async fn start(&self, id: MemberId) -> Result<Arc<dyn RunningMember>, Error>;
-    /// Restores a backup into the unused directory of this process's member; every process restores the same backup.
-    #[cfg(feature = "raft")]
+    /// Restores a backup into the unused directories of this process's members; every process restores the same backup.
     async fn restore(&self, _: &std::path::Path) -> Result<(), Error> {
         let reason = "only a member that has a process of its own can be restored alone".to_owned();
-        Err(Error::Builder { field: "peers", reason })
+        Err(Error::Setting { field: "peers", reason })
     }
     /// Makes this process's member, which must be stopped, the only one of its cluster.
-    #[cfg(feature = "raft")]
     async fn force_new_cluster(&self) -> Result<(), Error> {
         let reason = "only a member that has a process of its own can be left alone".to_owned();
-        Err(Error::Builder { field: "peers", reason })
+        Err(Error::Setting { field: "peers", reason })
     }
     /// Finds out the ids of this process's members. Called before [`Self::ids`] is used.
-    #[cfg(feature = "raft")]
     async fn settle(&self) -> Result<(), Error> {
         Ok(())
     }
-    /// All members by name, if they have processes of their own.
-    #[cfg(feature = "raft")]
-    fn peers(&self) -> Option<&crate::Peers> {
+    /// What precedes an address in the URL of a peer; `None` if all members share this process.
+    fn peer_scheme(&self) -> Option<&'static str> {
         None
     }
 }
 
 /// The running members of this process.
-pub(crate) type Members = BTreeMap<MemberId, Arc<dyn RunningMember>>;
+pub type Members = BTreeMap<MemberId, Arc<dyn RunningMember>>;
 
 /// A running member. It compacts the store's history while it leads.
 #[async_trait]
-pub(crate) trait RunningMember: Send + Sync + fmt::Debug {
+pub trait RunningMember: Send + Sync + fmt::Debug {
     /// The store as seen by this member.
     fn store(&self) -> SharedStore;
     /// The same for control plane and maintenance, whose writes a full store still accepts.

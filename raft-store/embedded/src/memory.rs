@@ -1,7 +1,7 @@
-//! A formation with a single member that keeps everything in memory, for tests and experiments.
+//! A launcher with a single member that keeps everything in memory, for tests and experiments.
 
 use crate::Error;
-use crate::formation::{Formation, RunningMember};
+use crate::launcher::{MemberLauncher, RunningMember};
 use async_trait::async_trait;
 use quorate_seams::{SharedClock, Task, spawn};
 use quorate_store::{AutoCompaction, MemoryStore, SharedStore, auto_compact};
@@ -9,21 +9,23 @@ use quorate_types::MemberId;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// Starts the only member of a store in memory.
 #[derive(Debug)]
-pub(crate) struct InMemory {
+pub struct MemoryLauncher {
     store: Arc<MemoryStore>,
     clock: SharedClock,
     kept: AutoCompaction,
 }
 
-impl InMemory {
-    pub(crate) fn new(clock: SharedClock, kept: AutoCompaction) -> Self {
+impl MemoryLauncher {
+    /// An empty store that keeps this much history.
+    pub fn new(clock: SharedClock, kept: AutoCompaction) -> Self {
         Self { store: MemoryStore::new(clock.clone()), clock, kept }
     }
 }
 
 #[async_trait]
-impl Formation for InMemory {
+impl MemberLauncher for MemoryLauncher {
     fn ids(&self) -> Vec<MemberId> {
         vec![MemberId(1)]
     }

@@ -1,0 +1,122 @@
+//! Settings and operations of a store on disk: peers, encryption at rest, restoring a backup.
+
+use super::ClusterBuilder;
+use crate::Error;
+use crate::encryption::{self, Encrypted};
+use crate::range::Source;
+use quorate_embedded::{Identity, Layout, LocalLauncher, MemberLauncher, PeerLauncher, Peers};
+use quorate_network::{ClusterRange, RangeClaim};
+use quorate_seams::Seams;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+impl ClusterBuilder {
+    /// Runs one store member in this process, and each of the others in a process of its own; use it in place of
+    /// [`Self::members`]. The first start waits for all members, later ones for a majority. Nodes join through the API.
+    #[must_use]
+    pub fn peers(mut self, peers: Peers) -> Self {
+        self.members = u64::try_from(peers.count()).unwrap_or(u64::MAX);
+        self.peer_launcher =
+            Some(Arc::new(move |settings| Arc::new(PeerLauncher::new(peers.clone(), settings))));
+        self
+    }
+
+    /// Encrypts Secrets, or the resources that the file lists, before they reach the store: the Raft log, the state,
+    /// snapshots and backups hold no readable copy of them. The file is Kubernetes' `EncryptionConfiguration`, with the
+    /// providers `aesgcm`, `secretbox` and `identity`. The first provider encrypts, and all of them decrypt. Existing
+    /// objects are rewritten in the background.
+    ///
+    /// Keep this file outside the data directory, and back it up: without its keys the data is lost.
+    #[must_use]
+    pub fn encryption_config(mut self, file: impl Into<PathBuf>) -> Self {
+        self.encryption_config = Some(super::absolute(file));
+        self
+    }
+
+    /// Wraps the launcher so that its members encrypt what they store.
+    pub(super) async fn encrypted(
+        &self,
+        launcher: Arc<dyn MemberLauncher>,
+        seams: &Seams,
+    ) -> Result<Arc<dyn MemberLauncher>, Error> {
+        let with = self.encryption_config.as_deref().map(encryption::read).transpose()?;
+        launcher.settle().await?;
+        Ok(Arc::new(Encrypted::new(launcher, with, seams)))
+    }
+
+    /// Fills the data directory from a backup that [`Maintenance::backup`](crate::Maintenance::backup) has written.
+    /// Start the cluster afterwards with these same settings. It may have another number of members than the one that
+    /// was backed up. If members have processes of their own ([`Self::peers`]), each of them restores the same file.
+    ///
+    /// ```no_run
+    /// # async fn run() -> Result<(), quorate::Error> {
+    /// let builder = quorate::Cluster::builder().data_dir("/var/lib/shop").members(3);
+    /// let cluster = builder.restore("/backups/monday").await?.start().await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// The new cluster gets addresses of its own: its first start changes those of Services, nodes and pods. If members
+    /// have processes of their own, it keeps the addresses, so that the nodes of the lost cluster go on with them. It
+    /// begins at a revision far above that of the backup, so that clients of the lost cluster list their objects anew
+    /// and miss nothing.
+    ///
+    /// # Errors
+    /// The directory already holds a cluster, or the file is not a backup or is damaged. After an error, the directory
+    /// may hold a part of the data and can be deleted.
+    pub async fn restore(self, backup: impl Into<PathBuf> + Send) -> Result<Self, Error> {
+        self.check()?;
+        let Some(dir) = &self.data_dir else {
+            let reason = "must be set to restore a backup".to_owned();
+            return Err(Error::Builder { field: "data_dir", reason });
+        };
+        let (backup, seams) = (backup.into(), self.seams.clone().unwrap_or_else(Seams::system));
+        let launcher = match &self.peer_launcher {
+            Some(make) => make(self.member_settings(dir, &seams)),
+            None => {
+                let identity =
+                    Identity::new(&seams, self.members, RangeClaim::any()?.range().octet());
+                self.local_launcher(identity, dir, &seams)
+            }
+        };
+        launcher.restore(&backup).await?;
+        Ok(self)
+    }
+
+    /// Makes this process's member ([`Self::peers`]) the only one of its cluster, when so many members are permanently
+    /// lost that there is no majority. Start the cluster afterwards. Writes that only the lost members had are lost.
+    /// Never start the lost members again with their old directories: add new members instead.
+    ///
+    /// # Errors
+    /// The member is running or has never run, or the cluster has all its members in one process.
+    pub async fn force_new_cluster(self) -> Result<Self, Error> {
+        self.check()?;
+        let (Some(dir), Some(make)) = (&self.data_dir, &self.peer_launcher) else {
+            let reason = "requires a member that has a process of its own".to_owned();
+            return Err(Error::Builder { field: "peers", reason });
+        };
+        let seams = self.seams.clone().unwrap_or_else(Seams::system);
+        make(self.member_settings(dir, &seams)).force_new_cluster().await?;
+        Ok(self)
+    }
+
+    /// Claims the address range of a data directory with all members.
+    pub(super) async fn on_disk(
+        &self,
+        dir: &Path,
+        seams: &Seams,
+    ) -> Result<(Source, Arc<dyn MemberLauncher>), Error> {
+        let (range, identity) = Source::directory(&Layout::new(dir), self.members, seams).await?;
+        Ok((range, self.local_launcher(identity, dir, seams)))
+    }
+
+    fn local_launcher(
+        &self,
+        identity: Identity,
+        dir: &Path,
+        seams: &Seams,
+    ) -> Arc<dyn MemberLauncher> {
+        let (range, settings) =
+            (ClusterRange::new(identity.range()), self.member_settings(dir, seams));
+        Arc::new(LocalLauncher::new(identity, |number| range.member_address(number), settings))
+    }
+}

@@ -1,0 +1,44 @@
+//! Errors of members and their data directory.
+
+use quorate_types::MemberId;
+use std::path::PathBuf;
+
+/// Why a member cannot run, or cannot be maintained.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+#[allow(missing_docs, reason = "the fields are those of the variants of `quorate::Error`")]
+pub enum Error {
+    /// A setting is invalid.
+    #[error("{field}: {reason}")]
+    Setting { field: &'static str, reason: String },
+    /// The data directory belongs to something else.
+    #[error("data directory {}: {reason}", path.display())]
+    Layout { path: PathBuf, reason: String },
+    /// A file or directory cannot be used.
+    #[error("{}: {source}", path.display())]
+    Io { path: PathBuf, source: std::io::Error },
+    /// A member cannot run, or refuses a change.
+    #[error("member {:x}: {reason}", member.0)]
+    Member { member: MemberId, reason: String },
+    /// The store does not answer.
+    #[error(transparent)]
+    Store(#[from] quorate_store::Error),
+}
+
+impl Error {
+    /// An error of a member, without repeating its id.
+    pub fn member(member: MemberId, error: &dyn std::error::Error) -> Self {
+        let (text, subject) = (error.to_string(), format!("member {:x} ", member.0));
+        Self::Member { member, reason: text.strip_prefix(&subject).unwrap_or(&text).to_owned() }
+    }
+
+    /// Adds the name of the member to an error about it.
+    pub(crate) fn named(self, name: &str) -> Self {
+        match self {
+            Self::Member { member, reason } if !name.is_empty() => {
+                Self::Member { member, reason: format!("({name}): {reason}") }
+            }
+            other => other,
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! The store members that run in an application's process: in memory, all on disk in one process, or one of several
+//! that have a process each.
+//!
+//! Place: between `quorate-member` and the façade. A [`MemberLauncher`] starts members in a data directory with a
+//! [`Layout`], and a [`FailoverStore`] sends requests to any of them that answers. Nothing here knows objects or nodes.
+
+// The future that starts a member contains the futures of every layer below it.
+#![recursion_limit = "256"]
+#![cfg_attr(not(feature = "raft"), allow(dead_code, reason = "only Raft members are kept on disk"))]
+
+mod error;
+mod failover;
+mod launcher;
+mod layout;
+mod lock;
+mod memory;
+#[cfg(feature = "raft")]
+mod raft;
+mod settings;
+
+pub use error::Error;
+pub use failover::FailoverStore;
+pub use launcher::{MemberLauncher, Members, RunningMember};
+pub use layout::{Identity, Layout};
+pub use lock::DirLock;
+pub use memory::MemoryLauncher;
+#[cfg(feature = "raft")]
+pub use raft::{LocalLauncher, Membership, PeerLauncher, Peers, raft_member, write_metrics};
+pub use settings::{MemberSettings, MemberTiming, StoreLimits};

@@ -1,0 +1,75 @@
+//! Members that all run in this process, and replicate over loopback addresses.
+
+use super::member::{DurableMember, raft_timing};
+use crate::{Error, Identity, MemberLauncher, MemberSettings, RunningMember};
+use async_trait::async_trait;
+use quorate_member::{ClusterMember, MemberOptions, REVISION_BUMP, Restore, Role, restore_above};
+use quorate_types::MemberId;
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
+use std::sync::Arc;
+
+/// The port that etcd uses between members.
+const PEER_PORT: u16 = 2380;
+
+/// Starts all members of a cluster.
+#[derive(Debug)]
+pub struct LocalLauncher {
+    identity: Identity,
+    addresses: BTreeMap<MemberId, SocketAddr>,
+    settings: MemberSettings,
+}
+
+impl LocalLauncher {
+    /// `host` gives the address of each member by its number, from 0.
+    pub fn new(
+        identity: Identity,
+        host: impl Fn(u8) -> Ipv4Addr,
+        settings: MemberSettings,
+    ) -> Self {
+        let addresses = (0..=u8::MAX).map(|number| SocketAddr::from((host(number), PEER_PORT)));
+        let addresses = (1..=identity.members).map(MemberId).zip(addresses).collect();
+        Self { identity, addresses, settings }
+    }
+
+    fn peers(&self) -> impl Iterator<Item = (MemberId, String)> {
+        self.addresses.iter().map(|(id, address)| (*id, address.to_string()))
+    }
+}
+
+#[async_trait]
+impl MemberLauncher for LocalLauncher {
+    fn ids(&self) -> Vec<MemberId> {
+        self.addresses.keys().copied().collect()
+    }
+
+    async fn start(&self, id: MemberId) -> Result<Arc<dyn RunningMember>, Error> {
+        let MemberSettings { layout, timing, limits, seams } = &self.settings;
+        let unknown =
+            || Error::Member { member: id, reason: "is not part of this cluster".to_owned() };
+        let address = *self.addresses.get(&id).ok_or_else(unknown)?;
+        let peers: BTreeMap<MemberId, String> = self.peers().collect();
+        let mut options = MemberOptions::new(self.identity.cluster, id, layout.member(id), address)
+            .peers(peers.clone())
+            .timing(raft_timing(*timing));
+        // The cluster may have moved to another address range since it was formed.
+        options.addresses = peers;
+        Ok(Arc::new(DurableMember::start(options, *limits, seams).await?))
+    }
+
+    async fn restore(&self, backup: &Path) -> Result<(), Error> {
+        let MemberSettings { layout, seams, .. } = &self.settings;
+        if layout.read(seams, self.identity.members)?.is_some() {
+            return Err(layout.in_use());
+        }
+        for id in self.ids() {
+            let voters = self.peers().map(|(id, url)| ClusterMember::new(id, url, Role::Voter));
+            let to = Restore::new(self.identity.cluster, id, voters.collect());
+            let restored =
+                restore_above(backup, REVISION_BUMP, layout.member(id), to, seams.clone()).await;
+            restored.map_err(|error| Error::member(id, &error))?;
+        }
+        layout.write(seams, &self.identity)
+    }
+}
