@@ -6,7 +6,6 @@ mod manifests;
 mod ready;
 mod signals;
 
-use crate::control_plane::{ControlPlane, Reconcilers, Scheduling};
 use crate::ingress::{Ingress, IngressProxy};
 use crate::maintenance::StoreHandle;
 use crate::node::{Node, NodeRecipe, Nodes};
@@ -17,11 +16,12 @@ use crate::{ClusterBuilder, Error};
 use form::Started;
 use futures::future::BoxFuture;
 use quorate_agent::{Agent, LogOptions};
+use quorate_control_plane::{ControlPlane, Scheduling};
 use quorate_embedded::DirLock;
 use quorate_embedded::FailoverStore;
 use quorate_embedded::{MemberLauncher, RunningMember};
 use quorate_network::{Proxy, ProxyOptions, ProxyStats};
-use quorate_reconcile::{Cache, RuntimeMetrics, Snapshot};
+use quorate_reconcile::{Cache, Reconciler, RuntimeMetrics, Snapshot};
 use quorate_resources::{Admission, Objects, Registry};
 use quorate_seams::Seams;
 use quorate_store::{SharedStore, Store};
@@ -35,6 +35,9 @@ use tokio::sync::Mutex;
 
 /// The namespace of objects that need one and name none.
 const DEFAULT_NAMESPACE: &str = "default";
+
+/// Creates the reconcilers for one member.
+pub(crate) type Reconcilers = Arc<dyn Fn() -> Vec<Arc<dyn Reconciler>> + Send + Sync>;
 
 /// The components from which a cluster is assembled.
 pub(crate) struct Parts {

@@ -36,8 +36,6 @@ mod ingress;
 #[path = "ingress/none.rs"]
 mod ingress;
 mod maintenance;
-#[cfg(feature = "worker")]
-mod metrics_server;
 mod node;
 pub mod prelude;
 mod range;
@@ -51,7 +49,6 @@ mod signals;
 #[cfg(not(feature = "simulated"))]
 #[path = "simulated/none.rs"]
 mod simulated;
-mod store_full;
 mod streams;
 mod wasm;
 #[cfg(feature = "worker")]
@@ -65,11 +62,11 @@ pub use cluster::Cluster;
 pub use control_plane::pod_api::PodApi;
 pub use error::{Error, Result};
 pub use maintenance::{Maintenance, StoreSize};
-#[cfg(feature = "worker")]
-pub use metrics_server::MetricsServer;
 pub use node::NodeContext;
 #[cfg(any(feature = "process", feature = "wasm"))]
 pub use quorate_blobs::BlobStore;
+#[cfg(feature = "worker")]
+pub use quorate_control_plane::MetricsServer;
 pub use quorate_embedded::MemberTiming;
 #[cfg(feature = "raft")]
 pub use quorate_embedded::Peers;

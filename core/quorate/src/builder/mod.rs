@@ -27,8 +27,8 @@ pub use timing::NodeTiming;
 
 use crate::ingress::Ingress;
 use crate::simulated::SimulatedNodes;
-use controllers::Controllers;
 use plugins::Plugins;
+use quorate_control_plane::Controllers;
 use quorate_controllers::Metrics;
 use quorate_embedded::MemberLauncher;
 use quorate_embedded::{MemberSettings, MemberTiming, StoreLimits};

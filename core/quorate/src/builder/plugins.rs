@@ -2,7 +2,7 @@
 
 use super::ClusterBuilder;
 use crate::Error;
-use crate::control_plane::Scheduling;
+use quorate_control_plane::Scheduling;
 use quorate_scheduler::{Filter, Plugin, PreFilter, SchedulerOptions, SchedulerProfile, Score};
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ impl Plugins {
                 let profile = SchedulerProfile::from(options.profile.clone());
                 let profile = profile.named(options.name.as_str()).with_plugins_of(&self.own);
                 let profiles = [profile].into_iter().chain(self.profiles).collect();
-                Ok(Some(Scheduling { options, profiles }))
+                Ok(Some(Scheduling::new(options, profiles)))
             }
             (None, None) => Ok(None),
             (None, Some(field)) => {

@@ -2,7 +2,7 @@
 
 use super::{ClusterBuilder, NodeTiming};
 use crate::cluster::Parts;
-use crate::control_plane::Reconcilers;
+use crate::cluster::Reconcilers;
 use crate::node::NodeRecipe;
 use crate::range::Source;
 use crate::simulated::SimulatedNodes;
@@ -113,7 +113,7 @@ impl ClusterBuilder {
             return fail("node_timing", "lease must be longer than heartbeat");
         }
         self.check_limits()?;
-        self.controllers.check()
+        self.controllers.check().map_err(|reason| Error::Builder { field: "controllers", reason })
     }
 
     fn registry(&self) -> Result<Registry, Error> {

@@ -1,8 +1,7 @@
 //! Explains the scheduler's decision about a pod.
 
 use super::Cluster;
-use quorate_kinds::Pod;
-use quorate_scheduler::{Explanation, explain};
+use quorate_scheduler::Explanation;
 use quorate_types::ObjectKey;
 
 impl Cluster {
@@ -18,16 +17,7 @@ impl Cluster {
     pub(crate) fn explainer(
         &self,
     ) -> impl Fn(&ObjectKey) -> Option<Explanation> + Send + Sync + use<> {
-        let scheduling = self.parts.scheduler.as_ref();
-        let profiles = scheduling.map(|scheduling| scheduling.profiles.clone()).unwrap_or_default();
-        let cache = self.cache().clone();
-        move |pod| {
-            let snapshot = cache.snapshot();
-            let found = snapshot.get::<Pod>(pod)?;
-            let name = found.spec.as_ref().and_then(|spec| spec.scheduler_name.as_deref());
-            let name = name.unwrap_or("default-scheduler");
-            let profile = profiles.iter().find(|profile| profile.name() == name)?;
-            explain(&snapshot, pod, profile)
-        }
+        let (scheduling, cache) = (self.parts.scheduler.clone(), self.cache().clone());
+        move |pod| scheduling.as_ref()?.explain(&cache.snapshot(), pod)
     }
 }

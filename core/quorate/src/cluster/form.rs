@@ -2,11 +2,11 @@
 
 use super::{Cluster, DEFAULT_NAMESPACE, LocalMember, LocalMembers, Parts};
 use crate::Error;
-use crate::control_plane::ControlPlane;
 use crate::maintenance::StoreHandle;
 use crate::node::Node;
 use crate::range::{Range, Source, Users};
 use futures::future::{join_all, try_join_all};
+use quorate_control_plane::ControlPlane;
 use quorate_embedded::FailoverStore;
 use quorate_embedded::{Members, RunningMember};
 use quorate_kinds as kinds;
@@ -174,7 +174,8 @@ impl Parts {
         };
         let (scheduler, metrics) = (self.scheduler.clone(), self.controllers.clone());
         let reconcilers = (self.reconcilers)();
-        Ok(ControlPlane::start(member, objects, cache, reconcilers, scheduler, metrics))
+        let is_full = move || member.is_full();
+        Ok(ControlPlane::start(is_full, objects, cache, reconcilers, scheduler, metrics))
     }
 }
 

@@ -15,10 +15,10 @@ use std::collections::BTreeMap;
 const ESCAPED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'*');
 
-/// A source of metrics for [`ClusterBuilder::metrics`](crate::ClusterBuilder::metrics): a server that implements
+/// A source of metrics for `ClusterBuilder::metrics`: a server that implements
 /// `custom.metrics.k8s.io/v1beta2` and `external.metrics.k8s.io/v1beta1`, such as the adapters of KEDA and Prometheus.
 ///
-/// CPU and memory are still measured by the nodes of the cluster. Needs the feature `worker`.
+/// CPU and memory are still measured by the nodes of the cluster. `quorate` has it with the feature `worker`.
 #[derive(Clone, Debug)]
 pub struct MetricsServer {
     channel: Channel,
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn metrics_are_asked_for_as_kubernetes_does() {
+    async fn requests_follow_the_custom_and_external_metrics_apis() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let _server = spawn(async move {

@@ -4,7 +4,6 @@
 //! Events use the reserve that a full store has for its control plane. While space is being freed, the reserve may be
 //! used up as well; the event about the namespace `default` is then retried at the next check.
 
-use quorate_embedded::RunningMember;
 use quorate_kinds::{Namespace, Node};
 use quorate_reconcile::{Cache, EventBuilder, EventType, while_leading};
 use quorate_resources::{Error, Kind as _, Object, Objects, timestamp};
@@ -14,36 +13,38 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Interval of the checks.
-const LOOK: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Interval of the repetitions: events expire after an hour.
-const REPEAT: Duration = Duration::from_secs(600);
+const REPEAT_INTERVAL: Duration = Duration::from_secs(600);
 /// The limit of nodes that get an event. It covers all nodes of a usual cluster, without thousands of events in a large
 /// one.
-const NODES: usize = 10;
+const MAX_NODES: usize = 10;
 
 /// Reports while the member leads; dropping the task stops it.
 pub(crate) fn report(
-    member: Arc<dyn RunningMember>,
+    is_full: impl Fn() -> bool + Clone + Send + Sync + 'static,
     cache: Arc<Cache>,
     objects: Objects,
 ) -> Task<()> {
-    while_leading(member.store(), move |_| run(member.clone(), cache.clone(), objects.clone()))
+    while_leading(objects.store().clone(), move |_| {
+        run(is_full.clone(), cache.clone(), objects.clone())
+    })
 }
 
-async fn run(member: Arc<dyn RunningMember>, cache: Arc<Cache>, objects: Objects) {
+async fn run(is_full: impl Fn() -> bool, cache: Arc<Cache>, objects: Objects) {
     let clock = objects.seams().clock.clone();
     let mut reported = None;
     loop {
-        let full = member.is_full();
+        let full = is_full();
         let now = clock.now();
         let due = match reported {
-            Some(last) => !full || now - last >= REPEAT,
+            Some(last) => !full || now - last >= REPEAT_INTERVAL,
             None => full,
         };
         if due && let Some(regarding) = subject(&cache) {
-            let id = member.store().status().member;
+            let id = objects.store().status().member;
             let nodes =
-                cache.snapshot().objects(&Node::group_kind()).take(NODES).collect::<Vec<_>>();
+                cache.snapshot().objects(&Node::group_kind()).take(MAX_NODES).collect::<Vec<_>>();
             for node in nodes {
                 if let Err(error) = record(&objects, &node, id, full).await {
                     tracing::debug!(%error, "cannot record on a node whether the store is full");
@@ -56,7 +57,7 @@ async fn run(member: Arc<dyn RunningMember>, cache: Arc<Cache>, objects: Objects
                 }
             }
         }
-        clock.sleep(LOOK).await;
+        clock.sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -1,0 +1,19 @@
+//! The control plane beside each store member: a warm cache, the controllers and the scheduler.
+//!
+//! Place: on top of `quorate-controllers` and `quorate-scheduler`; the façade starts one for each member.
+//!
+//! Invariant: every member has a control plane, but only the one beside the leader is active. A write of a deposed one
+//! carries the old term, and the store rejects it.
+
+mod control_plane;
+mod controllers;
+#[cfg(feature = "metrics-server")]
+mod metrics_server;
+mod scheduling;
+mod store_full;
+
+pub use control_plane::ControlPlane;
+pub use controllers::Controllers;
+#[cfg(feature = "metrics-server")]
+pub use metrics_server::MetricsServer;
+pub use scheduling::Scheduling;
