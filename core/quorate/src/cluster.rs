@@ -8,7 +8,7 @@ mod signals;
 
 use crate::ingress::{Ingress, IngressProxy};
 use crate::maintenance::StoreHandle;
-use crate::node::{Node, NodeRecipe, Nodes};
+use crate::node::{NodeRecipe, Nodes};
 use crate::range::{Range, Source};
 use crate::serve::Served;
 use crate::simulated::SimulatedNodes;
@@ -246,7 +246,8 @@ impl Cluster {
         let node = number.and_then(|number| nodes.remove(&number));
         let node = node.ok_or_else(|| no_node(name, "is not running in this process"))?;
         drop(nodes);
-        node.kill().await
+        node.kill();
+        node.kill_workloads().await.map(drop).map_err(|error| Error::node(name, &error))
     }
 
     /// Starts a stopped node again: its agent adopts or cleans up what is left of its pods, and reports their status.
@@ -284,10 +285,10 @@ impl Cluster {
     ) -> Result<String, Error> {
         let nodes = self.nodes.lock().await;
         let mut failure = no_node("(none)", &format!("pod {pod} runs on no node of this process"));
-        for (number, node) in &*nodes {
-            match node.agent().logs(pod, Some(container), options.clone()).await {
+        for node in nodes.values() {
+            match node.logs(pod, Some(container), options.clone()).await {
                 Ok(text) => return Ok(text),
-                Err(error) => failure = no_node(&NodeRecipe::name(*number), &error.to_string()),
+                Err(error) => failure = Error::node(node.node_name(), &error),
             }
         }
         Err(failure)
@@ -296,7 +297,7 @@ impl Cluster {
     /// The agent in this process that runs a pod.
     pub(crate) async fn agent_of(&self, pod: &ObjectKey) -> Result<Arc<Agent>, Error> {
         let nodes = self.nodes.lock().await;
-        let found = nodes.values().map(Node::agent).find(|agent| agent.has_pod(pod));
+        let found = nodes.values().find(|agent| agent.has_pod(pod));
         found.cloned().ok_or_else(|| quorate_agent::Error::NoPod(pod.clone()).into())
     }
 

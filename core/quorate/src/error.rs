@@ -101,6 +101,23 @@ impl Error {
     pub fn other(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
         Self::Other(error.into())
     }
+
+    /// An error of a node. [`Error::Node`] has no source, so its reason includes the causes.
+    pub(crate) fn node(node: &str, error: &dyn std::error::Error) -> Self {
+        Self::Node { node: node.to_owned(), reason: with_causes(error, ": ") }
+    }
+}
+
+/// An error followed by its causes. Causes that an earlier message contains are left out.
+pub(crate) fn with_causes(error: &dyn std::error::Error, separator: &str) -> String {
+    let mut text = error.to_string();
+    for cause in std::iter::successors(error.source(), |cause| cause.source()) {
+        let cause = cause.to_string();
+        if !text.contains(&cause) {
+            text.extend([separator, &cause]);
+        }
+    }
+    text
 }
 
 impl From<quorate_embedded::Error> for Error {
@@ -149,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_main_function_passes_on_what_it_meets() {
+    fn standard_errors_convert_with_the_question_mark() {
         fn main(port: &str) -> Result<u16> {
             let port = port.parse()?;
             if port == 0 { Err("port 0 is no port")? } else { Ok(port) }

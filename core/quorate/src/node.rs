@@ -5,7 +5,7 @@ use crate::builder::NodeOptions;
 use crate::range::OwnNetworks;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
-use quorate_agent::{Agent, PodAddresses, StopMode};
+use quorate_agent::{Agent, PodAddresses};
 use quorate_executor::SharedExecutor;
 use quorate_network::LoopbackRange;
 use quorate_reconcile::Cache;
@@ -51,14 +51,8 @@ pub(crate) struct NodeRecipe {
     pub(crate) dir: PathBuf,
 }
 
-/// A running node.
-#[derive(Debug)]
-pub(crate) struct Node {
-    agent: Arc<Agent>,
-}
-
 /// The nodes that run in this process, by number.
-pub(crate) type Nodes = Arc<Mutex<BTreeMap<u8, Node>>>;
+pub(crate) type Nodes = Arc<Mutex<BTreeMap<u8, Arc<Agent>>>>;
 
 impl NodeRecipe {
     /// The name of the node with this number.
@@ -73,7 +67,7 @@ impl NodeRecipe {
         range: LoopbackRange,
         objects: Objects,
         cache: Arc<Cache>,
-    ) -> Result<Node, Error> {
+    ) -> Result<Arc<Agent>, Error> {
         let name = Self::name(number);
         let dir = self.dir.join(&name);
         let seams = objects.seams().clone();
@@ -96,31 +90,7 @@ impl NodeRecipe {
             (Some(reason), OwnNetworks::Always) => agent.shared_network(reason),
             _ => agent.pod_networks(),
         };
-        let agent = self.options.equip(agent, &seams)?;
-        let agent = agent.resources(self.options.resources.clone()).start().await;
-        agent.map(|agent| Node { agent: Arc::new(agent) }).map_err(|error| failed(&name, &error))
+        let agent = self.options.configure(&seams)?(agent).start().await;
+        agent.map(Arc::new).map_err(|error| Error::node(&name, &error))
     }
-}
-
-impl Node {
-    pub(crate) fn agent(&self) -> &Arc<Agent> {
-        &self.agent
-    }
-
-    /// Stops the agent. Its pods keep running, and the next start adopts them.
-    pub(crate) async fn stop(self) -> Result<(), Error> {
-        let stopped = self.agent.stop(StopMode::LeaveTasks).await;
-        stopped.map_err(|error| failed(self.agent.node_name(), &error))
-    }
-
-    /// Simulates a power failure: the agent and its workloads vanish without notice.
-    pub(crate) async fn kill(self) -> Result<(), Error> {
-        self.agent.kill();
-        let killed = self.agent.kill_workloads().await;
-        killed.map(drop).map_err(|error| failed(self.agent.node_name(), &error))
-    }
-}
-
-fn failed(node: &str, error: &quorate_agent::Error) -> Error {
-    Error::Node { node: node.to_owned(), reason: error.to_string() }
 }

@@ -1,7 +1,7 @@
 //! The main function of a program: shim, async runtime, exit code.
 
+use crate::error::with_causes;
 use std::error::Error;
-use std::fmt::Write as _;
 use std::future::Future;
 use std::io::{self, Write as _};
 use std::process::{ExitCode, Termination};
@@ -9,9 +9,9 @@ use std::time::Duration;
 
 /// Tasks that a worker thread runs between two polls for I/O and timers. With tokio's default, 61, one busy client
 /// would delay the requests of all others noticeably.
-const TURNS: u32 = 8;
+const EVENT_INTERVAL: u32 = 8;
 /// How long blocking work may continue after `main` has returned.
-const LINGER: Duration = Duration::from_secs(10);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs a program's async main function on a tokio runtime with one thread for each core.
 /// [`#[quorate::main]`](crate::main) expands to it; otherwise call it as the first statement of `main`.
@@ -35,12 +35,12 @@ where
     #[cfg(feature = "process")]
     crate::maybe_shim();
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    let runtime = match runtime.enable_all().event_interval(TURNS).build() {
+    let runtime = match runtime.enable_all().event_interval(EVENT_INTERVAL).build() {
         Ok(runtime) => runtime,
         Err(error) => return Err::<(), _>(error).exit_code(),
     };
     let code = runtime.block_on(main).exit_code();
-    runtime.shutdown_timeout(LINGER);
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     code
 }
 
@@ -80,19 +80,9 @@ impl<T: Termination, E: Into<Box<dyn Error>>> MainOutput for Result<T, E> {
     }
 }
 
-/// An error and its causes, one on each line. Causes that an earlier message contains are left out.
+/// An error and its causes, one on each line.
 fn describe(error: &dyn Error) -> String {
-    let mut text = format!("error: {error}\n");
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let said = error.to_string();
-        if !text.contains(&said) {
-            // Writing to a string cannot fail.
-            let _ = writeln!(text, "  caused by: {said}");
-        }
-        cause = error.source();
-    }
-    text
+    format!("error: {}\n", with_causes(error, "\n  caused by: "))
 }
 
 #[cfg(test)]
@@ -105,7 +95,7 @@ mod tests {
     struct Over(#[source] crate::Error);
 
     #[test]
-    fn causes_are_told_once() {
+    fn each_cause_is_printed_once() {
         let source = io::Error::other("disk full");
         let error = Over(crate::Error::Io { path: "data".into(), source });
         assert_eq!(describe(&error), "error: the game is over\n  caused by: data: disk full\n");

@@ -28,7 +28,7 @@ impl Signals {
 
     /// Ends the process at the next signal, even if an orderly stop hangs. It applies until the returned task is
     /// dropped.
-    pub(crate) fn impatient(mut self) -> Task<()> {
+    pub(crate) fn exit_on_next(mut self) -> Task<()> {
         spawn(async move { std::process::exit(self.next().await) })
     }
 }

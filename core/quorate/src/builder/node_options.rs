@@ -203,10 +203,16 @@ impl NodeOptions {
         Ok(options)
     }
 
-    /// Adds the network backends and the volume drivers to an agent.
-    pub(crate) fn equip(&self, agent: AgentBuilder, seams: &Seams) -> Result<AgentBuilder, Error> {
-        let backends = self.backend.of_node(seams)?.into_iter();
-        let agent = backends.fold(agent, AgentBuilder::network_backend);
-        Ok(self.drivers.iter().cloned().fold(agent, AgentBuilder::volume_driver))
+    /// Returns what adds the resources, the network backends and the volume drivers to an agent.
+    pub(crate) fn configure(
+        &self,
+        seams: &Seams,
+    ) -> Result<impl FnOnce(AgentBuilder) -> AgentBuilder + use<>, Error> {
+        let backends = self.backend.of_node(seams)?;
+        let (resources, drivers) = (self.resources.clone(), self.drivers.clone());
+        Ok(move |agent: AgentBuilder| {
+            let agent = backends.into_iter().fold(agent, AgentBuilder::network_backend);
+            drivers.into_iter().fold(agent, AgentBuilder::volume_driver).resources(resources)
+        })
     }
 }

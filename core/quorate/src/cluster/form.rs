@@ -3,9 +3,9 @@
 use super::{Cluster, DEFAULT_NAMESPACE, LocalMember, LocalMembers, Parts};
 use crate::Error;
 use crate::maintenance::StoreHandle;
-use crate::node::Node;
 use crate::range::{Range, Source, Users};
 use futures::future::{join_all, try_join_all};
+use quorate_agent::{Agent, StopMode};
 use quorate_control_plane::ControlPlane;
 use quorate_embedded::FailoverStore;
 use quorate_embedded::{Members, RunningMember};
@@ -31,7 +31,7 @@ const NAMESPACES: [&str; 2] = [DEFAULT_NAMESPACE, "kube-node-lease"];
 pub(super) struct Started {
     pub(super) members: Members,
     pub(super) control_planes: BTreeMap<MemberId, ControlPlane>,
-    pub(super) nodes: BTreeMap<u8, Node>,
+    pub(super) nodes: BTreeMap<u8, Arc<Agent>>,
 }
 
 impl Started {
@@ -39,7 +39,8 @@ impl Started {
     pub(super) async fn stop(self) -> Result<(), Error> {
         let mut outcome = Ok(());
         for node in self.nodes.into_values() {
-            outcome = outcome.and(node.stop().await);
+            let stopped = node.stop(StopMode::LeaveTasks).await;
+            outcome = outcome.and(stopped.map_err(|error| Error::node(node.node_name(), &error)));
         }
         for control_plane in self.control_planes.into_values() {
             control_plane.stop().await;

@@ -2,7 +2,6 @@
 
 use super::{Cluster, LocalMember};
 use crate::Error;
-use crate::node::Node;
 use futures::future::BoxFuture;
 use quorate_agent::{AgentStatus, LeaseState};
 use quorate_kinds as kinds;
@@ -39,7 +38,7 @@ impl Cluster {
         let members = "a majority of the store's members and the controllers of their leader";
         active.ok_or_else(|| late(members.to_owned()))?;
         let mut nodes: Vec<(String, watch::Receiver<AgentStatus>)> = Vec::new();
-        for node in self.nodes.lock().await.values().map(Node::agent) {
+        for node in self.nodes.lock().await.values() {
             nodes.push((node.node_name().to_owned(), node.status_watch()));
         }
         // Until the node has registered again, its object may show the status of an earlier run.

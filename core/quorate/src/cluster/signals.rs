@@ -30,7 +30,7 @@ impl Cluster {
             _ = signals.next() => None,
             failure = self.failed() => Some(failure),
         };
-        let _impatient = signals.impatient();
+        let _exit = signals.exit_on_next();
         let stopped = self.shutdown().await;
         failure.map_or(stopped, Err)
     }

@@ -3,9 +3,8 @@
 use super::Cause;
 use super::certificate::ServerCertificate;
 use super::keys::NodeKeys;
-use super::pods::PodAccess;
 use crate::Cluster;
-use std::sync::Arc;
+use quorate_kubelet_api::RemoteNodes;
 
 /// Never created.
 pub(super) type JoinToken = String;
@@ -16,6 +15,6 @@ pub(super) fn token(_: &str, _: &ServerCertificate) -> Result<Option<JoinToken>,
 }
 
 #[allow(clippy::unnecessary_wraps, reason = "as with nodes in other processes")]
-pub(super) fn nodes(_: &Cluster, _: &NodeKeys) -> Result<Option<Arc<dyn PodAccess>>, Cause> {
+pub(super) fn nodes(_: &Cluster, _: &NodeKeys) -> Result<Option<RemoteNodes>, Cause> {
     Ok(None)
 }

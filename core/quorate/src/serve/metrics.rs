@@ -5,7 +5,7 @@
 //! for a disk.
 
 use crate::Cluster;
-use crate::node::{Node, Nodes};
+use crate::node::Nodes;
 use futures::FutureExt;
 use quorate_embedded::FailoverStore;
 use quorate_embedded::RunningMember;
@@ -68,7 +68,7 @@ impl ClusterMetrics {
         );
         // The lock is held while a node starts. Its metrics are left out until then.
         let Ok(nodes) = self.nodes.try_lock() else { return };
-        for agent in nodes.values().map(Node::agent) {
+        for agent in nodes.values() {
             for ((of, call), count) in agent.panics() {
                 page.value(
                     name,

@@ -29,7 +29,6 @@ pub(crate) mod machine;
 mod metrics;
 mod network;
 mod options;
-mod pods;
 pub(crate) mod renewal;
 mod served;
 mod socket;
@@ -47,7 +46,7 @@ use machine::Reachable;
 use metrics::ClusterMetrics;
 use network::NetworkPaths;
 use options::TlsSource;
-use pods::Pods;
+use quorate_kubelet_api::Pods;
 use quorate_resources::Admission;
 use quorate_seams::Seams;
 use quorate_server::access::{Access, Rbac};
@@ -255,7 +254,7 @@ fn audited(api: Api, audit: Option<Arc<Audit>>) -> Api {
 fn api(cluster: &Cluster, nodes: Option<&NodeKeys>, reach: &PodReach) -> Result<Api, Cause> {
     let elsewhere = nodes.map(|keys| join::nodes(cluster, keys)).transpose()?.flatten();
     let (cache, nodes) = (cluster.cache().clone(), cluster.nodes.clone());
-    let pods = Arc::new(Pods { cache, nodes, elsewhere });
+    let pods = Arc::new(Pods::new(cache, nodes, elsewhere));
     reach.set(pods.clone());
     let metrics = Arc::new(ClusterMetrics::of(cluster));
     let api = Api::new(cluster.objects().clone()).with_metrics(metrics);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// SIGPWR, with which supervisors announce that the machine shuts down.
-const POWER: i32 = 30;
+const SIGPWR: i32 = 30;
 /// The time that pods then have to terminate: first ordinary pods, and after them critical ones.
 const GRACE: Duration = Duration::from_secs(20);
 const CRITICAL_GRACE: Duration = Duration::from_secs(10);
@@ -21,10 +21,10 @@ impl Worker {
     /// # Errors
     /// As for [`Worker::stop`].
     pub async fn run_until_signal(self) -> Result<(), Error> {
-        let (mut signals, mut power) = (Signals::listen()?, signal(SignalKind::from_raw(POWER))?);
+        let (mut signals, mut power) = (Signals::listen()?, signal(SignalKind::from_raw(SIGPWR))?);
         tokio::select! {
             _ = signals.next() => {
-                let _impatient = signals.impatient();
+                let _exit = signals.exit_on_next();
                 self.stop().await
             }
             // Not interrupted by further signals: at shutdown every process gets SIGTERM, which must not end this one

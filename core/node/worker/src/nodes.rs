@@ -1,7 +1,7 @@
 //! All nodes of the cluster, for a node whose pods have network namespaces of their own: their addresses lead to the
 //! pods on other machines.
 
-use super::follow::reflect;
+use crate::reflect::reflect;
 use quorate_agent::PodAddresses;
 use quorate_api_client::{Client, Selection};
 use quorate_reconcile::{Feeder, SyncingCache};
@@ -9,12 +9,12 @@ use quorate_types::{GroupKind, ObjectKey};
 use std::sync::Arc;
 use tokio::sync::watch;
 
-pub(super) fn kind() -> GroupKind {
+pub(crate) fn kind() -> GroupKind {
     GroupKind::new("", "Node")
 }
 
 /// Fills a cache with all nodes. As long as the node's pods have loopback addresses, it needs none of them.
-pub(super) async fn follow(client: Client, feeder: Arc<Feeder>, own: SyncingCache, name: String) {
+pub(crate) async fn follow(client: Client, feeder: Arc<Feeder>, own: SyncingCache, name: String) {
     let (own, key) = (own.wait_for_sync().await, ObjectKey::cluster(name));
     let mut snapshot = own.snapshot();
     loop {

@@ -1,32 +1,43 @@
 //! Authenticates the servers that send requests to a node.
 
-use crate::worker::remote::Identity;
 use hyper::HeaderMap;
 use hyper::header::{AUTHORIZATION, HeaderValue};
+use rustls::pki_types::CertificateDer;
 use rustls::server::ResolvesServerCert;
+use rustls::server::danger::ClientCertVerifier;
+use std::fmt;
 use std::sync::Arc;
 use tokio_rustls::TlsAcceptor;
 
+/// How a node recognizes certificates of its cluster.
+pub trait ClusterTrust: Send + Sync + 'static {
+    /// Verifies client certificates of the cluster's authority; `None` until the node has a certificate.
+    fn verifier(&self) -> Option<Arc<dyn ClientCertVerifier>>;
+    /// Whether a verified certificate belongs to an API server.
+    fn is_api_server(&self, certificate: &CertificateDer<'_>) -> bool;
+}
+
 /// Accepts servers with a certificate that the cluster's authority has signed for them. A node without a certificate of
 /// its own cannot check that, and accepts the secret of the join token, which it shares with other nodes.
-pub(in super::super) struct Callers {
-    node: Identity,
+pub struct Authenticator {
+    pub(crate) trust: Box<dyn ClusterTrust>,
     /// The expected `Authorization` header, which contains the secret.
     authorization: String,
 }
 
-impl Callers {
-    pub(in super::super) fn new(node: &Identity, secret: &str) -> Self {
-        Self { node: node.clone(), authorization: format!("Bearer {secret}") }
+impl Authenticator {
+    /// `secret` is that of the node's join token.
+    pub fn new(trust: impl ClusterTrust, secret: &str) -> Self {
+        Self { trust: Box::new(trust), authorization: format!("Bearer {secret}") }
     }
 
     /// The TLS settings for a connection. The server is asked for a certificate if the node can verify one.
-    pub(super) fn tls(
+    pub(crate) fn tls(
         &self,
         shown: Arc<dyn ResolvesServerCert>,
     ) -> Result<TlsAcceptor, rustls::Error> {
         let builder = quorate_tls::server_builder()?;
-        let builder = match self.node.cluster() {
+        let builder = match self.trust.verifier() {
             Some(cluster) => builder.with_client_cert_verifier(cluster),
             None => builder.with_no_client_auth(),
         };
@@ -34,10 +45,17 @@ impl Callers {
     }
 
     /// Whether a request without a certificate comes from a server.
-    pub(super) fn know(&self, headers: &HeaderMap) -> bool {
+    pub(crate) fn has_secret(&self, headers: &HeaderMap) -> bool {
         let shown = headers.get(AUTHORIZATION).map(HeaderValue::as_bytes);
-        self.node.cluster().is_none()
+        self.trust.verifier().is_none()
             && shown.is_some_and(|shown| is_same(shown, self.authorization.as_bytes()))
+    }
+}
+
+/// Leaves out the secret.
+impl fmt::Debug for Authenticator {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Authenticator").finish_non_exhaustive()
     }
 }
 

@@ -11,7 +11,7 @@ use quorate_store::MemoryStore;
 use serde_json::Map;
 
 /// A server with TLS, and a client with a join token and an identity.
-struct World {
+struct Fixture {
     dir: tempfile::TempDir,
     objects: Objects,
     seams: Seams,
@@ -19,7 +19,7 @@ struct World {
     server: Server,
 }
 
-impl World {
+impl Fixture {
     async fn new() -> Self {
         let (dir, seams) = (tempfile::tempdir().unwrap(), Seams::system());
         let store = MemoryStore::new(seams.clock.clone());
@@ -67,15 +67,15 @@ impl World {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_gets_its_certificate_and_exchanges_it_while_requests_go_on() {
-    let world = World::new().await;
-    let node_dir = world.dir.path().join("edge");
-    let identity = Identity::open("edge", &node_dir, &world.seams).unwrap();
-    let token = world.token().await;
-    let client = world.client(&identity, &token);
+async fn a_node_rotates_its_certificate_without_failing_requests() {
+    let fixture = Fixture::new().await;
+    let node_dir = fixture.dir.path().join("edge");
+    let identity = Identity::open("edge", &node_dir, &fixture.seams).unwrap();
+    let token = fixture.token().await;
+    let client = fixture.client(&identity, &token);
     let (kind, key) = (GroupKind::new("", "Namespace"), ObjectKey::cluster("default"));
     assert!(client.get(&kind, &key).await.is_err(), "a join token reads nothing");
-    assert!(identity.cluster().is_none());
+    assert!(identity.verifier().is_none());
 
     identity.join(&client).await.unwrap();
     client.get(&kind, &key).await.unwrap();
@@ -84,59 +84,59 @@ async fn a_node_gets_its_certificate_and_exchanges_it_while_requests_go_on() {
     let second = identity.credentials();
     assert_ne!(first.text(), second.text());
     client.get(&kind, &key).await.unwrap();
-    let found = Identity::open("edge", &node_dir, &world.seams).unwrap();
+    let found = Identity::open("edge", &node_dir, &fixture.seams).unwrap();
     assert_eq!(found.credentials().text(), second.text(), "the next start has it");
 
-    let late = Identity::open("late", &world.dir.path().join("late"), &world.seams).unwrap();
-    let refused = late.join(&world.client(&late, &token)).await.unwrap_err().to_string();
+    let late = Identity::open("late", &fixture.dir.path().join("late"), &fixture.seams).unwrap();
+    let refused = late.join(&fixture.client(&late, &token)).await.unwrap_err().to_string();
     assert!(refused.contains("is for node \"edge\""), "{refused}");
-    world.server.stop().await;
+    fixture.server.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_with_an_expired_certificate_gets_another_for_a_join_token() {
-    let world = World::new().await;
-    let authority = Pki::authority_in(&world.dir.path().join("pki")).unwrap();
-    let issued = world.seams.clock.wall().0.saturating_sub(Duration::from_secs(400 * 86_400));
+    let fixture = Fixture::new().await;
+    let authority = Pki::authority_in(&fixture.dir.path().join("pki")).unwrap();
+    let issued = fixture.seams.clock.wall().0.saturating_sub(Duration::from_secs(400 * 86_400));
     let node = User::new("system:node:edge").with_group("system:nodes");
     let expired = authority.client(&node, WallTime(issued)).unwrap();
-    let node_dir = world.dir.path().join("edge");
+    let node_dir = fixture.dir.path().join("edge");
     // A node that has run before has a journal, and starts without waiting for a certificate.
     std::fs::create_dir_all(node_dir.join("journal")).unwrap();
     let text = format!("{}{}{}", expired.key, expired.certificate, authority.certificate());
     std::fs::write(node_dir.join(FILE), text).unwrap();
 
-    let identity = Identity::open("edge", &node_dir, &world.seams).unwrap();
-    let client = world.client(&identity, &world.token().await);
+    let identity = Identity::open("edge", &node_dir, &fixture.seams).unwrap();
+    let client = fixture.client(&identity, &fixture.token().await);
     identity.join(&client).await.unwrap();
     let (kind, key) = (GroupKind::new("", "Namespace"), ObjectKey::cluster("default"));
     assert!(client.get(&kind, &key).await.is_err(), "a join token reads nothing");
     let _keeping = spawn(identity.keep(client.clone()));
     while client.get(&kind, &key).await.is_err() {}
-    world.server.stop().await;
+    fixture.server.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_clock_is_not_set_yet_presents_its_certificate() {
-    let world = World::new().await;
-    let node_dir = world.dir.path().join("edge");
-    let identity = Identity::open("edge", &node_dir, &world.seams).unwrap();
-    let token = world.token().await;
-    identity.join(&world.client(&identity, &token)).await.unwrap();
+    let fixture = Fixture::new().await;
+    let node_dir = fixture.dir.path().join("edge");
+    let identity = Identity::open("edge", &node_dir, &fixture.seams).unwrap();
+    let token = fixture.token().await;
+    identity.join(&fixture.client(&identity, &token)).await.unwrap();
 
     let clock = ManualClock::new();
     clock.advance(Duration::from_secs(20 * 365 * 86_400));
-    let seams = Seams { clock, ..world.seams.clone() };
+    let seams = Seams { clock, ..fixture.seams.clone() };
     let again = Identity::open("edge", &node_dir, &seams).unwrap();
     assert!(!again.has_certificate(), "it seems to have expired");
     let (kind, key) = (GroupKind::new("", "Namespace"), ObjectKey::cluster("default"));
-    world.client(&again, &token).get(&kind, &key).await.unwrap();
-    world.server.stop().await;
+    fixture.client(&again, &token).get(&kind, &key).await.unwrap();
+    fixture.server.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_of_a_former_cluster_gets_a_certificate_of_the_next_one() {
-    let (former, next) = (World::new().await, World::new().await);
+    let (former, next) = (Fixture::new().await, Fixture::new().await);
     let node_dir = former.dir.path().join("edge");
     let identity = Identity::open("edge", &node_dir, &former.seams).unwrap();
     identity.join(&former.client(&identity, &former.token().await)).await.unwrap();
@@ -149,7 +149,7 @@ async fn a_node_of_a_former_cluster_gets_a_certificate_of_the_next_one() {
     assert!(client.get(&kind, &key).await.is_err(), "a join token reads nothing");
     let _keeping = spawn(identity.keep(client.clone()));
     while client.get(&kind, &key).await.is_err() {}
-    for world in [former, next] {
-        world.server.stop().await;
+    for fixture in [former, next] {
+        fixture.server.stop().await;
     }
 }

@@ -5,22 +5,22 @@ use quorate_seams::{Monotonic, SharedClock};
 use std::time::Duration;
 
 /// The interval at which the message is repeated.
-const AGAIN: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Logs failed attempts: the first one at once, and later ones only from time to time.
-pub(in super::super) struct Complaint {
+pub(crate) struct RetryLog {
     clock: SharedClock,
     last: Option<Monotonic>,
 }
 
-impl Complaint {
-    pub(in super::super) fn new(clock: &SharedClock) -> Self {
+impl RetryLog {
+    pub(crate) fn new(clock: &SharedClock) -> Self {
         Self { clock: clock.clone(), last: None }
     }
 
-    pub(in super::super) fn about(&mut self, error: &Error) {
+    pub(crate) fn warn(&mut self, error: &Error) {
         let now = self.clock.now();
-        if self.last.is_none_or(|last| now - last >= AGAIN) {
+        if self.last.is_none_or(|last| now - last >= LOG_INTERVAL) {
             tracing::warn!("no server accepts this node, retrying: {}", explain(error));
             self.last = Some(now);
         }

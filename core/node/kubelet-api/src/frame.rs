@@ -11,11 +11,11 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 /// The limit for the content of a frame; longer content is split.
-const LARGEST: usize = 64 * 1024;
+const MAX_FRAME_BYTES: usize = 64 * 1024;
 
 /// A frame from the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum ServerFrame {
+pub(crate) enum ServerFrame {
     Input(Bytes),
     EndOfInput,
     Size(TerminalSize),
@@ -23,13 +23,13 @@ pub(super) enum ServerFrame {
 
 /// A frame from the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum NodeFrame {
+pub(crate) enum NodeFrame {
     Event(ExecEvent),
     Failed(String),
 }
 
 impl ServerFrame {
-    pub(super) async fn write(&self, to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+    pub(crate) async fn write(&self, to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         match self {
             Self::Input(bytes) => write(to, b'i', bytes).await,
             Self::EndOfInput => write_one(to, b'e', &[]).await,
@@ -41,7 +41,7 @@ impl ServerFrame {
     }
 
     /// Reads the next frame; `None` at the end of the connection.
-    pub(super) async fn read(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Self>> {
+    pub(crate) async fn read(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Self>> {
         let Some((letter, bytes)) = read(from).await? else { return Ok(None) };
         match (letter, &bytes[..]) {
             (b'i', _) => Ok(Some(Self::Input(bytes))),
@@ -56,7 +56,7 @@ impl ServerFrame {
 }
 
 impl NodeFrame {
-    pub(super) async fn write(&self, to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+    pub(crate) async fn write(&self, to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         match self {
             Self::Event(ExecEvent::Stdout(bytes)) => write(to, b'o', bytes).await,
             Self::Event(ExecEvent::Stderr(bytes)) => write(to, b'r', bytes).await,
@@ -67,7 +67,7 @@ impl NodeFrame {
     }
 
     /// Reads the next frame; `None` at the end of the connection.
-    pub(super) async fn read(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Self>> {
+    pub(crate) async fn read(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Self>> {
         let Some((letter, bytes)) = read(from).await? else { return Ok(None) };
         Ok(Some(match (letter, &bytes[..]) {
             (b'o', _) => Self::Event(ExecEvent::Stdout(bytes)),
@@ -87,7 +87,7 @@ fn unknown(letter: u8) -> io::Error {
 }
 
 async fn write(to: &mut (impl AsyncWrite + Unpin), letter: u8, bytes: &[u8]) -> io::Result<()> {
-    for piece in bytes.chunks(LARGEST) {
+    for piece in bytes.chunks(MAX_FRAME_BYTES) {
         write_one(to, letter, piece).await?;
     }
     Ok(())
@@ -112,7 +112,7 @@ async fn read(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<(u8, Byt
     from.read_exact(&mut head[1..]).await?;
     let [letter, length @ ..] = head;
     let length = usize::try_from(u32::from_be_bytes(length)).unwrap_or(usize::MAX);
-    if length > LARGEST {
+    if length > MAX_FRAME_BYTES {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "frame too long"));
     }
     let mut bytes = BytesMut::zeroed(length);
@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_is_written_is_read_and_long_pieces_come_in_several() {
+    async fn frames_round_trip_and_long_content_is_split() {
         let (mut one, mut other) = tokio::io::duplex(1 << 20);
         let size = TerminalSize { columns: 120, rows: 400 };
         for frame in
@@ -144,17 +144,17 @@ mod tests {
             frame.write(&mut other).await.unwrap();
             assert_eq!(NodeFrame::read(&mut one).await.unwrap(), Some(frame));
         }
-        ServerFrame::Input(vec![7; LARGEST + 1].into()).write(&mut one).await.unwrap();
+        ServerFrame::Input(vec![7; MAX_FRAME_BYTES + 1].into()).write(&mut one).await.unwrap();
         drop(one);
         let mut lengths = Vec::new();
         while let Some(ServerFrame::Input(piece)) = ServerFrame::read(&mut other).await.unwrap() {
             lengths.push(piece.len());
         }
-        assert_eq!(lengths, [LARGEST, 1]);
+        assert_eq!(lengths, [MAX_FRAME_BYTES, 1]);
     }
 
     #[tokio::test]
-    async fn what_is_no_frame_is_an_error() {
+    async fn malformed_frames_are_errors() {
         for bytes in [&b"?\0\0\0\0"[..], b"s\0\0\0\x01a", b"i\xff\0\0\0", b"i\0\0\0\x02a", b"i\0"] {
             assert!(ServerFrame::read(&mut &*bytes).await.is_err(), "{bytes:?}");
         }

@@ -3,28 +3,29 @@
 //! The agent sees a pod only once the ConfigMaps, Secrets and PersistentVolumeClaims that it refers to are in the
 //! cache, and the volumes of these claims. Otherwise its start would fail.
 
-use super::remote::pods_of;
-use super::sources::{Source, Sources, volumes_in};
+use crate::reflect::reflect;
+use crate::remote::pods_of;
+use crate::sources::{Source, Sources, volumes_in};
 use quorate_api_client::{Client, Reflected, Reflector, Selection};
 use quorate_kinds::{EndpointSlice, Node, Pod, Service};
 use quorate_reconcile::Feeder;
 use quorate_resources::Kind;
 use quorate_resources::pod::references;
 use quorate_seams::{SharedClock, TaskSet};
-use quorate_types::{GroupKind, ObjectKey};
+use quorate_types::GroupKind;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::watch;
 
 /// The kinds that have to be listed before the cache has synced.
-pub(super) fn kinds() -> [GroupKind; 4] {
+pub(crate) fn kinds() -> [GroupKind; 4] {
     [Node::group_kind(), Service::group_kind(), EndpointSlice::group_kind(), Pod::group_kind()]
 }
 
 /// Starts all watches, which run until the set is dropped. `dir` is the node's directory: it may still contain volumes
 /// that no pod uses.
-pub(super) fn start(
+pub(crate) fn start(
     client: &Client,
     feeder: Feeder,
     node: &str,
@@ -43,28 +44,6 @@ pub(super) fn start(
     let pods_here = Reflector::new(client.clone(), pods_of(node));
     tasks.spawn(pods(pods_here, feeder, sources, volumes_in(dir)));
     tasks
-}
-
-/// Mirrors the selected objects into the cache. `listed` is notified after the first list and after every change.
-pub(super) async fn reflect(
-    client: Client,
-    feeder: Arc<Feeder>,
-    selection: Selection,
-    within: impl Fn(&ObjectKey) -> bool + Send,
-    listed: watch::Sender<bool>,
-) {
-    let kind = selection.kind().clone();
-    let mut reflector = Reflector::new(client, selection);
-    loop {
-        match reflector.next().await {
-            Reflected::Listed(list) => {
-                feeder.replace(&kind, &within, list.items);
-            }
-            Reflected::Put(object) => feeder.put(object),
-            Reflected::Deleted(object) => feeder.remove(&kind, object.key()),
-        }
-        listed.send_replace(true);
-    }
 }
 
 /// Mirrors the node's pods, and the objects that they refer to.

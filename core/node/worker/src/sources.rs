@@ -1,7 +1,7 @@
 //! Watches the objects that pods refer to, and the volumes behind their claims. Each object has a watch of its own,
 //! because a node may not read any others.
 
-use super::follow::reflect;
+use crate::reflect::reflect;
 use futures::FutureExt;
 use futures::future::{join_all, pending, select_all};
 use quorate_api_client::{Client, Selection};
@@ -18,14 +18,14 @@ use tokio::sync::watch;
 const CLAIM: &str = "PersistentVolumeClaim";
 const VOLUME: &str = "PersistentVolume";
 /// How long a pod waits for these objects. After that the agent gets it anyway, and its status says what is missing.
-const PATIENCE: Duration = Duration::from_secs(5);
+const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A ConfigMap, a Secret, a PersistentVolumeClaim or a PersistentVolume.
-pub(super) type Source = (GroupKind, ObjectKey);
+pub(crate) type Source = (GroupKind, ObjectKey);
 
 /// The objects that are being watched.
 #[derive(Debug)]
-pub(super) struct Sources {
+pub(crate) struct Sources {
     client: Client,
     feeder: Arc<Feeder>,
     clock: SharedClock,
@@ -39,13 +39,13 @@ struct Followed {
 }
 
 impl Sources {
-    pub(super) fn new(client: Client, feeder: Arc<Feeder>, clock: SharedClock) -> Self {
+    pub(crate) fn new(client: Client, feeder: Arc<Feeder>, clock: SharedClock) -> Self {
         Self { client, feeder, clock, followed: BTreeMap::new() }
     }
 
     /// Watches these objects too, and the volumes of all claims. Returns once all of them have been read, or after a
     /// time limit.
-    pub(super) async fn fetch(&mut self, wanted: BTreeSet<Source>) {
+    pub(crate) async fn fetch(&mut self, wanted: BTreeSet<Source>) {
         self.follow_all(wanted).await;
         self.follow_all(self.claimed()).await;
     }
@@ -63,7 +63,7 @@ impl Sources {
             // The sender lives for as long as the object is watched.
             async move { drop(listed.wait_for(|listed| *listed).await) }
         });
-        if timeout(&*self.clock, PATIENCE, join_all(known)).await.is_none() {
+        if timeout(&*self.clock, SYNC_TIMEOUT, join_all(known)).await.is_none() {
             tracing::warn!(?wanted, "timed out reading the objects that pods refer to");
         }
     }
@@ -90,7 +90,7 @@ impl Sources {
     }
 
     /// Waits until any claim changes, because it may have been bound to a volume.
-    pub(super) async fn claim_changed(&mut self) {
+    pub(crate) async fn claim_changed(&mut self) {
         let claims = self.followed.iter_mut().filter(|((kind, _), _)| kind.kind == CLAIM);
         let changes: Vec<_> = claims.map(|(_, it)| it.listed.changed().boxed()).collect();
         match changes.is_empty() {
@@ -109,7 +109,7 @@ impl Sources {
     }
 
     /// Stops watching all other objects.
-    pub(super) fn retain(&mut self, wanted: &BTreeSet<Source>) {
+    pub(crate) fn retain(&mut self, wanted: &BTreeSet<Source>) {
         let claimed = self.claimed();
         let is_gone = |source: &&Source| {
             !wanted.contains(source) && !claimed.contains(source) && !self.is_kept(source)
@@ -132,7 +132,7 @@ fn volume(name: &str) -> Source {
 }
 
 /// The volumes that have a directory in that of the node's agent, including those that are being removed.
-pub(super) fn volumes_in(dir: &Path) -> BTreeSet<Source> {
+pub(crate) fn volumes_in(dir: &Path) -> BTreeSet<Source> {
     let entries = std::fs::read_dir(dir.join("volumes")).into_iter().flatten().flatten();
     let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
     let names = names.filter(|name| !name.starts_with('.'));
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn volumes_that_no_pod_has_any_more_are_found_by_their_directories() {
+    fn orphaned_volumes_are_found_by_their_directories() {
         let dir = tempfile::tempdir().unwrap();
         assert!(volumes_in(dir.path()).is_empty());
         for name in [".new", "pvc-1", "pvc-2.deleted"] {

@@ -1,6 +1,6 @@
 //! Sessions of `exec` and `attach`, carried over one connection between a server and the pod's node.
 
-use super::frame::{NodeFrame, ServerFrame};
+use crate::frame::{NodeFrame, ServerFrame};
 use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::sink::SinkExt;
@@ -11,10 +11,10 @@ use std::pin::pin;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf, split};
 
 /// The number of chunks that may wait to be sent.
-const AHEAD: usize = 8;
+const SEND_QUEUE_LENGTH: usize = 8;
 
 /// The node's side: forwards input and output until the command has ended or the server disconnects.
-pub(super) async fn serve(io: impl AsyncRead + AsyncWrite + Send + Unpin, session: ExecSession) {
+pub(crate) async fn serve(io: impl AsyncRead + AsyncWrite + Send + Unpin, session: ExecSession) {
     let (mut from, mut to) = split(io);
     let ExecSession { mut input, mut resize, mut events } = session;
     let receive = async {
@@ -50,13 +50,13 @@ pub(super) async fn serve(io: impl AsyncRead + AsyncWrite + Send + Unpin, sessio
 }
 
 /// The server's side: a session like that of an executor in the same process.
-pub(super) fn join<T>(io: T) -> ExecSession
+pub(crate) fn join<T>(io: T) -> ExecSession
 where
     T: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let (from, to) = split(io);
-    let (input, inputs) = mpsc::channel::<Bytes>(AHEAD);
-    let (resize, sizes) = mpsc::channel::<TerminalSize>(AHEAD);
+    let (input, inputs) = mpsc::channel::<Bytes>(SEND_QUEUE_LENGTH);
+    let (resize, sizes) = mpsc::channel::<TerminalSize>(SEND_QUEUE_LENGTH);
     let inputs = inputs.map(ServerFrame::Input).chain(stream::iter([ServerFrame::EndOfInput]));
     let frames = stream::select(inputs, sizes.map(ServerFrame::Size)).boxed();
     let gone = |_| lost("the session has ended".to_owned());
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_session_over_a_connection_is_like_one_without() {
+    async fn a_remote_session_forwards_input_output_and_exit_code() {
         let (near, far) = tokio::io::duplex(1024);
         let node = spawn(serve(far, echo()));
         let mut session = join(near);

@@ -1,8 +1,8 @@
 //! The pod addresses of this node: the cluster assigns them, and a file remembers them.
 
-use super::failed;
-use super::remote::Complaint;
 use crate::Error;
+use crate::error::failed;
+use crate::retry_log::RetryLog;
 use quorate_agent::{Agent, PodAddresses};
 use quorate_api_client::Client;
 use quorate_executor::record;
@@ -17,32 +17,32 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The range is kept twice: in a record with a checksum, and in the plain file that earlier releases read.
-const CHECKED: &str = "pod-addresses.json";
-const PLAIN: &str = "pod-addresses";
+const CHECKSUMMED_FILE: &str = "pod-addresses.json";
+const PLAIN_FILE: &str = "pod-addresses";
 /// Pause between two attempts to reach a server.
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const NO_ADDRESSES: &str =
     "the cluster has no addresses left for its pods: configure some, or delete a node";
 
 /// The node's range of pod addresses: from its directory, or at the first start from the cluster, where this creates
 /// the node's object.
-pub(super) async fn of_node(
+pub(crate) async fn of_node(
     client: &Client,
     name: &str,
     dir: &Path,
     seams: &Seams,
 ) -> Result<PodAddresses, Error> {
-    let io = |source| Error::Io { path: dir.join(PLAIN), source };
+    let io = |source| Error::Io { path: dir.join(PLAIN_FILE), source };
     if let Some(range) = load(&*seams.disk, dir).map_err(io)? {
         return Ok(range);
     }
-    let mut complaint = Complaint::new(&seams.clock);
+    let mut retry_log = RetryLog::new(&seams.clock);
     let range = loop {
         match register(client, name).await {
             Ok(range) => break range,
             Err(error @ ObjectError::Store(_)) => {
-                complaint.about(&error);
-                seams.clock.sleep(RETRY).await;
+                retry_log.warn(&error);
+                seams.clock.sleep(RETRY_INTERVAL).await;
             }
             Err(error) => return Err(failed(name, error)),
         }
@@ -55,7 +55,7 @@ pub(super) async fn of_node(
 }
 
 /// Gives the agent new addresses whenever the cluster assigns another range. Runs for as long as it is polled.
-pub(super) async fn follow(agent: Arc<Agent>, cache: SyncingCache, dir: PathBuf, disk: SharedDisk) {
+pub(crate) async fn follow(agent: Arc<Agent>, cache: SyncingCache, dir: PathBuf, disk: SharedDisk) {
     let key = ObjectKey::cluster(agent.node_name());
     let (cache, mut known, mut seen) = (cache.wait_for_sync().await, None, Revision::NONE);
     loop {
@@ -83,11 +83,13 @@ pub(super) async fn follow(agent: Arc<Agent>, cache: SyncingCache, dir: PathBuf,
 
 /// The range from the first file that is intact. With another range, all pods would be restarted.
 fn load(disk: &dyn Disk, dir: &Path) -> io::Result<Option<PodAddresses>> {
-    for file in [CHECKED, PLAIN].into_iter().filter(|file| disk.exists(&dir.join(file))) {
+    for file in
+        [CHECKSUMMED_FILE, PLAIN_FILE].into_iter().filter(|file| disk.exists(&dir.join(file)))
+    {
         let path = dir.join(file);
         let bytes = disk::read(disk, &path)?;
         let text = match file {
-            CHECKED => record::decode::<String>(&bytes).map_err(|error| error.to_string()),
+            CHECKSUMMED_FILE => record::decode::<String>(&bytes).map_err(|error| error.to_string()),
             _ => Ok(String::from_utf8_lossy(&bytes).into_owned()),
         };
         match text.and_then(|text| text.trim().parse::<PodAddresses>()) {
@@ -101,8 +103,8 @@ fn load(disk: &dyn Disk, dir: &Path) -> io::Result<Option<PodAddresses>> {
 }
 
 fn save(disk: &dyn Disk, dir: &Path, range: &str) -> io::Result<()> {
-    disk::replace(disk, &dir.join(CHECKED), &record::encode(&range)?)?;
-    disk::replace(disk, &dir.join(PLAIN), range.as_bytes())
+    disk::replace(disk, &dir.join(CHECKSUMMED_FILE), &record::encode(&range)?)?;
+    disk::replace(disk, &dir.join(PLAIN_FILE), range.as_bytes())
 }
 
 /// The range in the node's object, which is created if there is none.
@@ -134,9 +136,9 @@ mod tests {
         let (dir, range) = (tempfile::tempdir().unwrap(), "10.20.2.0/24");
         let found = || load(&OsDisk, dir.path()).unwrap().map(|range| range.to_string());
         assert_eq!(found(), None);
-        fs::write(dir.path().join(PLAIN), range).unwrap();
+        fs::write(dir.path().join(PLAIN_FILE), range).unwrap();
         assert_eq!(found().as_deref(), Some(range), "as earlier releases wrote it");
-        for file in [CHECKED, PLAIN] {
+        for file in [CHECKSUMMED_FILE, PLAIN_FILE] {
             save(&OsDisk, dir.path(), range).unwrap();
             let path = dir.path().join(file);
             fs::write(&path, fs::read_to_string(&path).unwrap().replace(".2.", ".3.")).unwrap();

@@ -1,5 +1,6 @@
 //! A node's private key and its certificates, stored together in PEM. PeerLauncher from key generation, this code is pure.
 
+use crate::error::Cause;
 use quorate_seams::WallTime;
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 use rustls::RootCertStore;
@@ -29,34 +30,33 @@ struct Signed {
 
 impl Credentials {
     /// Generates a new key.
-    pub(super) fn make() -> Result<Self, String> {
-        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
-            .map_err(|error| error.to_string())?;
+    pub(super) fn make() -> Result<Self, Cause> {
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         Ok(Self { text: key.serialize_pem(), key, signed: None })
     }
 
     /// Parses a key and, if present, the certificates after it: the node's certificate and that of the authority.
-    pub(super) fn read(text: &str) -> Result<Self, String> {
-        let key = KeyPair::from_pem(text).map_err(|error| error.to_string())?;
+    pub(super) fn read(text: &str) -> Result<Self, Cause> {
+        let key = KeyPair::from_pem(text)?;
         let certificates = CertificateDer::pem_slice_iter(text.as_bytes());
         let certificates: Result<Vec<_>, _> = certificates.collect();
-        let signed = match &certificates.map_err(|error| error.to_string())?[..] {
+        let signed = match &certificates?[..] {
             [] => None,
             [certificate, .., authority] => {
                 let certificate = certificate.clone();
                 Some(Signed { certificate, cluster: verifier(authority)? })
             }
-            [_] => return Err("the certificate of the cluster's authority is missing".to_owned()),
+            [_] => return Err("the certificate of the cluster's authority is missing".into()),
         };
         Ok(Self { text: text.to_owned(), key, signed })
     }
 
     /// The same key with these certificates.
-    pub(super) fn with(&self, certificates: &str) -> Result<Self, String> {
+    pub(super) fn with(&self, certificates: &str) -> Result<Self, Cause> {
         let read = Self::read(&format!("{}{certificates}", self.key.serialize_pem()))?;
         match read.signed {
             Some(_) => Ok(read),
-            None => Err("the server's response has no certificate".to_owned()),
+            None => Err("the server's response has no certificate".into()),
         }
     }
 
@@ -66,20 +66,20 @@ impl Credentials {
     }
 
     /// Whether there is a certificate that is valid at this time.
-    pub(super) fn hold_at(&self, time: WallTime) -> bool {
+    pub(super) fn is_valid_at(&self, time: WallTime) -> bool {
         let time = UnixTime::since_unix_epoch(time.0);
         let holds = |it: &Signed| it.cluster.verify_client_cert(&it.certificate, &[], time).is_ok();
         self.signed.as_ref().is_some_and(holds)
     }
 
     /// Creates a certificate signing request for a node of this name, in PEM.
-    pub(super) fn request(&self, node: &str) -> Result<String, String> {
+    pub(super) fn request(&self, node: &str) -> Result<String, Cause> {
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::OrganizationName, "system:nodes");
         params.distinguished_name.push(DnType::CommonName, format!("system:node:{node}"));
         let request = params.serialize_request(&self.key).and_then(|request| request.pem());
-        request.map_err(|error| error.to_string())
+        Ok(request?)
     }
 
     /// Verifies client certificates of the cluster; `None` without a certificate.
@@ -88,17 +88,17 @@ impl Credentials {
     }
 }
 
-fn verifier(authority: &CertificateDer<'static>) -> Result<Arc<dyn ClientCertVerifier>, String> {
+fn verifier(authority: &CertificateDer<'static>) -> Result<Arc<dyn ClientCertVerifier>, Cause> {
     let mut roots = RootCertStore::empty();
-    roots.add(authority.clone()).map_err(|error| error.to_string())?;
+    roots.add(authority.clone())?;
     let provider = quorate_tls::provider();
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
     // Servers of earlier releases authenticate with a token instead.
-    verifier.allow_unauthenticated().build().map_err(|error| error.to_string())
+    Ok(verifier.allow_unauthenticated().build()?)
 }
 
 /// Whether a certificate of the cluster's authority belongs to a server.
-pub(in super::super::super) fn is_of_server(certificate: &CertificateDer<'_>) -> bool {
+pub(super) fn is_of_server(certificate: &CertificateDer<'_>) -> bool {
     let Ok(name) = ServerName::try_from(SERVER) else { return false };
     ParsedCertificate::try_from(certificate)
         .is_ok_and(|certificate| verify_server_name(&certificate, &name).is_ok())
@@ -126,14 +126,14 @@ mod tests {
     }
 
     #[test]
-    fn a_key_gets_a_certificate_that_holds_until_it_ends() {
+    fn a_certificate_is_valid_until_it_expires() {
         let key = Credentials::make().unwrap();
         assert!(key.request("edge").unwrap().contains("BEGIN CERTIFICATE REQUEST"));
         let at = |seconds| WallTime(Duration::from_secs(seconds));
-        assert!(!key.hold_at(at(10)) && key.cluster().is_none() && key.with("").is_err());
+        assert!(!key.is_valid_at(at(10)) && key.cluster().is_none() && key.with("").is_err());
         let whole = key.with(&signed(&key, &["a"])).unwrap();
         let again = Credentials::read(whole.text()).unwrap();
-        assert!(again.hold_at(at(10)) && !again.hold_at(at(90_000)));
+        assert!(again.is_valid_at(at(10)) && !again.is_valid_at(at(90_000)));
         assert_eq!(again.key.public_key_pem(), key.key.public_key_pem());
         assert!(Credentials::read("nothing").is_err());
     }

@@ -1,11 +1,5 @@
 //! Access to the control plane over its HTTP API, for a node with credentials of its own.
 
-mod complaint;
-mod identity;
-
-pub(super) use complaint::Complaint;
-pub(super) use identity::{Identity, is_of_server};
-
 use async_trait::async_trait;
 use hyper::Method;
 use quorate_agent::ControlPlane;
@@ -21,13 +15,13 @@ use serde_json::Value;
 
 /// Carries out an agent's requests with the node's credentials.
 #[derive(Debug)]
-pub(super) struct Remote {
-    pub(super) client: Client,
-    pub(super) seams: Seams,
+pub(crate) struct Remote {
+    pub(crate) client: Client,
+    pub(crate) seams: Seams,
 }
 
 /// Selects the pods that are bound to a node.
-pub(super) fn pods_of(node: &str) -> Selection {
+pub(crate) fn pods_of(node: &str) -> Selection {
     Selection::of(GroupKind::new("", "Pod")).field("spec.nodeName", node)
 }
 
@@ -89,7 +83,7 @@ impl ControlPlane for Remote {
 
 /// Posts a request that is not stored as an object; the server returns it with the result filled in. Errors name the
 /// given object.
-pub(super) async fn ask<T: Serialize + DeserializeOwned>(
+pub(crate) async fn ask<T: Serialize + DeserializeOwned>(
     client: &Client,
     path: impl Into<String>,
     request: &T,

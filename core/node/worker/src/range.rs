@@ -16,11 +16,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// Pause between two attempts to reach a server.
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Registers the range, and again whenever the cluster moves to another one. `file` stands for the node's directory.
 /// Runs for as long as it is polled.
-pub(super) async fn enter(
+pub(crate) async fn enter(
     client: Client,
     cache: SyncingCache,
     node: Ipv4Addr,
@@ -51,7 +51,7 @@ async fn cluster(client: &Client, clock: &SharedClock) -> Option<Uid> {
     loop {
         match client.get(&Namespace::group_kind(), &ObjectKey::cluster("default")).await {
             Ok(namespace) => return namespace.metadata.uid,
-            Err(Error::Store(_)) => clock.sleep(RETRY).await,
+            Err(Error::Store(_)) => clock.sleep(RETRY_INTERVAL).await,
             Err(error) => {
                 tracing::info!(%error, "cannot register the cluster's addresses on this machine");
                 return None;

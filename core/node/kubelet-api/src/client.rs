@@ -1,8 +1,7 @@
 //! The client of a node's server: how API servers reach pods on nodes in other processes.
 
-use super::path::Request;
-use super::{CERTIFICATE, PROTOCOL, failed, session};
-use crate::Error;
+use crate::request::Request;
+use crate::{CERTIFICATE, NodeError, PROTOCOL, session};
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, try_unfold};
 use hyper::StatusCode;
@@ -21,12 +20,12 @@ use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
 /// The number of bytes that are read at once.
-const PIECE: usize = 32 << 10;
+const CHUNK_BYTES: usize = 32 << 10;
 
 /// Sends requests about running pods to the nodes that run them. The objects of pods and nodes say which node that is,
 /// and how to reach it.
 #[derive(Clone)]
-pub struct NodeEndpoints {
+pub struct NodeClient {
     cache: Arc<Cache>,
     clock: SharedClock,
     /// The secret that is shared with nodes that have no certificate.
@@ -36,13 +35,13 @@ pub struct NodeEndpoints {
 }
 
 /// Leaves out the secret.
-impl fmt::Debug for NodeEndpoints {
+impl fmt::Debug for NodeClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("NodeEndpoints").field("cache", &self.cache).finish_non_exhaustive()
+        f.debug_struct("NodeClient").field("cache", &self.cache).finish_non_exhaustive()
     }
 }
 
-impl NodeEndpoints {
+impl NodeClient {
     /// Access to nodes that joined with a token of this secret and have no certificate of their own.
     #[must_use]
     pub fn new(cache: Arc<Cache>, clock: SharedClock, secret: impl Into<String>) -> Self {
@@ -63,150 +62,120 @@ impl NodeEndpoints {
     }
 
     /// The name of the node that runs a pod.
-    pub(crate) fn node_of(&self, pod: &ObjectKey) -> Result<String, Error> {
+    pub(crate) fn node_of(&self, pod: &ObjectKey) -> Result<String, NodeError> {
         node_of(&self.cache.snapshot(), pod)
     }
 
     /// Reads the log of a container.
-    ///
-    /// # Errors
-    /// The pod is not bound to a node, its node does not answer, or there is no such log.
-    pub async fn logs(
-        &self,
-        pod: &ObjectKey,
-        container: &str,
-        options: &LogOptions,
-    ) -> Result<String, Error> {
-        let output = self.log_bytes(pod, container, options).await?;
-        Ok(String::from_utf8_lossy(&output).into_owned())
-    }
-
-    /// Like [`NodeEndpoints::logs`], but returns the exact bytes.
-    ///
-    /// # Errors
-    /// As for [`NodeEndpoints::logs`].
     pub async fn log_bytes(
         &self,
         pod: &ObjectKey,
         container: &str,
         options: &LogOptions,
-    ) -> Result<Bytes, Error> {
+    ) -> Result<Bytes, NodeError> {
         let node = self.node_of(pod)?;
         let request = Request::Logs(pod.clone(), container.to_owned(), options.clone());
         let answer = self.channel(&node)?.ask(&request.call()).await;
-        let (status, body) = answer.map_err(|lost| failed(&node, lost))?;
-        let refused = || failed(&node, String::from_utf8_lossy(&body).into_owned());
+        let (status, body) = answer.map_err(|lost| NodeError::new(&node, lost))?;
+        let refused = || NodeError::new(&node, String::from_utf8_lossy(&body).into_owned());
         if status.is_success() { Ok(body.into()) } else { Err(refused()) }
     }
 
-    /// Like [`NodeEndpoints::log_bytes`], but as a stream, so that only a small part of the log is in memory. With
-    /// `follow`, the stream continues with new output until the pod ends. If the connection breaks, the last item is
-    /// the error. `None` if the node runs an earlier release, which can only return the whole log.
-    ///
-    /// # Errors
-    /// As for [`NodeEndpoints::logs`].
+    /// Streams the log; `None` if the node runs an earlier release, which can only return all of it at once.
     pub async fn stream_logs(
         &self,
         pod: &ObjectKey,
         container: &str,
         options: &LogOptions,
         follow: bool,
-    ) -> Result<Option<BoxStream<'static, io::Result<Bytes>>>, Error> {
+    ) -> Result<Option<BoxStream<'static, io::Result<Bytes>>>, NodeError> {
         let request = if follow { Request::Follow } else { Request::Stream };
         let call = request(pod.clone(), container.to_owned(), options.clone()).call();
         let node = self.node_of(pod)?;
         let answer = self.channel(&node)?.try_upgrade(&call, PROTOCOL).await;
-        match answer.map_err(|lost| failed(&node, lost))? {
-            Ok(output) => Ok(Some(try_unfold(output, next_piece).boxed())),
+        match answer.map_err(|lost| NodeError::new(&node, lost))? {
+            Ok(output) => Ok(Some(try_unfold(output, next_chunk).boxed())),
             Err((StatusCode::NOT_FOUND, _)) => Ok(None),
-            Err((_, reason)) => Err(failed(&node, reason)),
+            Err((_, reason)) => Err(NodeError::new(&node, reason)),
         }
     }
 
     /// Runs an additional command in a container.
-    ///
-    /// # Errors
-    /// The pod is not bound to a node, its node does not answer, or the command cannot be run.
     pub async fn exec(
         &self,
         pod: &ObjectKey,
         container: &str,
         exec: &ExecSpec,
-    ) -> Result<ExecSession, Error> {
+    ) -> Result<ExecSession, NodeError> {
         let request = Request::Exec(pod.clone(), container.to_owned(), exec.clone());
         self.open(pod, &request).await.map(session::join)
     }
 
     /// Attaches to the main process of a container: to its output and, with `stdin`, its input.
-    ///
-    /// # Errors
-    /// As for [`NodeEndpoints::exec`].
     pub async fn attach(
         &self,
         pod: &ObjectKey,
         container: &str,
         stdin: bool,
-    ) -> Result<ExecSession, Error> {
+    ) -> Result<ExecSession, NodeError> {
         let request = Request::Attach(pod.clone(), container.to_owned(), stdin);
         self.open(pod, &request).await.map(session::join)
     }
 
     /// Connects to a port of a pod.
-    ///
-    /// # Errors
-    /// The pod is not bound to a node, its node does not answer, or nothing listens on the port.
     pub async fn connect(
         &self,
         pod: &ObjectKey,
         port: u16,
-    ) -> Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>, Error> {
+    ) -> Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>, NodeError> {
         self.open(pod, &Request::Connect(pod.clone(), port)).await
     }
 
     /// Sends a request to the pod's node, and returns the upgraded connection.
-    async fn open(&self, pod: &ObjectKey, request: &Request) -> Result<TokioIo<Upgraded>, Error> {
+    async fn open(
+        &self,
+        pod: &ObjectKey,
+        request: &Request,
+    ) -> Result<TokioIo<Upgraded>, NodeError> {
         let node = self.node_of(pod)?;
         let opened = self.channel(&node)?.upgrade(&request.call(), PROTOCOL).await;
-        opened.map_err(|lost| failed(&node, lost))
+        opened.map_err(|lost| NodeError::new(&node, lost))
     }
 
     /// A channel to a node. It verifies the node's certificate and presents that of the server.
-    ///
-    /// # Errors
-    /// There is no such node, or its object contains no address.
-    pub fn channel(&self, node: &str) -> Result<Channel, Error> {
-        let (url, trust) = whereabouts(&self.cache.snapshot(), node).ok_or_else(|| {
-            failed(node, "has not published the address that serves its pods' logs")
+    pub fn channel(&self, node: &str) -> Result<Channel, NodeError> {
+        let (url, trust) = endpoint_of(&self.cache.snapshot(), node).ok_or_else(|| {
+            NodeError::new(node, "has not published the address that serves its pods' logs")
         })?;
         let options = ClientOptions::new([url]).map(|options| options.trust(trust));
         let options = options.and_then(|options| match &self.secret {
             Some(secret) => options.token(secret),
             None => Ok(options),
         });
-        let mut options = options.map_err(|error| failed(node, error))?;
+        let mut options = options.map_err(|error| NodeError::new(node, error))?;
         if let Some(server) = &self.server {
             options = options.identity(server.clone());
         }
-        Channel::new(options, self.clock.clone()).map_err(|error| failed(node, error))
+        Channel::new(options, self.clock.clone()).map_err(|error| NodeError::new(node, error))
     }
 }
 
 /// Reads the next chunk from a node. A connection that ends before the last one is an error.
-async fn next_piece(mut node: TokioIo<Upgraded>) -> io::Result<Option<(Bytes, TokioIo<Upgraded>)>> {
-    let mut piece = vec![0; PIECE];
+async fn next_chunk(mut node: TokioIo<Upgraded>) -> io::Result<Option<(Bytes, TokioIo<Upgraded>)>> {
+    let mut piece = vec![0; CHUNK_BYTES];
     let length = node.read(&mut piece).await?;
     piece.truncate(length);
     Ok((length > 0).then(|| (piece.into(), node)))
 }
 
-fn node_of(snapshot: &Snapshot, pod: &ObjectKey) -> Result<String, Error> {
+fn node_of(snapshot: &Snapshot, pod: &ObjectKey) -> Result<String, NodeError> {
     let found = snapshot.get::<Pod>(pod);
     let node = found.and_then(|pod| pod.value.spec.as_ref()?.node_name.clone());
-    node.ok_or_else(|| failed("(none)", format!("pod {pod} is not bound to a node yet")))
+    node.ok_or_else(|| NodeError::new("(none)", format!("pod {pod} is not bound to a node yet")))
 }
 
 /// The URL of a node, and the certificate to expect.
-fn whereabouts(snapshot: &Snapshot, node: &str) -> Option<(String, Trust)> {
+fn endpoint_of(snapshot: &Snapshot, node: &str) -> Option<(String, Trust)> {
     let node = snapshot.get::<Node>(&ObjectKey::cluster(node))?;
     let certificate = node.metadata().annotations.get(CERTIFICATE)?.parse().ok()?;
     let status = node.value.status.as_ref()?;

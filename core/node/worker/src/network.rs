@@ -1,4 +1,4 @@
-//! The pods of other nodes and the objects behind Ingresses, which servers stream to this node (see `serve/network.rs`)
+//! The pods of other nodes and the objects behind Ingresses, which servers stream to this node (see `quorate-serving`)
 //! and which have a cache of their own. Also runs the Ingress proxy.
 
 use hyper::StatusCode;
@@ -18,34 +18,34 @@ use std::time::Duration;
 
 const PATH: &str = "/quorate/network";
 /// Pause before the next request to a server.
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The time limit of one wait for an IngressClass; the wait is then repeated.
-const LOOK: Duration = Duration::from_secs(3600);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(3600);
 
-type Place = (GroupKind, ObjectKey);
+type ObjectId = (GroupKind, ObjectKey);
 
 /// The kind that stands for the whole stream: it is marked as synced once all objects have arrived.
-pub(super) fn kind() -> GroupKind {
+pub(crate) fn kind() -> GroupKind {
     GroupKind::new("networking.k8s.io", "NetworkPolicy")
 }
 
 /// Fills the cache from any server that answers. Runs for as long as it is polled.
-pub(super) async fn follow(client: Client, feeder: Arc<Feeder>, clock: SharedClock) {
-    let mut told = Told { feeder, known: BTreeSet::new() };
+pub(crate) async fn follow(client: Client, feeder: Arc<Feeder>, clock: SharedClock) {
+    let mut streamed = StreamedObjects { feeder, known: BTreeSet::new() };
     loop {
-        if let Err(error) = told.follow(&client).await {
+        if let Err(error) = streamed.follow(&client).await {
             tracing::debug!(%error, "watch of other nodes failed, retrying");
         }
-        clock.sleep(RETRY).await;
+        clock.sleep(RETRY_INTERVAL).await;
     }
 }
 
 /// Serves Ingresses on the node's address, and reports in the node's object whether that works.
-pub(super) async fn serve(agent: Arc<Agent>, cache: SyncingCache, seams: Seams, address: IpAddr) {
+pub(crate) async fn serve(agent: Arc<Agent>, cache: SyncingCache, seams: Seams, address: IpAddr) {
     let cache = cache.wait_for_sync().await;
     // Without an IngressClass, Ingresses belong to another controller.
     let has_class = |known: &Snapshot| known.list::<IngressClass>().next().map(drop);
-    while cache.until(&seams.clock, LOOK, has_class).await.is_none() {}
+    while cache.until(&seams.clock, WAIT_TIMEOUT, has_class).await.is_none() {}
     let options = IngressOptions::default().address(address);
     let tell = move |fault| agent.set_condition(CONDITION, fault);
     let _proxy = IngressProxy::start_apart(&cache, seams, options, tell);
@@ -53,12 +53,12 @@ pub(super) async fn serve(agent: Arc<Agent>, cache: SyncingCache, seams: Seams, 
 }
 
 /// The objects in the cache that came from a server's stream.
-struct Told {
+struct StreamedObjects {
     feeder: Arc<Feeder>,
-    known: BTreeSet<Place>,
+    known: BTreeSet<ObjectId>,
 }
 
-impl Told {
+impl StreamedObjects {
     /// Reads one stream, which ends when its server stops.
     async fn follow(&mut self, client: &Client) -> io::Result<()> {
         let answer = client.channel().download(&Call::get(PATH)).await;
@@ -85,11 +85,11 @@ impl Told {
         Ok(())
     }
 
-    fn take(&mut self, line: &[u8], missing: &mut BTreeSet<Place>) -> io::Result<()> {
+    fn take(&mut self, line: &[u8], missing: &mut BTreeSet<ObjectId>) -> io::Result<()> {
         match line {
             [] => {}
             b"." => {
-                std::mem::take(missing).into_iter().rev().for_each(|place| self.remove(place));
+                std::mem::take(missing).into_iter().rev().for_each(|id| self.remove(id));
                 self.feeder.mark_synced(&kind());
             }
             [b'-', name @ ..] => {
@@ -98,17 +98,17 @@ impl Told {
             }
             _ => {
                 let object: Object = serde_json::from_slice(line)?;
-                let place = (object.group_kind(), object.key());
-                missing.remove(&place);
-                self.put(place, object);
+                let id = (object.group_kind(), object.key());
+                missing.remove(&id);
+                self.put(id, object);
             }
         }
         Ok(())
     }
 
-    fn put(&mut self, place: Place, mut object: Object) {
+    fn put(&mut self, id: ObjectId, mut object: Object) {
         let snapshot = self.feeder.snapshot();
-        let known = snapshot.object(&place.0, &place.1);
+        let known = snapshot.object(&id.0, &id.1);
         object.metadata.resource_version =
             known.as_ref().and_then(|known| known.metadata.resource_version);
         if known.is_none_or(|known| *known != object) {
@@ -116,12 +116,12 @@ impl Told {
             object.metadata.resource_version = Some(snapshot.revision().next());
             self.feeder.put(object);
         }
-        self.known.insert(place);
+        self.known.insert(id);
     }
 
-    fn remove(&mut self, place: Place) {
-        self.known.remove(&place);
-        self.feeder.remove(&place.0, place.1);
+    fn remove(&mut self, id: ObjectId) {
+        self.known.remove(&id);
+        self.feeder.remove(&id.0, id.1);
     }
 }
 
@@ -131,20 +131,20 @@ mod tests {
     use quorate_reconcile::Cache;
 
     #[test]
-    fn what_another_server_does_not_tell_again_is_gone() {
+    fn objects_missing_from_a_new_stream_are_removed() {
         let (cache, feeder) =
             Cache::builder().syncing(Arc::new(quorate_kinds::registry()), [kind()]);
-        let mut told = Told { feeder: Arc::new(feeder), known: BTreeSet::new() };
+        let mut streamed = StreamedObjects { feeder: Arc::new(feeder), known: BTreeSet::new() };
         let namespace = |name: &str, label: &str| {
             let metadata = format!(r#"{{"name":"{name}","labels":{{"is":"{label}"}}}}"#);
             format!(r#"{{"apiVersion":"v1","kind":"Namespace","metadata":{metadata}}}"#)
         };
-        told.take(namespace("a", "1").as_bytes(), &mut BTreeSet::new()).unwrap();
+        streamed.take(namespace("a", "1").as_bytes(), &mut BTreeSet::new()).unwrap();
         assert!(cache.snapshot().is_none(), "more objects may follow");
         let mut follow = |lines: &[String]| {
-            let mut missing = told.known.clone();
+            let mut missing = streamed.known.clone();
             for line in lines {
-                told.take(line.as_bytes(), &mut missing).unwrap();
+                streamed.take(line.as_bytes(), &mut missing).unwrap();
             }
             let names = cache.snapshot().unwrap();
             let names = names.objects(&GroupKind::new("", "Namespace"));
@@ -158,7 +158,7 @@ mod tests {
         assert_eq!(names, r#"[("a", "1"), ("b", "1")]"#);
         assert_eq!(follow(&all).0, first, "nothing is new");
         let fewer = [namespace("b", "2"), String::new()];
-        assert_eq!(follow(&fewer).1, r#"[("a", "1"), ("b", "2")]"#, "a may still be told");
+        assert_eq!(follow(&fewer).1, r#"[("a", "1"), ("b", "2")]"#, "a may still follow");
         assert_eq!(follow(&[namespace("b", "2"), ".".to_owned()]).1, r#"[("b", "2")]"#);
         let gone = format!("-{}", namespace("b", ""));
         assert_eq!(follow(&[gone]).1, "[]");

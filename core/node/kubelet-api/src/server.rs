@@ -1,15 +1,10 @@
 //! The node's server, which answers requests of the cluster's API servers about its pods, like a kubelet.
 //!
 //! The node generates a certificate at every start, and publishes its fingerprint in the node's object; servers
-//! recognize the node by it. The node in turn only answers servers of its cluster: see [`Callers`].
+//! recognize the node by it. The node in turn only answers servers of its cluster: see [`Authenticator`].
 
-mod callers;
-
-pub(super) use callers::Callers;
-
-use super::path::Request as PodRequest;
-use super::remote::is_of_server;
-use super::{PROTOCOL, session};
+use crate::request::Request as PodRequest;
+use crate::{Authenticator, CERTIFICATE, PROTOCOL, session};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
@@ -39,21 +34,22 @@ use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 
 /// The limit of simultaneous connections; others wait.
-const CONNECTIONS: usize = 256;
+const MAX_CONNECTIONS: usize = 256;
 /// The time limit of the TLS handshake, and after it of the request header.
-const PATIENCE: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A listening socket, with the certificate for its connections.
-pub(super) struct Endpoint {
+#[derive(Debug)]
+pub struct NodeServer {
     listener: TcpListener,
     address: SocketAddr,
     shown: Arc<SingleCertAndKey>,
     certificate: Fingerprint,
 }
 
-impl Endpoint {
+impl NodeServer {
     /// Listens on a free port of this address.
-    pub(super) async fn open(address: IpAddr) -> io::Result<Self> {
+    pub async fn open(address: IpAddr) -> io::Result<Self> {
         let listener = TcpListener::bind((address, 0)).await?;
         let made = rcgen::generate_simple_self_signed([address.to_string()]);
         let made = made.map_err(io::Error::other)?;
@@ -65,32 +61,39 @@ impl Endpoint {
         Ok(Self { address: listener.local_addr()?, listener, shown, certificate })
     }
 
-    pub(super) fn port(&self) -> u16 {
+    /// The port on which it listens.
+    pub fn port(&self) -> u16 {
         self.address.port()
     }
 
-    pub(super) fn certificate(&self) -> Fingerprint {
-        self.certificate
+    /// The annotation of the node's object by which API servers recognize its certificate.
+    pub fn annotation(&self) -> (String, String) {
+        (CERTIFICATE.to_owned(), self.certificate.to_string())
     }
 
     /// Answers requests about the agent's pods until the task is dropped.
-    pub(super) fn serve(self, agent: Arc<Agent>, callers: Callers, clock: SharedClock) -> Task<()> {
-        spawn(self.accept(Arc::new(Handler { agent, callers, clock })))
+    pub fn serve(
+        self,
+        agent: Arc<Agent>,
+        authenticator: Authenticator,
+        clock: SharedClock,
+    ) -> Task<()> {
+        spawn(self.accept(Arc::new(Handler { agent, authenticator, clock })))
     }
 
     async fn accept(self, handler: Arc<Handler>) {
-        let (connections, places) = (TaskSet::new(), Arc::new(Semaphore::new(CONNECTIONS)));
+        let (connections, permits) = (TaskSet::new(), Arc::new(Semaphore::new(MAX_CONNECTIONS)));
         // The semaphore is never closed.
-        while let Ok(place) = Arc::clone(&places).acquire_owned().await {
+        while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
             match self.listener.accept().await {
                 Ok((stream, _)) => {
                     let (handler, shown) = (Arc::clone(&handler), Arc::clone(&self.shown));
                     connections.spawn(async move {
-                        match handler.callers.tls(shown) {
+                        match handler.authenticator.tls(shown) {
                             Ok(tls) => handler.connection(stream, tls).await,
                             Err(error) => tracing::warn!(%error, "cannot configure TLS"),
                         }
-                        drop(place);
+                        drop(permit);
                     });
                 }
                 Err(error) => {
@@ -105,7 +108,7 @@ impl Endpoint {
 /// Answers the requests of the cluster's servers.
 struct Handler {
     agent: Arc<Agent>,
-    callers: Callers,
+    authenticator: Authenticator,
     clock: SharedClock,
 }
 
@@ -116,24 +119,24 @@ type Session = BoxFuture<'static, ()>;
 impl Handler {
     async fn connection(self: Arc<Self>, stream: TcpStream, tls: TlsAcceptor) {
         let clock = self.clock.clone();
-        let Some(Ok(stream)) = timeout(&*clock, PATIENCE, tls.accept(stream)).await else {
+        let Some(Ok(stream)) = timeout(&*clock, HANDSHAKE_TIMEOUT, tls.accept(stream)).await else {
             return tracing::debug!("TLS handshake failed or timed out");
         };
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let is_server = shown.is_some_and(is_of_server);
+        let is_server = shown.is_some_and(|shown| self.authenticator.trust.is_api_server(shown));
         let session: Arc<Mutex<Option<Session>>> = Arc::default();
-        let place = Arc::clone(&session);
+        let slot = Arc::clone(&session);
         let service = service_fn(move |request| {
-            let (handler, place) = (Arc::clone(&self), Arc::clone(&place));
+            let (handler, slot) = (Arc::clone(&self), Arc::clone(&slot));
             async move {
                 let (reply, session) = handler.answer(request, is_server).await;
-                *place.lock() = session;
+                *slot.lock() = session;
                 Ok::<_, Infallible>(reply)
             }
         });
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(PATIENCE)
+            .header_read_timeout(HANDSHAKE_TIMEOUT)
             .serve_connection(TokioIo::new(stream), service)
             .with_upgrades();
         if let Err(error) = connection.await {
@@ -150,7 +153,7 @@ impl Handler {
         mut request: Request<Incoming>,
         is_server: bool,
     ) -> (Reply, Option<Session>) {
-        if !is_server && !self.callers.know(request.headers()) {
+        if !is_server && !self.authenticator.has_secret(request.headers()) {
             let text = "only servers of this node's cluster have access";
             return (reply(StatusCode::UNAUTHORIZED, text), None);
         }

@@ -6,22 +6,23 @@
 
 mod credentials;
 
-pub(in super::super) use credentials::is_of_server;
-
-use super::{Complaint, ask};
 use crate::Error;
-use crate::worker::failed;
-use credentials::Credentials;
+use crate::error::{Cause, failed};
+use crate::remote::ask;
+use crate::retry_log::RetryLog;
+use credentials::{Credentials, is_of_server};
 use quorate_api_client::{Client, ClientIdentity};
 use quorate_kinds::k8s_openapi::ByteString;
 use quorate_kinds::k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use quorate_kinds::k8s_openapi::api::certificates::v1::{
     CertificateSigningRequest, CertificateSigningRequestSpec,
 };
+use quorate_kubelet_api::ClusterTrust;
 use quorate_resources::Error as ObjectError;
 use quorate_seams::sync::RwLock;
 use quorate_seams::{Seams, WallTime, disk};
 use quorate_types::{GroupKind, ObjectKey};
+use rustls::pki_types::CertificateDer;
 use rustls::server::danger::ClientCertVerifier;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -34,17 +35,17 @@ const REVIEWS: &str = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
 const SIGNER: &str = "kubernetes.io/kube-apiserver-client-kubelet";
 
 /// Certificates are valid for a year, and are renewed when a fifth of that is left.
-const LEFT: Duration = Duration::from_secs(73 * 86_400);
+const RENEW_BEFORE: Duration = Duration::from_secs(73 * 86_400);
 /// Interval of the checks whether the certificate must be renewed. It is short because the clock may be set.
-const LOOK: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_secs(30);
 /// Pause between two attempts to get a certificate.
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The same for a node that can work without: it has a certificate, or uses the shared secret of earlier releases.
-const PATIENT_RETRY: Duration = Duration::from_secs(30);
+const BACKGROUND_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The credentials of a node. Clones share them.
 #[derive(Clone)]
-pub(in super::super) struct Identity(Arc<Inner>);
+pub(crate) struct Identity(Arc<Inner>);
 
 struct Inner {
     name: String,
@@ -57,12 +58,22 @@ struct Inner {
     is_new: bool,
 }
 
+impl ClusterTrust for Identity {
+    fn verifier(&self) -> Option<Arc<dyn ClientCertVerifier>> {
+        self.credentials().cluster()
+    }
+
+    fn is_api_server(&self, certificate: &CertificateDer<'_>) -> bool {
+        is_of_server(certificate)
+    }
+}
+
 impl Identity {
     /// Reads the credentials from the node's directory, or creates a key without a certificate.
-    pub(in super::super) fn open(name: &str, dir: &Path, seams: &Seams) -> Result<Self, Error> {
+    pub(crate) fn open(name: &str, dir: &Path, seams: &Seams) -> Result<Self, Error> {
         let file = dir.join(FILE);
         let io = |source| Error::Io { path: file.clone(), source };
-        let unusable = |reason: String| failed(name, format!("{}: {reason}", file.display()));
+        let unusable = |reason: Cause| failed(name, format!("{}: {reason}", file.display()));
         let credentials = if seams.disk.exists(&file) {
             let text = disk::read(&*seams.disk, &file).map_err(io)?;
             Credentials::read(&String::from_utf8_lossy(&text)).map_err(unusable)?
@@ -77,7 +88,7 @@ impl Identity {
         // the join token, which is sent with it.
         if credentials.cluster().is_some() {
             let text = credentials.text();
-            shown.replace(text, text).map_err(|error| unusable(error.to_string()))?;
+            shown.replace(text, text).map_err(|error| unusable(error.into()))?;
         }
         let credentials = RwLock::new(Arc::new(credentials));
         let (name, seams) = (name.to_owned(), seams.clone());
@@ -86,13 +97,8 @@ impl Identity {
     }
 
     /// The certificate for requests of the node's client.
-    pub(in super::super) fn shown(&self) -> ClientIdentity {
+    pub(crate) fn shown(&self) -> ClientIdentity {
         self.0.shown.clone()
-    }
-
-    /// Verifies clients from the same cluster; `None` until there is a certificate.
-    pub(in super::super) fn cluster(&self) -> Option<Arc<dyn ClientCertVerifier>> {
-        self.credentials().cluster()
     }
 
     fn credentials(&self) -> Arc<Credentials> {
@@ -100,7 +106,7 @@ impl Identity {
     }
 
     fn has_certificate(&self) -> bool {
-        self.credentials().hold_at(self.0.seams.clock.wall())
+        self.credentials().is_valid_at(self.0.seams.clock.wall())
     }
 
     /// Waits until a new node has a certificate. A node that has run before starts even if no server can be reached.
@@ -108,8 +114,8 @@ impl Identity {
     ///
     /// # Errors
     /// The servers reject the token or the name.
-    pub(in super::super) async fn join(&self, client: &Client) -> Result<(), Error> {
-        let (mut complaint, clock) = (Complaint::new(&self.0.seams.clock), &self.0.seams.clock);
+    pub(crate) async fn join(&self, client: &Client) -> Result<(), Error> {
+        let (mut retry_log, clock) = (RetryLog::new(&self.0.seams.clock), &self.0.seams.clock);
         while self.0.is_new && !self.has_certificate() {
             match self.renew(client).await {
                 Ok(()) => break,
@@ -118,8 +124,8 @@ impl Identity {
                     break;
                 }
                 Err(error @ ObjectError::Store(_)) => {
-                    complaint.about(&error);
-                    clock.sleep(RETRY).await;
+                    retry_log.warn(&error);
+                    clock.sleep(RETRY_INTERVAL).await;
                 }
                 Err(error) => return Err(failed(&self.0.name, error)),
             }
@@ -129,14 +135,14 @@ impl Identity {
 
     /// Gets a certificate if there is none that the servers accept, and renews it before it expires. Runs for as long
     /// as it is polled.
-    pub(in super::super) async fn keep(self, client: Client) {
+    pub(crate) async fn keep(self, client: Client) {
         let clock = &self.0.seams.clock;
-        let (mut complaint, mut is_accepted) = (Complaint::new(clock), false);
+        let (mut retry_log, mut is_accepted) = (RetryLog::new(clock), false);
         loop {
-            let later = clock.wall().0.saturating_add(LEFT);
-            let holds = self.has_certificate() && self.credentials().hold_at(WallTime(later));
+            let later = clock.wall().0.saturating_add(RENEW_BEFORE);
+            let holds = self.has_certificate() && self.credentials().is_valid_at(WallTime(later));
             if holds && is_accepted {
-                clock.sleep(LOOK).await;
+                clock.sleep(POLL_INTERVAL).await;
                 continue;
             }
             let outcome = match holds {
@@ -145,9 +151,9 @@ impl Identity {
             };
             match outcome {
                 Ok(()) => is_accepted = true,
-                Err(error) => complaint.about(&error),
+                Err(error) => retry_log.warn(&error),
             }
-            clock.sleep(PATIENT_RETRY).await;
+            clock.sleep(BACKGROUND_RETRY_INTERVAL).await;
         }
     }
 
@@ -179,9 +185,9 @@ impl Identity {
         self.request(client, &asking).await
     }
 
-    fn unusable(&self, reason: String) -> ObjectError {
+    fn unusable(&self, reason: Cause) -> ObjectError {
         let what = format!("the certificate of node {}", self.0.name);
-        ObjectError::Malformed { what, message: reason }
+        ObjectError::Malformed { what, message: reason.to_string() }
     }
 
     /// Requests a certificate for a key, and uses it from then on.
@@ -205,8 +211,8 @@ impl Identity {
         let (disk, text) = (&*self.0.seams.disk, got.text());
         // If it cannot be saved, it must not be used: after a restart the node would have another identity.
         disk::replace(disk, &self.0.file, text.as_bytes())
-            .map_err(|error| unusable(error.to_string()))?;
-        self.0.shown.replace(text, text).map_err(|error| unusable(error.to_string()))?;
+            .map_err(|error| unusable(error.into()))?;
+        self.0.shown.replace(text, text).map_err(|error| unusable(error.into()))?;
         *self.0.credentials.write() = Arc::new(got);
         tracing::info!("the node has a new certificate");
         Ok(())
@@ -214,5 +220,4 @@ impl Identity {
 }
 
 #[cfg(test)]
-#[cfg(feature = "server")]
 mod tests;

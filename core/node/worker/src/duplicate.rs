@@ -1,7 +1,7 @@
 //! Keeps a copy of a running node from joining under its name, where it would run the node's pods a second time.
 
-use super::failed;
 use crate::Error;
+use crate::error::failed;
 use quorate_api_client::Client;
 use quorate_kinds::{Lease, Node};
 use quorate_resources::Kind;
@@ -11,18 +11,18 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 /// The time limit of one request. A node has to start even if no server answers.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Fails if the node is ready at another address, and its lease is still being renewed. If it is not, the node has
 /// moved to this address, which takes one and a half heartbeats to find out.
-pub(super) async fn check(
+pub(crate) async fn check(
     client: &Client,
     name: &str,
     address: IpAddr,
     heartbeat: Duration,
     clock: &SharedClock,
 ) -> Result<(), Error> {
-    let shown = timeout(&**clock, PATIENCE, ready_at(client, name)).await.flatten();
+    let shown = timeout(&**clock, REQUEST_TIMEOUT, ready_at(client, name)).await.flatten();
     let Some(other) = shown.filter(|shown| *shown != address) else { return Ok(()) };
     tracing::info!(%other, "the node is registered with another address, checking that no agent runs there");
     let mut first = None;
@@ -30,7 +30,8 @@ pub(super) async fn check(
         if first.is_some() {
             clock.sleep(heartbeat / 4).await;
         }
-        let version = timeout(&**clock, PATIENCE, lease_version(client, name)).await.flatten();
+        let version =
+            timeout(&**clock, REQUEST_TIMEOUT, lease_version(client, name)).await.flatten();
         let Some(version) = version else { break };
         if *first.get_or_insert(version) != version {
             let reason = format!(

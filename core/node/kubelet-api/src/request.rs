@@ -8,7 +8,7 @@ use quorate_types::ObjectKey;
 
 /// A request about a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Request {
+pub(crate) enum Request {
     Logs(ObjectKey, String, LogOptions),
     /// Like `Logs`, but streamed.
     Stream(ObjectKey, String, LogOptions),
@@ -22,7 +22,7 @@ pub(super) enum Request {
 
 impl Request {
     /// The HTTP request.
-    pub(super) fn call(&self) -> Call {
+    pub(crate) fn call(&self) -> Call {
         let at = |verb: &str, pod: &ObjectKey, what: &str| {
             let namespace = pod.namespace.as_deref().unwrap_or_default();
             Call::get(format!("/{verb}/{namespace}/{}/{what}", pod.name))
@@ -54,7 +54,7 @@ impl Request {
     }
 
     /// Parses what [`Request::call`] has created; `None` if it is something else.
-    pub(super) fn parse(path: &str, query: &str) -> Option<Self> {
+    pub(crate) fn parse(path: &str, query: &str) -> Option<Self> {
         let parts: Vec<&str> = path.strip_prefix('/')?.split('/').collect();
         let [verb, namespace, pod, what] = parts[..] else { return None };
         let (pod, what) = (ObjectKey::namespaced(namespace, pod), what.to_owned());
@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_says_all_that_was_asked() {
+    fn requests_round_trip_through_their_urls() {
         let pod = ObjectKey::namespaced("shop", "web-0.a");
         let main = || "main".to_owned();
         let logs = LogOptions {

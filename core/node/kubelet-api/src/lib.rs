@@ -1,0 +1,27 @@
+//! The requests that API servers send to nodes about their pods, as to a kubelet: logs, exec, attach and port-forward.
+//!
+//! Place: on top of `quorate-agent`. A node with a process of its own runs a [`NodeServer`], and API servers call it with
+//! a [`NodeClient`].
+
+mod authentication;
+mod client;
+mod error;
+mod frame;
+#[cfg(feature = "server")]
+mod pods;
+mod request;
+mod server;
+mod session;
+
+pub use authentication::{Authenticator, ClusterTrust};
+pub use client::NodeClient;
+pub use error::NodeError;
+#[cfg(feature = "server")]
+pub use pods::{Pods, RemoteNodes};
+pub use server::NodeServer;
+
+/// The annotation of a node that contains the fingerprint of its serving certificate.
+const CERTIFICATE: &str = "quorate.dev/agent-certificate";
+
+/// The protocol of upgraded connections between servers and nodes.
+const PROTOCOL: &str = "quorate-pod";

@@ -1,0 +1,195 @@
+//! Joins a node to its cluster, and starts everything that runs on it.
+
+use crate::error::{Error, failed};
+use crate::identity::Identity;
+use crate::remote::Remote;
+use crate::{duplicate, follow, network, nodes, pod_cidr, range};
+use quorate_agent::{Agent, AgentBuilder, AgentOptions, PodAddresses};
+use quorate_api_client::{Client, ClientOptions, JoinToken};
+use quorate_kubelet_api::{Authenticator, NodeServer};
+use quorate_network::{Proxy, ProxyOptions};
+use quorate_reconcile::{Cache, SyncingCache};
+use quorate_resources::{Object, Registry};
+use quorate_seams::{Seams, Task, TaskSet, spawn_blocking};
+use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The settings of a node, apart from those of its agent.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct JoinOptions {
+    /// The name of the node.
+    pub name: String,
+    /// Its directory.
+    pub dir: PathBuf,
+    /// The address at which servers reach it; `None` for the first of its pod addresses.
+    pub address: Option<IpAddr>,
+    /// The addresses of its pods; `None` if the cluster assigns them.
+    pub pod_addresses: Option<PodAddresses>,
+    /// Options of the service proxy; `None` disables it.
+    pub proxy: Option<ProxyOptions>,
+    /// Clock, randomness and disk.
+    pub seams: Seams,
+}
+
+impl JoinOptions {
+    /// A node with a service proxy, and addresses that the cluster assigns.
+    pub fn new(name: String, dir: PathBuf) -> Self {
+        let (proxy, seams) = (Some(ProxyOptions::default()), Seams::system());
+        Self { name, dir, address: None, pod_addresses: None, proxy, seams }
+    }
+}
+
+/// A node that has credentials and addresses, but no agent yet.
+#[derive(Debug)]
+pub struct Registration {
+    options: JoinOptions,
+    registry: Arc<Registry>,
+    client: Client,
+    pods: PodAddresses,
+    address: IpAddr,
+    server: NodeServer,
+    authenticator: Authenticator,
+    tasks: TaskSet,
+}
+
+/// An agent, and the tasks that connect it to its cluster. Dropping it stops them as a crash would.
+#[derive(Debug)]
+pub struct RunningNode {
+    agent: Arc<Agent>,
+    _server: Task<()>,
+    _reflectors: TaskSet,
+    _tasks: TaskSet,
+}
+
+impl RunningNode {
+    /// The node's agent.
+    pub fn agent(&self) -> &Agent {
+        &self.agent
+    }
+}
+
+impl Registration {
+    /// Joins the cluster behind these URLs, or rejoins it. `heartbeat` is the interval at which the node renews its lease.
+    pub async fn new<S: AsRef<str>>(
+        options: JoinOptions,
+        servers: impl IntoIterator<Item = S>,
+        token: &JoinToken,
+        heartbeat: Duration,
+    ) -> Result<Self, Error> {
+        let JoinOptions { name, dir, seams, .. } = &options;
+        let registry = Arc::new(quorate_kinds::registry());
+        let identity = Identity::open(name, dir, seams)?;
+        let client = ClientOptions::new(servers)
+            .and_then(|client| client.trust(token.trust()).token(token.secret()))
+            .map(|client| client.name("quorate-agent").identity(identity.shown()))
+            .and_then(|client| Client::new(client, Arc::clone(&registry), seams.clock.clone()))
+            .map_err(|error| failed(name, error))?;
+        identity.join(&client).await?;
+        let pods = match options.pod_addresses {
+            Some(range) => range,
+            None => pod_cidr::of_node(&client, name, dir, seams).await?,
+        };
+        let address = match options.address {
+            Some(address) => address,
+            None => IpAddr::V4(own_address(pods, options.pod_addresses.is_some()).await),
+        };
+        duplicate::check(&client, name, address, heartbeat, &seams.clock).await?;
+        let server = NodeServer::open(address).await.map_err(|error| {
+            failed(name, format!("cannot serve the logs of its pods at {address}: {error}"))
+        })?;
+        let tasks = TaskSet::new();
+        tasks.spawn(identity.clone().keep(client.clone()));
+        let authenticator = Authenticator::new(identity, token.secret());
+        Ok(Self { options, registry, client, pods, address, server, authenticator, tasks })
+    }
+
+    /// The addresses of the node's pods.
+    pub fn pod_addresses(&self) -> PodAddresses {
+        self.pods
+    }
+
+    /// Starts the agent with these options and the node's addresses. `configure` adds what options cannot express.
+    pub async fn start(
+        self,
+        mut agent: AgentOptions,
+        configure: impl FnOnce(AgentBuilder) -> AgentBuilder,
+    ) -> Result<RunningNode, Error> {
+        let Self { options, registry, client, pods, address, server, authenticator, tasks } = self;
+        let JoinOptions { name, dir, seams, proxy, .. } = options;
+        let (is_assigned, clock) = (options.pod_addresses.is_none(), seams.clock.clone());
+        let (cache, feeder) = Cache::builder().syncing(Arc::clone(&registry), follow::kinds());
+        // Objects that concern all nodes.
+        let kinds = [network::kind()].into_iter().chain(is_assigned.then(nodes::kind));
+        let (common, common_feeder) = Cache::builder().syncing(registry, kinds);
+        let common_feeder = Arc::new(common_feeder);
+        let reflectors = follow::start(&client, feeder, &name, &dir, &clock);
+        let journal = dir.join("journal");
+        tasks.spawn(range::enter(
+            client.clone(),
+            cache.clone(),
+            pods.host(),
+            journal,
+            clock.clone(),
+        ));
+
+        agent.annotations = [server.annotation()].into();
+        (agent.pod_addresses, agent.host_ip, agent.port) =
+            (pods, Some(address), Some(server.port()));
+        let remote = Remote { client: client.clone(), seams: seams.clone() };
+        let mut agent = configure(Agent::builder_syncing(remote, cache.clone(), agent));
+        if is_assigned {
+            agent =
+                agent.pod_networks().assigned_pod_addresses().nodes_and_policies(common.clone());
+        }
+        let agent = Arc::new(agent.start().await.map_err(|error| failed(&name, error))?);
+
+        tasks.spawn(network::follow(client.clone(), Arc::clone(&common_feeder), clock.clone()));
+        tasks.spawn(network::serve(Arc::clone(&agent), common.clone(), seams.clone(), address));
+        if is_assigned {
+            tasks.spawn(nodes::follow(client, common_feeder, cache.clone(), name));
+            tasks.spawn(pod_cidr::follow(
+                Arc::clone(&agent),
+                cache.clone(),
+                dir,
+                seams.disk.clone(),
+            ));
+        }
+        if let Some(options) = proxy {
+            tasks.spawn(run_proxy(Arc::clone(&agent), cache, common, seams, options));
+        }
+        let server = server.serve(Arc::clone(&agent), authenticator, clock);
+        Ok(RunningNode { agent, _server: server, _reflectors: reflectors, _tasks: tasks })
+    }
+}
+
+/// Runs the service proxy once both caches have synced. Until then, the kernel's rules of an earlier agent stay in force.
+async fn run_proxy(
+    agent: Arc<Agent>,
+    cache: SyncingCache,
+    policies: SyncingCache,
+    seams: Seams,
+    options: ProxyOptions,
+) {
+    let (cache, policies) = (cache.wait_for_sync().await, policies.wait_for_sync().await);
+    let proxy = Proxy::start_apart(Arc::clone(&cache), policies, seams, options);
+    let tell = move |service: Arc<Object>, reason, message| agent.warn(&service, reason, message);
+    let _proxy = proxy.tell_refusals(cache, tell);
+    std::future::pending::<()>().await;
+}
+
+/// The address of a node for which none was configured: the first one of its pod range if this machine has it or may
+/// add it, and otherwise the corresponding loopback address.
+async fn own_address(pods: PodAddresses, chosen: bool) -> Ipv4Addr {
+    if pods.is_loopback() || chosen {
+        return pods.host();
+    }
+    // This adds the address if it can. If not, the agent finds out again and reports the reason.
+    let _ = spawn_blocking(move || pods.try_networks()).await;
+    match UdpSocket::bind((pods.host(), 0)) {
+        Ok(_) => pods.host(),
+        Err(_) => pods.on_loopback().host(),
+    }
+}
