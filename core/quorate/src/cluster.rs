@@ -6,12 +6,10 @@ mod manifests;
 mod ready;
 mod signals;
 
-use crate::ingress::{Ingress, IngressProxy};
+use crate::addon::{Addon, RunningAddon};
 use crate::maintenance::StoreHandle;
-use crate::node::{NodeRecipe, Nodes};
+use crate::node::{self, NodeRecipe, Nodes};
 use crate::range::{Range, Source};
-use crate::serve::Served;
-use crate::simulated::SimulatedNodes;
 use crate::{ClusterBuilder, Error};
 use form::Started;
 use futures::future::BoxFuture;
@@ -54,10 +52,9 @@ pub(crate) struct Parts {
     pub(crate) scheduler: Option<Scheduling>,
     pub(crate) admission: Vec<Arc<dyn Admission>>,
     pub(crate) proxy: Option<ProxyOptions>,
-    pub(crate) ingress: Ingress,
+    pub(crate) addons: Vec<Arc<dyn Addon>>,
     pub(crate) nodes: NodeRecipe,
     pub(crate) agents: u8,
-    pub(crate) simulated: Option<SimulatedNodes>,
     pub(crate) retry_timeout: Duration,
 }
 
@@ -77,15 +74,16 @@ pub(crate) type LocalMembers = Arc<Mutex<BTreeMap<MemberId, LocalMember>>>;
 pub struct Cluster {
     parts: Parts,
     range: Range,
-    endpoints: Arc<FailoverStore>,
+    pub(crate) endpoints: Arc<FailoverStore>,
     objects: Objects,
     cache: Arc<Cache>,
     seats: LocalMembers,
     pub(crate) upkeep: StoreHandle,
     pub(crate) nodes: Nodes,
-    proxy: Option<Proxy>,
-    ingress: Option<IngressProxy>,
-    pub(crate) served: Option<Served>,
+    pub(crate) proxy: Option<Proxy>,
+    addons: Vec<RunningAddon>,
+    #[cfg(feature = "server")]
+    pub(crate) server: Option<quorate_serving::RunningServer>,
     /// Declared last, so that the directory stays locked until everything else has stopped.
     _lock: Option<DirLock>,
 }
@@ -119,36 +117,10 @@ impl Cluster {
         crate::BlobStore::new(self.store())
     }
 
-    #[cfg(feature = "server")]
-    pub(crate) fn endpoints(&self) -> Arc<FailoverStore> {
-        self.endpoints.clone()
-    }
-
-    /// Traffic to each address of a Service, as far as this process forwards it.
-    #[cfg(feature = "server")]
-    pub(crate) fn traffic(&self) -> Option<quorate_network::ServiceTraffic> {
-        self.proxy.as_ref().map(Proxy::traffic)
-    }
-
-    #[cfg(feature = "server")]
-    pub(crate) fn serves_ingresses(&self) -> bool {
-        self.ingress.is_some()
-    }
-
     /// Reads and writes objects. Requests go to any store member of this process that answers.
     #[must_use]
     pub fn objects(&self) -> &Objects {
         &self.objects
-    }
-
-    /// The objects, for what a starting server writes: a full store accepts that, too. All requests go to one member, so
-    /// do not keep this.
-    #[cfg(feature = "server")]
-    pub(crate) async fn objects_with_reserve(&self) -> Objects {
-        match self.upkeep.running().await.first() {
-            Some(member) => self.objects.over(member.reserve()),
-            None => self.objects.clone(),
-        }
     }
 
     /// The cache of all objects, which everything in this process shares.
@@ -301,6 +273,13 @@ impl Cluster {
         found.cloned().ok_or_else(|| quorate_agent::Error::NoPod(pod.clone()).into())
     }
 
+    /// The control plane for an [`Agent`] that the application itself runs in this process. Its
+    /// pods can reach the API like those of the cluster's own nodes.
+    #[must_use]
+    pub fn agent_control_plane(&self) -> impl quorate_agent::ControlPlane + use<> {
+        node::control_plane(self.objects().clone())
+    }
+
     /// Statistics of the service proxy; `None` if this process has none.
     #[must_use]
     pub fn proxy_stats(&self) -> Option<ProxyStats> {
@@ -321,10 +300,11 @@ impl Cluster {
     }
 
     async fn stop_in_order(self) -> Result<(), Error> {
-        if let Some(served) = self.served {
-            served.stop().await;
+        #[cfg(feature = "server")]
+        if let Some(server) = self.server {
+            server.stop().await;
         }
-        drop((self.ingress, self.proxy));
+        drop((self.addons, self.proxy));
         let nodes = std::mem::take(&mut *self.nodes.lock().await);
         let mut running = Started { nodes, ..Started::default() };
         for (id, seat) in std::mem::take(&mut *self.seats.lock().await) {

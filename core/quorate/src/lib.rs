@@ -19,22 +19,15 @@
 //! There is no global state: several clusters can run in one process. Everything that a cluster starts stops with it,
 //! except pods: they keep running, and the next start adopts them.
 
+mod addon;
 #[cfg(all(feature = "server", feature = "worker"))]
 mod admin;
 mod builder;
 mod cluster;
-#[cfg(feature = "server")]
-mod common;
 mod containers;
-mod control_plane;
 #[cfg(feature = "raft")]
 mod encryption;
 mod error;
-#[cfg(feature = "server")]
-mod ingress;
-#[cfg(not(feature = "server"))]
-#[path = "ingress/none.rs"]
-mod ingress;
 mod maintenance;
 mod node;
 pub mod prelude;
@@ -42,13 +35,7 @@ mod range;
 mod run;
 #[cfg(feature = "server")]
 mod serve;
-#[cfg(not(feature = "server"))]
-#[path = "serve/none.rs"]
-mod serve;
 mod signals;
-#[cfg(not(feature = "simulated"))]
-#[path = "simulated/none.rs"]
-mod simulated;
 mod streams;
 mod wasm;
 #[cfg(feature = "worker")]
@@ -58,8 +45,6 @@ mod worker;
 pub use admin::{AdminClient, IntegrityReport, MemberHash, MemberInfo};
 pub use builder::{Backend, ClusterBuilder, NodeTiming};
 pub use cluster::Cluster;
-#[cfg(feature = "server")]
-pub use control_plane::pod_api::PodApi;
 pub use error::{Error, Result};
 pub use maintenance::{Maintenance, StoreSize};
 pub use node::NodeContext;
@@ -73,9 +58,9 @@ pub use quorate_embedded::Peers;
 pub use quorate_macros::main;
 #[cfg(feature = "process")]
 pub use quorate_process::maybe_shim;
-pub use run::{MainOutput, run};
 #[cfg(feature = "server")]
-pub use serve::{ServeOptions, TlsFiles};
+pub use quorate_serving::{PodApi, ServeOptions, TlsFiles};
+pub use run::{MainOutput, run};
 #[cfg(feature = "worker")]
 pub use worker::{NodeEndpoints, Worker, WorkerBuilder};
 

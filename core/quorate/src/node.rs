@@ -1,5 +1,8 @@
 //! Nodes in this process: each is an agent with its executors.
 
+#[cfg(feature = "server")]
+mod agent_objects;
+
 use crate::Error;
 use crate::builder::NodeOptions;
 use crate::range::OwnNetworks;
@@ -83,7 +86,7 @@ impl NodeRecipe {
         };
         let mut options = self.options.agent(context, &dir, &self.executors).await?;
         options.pod_addresses = pods;
-        let mut agent = Agent::builder(crate::control_plane::for_agent(objects), cache, options);
+        let mut agent = Agent::builder(control_plane(objects), cache, options);
         agent = match (networks.refused, self.options.pod_networks) {
             (_, OwnNetworks::Never) => agent,
             // Events tell pods about it only if network namespaces were requested explicitly.
@@ -93,4 +96,11 @@ impl NodeRecipe {
         let agent = self.options.configure(&seams)?(agent).start().await;
         agent.map(Arc::new).map_err(|error| Error::node(&name, &error))
     }
+}
+
+/// The view of the control plane for an agent in this process.
+pub(crate) fn control_plane(objects: Objects) -> impl quorate_agent::ControlPlane {
+    #[cfg(feature = "server")]
+    let objects = agent_objects::AgentObjects(objects);
+    objects
 }

@@ -3,6 +3,8 @@
 mod backend;
 mod controllers;
 mod history;
+#[cfg(feature = "server")]
+mod ingress;
 mod node_options;
 mod nodes;
 mod paths;
@@ -11,7 +13,10 @@ mod pod_security;
 mod process;
 #[cfg(feature = "raft")]
 mod raft;
+#[cfg(feature = "server")]
 mod serving;
+#[cfg(feature = "simulated")]
+mod simulated;
 mod start;
 mod stop_pods;
 mod timing;
@@ -22,11 +27,9 @@ pub(crate) use node_options::NodeOptions;
 pub(crate) use node_options::node_settings;
 pub(crate) use paths::{absolute, warn_of_missing};
 pub(crate) use process::ProcessPods;
-pub(crate) use serving::Serving;
 pub use timing::NodeTiming;
 
-use crate::ingress::Ingress;
-use crate::simulated::SimulatedNodes;
+use crate::addon::Addon;
 use plugins::Plugins;
 use quorate_control_plane::Controllers;
 use quorate_controllers::Metrics;
@@ -47,7 +50,8 @@ pub struct ClusterBuilder {
     members: u64,
     agents: u8,
     pub(crate) node: NodeOptions,
-    simulated: Option<SimulatedNodes>,
+    #[cfg(feature = "simulated")]
+    simulated: Option<quorate_simulated::SimulatedNodes>,
     member_timing: MemberTiming,
     kinds: Vec<KindInfo>,
     reconcilers: Vec<Arc<dyn Reconciler>>,
@@ -57,11 +61,12 @@ pub struct ClusterBuilder {
     scheduler: Option<SchedulerOptions>,
     plugins: Plugins,
     proxy: Option<ProxyOptions>,
-    pub(crate) ingress: Ingress,
+    ingress: Option<Arc<dyn Addon>>,
     seams: Option<Seams>,
     peer_launcher: Option<LauncherFactory>,
     history: StoreLimits,
-    serving: Serving,
+    #[cfg(feature = "server")]
+    serve: Option<crate::ServeOptions>,
     encryption_config: Option<PathBuf>,
 }
 
@@ -85,6 +90,7 @@ impl Default for ClusterBuilder {
             members: 1,
             agents: 0,
             node: NodeOptions::default(),
+            #[cfg(feature = "simulated")]
             simulated: None,
             member_timing: MemberTiming::default(),
             kinds: Vec::new(),
@@ -95,11 +101,12 @@ impl Default for ClusterBuilder {
             scheduler: Some(SchedulerOptions::default()),
             plugins: Plugins::default(),
             proxy: Some(ProxyOptions::default()),
-            ingress: Ingress::default(),
+            ingress: None,
             seams: None,
             peer_launcher: None,
             history: StoreLimits::default(),
-            serving: Serving::default(),
+            #[cfg(feature = "server")]
+            serve: None,
             encryption_config: None,
         }
     }
@@ -178,7 +185,7 @@ impl ClusterBuilder {
         self.controllers = Controllers::chosen::<&str>([]);
         self.scheduler = None;
         self.proxy = None;
-        self.ingress = Ingress::none();
+        self.ingress = None;
         self
     }
 

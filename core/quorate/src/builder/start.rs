@@ -1,11 +1,11 @@
 //! Starting the cluster that a builder describes.
 
 use super::{ClusterBuilder, NodeTiming};
+use crate::addon::Addon;
 use crate::cluster::Parts;
 use crate::cluster::Reconcilers;
 use crate::node::NodeRecipe;
 use crate::range::Source;
-use crate::simulated::SimulatedNodes;
 use crate::{Cluster, Error};
 use futures::future::BoxFuture;
 use quorate_controllers::{ControllerOptions, DefaultTolerationSeconds, NodeLifecycleOptions};
@@ -43,14 +43,15 @@ impl ClusterBuilder {
         let lock = self.data_dir.as_deref().map(DirLock::take).transpose()?;
         let seams = self.seams.clone().unwrap_or_else(Seams::system);
         let registry = Arc::new(self.registry()?);
-        let reconcilers = self.reconcilers();
+        let addons = self.addons();
+        let reconcilers = self.reconcilers(addons.clone());
         let nodes_dir =
             self.data_dir.as_ref().map(|dir| Layout::new(dir).nodes()).unwrap_or_default();
         let (range, launcher) = self.launcher(&seams).await?;
         #[cfg(feature = "raft")]
         let launcher = self.encrypted(launcher, &seams).await?;
-        let (data_dir, peers) = (self.data_dir.clone(), self.peer_launcher.is_some());
-        let entrance = self.serving.clone().open(data_dir, peers, &seams).await?;
+        #[cfg(feature = "server")]
+        let server = self.bind_server(&seams).await?;
         let executors = self.node.factories(self.agents, self.data_dir.as_deref());
         let tolerations = DefaultTolerationSeconds::new(self.node_lifecycle());
         self.admission.insert(0, Arc::new(tolerations));
@@ -64,20 +65,18 @@ impl ClusterBuilder {
             reconcilers,
             controllers: RuntimeMetrics::default(),
             scheduler,
-            admission: [self.admission, self.serving.admission()].concat(),
+            admission: self.admission,
             proxy: self.proxy,
-            ingress: self.ingress,
+            addons,
             nodes: NodeRecipe { options: self.node, executors, dir: nodes_dir },
             agents: self.agents,
-            simulated: self.simulated,
             // As an etcd client does: five seconds and two elections.
             retry_timeout: Duration::from_secs(5) + 4 * self.member_timing.election,
         };
         let cluster = Cluster::form(parts).await?;
-        match entrance {
-            Some(entrance) => entrance.serve(cluster).await,
-            None => Ok(cluster),
-        }
+        #[cfg(feature = "server")]
+        let cluster = server.serve(cluster).await?;
+        Ok(cluster)
     }
 
     pub(super) fn check(&self) -> Result<(), Error> {
@@ -129,25 +128,29 @@ impl ClusterBuilder {
         NodeLifecycleOptions { grace: lease, evict_after }
     }
 
+    fn addons(&self) -> Vec<Arc<dyn Addon>> {
+        let addons = self.ingress.clone().into_iter();
+        #[cfg(feature = "simulated")]
+        let addons = addons.chain(self.simulated.clone().map(|nodes| Arc::new(nodes) as _));
+        addons.collect()
+    }
+
     /// Each member gets built-in controllers of its own; the application's reconcilers are shared.
-    fn reconcilers(&self) -> Reconcilers {
+    fn reconcilers(&self, addons: Vec<Arc<dyn Addon>>) -> Reconcilers {
         let own = self.reconcilers.clone();
-        let NodeTiming { heartbeat, lease, .. } = self.node.timing;
         let mut options = ControllerOptions::default().node(self.node_lifecycle());
         if let Some(metrics) = &self.metrics {
             options = options.metrics(metrics.clone());
         }
         let built_in = self.controllers.clone();
-        let simulated = self.simulated.clone().map(|nodes| nodes.heartbeat(heartbeat, lease));
-        let (serves, ingress) = (self.proxy.is_some(), self.ingress.clone());
+        let (serves, timing) = (self.proxy.is_some(), self.node.timing);
         Arc::new(move || {
             let mut all = built_in.make(options.clone());
             if serves {
                 all.push(Arc::new(quorate_network::LoadBalancers));
                 all.push(Arc::new(quorate_network::policy::PolicyReporter));
             }
-            all.extend(ingress.reconcilers());
-            all.extend(simulated.iter().flat_map(SimulatedNodes::reconcilers));
+            all.extend(addons.iter().flat_map(|addon| addon.reconcilers(timing)));
             all.extend(own.iter().cloned());
             all
         })

@@ -11,7 +11,7 @@ use quorate_embedded::FailoverStore;
 use quorate_embedded::{Members, RunningMember};
 use quorate_kinds as kinds;
 use quorate_network::{LoopbackRange, NodeAddresses, Proxy, ServiceAddresses};
-use quorate_reconcile::{Cache, Context};
+use quorate_reconcile::Cache;
 use quorate_resources::{Object, Objects};
 use quorate_store::SharedStore;
 use quorate_types::MemberId;
@@ -107,11 +107,12 @@ impl Cluster {
         Ok(Self {
             _lock: None,
             proxy: parts.proxy.map(proxy),
-            ingress: parts.ingress.start(&cache, &objects),
+            addons: parts.addons.iter().filter_map(|addon| addon.start(&cache, &objects)).collect(),
             seats,
             upkeep,
             nodes: Arc::new(Mutex::new(nodes)),
-            served: None,
+            #[cfg(feature = "server")]
+            server: None,
             parts,
             range,
             endpoints,
@@ -122,7 +123,7 @@ impl Cluster {
 }
 
 impl Parts {
-    /// Registers simulated nodes, starts the control planes, and then the nodes that run pods.
+    /// Registers the objects of addons, starts the control planes, and then the nodes that run pods.
     async fn populate(
         &self,
         range: LoopbackRange,
@@ -130,11 +131,8 @@ impl Parts {
         cache: &Arc<Cache>,
         started: &mut Started,
     ) -> Result<(), Error> {
-        // Before controllers and scheduler act on them.
-        if let Some(nodes) = &self.simulated {
-            let cx = Context::new("quorate", cache.snapshot(), objects.clone());
-            let registered = nodes.register(&cx).await?;
-            cache.wait_for(registered).await;
+        for addon in &self.addons {
+            addon.register(cache, objects).await?;
         }
         // The control plane of a single member can share the cache of the process, because both follow the same store.
         let shared = (started.members.len() == 1).then_some(cache);

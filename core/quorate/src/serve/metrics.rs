@@ -10,7 +10,7 @@ use futures::FutureExt;
 use quorate_embedded::FailoverStore;
 use quorate_embedded::RunningMember;
 use quorate_metrics::{Page, Type};
-use quorate_network::{Connections, ServiceTraffic};
+use quorate_network::{Connections, Proxy, ServiceTraffic};
 use quorate_reconcile::RuntimeMetrics;
 use quorate_store::Status;
 use std::collections::BTreeSet;
@@ -51,8 +51,8 @@ impl ClusterMetrics {
         let mut running = cluster.upkeep.running().now_or_never().unwrap_or_default();
         Self {
             controllers: cluster.controller_metrics(),
-            endpoints: cluster.endpoints(),
-            traffic: cluster.traffic(),
+            endpoints: cluster.endpoints.clone(),
+            traffic: cluster.proxy.as_ref().map(Proxy::traffic),
             nodes: cluster.nodes.clone(),
             only_member: running.pop().filter(|_| running.is_empty()),
         }

@@ -1,24 +1,15 @@
 //! Access to the control plane for agents in the same process: objects, and tokens of service accounts.
 
-use super::credentials::Credentials;
-use super::pod_api::ISSUER;
 use async_trait::async_trait;
 use quorate_agent::{ControlPlane, StatusChange};
 use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
 use quorate_resources::{DeleteOptions, Error, Object, Objects};
 use quorate_seams::Seams;
-use quorate_server::access::{AccountTokens, TokenError};
 use quorate_types::{GroupKind, ObjectKey};
 
 /// Objects for an [`Agent`](quorate_agent::Agent).
 #[derive(Clone, Debug)]
-pub(crate) struct AgentObjects(Objects);
-
-impl AgentObjects {
-    pub(crate) fn new(objects: Objects) -> Self {
-        Self(objects)
-    }
-}
+pub(super) struct AgentObjects(pub(super) Objects);
 
 #[async_trait]
 impl ControlPlane for AgentObjects {
@@ -68,17 +59,6 @@ impl ControlPlane for AgentObjects {
         account: &ObjectKey,
         request: TokenRequestSpec,
     ) -> Result<String, Error> {
-        let refused = |reason: String| Error::Denied {
-            kind: GroupKind::new("", "ServiceAccount"),
-            key: account.clone(),
-            reason,
-        };
-        let key = Credentials::read(&self.0).await?.account_key;
-        let tokens = AccountTokens::new(self.0.clone(), key.as_bytes(), ISSUER);
-        let tokens = tokens.map_err(|error| refused(error.to_string()))?;
-        tokens.create(account, request).await.map_err(|error| match error {
-            TokenError::Objects(error) => error,
-            other => refused(other.to_string()),
-        })
+        quorate_serving::create_account_token(&self.0, account, request).await
     }
 }

@@ -4,19 +4,25 @@
 //! The main API server may have no TLS, or a certificate from another authority. A client in a pod only knows the
 //! Service's address and the mounted CA certificate. That is why pods have a listener of their own.
 
-use super::credentials::Credentials;
-use super::endpoint_lease::{EndpointLease, remove_if_dead};
-use super::published::{Published, concerns, servers, service_address};
-use crate::serve::machine::Reachable;
-use crate::serve::renewal::Issued;
-use crate::{Cluster, Error};
+mod credentials;
+mod endpoint_lease;
+mod published;
+
+use crate::machine::AdvertiseAddress;
+use crate::renewal::Issued;
+use crate::{Cause, Error, Storage};
+use credentials::Credentials;
+use endpoint_lease::{EndpointLease, remove_if_dead};
+use published::{Published, concerns, servers, service_address};
 use quorate_kinds::Secret;
+use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
 use quorate_reconcile::{Changes, Snapshot};
-use quorate_resources::{Kind, Objects};
+use quorate_resources::{Error as ObjectError, Kind, Objects};
 use quorate_seams::{SharedClock, Task, spawn, timeout};
-use quorate_server::access::{Access, AccountTokens, Rbac};
+use quorate_server::access::{Access, AccountTokens, Rbac, TokenError};
 use quorate_server::pki::Authority;
 use quorate_server::{Api, Server, ServerOptions, ServerTls};
+use quorate_types::{GroupKind, ObjectKey};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::panic::AssertUnwindSafe;
@@ -26,7 +32,7 @@ use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
 /// The issuer in tokens of service accounts.
-pub(super) const ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
+pub(crate) const ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
 /// The names by which clients in pods can address the Service.
 const NAMES: [&str; 5] = [
     "kubernetes",
@@ -36,10 +42,7 @@ const NAMES: [&str; 5] = [
     "localhost",
 ];
 /// Interval of checks of the servers of earlier releases, and of retries after a failure.
-const PERIOD: Duration = Duration::from_secs(10);
-
-/// The reason why pods cannot reach the API.
-type Cause = Box<dyn std::error::Error + Send + Sync>;
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Access to the API for pods. Dropping this value closes the listener and all connections; the Service loses
 /// its endpoint a few seconds later.
@@ -60,21 +63,21 @@ impl PodApi {
     /// Serves `api` to the pods of a cluster. `beside` is the address of the main API server, and `account_key` its key
     /// for tokens of service accounts, if it has one.
     pub(crate) async fn open(
-        cluster: &Cluster,
+        storage: &Storage,
         api: Api,
         beside: SocketAddr,
         account_key: Option<&str>,
     ) -> Result<Self, Cause> {
-        let (objects, cache) = (cluster.objects().clone(), cluster.cache());
+        let (objects, cache) = (storage.objects.clone(), &storage.cache);
         let listener = listen(beside).await?;
         let address = listener.local_addr()?;
         // Otherwise, a server could not start while the store is full, and nobody could make room.
-        let reserve = cluster.objects_with_reserve().await;
+        let reserve = storage.reserve.objects(&objects).await;
         let mut credentials = Credentials::renewed(&reserve).await?;
         if let Some(key) = account_key {
             credentials = credentials.signing_with(key, &reserve).await?;
         }
-        let reachable = Reachable::new(address.ip());
+        let reachable = AdvertiseAddress::new(address.ip());
         let (service, clock) = (service_address(&reserve).await?, objects.seams().clock.clone());
         let (tls, renewal) = tls(&credentials, service, reachable, clock)?;
 
@@ -92,21 +95,21 @@ impl PodApi {
         let (lease, listed) = EndpointLease::acquire(objects.clone(), &reserve, server).await?;
         // Pods that start from now on see the Service.
         cache.wait_for(written.max(listed)).await;
-        let keeper = Keeper { objects, published, rbac, accounts, changes: cache.changes() };
-        let (upkeep, (stop, stopped)) = (cluster.upkeep.clone(), oneshot::channel());
+        let publisher = Publisher { objects, published, rbac, accounts, changes: cache.changes() };
+        let (reserve, (stop, stopped)) = (Arc::clone(&storage.reserve), oneshot::channel());
         let serving = spawn(async move {
             let (_renewal, mut running) = (renewal, None);
             let serve = async {
-                keeper.ensure_roles().await;
+                publisher.ensure_roles().await;
                 match Server::on(api, listener, ServerOptions::new().tls(tls)) {
                     Ok(started) => running = Some(started),
                     Err(error) => return tracing::error!(%error, "cannot serve the API to pods"),
                 }
-                keeper.run(server.ip()).await;
+                publisher.run(server.ip()).await;
             };
             tokio::select! {
                 () = serve => {}
-                () = lease.keep(&upkeep, reachable, server.port()) => {}
+                () = lease.keep(&*reserve, reachable, server.port()) => {}
                 _ = stopped => {}
             }
             lease.release().await;
@@ -128,7 +131,7 @@ impl PodApi {
 fn tls(
     credentials: &Credentials,
     service: String,
-    mut address: Reachable,
+    mut address: AdvertiseAddress,
     clock: SharedClock,
 ) -> Result<(ServerTls, Task<()>), Cause> {
     let authority = Authority::from_pem(&credentials.authority, &credentials.authority_key)?;
@@ -148,19 +151,31 @@ fn tls(
     Ok((tls, issued.renew("the certificate of the API for pods", clock, names, replace)))
 }
 
-impl Cluster {
-    /// Lets pods reach the API as in Kubernetes: at the Service `kubernetes`, with the token of their service account.
-    /// It ends when the returned value is dropped. [`ClusterBuilder::serve`](crate::ClusterBuilder::serve) includes
-    /// this; call it if the application serves no API otherwise. It listens on this machine only.
-    ///
-    /// # Errors
-    /// No port is free, or the store does not answer.
-    pub async fn serve_pods(&self) -> Result<PodApi, Error> {
-        let (api, here) = (Api::new(self.objects().clone()), (Ipv4Addr::LOCALHOST, 0));
-        let opened = PodApi::open(self, api, here.into(), None).await;
-        opened
-            .map_err(|source| Error::Serve { address: "the Service kubernetes".to_owned(), source })
-    }
+/// Serves the API to pods only, on this machine.
+pub async fn serve_pods(storage: &Storage) -> Result<PodApi, Error> {
+    let (api, here) = (Api::new(storage.objects.clone()), (Ipv4Addr::LOCALHOST, 0));
+    let opened = PodApi::open(storage, api, here.into(), None).await;
+    opened.map_err(|source| Error::Serve { address: "the Service kubernetes".to_owned(), source })
+}
+
+/// Creates a token of a service account that the API for pods accepts.
+pub async fn create_account_token(
+    objects: &Objects,
+    account: &ObjectKey,
+    request: TokenRequestSpec,
+) -> Result<String, ObjectError> {
+    let refused = |reason: String| ObjectError::Denied {
+        kind: GroupKind::new("", "ServiceAccount"),
+        key: account.clone(),
+        reason,
+    };
+    let key = Credentials::read(objects).await?.account_key;
+    let tokens = AccountTokens::new(objects.clone(), key.as_bytes(), ISSUER);
+    let tokens = tokens.map_err(|error| refused(error.to_string()))?;
+    tokens.create(account, request).await.map_err(|error| match error {
+        TokenError::Objects(error) => error,
+        other => refused(other.to_string()),
+    })
 }
 
 /// Listens on the port after that of the main server, so that firewalls can be configured for it, or on any free port
@@ -175,7 +190,7 @@ async fn listen(beside: SocketAddr) -> io::Result<TcpListener> {
 }
 
 /// Keeps the published objects up to date.
-struct Keeper {
+struct Publisher {
     objects: Objects,
     published: Published,
     rbac: Arc<Rbac>,
@@ -183,7 +198,7 @@ struct Keeper {
     changes: Changes,
 }
 
-impl Keeper {
+impl Publisher {
     fn clock(&self) -> &SharedClock {
         &self.objects.seams().clock
     }
@@ -192,7 +207,7 @@ impl Keeper {
     async fn ensure_roles(&self) {
         while let Err(error) = self.rbac.bootstrap().await {
             tracing::warn!(%error, "cannot create the built-in roles, retrying");
-            self.clock().sleep(PERIOD).await;
+            self.clock().sleep(RETRY_INTERVAL).await;
         }
     }
 
@@ -221,7 +236,7 @@ impl Keeper {
             };
             let goes_on = match settled {
                 true => concerned.await,
-                false => timeout(&*clock, PERIOD, concerned).await.unwrap_or(true),
+                false => timeout(&*clock, RETRY_INTERVAL, concerned).await.unwrap_or(true),
             };
             if !goes_on {
                 return;

@@ -14,7 +14,7 @@ const NAMESPACE: &str = "default";
 const SERVICE: &str = "kubernetes";
 /// The port of the Service, the same as in every Kubernetes cluster.
 const PORT: u16 = 443;
-const ROOTS: &str = "kube-root-ca.crt";
+const ROOT_CA_CONFIG_MAP: &str = "kube-root-ca.crt";
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
 /// What all servers publish alike.
@@ -48,7 +48,7 @@ pub(super) fn concerns(change: &CacheChange) -> bool {
         return change.old.is_none();
     }
     let is_new = |wanted: GroupKind| *kind == wanted && change.old.is_none();
-    (*kind == ConfigMap::group_kind() && key.name == ROOTS)
+    (*kind == ConfigMap::group_kind() && key.name == ROOT_CA_CONFIG_MAP)
         || is_new(ServiceAccount::group_kind())
         || change.latest().is_some_and(|object| AccountTokens::is_awaited(object))
         || (*kind == Service::group_kind() && here && key.name == SERVICE)
@@ -104,7 +104,7 @@ impl Published {
                     written = written.map(|before| before.max(revision));
                 }
                 // The snapshot was stale, or the namespace is being deleted: another change will follow.
-                Err(error) if is_passing(&error) => {}
+                Err(error) if is_transient(&error) => {}
                 Err(error) => written = Err(error),
             }
         }
@@ -126,7 +126,7 @@ impl Published {
     fn roots(&self, namespace: &str) -> Result<Object, Error> {
         object(json!({
             "apiVersion": "v1", "kind": "ConfigMap",
-            "metadata": { "name": ROOTS, "namespace": namespace },
+            "metadata": { "name": ROOT_CA_CONFIG_MAP, "namespace": namespace },
             "data": { "ca.crt": self.authority },
         }))
     }
@@ -178,7 +178,7 @@ pub(super) fn differing(known: &Object, wanted: &Object) -> Option<Object> {
     (changed != *known).then_some(changed)
 }
 
-pub(super) fn is_passing(error: &Error) -> bool {
+pub(super) fn is_transient(error: &Error) -> bool {
     let namespace =
         matches!(error, Error::NamespaceMissing { .. } | Error::NamespaceTerminating { .. });
     namespace || error.is_already_exists() || error.is_conflict() || error.is_not_found()
@@ -192,7 +192,7 @@ mod tests {
     use quorate_store::MemoryStore;
 
     #[tokio::test]
-    async fn pods_of_every_namespace_find_the_api_and_what_is_removed_comes_back() {
+    async fn the_service_and_root_ca_are_published_and_restored() {
         let seams = Seams::system();
         let store = MemoryStore::new(seams.clock.clone());
         let objects = Objects::new(store, quorate_kinds::registry().into(), seams);
@@ -207,7 +207,7 @@ mod tests {
         let published = Published { authority: "PEM".to_owned() };
         let written = published.write(&objects, &cache.snapshot()).await.unwrap();
         let snapshot = cache.wait_for(written).await;
-        let roots = ObjectKey::namespaced("shop", ROOTS);
+        let roots = ObjectKey::namespaced("shop", ROOT_CA_CONFIG_MAP);
         let found = snapshot.get::<ConfigMap>(&roots).unwrap();
         assert_eq!(found.data.as_ref().unwrap()["ca.crt"], "PEM");
         assert!(snapshot.get::<Service>(&ObjectKey::namespaced(NAMESPACE, SERVICE)).is_some());
@@ -222,8 +222,9 @@ mod tests {
         let written = renewed.write(&objects, &gone).await.unwrap();
         let snapshot = cache.wait_for(written).await;
         for namespace in [NAMESPACE, "shop"] {
-            let found =
-                snapshot.get::<ConfigMap>(&ObjectKey::namespaced(namespace, ROOTS)).unwrap();
+            let found = snapshot
+                .get::<ConfigMap>(&ObjectKey::namespaced(namespace, ROOT_CA_CONFIG_MAP))
+                .unwrap();
             assert_eq!(found.data.as_ref().unwrap()["ca.crt"], "PEM\nRENEWED");
         }
         let kept = published.write(&objects, &snapshot).await.unwrap();

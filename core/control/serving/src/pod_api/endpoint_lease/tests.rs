@@ -1,22 +1,36 @@
 use super::*;
-use crate::Cluster;
+use crate::{Storage, serve_pods};
+use quorate_reconcile::Cache;
 use quorate_resources::{Object, Selector};
 use quorate_seams::{Clock, ManualClock, Seams};
-use quorate_store::MemoryStore;
+use quorate_store::{MemoryStore, SharedStore};
 use serde_json::json;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use tokio::net::{TcpListener, TcpSocket};
 
+#[derive(Debug)]
+struct NoReserve;
+
+#[async_trait::async_trait]
+impl Reserve for NoReserve {
+    async fn store(&self) -> Option<SharedStore> {
+        None
+    }
+}
+
 async fn objects() -> (Objects, Arc<ManualClock>) {
     let clock = ManualClock::new();
-    let seams = Seams { clock: clock.clone(), ..Seams::system() };
-    let store = MemoryStore::new(clock.clone());
+    (objects_with(Seams { clock: clock.clone(), ..Seams::system() }).await, clock)
+}
+
+async fn objects_with(seams: Seams) -> Objects {
+    let store = MemoryStore::new(seams.clock.clone());
     let objects = Objects::new(store, quorate_kinds::registry().into(), seams);
     let space =
         json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "default" } });
     objects.create(Object::from_value(space).unwrap()).await.unwrap();
-    (objects, clock)
+    objects
 }
 
 async fn slices(objects: &Objects) -> Vec<Object> {
@@ -36,15 +50,11 @@ async fn pass(clock: &ManualClock, seconds: u64, mut server: Pin<&mut impl Futur
 
 #[tokio::test]
 async fn a_server_is_an_endpoint_for_as_long_as_it_renews_its_lease() {
-    // Without running members, there is no reserve.
-    let cluster = Cluster::builder().start().await.unwrap();
-    let upkeep = cluster.upkeep.clone();
-    cluster.shutdown().await.unwrap();
-
     let (objects, clock) = objects().await;
     let server: SocketAddr = "192.0.2.1:6444".parse().unwrap();
     let (lease, written) = EndpointLease::acquire(objects.clone(), &objects, server).await.unwrap();
-    let mut keeping = pin!(lease.keep(&upkeep, Reachable::new(server.ip()), server.port()));
+    let mut keeping =
+        pin!(lease.keep(&NoReserve, AdvertiseAddress::new(server.ip()), server.port()));
     pass(&clock, 60, keeping.as_mut()).await;
     let [slice] = &slices(&objects).await[..] else { panic!("there is one endpoint") };
     assert_eq!(objects.store().status().revision, written, "renewals write nothing");
@@ -102,10 +112,10 @@ async fn only_servers_without_a_lease_are_judged_by_their_port() {
 
 #[tokio::test]
 async fn a_server_that_stops_leaves_the_service() {
-    let cluster = Cluster::builder().start().await.unwrap();
-    let api = cluster.serve_pods().await.unwrap();
-    assert_eq!(slices(cluster.objects()).await.len(), 1);
+    let objects = objects_with(Seams::system()).await;
+    let cache = Cache::start(objects.clone()).await.unwrap();
+    let api = serve_pods(&Storage::new(objects.clone(), cache, Arc::new(NoReserve))).await.unwrap();
+    assert_eq!(slices(&objects).await.len(), 1);
     api.stop().await;
-    assert_eq!(slices(cluster.objects()).await, []);
-    cluster.shutdown().await.unwrap();
+    assert_eq!(slices(&objects).await, []);
 }

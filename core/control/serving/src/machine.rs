@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// The network configuration of the kernel.
 #[derive(Debug, Default)]
-pub(super) struct Machine {
+pub(crate) struct Machine {
     /// The addresses of all interfaces except loopback; those in the network of the default gateway come first.
     addresses: Vec<IpAddr>,
     has_gateway: bool,
@@ -14,7 +14,7 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    pub(super) fn read() -> Self {
+    pub(crate) fn read() -> Self {
         let read = |file| fs::read_to_string(file).unwrap_or_default();
         let gateway = gateway(&read("/proc/net/route"));
         let mut addresses = v4(&read("/proc/net/fib_trie"), gateway);
@@ -26,21 +26,21 @@ impl Machine {
     }
 
     /// All addresses, and the host name.
-    pub(super) fn hosts(self) -> impl Iterator<Item = String> {
+    pub(crate) fn hosts(self) -> impl Iterator<Item = String> {
         self.addresses.into_iter().map(|address| address.to_string()).chain(self.name)
     }
 }
 
 /// The address at which other machines reach a listener: the address itself, unless it is a wildcard.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Reachable {
+pub(crate) struct AdvertiseAddress {
     address: IpAddr,
     is_wildcard: bool,
     /// Whether the address was chosen without a default route, as before DHCP has answered.
     is_provisional: bool,
 }
 
-impl Reachable {
+impl AdvertiseAddress {
     pub(crate) fn new(listening: IpAddr) -> Self {
         let is_wildcard = listening.is_unspecified();
         let mut reachable = Self { address: listening, is_wildcard, is_provisional: true };
@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn a_listener_moves_to_another_address_only_if_it_has_to() {
         let address = Ipv4Addr::UNSPECIFIED.into();
-        let mut reachable = Reachable { address, is_wildcard: true, is_provisional: true };
+        let mut reachable = AdvertiseAddress { address, is_wildcard: true, is_provisional: true };
         for (addresses, has_gateway, expected) in [
             (vec![], false, "127.0.0.1"),
             (vec!["10.20.1.1"], false, "10.20.1.1"),
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_of_one_link_are_left_out() {
+    fn link_local_addresses_are_left_out() {
         let table = "00000000000000000000000000000001 01 80 10 80 lo\n\
                      fe80000000000000021122fffe334455 02 40 20 80 eth0\n\
                      20010db8000000000000000000000007 02 40 00 80 eth0\n";

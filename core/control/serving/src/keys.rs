@@ -4,11 +4,12 @@
 //! processes must share the authority, the key that signs tokens of service accounts, and the join secret; these are in
 //! the store, at a key that the API cannot read. So a user who may read every Secret still cannot issue certificates.
 
-use super::certificate::ServerCertificate;
-use super::renewal::Issued;
-use super::{Cause, JOIN_TOKEN};
+use crate::Cause;
 use crate::Error;
-use crate::common::{read_or_make, renew_authority};
+use crate::certificate::ServerCertificate;
+use crate::renewal::Issued;
+use crate::stored::{read_or_make, renew_authority};
+use quorate_api_client::ClientIdentity;
 use quorate_resources::Objects;
 use quorate_seams::{Seams, SharedClock, Task};
 use quorate_server::access::{JoinTokens, User};
@@ -16,16 +17,19 @@ use quorate_server::pki::{Authority, KeyPair, Pki, PkiError, write_private};
 use quorate_server::{Kubeconfig, KubeconfigUser, ServerTls};
 use quorate_store::{Compare, Txn};
 use serde::{Deserialize, Serialize};
+use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+/// The file in the data directory that holds the join token.
+pub(crate) const JOIN_TOKEN: &str = "join-token";
 /// The key in the store. It is named after the program that first used it.
 const KEY: &str = "/quorate/mini-kube/credentials";
 
 /// Keys and certificates of one server.
-pub(super) struct Keys {
-    pub(super) pki: Pki,
-    pub(super) nodes: NodeKeys,
+pub(crate) struct Keys {
+    pub(crate) pki: Pki,
+    pub(crate) nodes: NodeKeys,
     /// When the certificates were issued, and the hosts in that of the server.
     issued: Issued,
     /// The directory of their files; `None` if they come from the store.
@@ -33,15 +37,43 @@ pub(super) struct Keys {
 }
 
 /// The credentials by which servers and nodes recognize each other.
-pub(super) struct NodeKeys {
+pub struct NodeKeys {
     /// The join token that any number of nodes can use. Nodes of earlier releases have no other credentials.
-    pub(super) secret: String,
+    pub(crate) secret: String,
     authority: [String; 2],
 }
 
+/// Leaves out the secrets.
+impl fmt::Debug for NodeKeys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NodeKeys").finish_non_exhaustive()
+    }
+}
+
 impl NodeKeys {
+    /// The secret by which nodes without a certificate recognize servers.
+    pub fn secret(&self) -> &str {
+        &self.secret
+    }
+
+    /// The certificate by which all other nodes recognize this server, and the task that renews it.
+    pub fn client_identity(&self, clock: SharedClock) -> Result<(ClientIdentity, Task<()>), Cause> {
+        let (authority, identity) = (self.authority()?, ClientIdentity::new());
+        let shown = identity.clone();
+        let issue = move |issued: &Issued| -> Result<(), Cause> {
+            let pair = authority.node_client(issued.at)?;
+            Ok(shown.replace(&pair.certificate, &pair.key)?)
+        };
+        let issued = Issued { at: clock.wall(), names: Vec::new() };
+        issue(&issued)?;
+        Ok((
+            identity,
+            issued.renew("the certificate for requests to nodes", clock, Vec::new, issue),
+        ))
+    }
+
     /// The authority that signs certificates of nodes, and of servers that connect to nodes.
-    pub(super) fn authority(&self) -> Result<Authority, PkiError> {
+    pub(crate) fn authority(&self) -> Result<Authority, PkiError> {
         let [certificate, key] = &self.authority;
         Authority::from_pem(certificate, key)
     }
@@ -49,7 +81,7 @@ impl NodeKeys {
 
 /// What the store keeps: certificate and keys in PEM, and the join secret.
 #[derive(Serialize, Deserialize)]
-struct Common {
+struct StoredKeys {
     authority: String,
     authority_key: String,
     account_key: String,
@@ -59,7 +91,7 @@ struct Common {
 impl Keys {
     /// Reads the keys from a data directory, or creates them at the first start. `hosts` are the server's names and
     /// addresses.
-    pub(super) fn of_directory(dir: &Path, hosts: &[String], seams: &Seams) -> Result<Self, Cause> {
+    pub(crate) fn of_directory(dir: &Path, hosts: &[String], seams: &Seams) -> Result<Self, Cause> {
         let issued = Issued { at: seams.clock.wall(), names: hosts.to_vec() };
         let pki = Pki::open(&dir.join("pki"), hosts, issued.at)?;
         let path = dir.join(JOIN_TOKEN);
@@ -79,23 +111,23 @@ impl Keys {
 
     /// Reads the shared keys from the store, or creates them if this server is the first, and issues a certificate for
     /// this server.
-    pub(super) async fn of_cluster(objects: &Objects, hosts: &[String]) -> Result<Self, Cause> {
+    pub(crate) async fn of_cluster(objects: &Objects, hosts: &[String]) -> Result<Self, Cause> {
         renew_authority(objects, KEY).await?;
-        let common = Common::read(objects).await?;
+        let stored = StoredKeys::read(objects).await?;
         let now = objects.seams().clock.wall();
-        let authority = Authority::from_pem(&common.authority, &common.authority_key)?;
+        let authority = Authority::from_pem(&stored.authority, &stored.authority_key)?;
         let pki = Pki {
             server: authority.server(hosts, now)?,
             admin: authority.client(&admin(), now)?,
-            authority: common.authority.clone(),
-            account_key: common.account_key.clone(),
+            authority: stored.authority.clone(),
+            account_key: stored.account_key.clone(),
         };
         let issued = Issued { at: now, names: hosts.to_vec() };
-        Ok(Self { pki, nodes: common.of_nodes(), issued, dir: None })
+        Ok(Self { pki, nodes: stored.of_nodes(), issued, dir: None })
     }
 
     /// Keeps the server's certificate valid for its present hosts, until the task is dropped.
-    pub(super) fn renew_server(
+    pub(crate) fn renew_server(
         &self,
         tls: ServerTls,
         clock: SharedClock,
@@ -113,7 +145,7 @@ impl Keys {
 
     /// Keeps the administrator's certificate valid, and the kubeconfig up to date, until the task is dropped.
     /// `kubeconfig` creates one without a user for a URL.
-    pub(super) fn renew_admin(
+    pub(crate) fn renew_admin(
         &self,
         path: Option<PathBuf>,
         clock: SharedClock,
@@ -133,11 +165,11 @@ impl Keys {
     }
 
     /// Registers the secret as a join token. If an administrator has revoked it, a new one is created.
-    pub(super) async fn share(&mut self, objects: &Objects) -> Result<(), Cause> {
+    pub(crate) async fn share(&mut self, objects: &Objects) -> Result<(), Cause> {
         let tokens = JoinTokens::new(objects.clone());
         while !tokens.share(&self.nodes.secret).await? {
             self.nodes.secret = match self.dir.is_none() {
-                true => Common::renewed(objects, &self.nodes.secret).await?.node_secret,
+                true => StoredKeys::renewed(objects, &self.nodes.secret).await?.node_secret,
                 false => new_secret(objects.seams()),
             };
         }
@@ -146,8 +178,8 @@ impl Keys {
 }
 
 /// The credentials for nodes that have joined any of the servers.
-pub(super) async fn of_nodes(objects: &Objects) -> Result<NodeKeys, Cause> {
-    Ok(Common::read(objects).await?.of_nodes())
+pub(crate) async fn of_nodes(objects: &Objects) -> Result<NodeKeys, Cause> {
+    Ok(StoredKeys::read(objects).await?.of_nodes())
 }
 
 fn admin() -> User {
@@ -168,16 +200,16 @@ fn new_secret(seams: &Seams) -> String {
     format!("{:032x}", seams.random.next_u128())
 }
 
-impl Common {
+impl StoredKeys {
     async fn read(objects: &Objects) -> Result<Self, Cause> {
         Ok(read_or_make(objects, KEY, Self::make).await?.0)
     }
 
     /// Replaces a revoked join secret, unless another server has already done so.
     async fn renewed(objects: &Objects, ended: &str) -> Result<Self, Cause> {
-        let (common, revision) = read_or_make(objects, KEY, Self::make).await?;
-        if common.node_secret == ended {
-            let next = Self { node_secret: new_secret(objects.seams()), ..common };
+        let (stored, revision) = read_or_make(objects, KEY, Self::make).await?;
+        if stored.node_secret == ended {
+            let next = Self { node_secret: new_secret(objects.seams()), ..stored };
             let unchanged = Compare::mod_revision(KEY, revision);
             let write = Txn::put(KEY, serde_json::to_vec(&next)?).when(unchanged);
             objects.store().txn(write).await?;

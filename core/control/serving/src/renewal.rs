@@ -1,16 +1,16 @@
 //! Renews the certificates that a server issues to itself, while it runs: before they expire, when the clock has been
 //! set, and when the machine's addresses have changed.
 
-use super::Cause;
+use crate::Cause;
 use quorate_seams::{SharedClock, Task, WallTime, spawn};
 use std::time::Duration;
 
 /// Interval of the checks.
-const PERIOD: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The age at which a certificate is renewed: four fifths of its year.
-const OLDEST: Duration = Duration::from_secs(292 * 86_400);
+const MAX_AGE: Duration = Duration::from_secs(292 * 86_400);
 /// How far the clock may be set back. Certificates are valid from a day before they were issued.
-const SET_BACK: Duration = Duration::from_secs(3_600);
+const MAX_CLOCK_SETBACK: Duration = Duration::from_secs(3_600);
 
 /// When a certificate was issued, and for which names.
 #[derive(Clone, Debug)]
@@ -22,8 +22,8 @@ pub(crate) struct Issued {
 impl Issued {
     fn is_replaced_by(&self, next: &Self) -> bool {
         next.names != self.names
-            || next.at.0.saturating_sub(self.at.0) > OLDEST
-            || self.at.0.saturating_sub(next.at.0) > SET_BACK
+            || next.at.0.saturating_sub(self.at.0) > MAX_AGE
+            || self.at.0.saturating_sub(next.at.0) > MAX_CLOCK_SETBACK
     }
 
     /// Calls `issue` whenever the certificate does not fit the time or the names, until the task is dropped.
@@ -36,7 +36,7 @@ impl Issued {
     ) -> Task<()> {
         spawn(async move {
             loop {
-                clock.sleep(PERIOD).await;
+                clock.sleep(POLL_INTERVAL).await;
                 let next = Self { at: clock.wall(), names: names() };
                 if !self.is_replaced_by(&next) {
                     continue;

@@ -5,15 +5,15 @@
 //! GET /quorate/network     a line for each object and each change, for as long as it is read
 //!
 //! {…}                      an object is there, or is different now
-//! -{…}                     it is gone; only its name is told
-//! .                        everything has been told that there is
+//! -{…}                     it is gone; only its name is sent
+//! .                        everything has been sent that there is
 //!                          an empty line: nothing is new
 //! ```
 //!
 //! Invariant: objects are reduced to the fields that this purpose needs; pods come without their environment, for
 //! example.
 
-use crate::Cluster;
+use crate::Storage;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{BoxStream, unfold};
@@ -31,9 +31,9 @@ use tokio::sync::watch;
 
 const PATH: &str = "/quorate/network";
 /// Changes within this time are sent together.
-const PAUSE: Duration = Duration::from_millis(20);
+const BATCH_INTERVAL: Duration = Duration::from_millis(20);
 /// After this time without a change, an empty line shows that the connection is alive.
-const SILENCE: Duration = Duration::from_secs(20);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
 /// The kinds whose changes matter.
 const KINDS: [&str; 8] = [
     "EndpointSlice",
@@ -48,29 +48,30 @@ const KINDS: [&str; 8] = [
 
 /// The line of each object, in the order in which they are sent: objects before those that refer to them, and
 /// namespaces last.
-type Known = Arc<BTreeMap<(u8, GroupKind, ObjectKey), Bytes>>;
+type Lines = Arc<BTreeMap<(u8, GroupKind, ObjectKey), Bytes>>;
 
-/// Streams these objects to every node that requests them.
+/// Streams the objects behind NetworkPolicies and Ingresses to every node that requests them.
 #[derive(Debug)]
-pub(super) struct NetworkPaths {
+pub struct NetworkPaths {
     cache: Arc<Cache>,
     clock: SharedClock,
     ingresses: bool,
     /// The current lines. They are maintained from the first request on.
-    known: OnceLock<(watch::Receiver<Known>, Task<()>)>,
+    known: OnceLock<(watch::Receiver<Lines>, Task<()>)>,
 }
 
 impl NetworkPaths {
-    pub(super) fn of(cluster: &Cluster) -> Self {
+    /// `ingresses`: whether nodes serve Ingresses.
+    pub fn new(storage: &Storage, ingresses: bool) -> Self {
         Self {
-            cache: Arc::clone(cluster.cache()),
-            clock: Arc::clone(&cluster.objects().seams().clock),
-            ingresses: cluster.serves_ingresses(),
+            cache: Arc::clone(&storage.cache),
+            clock: Arc::clone(&storage.objects.seams().clock),
+            ingresses,
             known: OnceLock::new(),
         }
     }
 
-    fn known(&self) -> watch::Receiver<Known> {
+    fn known(&self) -> watch::Receiver<Lines> {
         let begin = || {
             let (snapshot, changes) = self.cache.subscribe();
             let (sender, known) = watch::channel(Arc::new(read(&snapshot, self.ingresses)));
@@ -100,14 +101,14 @@ async fn follow(
     mut changes: Changes,
     clock: SharedClock,
     ingresses: bool,
-    known: watch::Sender<Known>,
+    known: watch::Sender<Lines>,
 ) {
     while let Some(update) = changes.next().await {
         let mut kinds = update.changes.iter().map(|change| change.kind.kind.as_str());
         if !kinds.any(|kind| KINDS.contains(&kind)) {
             continue;
         }
-        clock.sleep(PAUSE).await;
+        clock.sleep(BATCH_INTERVAL).await;
         while let Some(Some(_)) = changes.next().now_or_never() {}
         let now = Arc::new(read(changes.seen(), ingresses));
         known.send_if_modified(|known| {
@@ -120,16 +121,16 @@ async fn follow(
 
 fn read(snapshot: &Snapshot, ingresses: bool) -> BTreeMap<(u8, GroupKind, ObjectKey), Bytes> {
     let ingresses = if ingresses { quorate_ingress::view(snapshot) } else { Vec::new() };
-    let place = |object: &Object| {
-        let place = match object.kind.as_str() {
+    let order = |object: &Object| {
+        let order = match object.kind.as_str() {
             "Namespace" => 2,
             "Ingress" | "NetworkPolicy" => 1,
             _ => 0,
         };
-        (place, object.group_kind(), object.key())
+        (order, object.group_kind(), object.key())
     };
     let all = policy::view(snapshot).into_iter().chain(ingresses);
-    all.map(|object| (place(&object), line("", &json!(object)))).collect()
+    all.map(|object| (order(&object), line("", &json!(object)))).collect()
 }
 
 fn line(sign: &str, object: &serde_json::Value) -> Bytes {
@@ -137,38 +138,38 @@ fn line(sign: &str, object: &serde_json::Value) -> Bytes {
 }
 
 /// Sends all objects first, and then every change.
-fn lines(known: watch::Receiver<Known>, clock: SharedClock) -> BoxStream<'static, Bytes> {
-    let next = |(mut known, clock, told): (watch::Receiver<Known>, SharedClock, Option<Known>)| async move {
-        let Some(told) = told else {
-            let all = Known::clone(&known.borrow_and_update());
-            let text = [&difference(&Known::default(), &all)[..], b".\n"].concat();
+fn lines(known: watch::Receiver<Lines>, clock: SharedClock) -> BoxStream<'static, Bytes> {
+    let next = |(mut known, clock, sent): (watch::Receiver<Lines>, SharedClock, Option<Lines>)| async move {
+        let Some(sent) = sent else {
+            let all = Lines::clone(&known.borrow_and_update());
+            let text = [&difference(&Lines::default(), &all)[..], b".\n"].concat();
             return Some((text.into(), (known, clock, Some(all))));
         };
-        match timeout(&*clock, SILENCE, known.changed()).await {
+        match timeout(&*clock, KEEPALIVE_INTERVAL, known.changed()).await {
             Some(Ok(())) => {
-                let now = Known::clone(&known.borrow_and_update());
-                Some((difference(&told, &now), (known, clock, Some(now))))
+                let now = Lines::clone(&known.borrow_and_update());
+                Some((difference(&sent, &now), (known, clock, Some(now))))
             }
             // The task that follows the cluster has ended.
             Some(Err(_)) => None,
-            None => Some((Bytes::from_static(b"\n"), (known, clock, Some(told)))),
+            None => Some((Bytes::from_static(b"\n"), (known, clock, Some(sent)))),
         }
     };
     unfold((known, clock, None), next).boxed()
 }
 
 /// The lines that turn one state into the other.
-fn difference(old: &Known, new: &Known) -> Bytes {
+fn difference(old: &Lines, new: &Lines) -> Bytes {
     let mut text = Vec::new();
     // Objects are removed before those that they refer to.
-    for (_, kind, key) in old.keys().rev().filter(|place| !new.contains_key(*place)) {
+    for (_, kind, key) in old.keys().rev().filter(|order| !new.contains_key(*order)) {
         let metadata = json!({ "name": key.name, "namespace": key.namespace });
         // Only an object with a version can be decoded; which one does not matter here.
         let version = if kind.group.is_empty() { "v1" } else { &format!("{}/v1", kind.group) };
         let gone = json!({ "apiVersion": version, "kind": kind.kind, "metadata": metadata });
         text.extend_from_slice(&line("-", &gone));
     }
-    for (_, line) in new.iter().filter(|(place, line)| old.get(*place) != Some(*line)) {
+    for (_, line) in new.iter().filter(|(order, line)| old.get(*order) != Some(*line)) {
         text.extend_from_slice(line);
     }
     text.into()
@@ -179,7 +180,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn all_is_told_first_and_then_what_changes() {
+    async fn a_stream_sends_all_objects_and_then_changes() {
         let (cache, feeder) = Cache::builder().synced(Arc::new(quorate_kinds::registry()), []);
         let put = |kind: &str, name: &str| {
             let version = if kind == "NetworkPolicy" { "networking.k8s.io/v1" } else { "v1" };
@@ -198,9 +199,9 @@ mod tests {
         let clock = quorate_seams::Seams::system().clock;
         let paths =
             NetworkPaths { cache, clock: clock.clone(), ingresses: false, known: OnceLock::new() };
-        let mut told = lines(paths.known(), clock);
+        let mut sent = lines(paths.known(), clock);
         let mut next = async || {
-            let text = String::from_utf8(told.next().await.unwrap().to_vec()).unwrap();
+            let text = String::from_utf8(sent.next().await.unwrap().to_vec()).unwrap();
             assert!(!text.contains("KEY"), "{text}");
             let kind = |line: &str| {
                 let object = line.trim_start_matches('-');

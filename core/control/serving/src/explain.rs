@@ -1,4 +1,4 @@
-//! Why a pod has no node, over the API: the result of [`Cluster::explain`](crate::Cluster::explain) as JSON.
+//! Why a pod has no node, over the API: the result of `Cluster::explain` as JSON.
 //!
 //! ```text
 //! GET /scheduler/explain/NAMESPACE/POD
@@ -20,13 +20,14 @@ const ROOT: &str = "/scheduler/explain/";
 
 type Explain = dyn Fn(&ObjectKey) -> Option<Explanation> + Send + Sync;
 
-/// Serves these paths.
-pub(super) struct ExplainPaths {
+/// Serves the scheduler's explanations.
+pub struct ExplainPaths {
     explain: Arc<Explain>,
 }
 
 impl ExplainPaths {
-    pub(super) fn new(
+    /// `explain` returns `None` for a pod that no scheduler knows.
+    pub fn new(
         explain: impl Fn(&ObjectKey) -> Option<Explanation> + Send + Sync + 'static,
     ) -> Self {
         Self { explain: Arc::new(explain) }

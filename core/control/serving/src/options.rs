@@ -1,40 +1,38 @@
 //! Settings of the API server: address, TLS, authentication, audit log.
 
-use super::Home;
-use super::machine::{Machine, Reachable};
+use crate::machine::{AdvertiseAddress, Machine};
 use quorate_server::ServerOptions;
 use quorate_server::access::Authenticator;
 use quorate_server::audit::AuditLog;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// How a cluster serves the Kubernetes API. For experiments on one machine an address is enough.
 ///
 /// ```
-/// use quorate::ServeOptions;
-///
+/// # use quorate_serving::ServeOptions;
 /// let options = ServeOptions::new("0.0.0.0:6443").tls().host("cluster.example.org");
 /// # drop(options);
 /// ```
 #[derive(Clone)]
 pub struct ServeOptions {
-    pub(super) address: String,
-    pub(super) tls: Option<TlsSource>,
-    pub(super) hosts: Vec<String>,
-    pub(super) cluster_name: String,
-    pub(super) kubeconfig: Option<PathBuf>,
-    pub(super) authenticators: Vec<Arc<dyn Authenticator>>,
+    pub(crate) address: String,
+    pub(crate) tls: Option<TlsSource>,
+    pub(crate) hosts: Vec<String>,
+    pub(crate) cluster_name: String,
+    pub(crate) kubeconfig: Option<PathBuf>,
+    pub(crate) authenticators: Vec<Arc<dyn Authenticator>>,
     /// The file of the audit policy, and the destination of the events.
-    pub(super) audit: Option<(PathBuf, Arc<AuditLog>)>,
+    pub(crate) audit: Option<(PathBuf, Arc<AuditLog>)>,
     bytes_per_second: Option<u64>,
 }
 
 /// The source of the server's certificate.
 #[derive(Clone, Debug)]
-pub(super) enum TlsSource {
+pub(crate) enum TlsSource {
     /// Made by the cluster's own authority at every start, and renewed while the server runs.
     Own,
     /// Read from files.
@@ -44,9 +42,9 @@ pub(super) enum TlsSource {
 /// Files with a server certificate that was issued elsewhere, in PEM format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
-    pub(super) certificate: PathBuf,
-    pub(super) key: PathBuf,
-    pub(super) authority: Option<PathBuf>,
+    pub(crate) certificate: PathBuf,
+    pub(crate) key: PathBuf,
+    pub(crate) authority: Option<PathBuf>,
 }
 
 impl TlsFiles {
@@ -75,7 +73,7 @@ impl fmt::Debug for ServeOptions {
 
 impl ServeOptions {
     /// Plain HTTP without credentials, on a loopback address such as `127.0.0.1:8001`. Port 0 selects a free port: see
-    /// [`Cluster::api_address`](crate::Cluster::api_address).
+    /// `Cluster::api_address`.
     pub fn new(address: impl Into<String>) -> Self {
         Self {
             address: address.into(),
@@ -156,7 +154,7 @@ impl ServeOptions {
     }
 
     /// Adds the configured limits to the settings of a server.
-    pub(super) fn limited(&self, server: ServerOptions) -> ServerOptions {
+    pub(crate) fn limited(&self, server: ServerOptions) -> ServerOptions {
         match self.bytes_per_second {
             Some(bytes) => server.max_bytes_per_second(bytes),
             None => server,
@@ -165,7 +163,7 @@ impl ServeOptions {
 
     /// The names and addresses for which the server's certificate is valid. For a wildcard address these are the
     /// addresses of the machine.
-    pub(super) fn certified_hosts(&self, at: SocketAddr) -> Vec<String> {
+    pub(crate) fn certified_hosts(&self, at: SocketAddr) -> Vec<String> {
         let named = self.address.rsplit_once(':').map(|(host, _)| host);
         let named = named.filter(|host| host.parse::<Ipv4Addr>().is_err() && !host.contains(':'));
         let mut hosts = vec!["localhost".to_owned(), "127.0.0.1".to_owned()];
@@ -180,8 +178,8 @@ impl ServeOptions {
     }
 
     /// The URL at which clients find the server.
-    pub(super) fn url(&self, scheme: &str, at: SocketAddr) -> String {
-        let at = SocketAddr::new(Reachable::new(at.ip()).last(), at.port());
+    pub(crate) fn url(&self, scheme: &str, at: SocketAddr) -> String {
+        let at = SocketAddr::new(AdvertiseAddress::new(at.ip()).last(), at.port());
         match self.hosts.first() {
             None => format!("{scheme}://{at}"),
             Some(host) if host.contains(':') => format!("{scheme}://[{host}]:{}", at.port()),
@@ -190,9 +188,8 @@ impl ServeOptions {
     }
 
     /// Where to write the administrator's kubeconfig.
-    pub(super) fn kubeconfig_in(&self, home: &Home) -> Option<PathBuf> {
-        let usual = || home.dir.as_ref().map(|dir| dir.join("kubeconfig"));
-        self.kubeconfig.clone().or_else(usual)
+    pub(crate) fn kubeconfig_in(&self, dir: Option<&Path>) -> Option<PathBuf> {
+        self.kubeconfig.clone().or_else(|| Some(dir?.join("kubeconfig")))
     }
 }
 

@@ -4,9 +4,9 @@
 //! Each server has an EndpointSlice whose key is attached to its lease, so the store deletes it. That takes neither
 //! another server nor a wall clock, and renewals write nothing.
 
-use super::published::{differing, is_passing, slice};
-use crate::maintenance::StoreHandle;
-use crate::serve::machine::Reachable;
+use super::published::{differing, is_transient, slice};
+use crate::Reserve;
+use crate::machine::AdvertiseAddress;
 use quorate_kinds::EndpointSlice;
 use quorate_resources::{DeleteOptions, Error, Kind, Objects, decode_stored};
 use quorate_seams::timeout;
@@ -21,9 +21,9 @@ use tokio::net::TcpStream;
 /// timeout that the next leader adds (2 s).
 const TTL: Duration = Duration::from_secs(8);
 /// Interval of renewals.
-const PERIOD: Duration = Duration::from_secs(2);
+const RENEW_INTERVAL: Duration = Duration::from_secs(2);
 /// The time limit of a request, which may wait for a leader that has been replaced, and of a connection attempt.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The lease of this server's endpoint.
 #[derive(Debug)]
@@ -50,22 +50,28 @@ impl EndpointLease {
     }
 
     /// Renews the lease and keeps the endpoint in place, for as long as it is polled. These are separate loops, because
-    /// admission webhooks may delay writes.
-    pub(super) async fn keep(&self, upkeep: &StoreHandle, mut address: Reachable, port: u16) {
+    /// admission webhooks may delay writes. They use the reserve: a full store
+    /// must not keep the server out of the Service.
+    pub(super) async fn keep(
+        &self,
+        reserve: &dyn Reserve,
+        mut address: AdvertiseAddress,
+        port: u16,
+    ) {
         let clock = &*self.objects.seams().clock;
         let renewing = async {
             let mut is_failing = false;
             loop {
-                let next = clock.now() + PERIOD;
+                let next = clock.now() + RENEW_INTERVAL;
                 let renewal = async {
                     match self.objects.store().lease_keep_alive(self.id()).await {
                         Err(StoreError::LeaseNotFound(_)) => {
-                            self.grant(&self.reserve(upkeep).await).await
+                            self.grant(&reserve.objects(&self.objects).await).await
                         }
                         renewed => Ok(renewed.map(drop)?),
                     }
                 };
-                let renewed = timeout(clock, PATIENCE, renewal).await;
+                let renewed = timeout(clock, REQUEST_TIMEOUT, renewal).await;
                 let renewed = renewed.unwrap_or_else(|| Err(StoreError::Timeout.into()));
                 report(&mut is_failing, "renew the lease of", renewed);
                 clock.sleep_until(next).await;
@@ -74,14 +80,14 @@ impl EndpointLease {
         let publishing = async {
             let (mut published, mut is_failing) = (address.last(), false);
             loop {
-                clock.sleep(PERIOD).await;
+                clock.sleep(RENEW_INTERVAL).await;
                 let written = async {
                     let current = address.current();
                     if current != published {
                         self.revoke().await?;
                         published = current;
                     }
-                    let reserve = self.reserve(upkeep).await;
+                    let reserve = reserve.objects(&self.objects).await;
                     self.publish(&reserve, SocketAddr::new(current, port)).await.map(drop)
                 };
                 report(&mut is_failing, "write", written.await);
@@ -92,17 +98,9 @@ impl EndpointLease {
 
     /// Removes the endpoint at once.
     pub(super) async fn release(&self) {
-        let revoked = timeout(&*self.objects.seams().clock, PERIOD, self.revoke()).await;
+        let revoked = timeout(&*self.objects.seams().clock, RENEW_INTERVAL, self.revoke()).await;
         if let Err(error) = revoked.unwrap_or_else(|| Err(StoreError::Timeout.into())) {
             tracing::info!(%error, "cannot leave the Service kubernetes before the lease expires");
-        }
-    }
-
-    /// A full store must not keep the server out of the Service.
-    async fn reserve(&self, upkeep: &StoreHandle) -> Objects {
-        match upkeep.running().await.first() {
-            Some(member) => self.objects.over(member.reserve()),
-            None => self.objects.clone(),
         }
     }
 
@@ -151,7 +149,7 @@ impl EndpointLease {
         match attached.await {
             // The slice was changed meanwhile, or the lease has expired. The next call succeeds.
             Err(Error::Store(StoreError::LeaseNotFound(_))) => Ok(Revision::NONE),
-            Err(error) if is_passing(&error) => Ok(Revision::NONE),
+            Err(error) if is_transient(&error) => Ok(Revision::NONE),
             attached => attached,
         }
     }
@@ -182,7 +180,7 @@ pub(super) async fn remove_if_dead(
         return Ok(true);
     }
     for address in addresses {
-        if let Some(Ok(_)) = timeout(clock, PATIENCE, TcpStream::connect(address)).await {
+        if let Some(Ok(_)) = timeout(clock, REQUEST_TIMEOUT, TcpStream::connect(address)).await {
             return Ok(has_lease);
         }
     }

@@ -11,7 +11,7 @@ const BACKLOG: u32 = 1024;
 
 /// A bound socket that does not listen yet.
 #[derive(Debug)]
-pub(super) struct Socket {
+pub(crate) struct Socket {
     socket: TcpSocket,
     address: SocketAddr,
 }
@@ -19,11 +19,11 @@ pub(super) struct Socket {
 impl Socket {
     /// Binds the first available address that the host name or address resolves to. An address that other machines can
     /// reach requires TLS.
-    pub(super) async fn bind(address: &str, tls: bool) -> Result<Self, Error> {
+    pub(crate) async fn bind(address: &str, tls: bool) -> Result<Self, Error> {
         let found = lookup_host(address).await.map_err(|error| {
             let reason =
                 format!("{address:?} is not an address with a port, such as 127.0.0.1:8001");
-            Error::Builder { field: "serve", reason: format!("{reason}: {error}") }
+            Error::Setting { field: "serve", reason: format!("{reason}: {error}") }
         })?;
         let found: Vec<SocketAddr> = found.collect();
         if let Some(open) = found.iter().find(|found| !tls && !found.ip().is_loopback()) {
@@ -31,7 +31,7 @@ impl Socket {
                 "{open} is not a loopback address, and without TLS anyone who reaches it has full access: \
                  add ServeOptions::tls, or serve at 127.0.0.1"
             );
-            return Err(Error::Builder { field: "serve", reason });
+            return Err(Error::Setting { field: "serve", reason });
         }
         let mut failure: io::Error = io::ErrorKind::AddrNotAvailable.into();
         for address in found {
@@ -59,12 +59,12 @@ impl Socket {
     }
 
     /// The bound address, with its actual port.
-    pub(super) fn address(&self) -> SocketAddr {
+    pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }
 
     /// Starts to accept connections.
-    pub(super) fn listen(self) -> io::Result<TcpListener> {
+    pub(crate) fn listen(self) -> io::Result<TcpListener> {
         self.socket.listen(BACKLOG)
     }
 }
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_address_is_taken_before_anybody_is_let_in() {
+    async fn a_bound_socket_refuses_connections_until_it_listens() {
         let socket = Socket::bind("localhost:0", false).await.unwrap();
         let address = socket.address();
         assert!(tokio::net::TcpStream::connect(address).await.is_err());
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn addresses_that_others_reach_need_tls() {
+    async fn non_loopback_addresses_need_tls() {
         let error = Socket::bind("0.0.0.0:0", false).await.unwrap_err().to_string();
         assert!(error.contains("0.0.0.0:0") && error.contains("ServeOptions::tls"), "{error}");
         let error = Socket::bind("127.0.0.1", true).await.unwrap_err().to_string();

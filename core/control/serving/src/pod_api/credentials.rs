@@ -1,7 +1,7 @@
 //! The certificate authority of the API for pods, and the key that signs tokens of service accounts. They are in the
 //! store, outside the part that the API can read, and so are the same in all processes.
 
-use crate::common::{malformed, read_or_make, renew_authority};
+use crate::stored::{malformed, read_or_make, renew_authority};
 use quorate_resources::{Error, Objects};
 use quorate_seams::Seams;
 use quorate_server::access::User;

@@ -2,8 +2,9 @@
 //! service accounts with tokens, and joining nodes with join tokens. Permissions are RBAC roles; those of a node follow
 //! from its pods.
 
-use super::Cause;
-use super::keys::Keys;
+use crate::Cause;
+use crate::keys::Keys;
+use crate::pod_api::ISSUER;
 use quorate_resources::Objects;
 use quorate_server::access::{
     Access, AccountTokens, Authenticator, Certificates, JoinTokens, NodeAuthorizer, NodeSigner,
@@ -11,12 +12,9 @@ use quorate_server::access::{
 };
 use std::sync::Arc;
 
-/// The issuer in tokens of service accounts.
-const ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
-
 /// Accepts certificates signed by the cluster's authority, tokens of service accounts, join tokens, and whatever the
 /// application's own authenticators accept. The built-in roles must exist already.
-pub(super) fn access(
+pub(crate) fn access(
     objects: &Objects,
     keys: &Keys,
     own: &[Arc<dyn Authenticator>],

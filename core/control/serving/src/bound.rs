@@ -1,0 +1,172 @@
+//! Binds the address and reads the certificates before a cluster starts, and serves once it runs.
+
+use crate::certificate::ServerCertificate;
+use crate::keys::{self, Keys, NodeKeys};
+use crate::machine::AdvertiseAddress;
+use crate::options::TlsSource;
+use crate::socket::Socket;
+use crate::{Cause, Error, PodApi, RunningServer, ServeOptions, Storage, access, audit};
+use quorate_seams::Seams;
+use quorate_server::access::{Access, Rbac};
+use quorate_server::audit::Audit;
+use quorate_server::{Api, Kubeconfig, KubeconfigUser, Server, ServerOptions};
+use std::fmt;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// An API server that is prepared, and can serve as soon as its cluster runs.
+pub struct BoundServer {
+    options: ServeOptions,
+    /// The data directory.
+    dir: Option<PathBuf>,
+    /// Whether servers in other processes use the same authority.
+    shared: bool,
+    socket: Socket,
+    audit: Option<Arc<Audit>>,
+    /// A server certificate that was issued elsewhere.
+    given: Option<ServerCertificate>,
+    /// `None` if the keys are in the store, or not needed.
+    keys: Option<Keys>,
+}
+
+impl fmt::Debug for BoundServer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BoundServer").field("options", &self.options).finish_non_exhaustive()
+    }
+}
+
+impl BoundServer {
+    /// Binds the address, and reads or creates certificates in the data directory. `shared`: other processes serve the
+    /// API as well.
+    pub async fn bind(
+        options: ServeOptions,
+        dir: Option<PathBuf>,
+        shared: bool,
+        seams: &Seams,
+    ) -> Result<Self, Error> {
+        // Users see the path of the kubeconfig, and may have another working directory.
+        let dir = dir.map(|dir| std::path::absolute(&dir).unwrap_or(dir));
+        let tls = options.tls.is_some();
+        if !tls && !options.authenticators.is_empty() {
+            let reason = "without TLS, clients are not authenticated and the authenticator is never used: \
+                          add ServeOptions::tls";
+            return Err(Error::Setting { field: "serve", reason: reason.to_owned() });
+        }
+        let socket = Socket::bind(&options.address, tls).await?;
+        let failed = |source| Error::Serve { address: options.address.clone(), source };
+        let given = match &options.tls {
+            Some(TlsSource::Files(files)) => Some(ServerCertificate::read(files).map_err(failed)?),
+            _ => None,
+        };
+        let audit = options.audit.clone();
+        let audit = audit.map(|(policy, log)| audit::open(&policy, log, seams)).transpose()?;
+        let own_dir = dir.as_deref().filter(|_| tls && !shared);
+        let hosts = options.certified_hosts(socket.address());
+        let keys = own_dir.map(|dir| Keys::of_directory(dir, &hosts, seams));
+        let keys = keys.transpose().map_err(failed)?;
+        Ok(Self { options, dir, shared, socket, audit, given, keys })
+    }
+
+    /// Starts to serve what `api` returns. That gets the credentials towards nodes in other processes, if there can be
+    /// any. With `nodes_join`, a server with TLS issues a join token.
+    pub async fn serve(
+        self,
+        storage: &Storage,
+        nodes_join: bool,
+        api: impl FnOnce(Option<&NodeKeys>) -> Result<Api, Cause>,
+    ) -> Result<RunningServer, Error> {
+        let (address, audit) = (self.options.address.clone(), self.audit.clone());
+        let api = |nodes: Option<&NodeKeys>| {
+            Ok(audit.into_iter().fold(api(nodes.filter(|_| nodes_join))?, Api::with_audit))
+        };
+        let running = match self.options.tls {
+            Some(_) => self.secured(storage, nodes_join, api).await,
+            None => self.plain(storage, api).await,
+        };
+        running.map_err(|source| Error::Serve { address, source })
+    }
+
+    /// Serves plain HTTP without authentication, on this machine only.
+    async fn plain(
+        self,
+        storage: &Storage,
+        api: impl FnOnce(Option<&NodeKeys>) -> Result<Api, Cause>,
+    ) -> Result<RunningServer, Cause> {
+        let nodes = match self.shared {
+            true => Some(keys::of_nodes(&storage.objects).await?),
+            false => None,
+        };
+        let at = self.socket.address();
+        let url = self.options.url("http", at);
+        let kubeconfig = Kubeconfig::new(&self.options.cluster_name, &url);
+        let api = api(nodes.as_ref())?;
+        let pods = PodApi::open(storage, api.clone(), beside(at), None).await?;
+        // Without this check, any web page in a browser on this machine could send requests.
+        let access = Access::open().only_hosts(self.options.certified_hosts(at));
+        let listener = self.socket.listen()?;
+        let options = self.options.limited(ServerOptions::new());
+        let server = Server::on(api.with_access(access), listener, options)?;
+        RunningServer::new(server, url, pods, Vec::new())
+            .with_kubeconfig(&kubeconfig, self.options.kubeconfig_in(self.dir.as_deref()))
+    }
+
+    /// Serves HTTPS. Clients authenticate with a certificate or a token, and RBAC roles decide what they may do.
+    async fn secured(
+        self,
+        storage: &Storage,
+        nodes_join: bool,
+        api: impl FnOnce(Option<&NodeKeys>) -> Result<Api, Cause>,
+    ) -> Result<RunningServer, Cause> {
+        let (objects, options, at) = (&storage.objects, &self.options, self.socket.address());
+        let reserve = storage.reserve.objects(objects).await;
+        let mut keys = match self.keys {
+            Some(keys) => keys,
+            None => Keys::of_cluster(&reserve, &options.certified_hosts(at)).await?,
+        };
+        keys.share(&reserve).await?;
+        // A new release may have further roles.
+        Rbac::new(reserve).bootstrap().await?;
+        let access = access::access(objects, &keys, &options.authenticators)?;
+        let api = api(Some(&keys.nodes))?;
+        let key = Some(keys.pki.account_key.as_str());
+        let pods = PodApi::open(storage, api.clone(), beside(at), key).await?;
+        let api = api.with_access(access);
+        let (clock, is_own) = (&objects.seams().clock, self.given.is_none());
+        let own = || ServerCertificate::of(&keys.pki.server, &keys.pki.authority);
+        let certificate = self.given.unwrap_or_else(own);
+        let tls = certificate.tls(&keys.pki.authority)?;
+        let join_token =
+            nodes_join.then(|| certificate.join_token(&keys.nodes.secret)).transpose()?;
+
+        let (settings, mut address) = (options.clone(), AdvertiseAddress::new(at.ip()));
+        let mut url = move || settings.url("https", SocketAddr::new(address.current(), at.port()));
+        let (name, path) =
+            (options.cluster_name.clone(), options.kubeconfig_in(self.dir.as_deref()));
+        let config_of = move |url: &str| match &certificate.authority {
+            Some(authority) => Kubeconfig::new(&name, url).authority(authority.as_str()),
+            None => Kubeconfig::new(&name, url),
+        };
+        let first = url();
+        let kubeconfig =
+            config_of(&first).user(KubeconfigUser::Certificate(keys.pki.admin.clone()));
+        let mut renewals = vec![keys.renew_admin(path.clone(), clock.clone(), url, config_of)?];
+        if is_own {
+            let settings = options.clone();
+            let hosts = move || settings.certified_hosts(at);
+            renewals.push(keys.renew_server(tls.clone(), clock.clone(), hosts)?);
+        }
+        let listening = options.limited(ServerOptions::new().tls(tls));
+        let server = Server::on(api, self.socket.listen()?, listening)?;
+        RunningServer::new(server, first, pods, renewals)
+            .with_join_token(join_token, self.dir.as_deref())?
+            .with_kubeconfig(&kubeconfig, path)
+    }
+}
+
+/// The address from which the port of the pods' API follows: the next port, so that firewalls can be configured for it.
+/// On a loopback address that port may belong to another server, so any free port is used.
+fn beside(server: SocketAddr) -> SocketAddr {
+    let port = if server.ip().is_loopback() { 0 } else { server.port() };
+    SocketAddr::new(server.ip(), port)
+}

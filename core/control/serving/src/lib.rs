@@ -1,0 +1,43 @@
+//! Serves the Kubernetes API of a cluster over HTTP, for `kubectl`, nodes and pods.
+//!
+//! Place: between the façade and `quorate-server`, which knows neither certificates on disk nor data directories.
+//!
+//! ```text
+//! ServeOptions
+//!   BoundServer     address taken, certificates read     before anything runs, so that mistakes show at once
+//!   RunningServer   requests are answered                once the cluster has started
+//!
+//! <data>/kubeconfig    the administrator's, for kubectl
+//! <data>/pki/          with TLS: authority, key of service accounts, certificates; with peers in the store
+//! <data>/join-token    with TLS: by which nodes of other processes join; its object is in the API
+//! ```
+//!
+//! Invariants: a server that other machines can reach requires credentials; a cluster whose API cannot be served does
+//! not run; the API stops before the parts that it uses.
+
+mod access;
+mod audit;
+mod bound;
+mod certificate;
+mod error;
+mod explain;
+mod keys;
+mod machine;
+mod network;
+mod options;
+mod pod_api;
+mod renewal;
+mod running;
+mod socket;
+mod storage;
+mod stored;
+
+pub use bound::BoundServer;
+pub use error::{Cause, Error};
+pub use explain::ExplainPaths;
+pub use keys::NodeKeys;
+pub use network::NetworkPaths;
+pub use options::{ServeOptions, TlsFiles};
+pub use pod_api::{PodApi, create_account_token, serve_pods};
+pub use running::RunningServer;
+pub use storage::{Reserve, Storage};

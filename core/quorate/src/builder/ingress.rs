@@ -1,0 +1,29 @@
+//! The Ingress proxy, which runs beside the service proxy.
+
+use super::ClusterBuilder;
+use crate::NodeTiming;
+use crate::addon::{Addon, RunningAddon};
+use quorate_ingress::{DefaultClass, IngressOptions, IngressProxy, NodeReporter};
+use quorate_reconcile::{Cache, Reconciler};
+use quorate_resources::Objects;
+use std::sync::Arc;
+
+impl Addon for IngressOptions {
+    fn reconcilers(&self, _: NodeTiming) -> Vec<Arc<dyn Reconciler>> {
+        vec![Arc::new(DefaultClass), Arc::new(NodeReporter)]
+    }
+
+    fn start(&self, cache: &Arc<Cache>, objects: &Objects) -> Option<RunningAddon> {
+        Some(Box::new(IngressProxy::start(Arc::clone(cache), objects.clone(), self.clone())))
+    }
+}
+
+impl ClusterBuilder {
+    /// Serves Ingresses as soon as there is one, by default on the ports 80 and 443 of all nodes. `None`, the default,
+    /// leaves Ingresses to another controller. Needs the feature `server`.
+    #[must_use]
+    pub fn ingress(mut self, options: Option<IngressOptions>) -> Self {
+        self.ingress = options.map(|options| Arc::new(options) as _);
+        self
+    }
+}
