@@ -1,24 +1,15 @@
 //! Administering a cluster that runs in other processes, with the kubeconfig that `kubectl` uses.
-//!
-//! Place: the client of the maintenance paths that [`crate::serve`] answers. A program that only reads and writes
-//! objects needs no more than [`Client`].
 
-mod backup;
-mod join_tokens;
-mod maintenance;
-
-pub use maintenance::{IntegrityReport, MemberHash, MemberInfo};
-
-use crate::{Error, Result};
-use quorate_api_client::{
-    Call, Client, ClientIdentity, ClientOptions, Fingerprint, OptionsError, Trust,
+use crate::{Error, Result, StoreSize};
+use quorate_admin::{
+    Compacted, Connection, IntegrityReport, MemberInfo, MemberSize, Request, StoreStatus,
 };
-use quorate_seams::Seams;
-use quorate_server::{Kubeconfig, KubeconfigUser};
-use serde::de::DeserializeOwned;
-use serde_json::Value;
-use std::path::Path;
-use std::sync::Arc;
+use quorate_api_client::{Client, JoinToken};
+use quorate_server::access::{JoinTokenInfo, NewJoinToken};
+use quorate_types::Revision;
+use serde::de::IgnoredAny;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 
 /// Administers a cluster that runs in other processes through its HTTP API: members, disk space, backups and join
 /// tokens.
@@ -38,12 +29,7 @@ use std::sync::Arc;
 /// # Ok(()) }
 /// ```
 #[derive(Clone, Debug)]
-pub struct AdminClient {
-    client: Client,
-    /// The fingerprint of the authority by which joining nodes recognize the servers; `None` without TLS.
-    authority: Option<Fingerprint>,
-    seams: Seams,
-}
+pub struct AdminClient(Connection);
 
 impl AdminClient {
     /// Reads the current context of a kubeconfig, such as the administrator's, which a server writes: see
@@ -52,48 +38,151 @@ impl AdminClient {
     /// # Errors
     /// The file cannot be read, has no current context, or does not contain the credentials of its user.
     pub fn open(kubeconfig: impl AsRef<Path>) -> Result<Self> {
-        let path = kubeconfig.as_ref();
-        let config = Kubeconfig::read(path);
-        let config = config.map_err(|source| Error::Io { path: path.to_owned(), source })?;
-        let (seams, registry) = (Seams::system(), Arc::new(quorate_kinds::registry()));
-        let client = options(&config)
-            .and_then(|options| Client::new(options, registry, seams.clock.clone()))
-            .map_err(|error| Error::other(format!("{}: {error}", path.display())))?;
-        Ok(Self { client, authority: config.trusted().and_then(Fingerprint::of_pem), seams })
+        Ok(Self(Connection::open(kubeconfig)?))
     }
 
     /// A client that reads and writes the cluster's objects with the same credentials.
     #[must_use]
     pub fn client(&self) -> &Client {
-        &self.client
+        self.0.client()
     }
 
-    /// Sends a request that is not about an object, and decodes the response.
-    async fn ask<T: DeserializeOwned>(&self, call: &Call) -> Result<T> {
-        let (status, body) = self.client.channel().ask(call).await.map_err(Error::other)?;
-        if status.is_success() { Ok(serde_json::from_slice(&body)?) } else { Err(refusal(&body)) }
+    /// Writes a backup of the whole store to a new file on this machine, and returns its size in bytes. The cluster
+    /// keeps serving. Only the file's owner can read it (mode 0600): it may contain Secrets.
+    /// [`ClusterBuilder::restore`](crate::ClusterBuilder::restore) creates a cluster from it.
+    ///
+    /// # Errors
+    /// The file exists or cannot be written, or the server does not send the whole backup. After an error, no file is
+    /// left behind.
+    pub async fn backup(&self, file: impl Into<PathBuf> + Send) -> Result<u64> {
+        Ok(self.0.backup(file).await?)
+    }
+
+    /// Creates a token with which a node can join, see [`WorkerBuilder::join`](crate::WorkerBuilder::join). This also
+    /// deletes expired tokens.
+    ///
+    /// # Errors
+    /// The cluster serves its API without TLS, or the server does not answer.
+    pub async fn create_join_token(&self, new: NewJoinToken) -> Result<JoinToken> {
+        Ok(self.0.create_join_token(new).await?)
+    }
+
+    /// Lists all join tokens, without their secret parts.
+    ///
+    /// # Errors
+    /// The server does not answer.
+    pub async fn join_tokens(&self) -> Result<Vec<JoinTokenInfo>> {
+        Ok(self.0.join_tokens().await?)
+    }
+
+    /// Revokes a token by its id; `false` if there is none. Nodes that have already joined with it are not affected.
+    ///
+    /// # Errors
+    /// The server does not answer.
+    pub async fn delete_join_token(&self, id: &str) -> Result<bool> {
+        Ok(self.0.delete_join_token(id).await?)
+    }
+
+    /// All members of the store; voters come first. Empty if the store is kept in memory.
+    ///
+    /// # Errors
+    /// The server does not answer.
+    pub async fn members(&self) -> Result<Vec<MemberInfo>> {
+        Ok(self.0.send(Request::Members).await?)
+    }
+
+    /// Adds a member, like [`Maintenance::add_member`](crate::Maintenance::add_member).
+    ///
+    /// # Errors
+    /// The server rejects the change, or does not answer.
+    pub async fn add_member(&self, name: &str, address: SocketAddr) -> Result<()> {
+        self.perform(Request::AddMember(name, address)).await
+    }
+
+    /// Replaces a member whose data directory is lost, like
+    /// [`Maintenance::replace_member`](crate::Maintenance::replace_member).
+    ///
+    /// # Errors
+    /// The server rejects the change, or does not answer.
+    pub async fn replace_member(&self, name: &str, address: Option<SocketAddr>) -> Result<()> {
+        self.perform(Request::ReplaceMember(name, address)).await
+    }
+
+    /// Removes a member permanently: its data directory cannot be used again.
+    ///
+    /// # Errors
+    /// The server rejects the change, or does not answer.
+    pub async fn remove_member(&self, name: &str) -> Result<()> {
+        self.perform(Request::RemoveMember(name)).await
+    }
+
+    /// Transfers leadership to another member. Send this to the server that is the current leader.
+    ///
+    /// # Errors
+    /// The server is not the leader, and names the one that is; or it does not answer.
+    pub async fn move_leader(&self, name: &str) -> Result<()> {
+        self.perform(Request::MoveLeader(name)).await
+    }
+
+    /// The size and quota of the store on each member in the server's process.
+    ///
+    /// # Errors
+    /// The server does not answer.
+    pub async fn sizes(&self) -> Result<Vec<StoreSize>> {
+        let size = |MemberSize { member, bytes, quota, full, .. }| StoreSize {
+            member,
+            bytes,
+            quota,
+            full,
+        };
+        Ok(self.0.send::<StoreStatus>(Request::Status).await?.sizes.into_iter().map(size).collect())
+    }
+
+    /// The alarms of all members, such as `NoSpace`.
+    ///
+    /// # Errors
+    /// The server does not answer.
+    pub async fn alarms(&self) -> Result<Vec<String>> {
+        Ok(self.0.send::<StoreStatus>(Request::Status).await?.alarms)
+    }
+
+    /// Compacts all history now, and returns the oldest revision that can still be read.
+    ///
+    /// # Errors
+    /// The server rejects the request, or does not answer.
+    pub async fn compact(&self) -> Result<Revision> {
+        Ok(self.0.send::<Compacted>(Request::Compact).await?.revision)
+    }
+
+    /// Frees the disk space of deleted objects and compacted history, on the members in the server's process.
+    ///
+    /// # Errors
+    /// The server rejects the request, or does not answer.
+    pub async fn defragment(&self) -> Result<()> {
+        self.perform(Request::Defragment).await
+    }
+
+    /// Compares the data of all members. Each member reads its whole history for this, so do not call it often.
+    ///
+    /// # Errors
+    /// The server rejects the request, or does not answer.
+    pub async fn verify(&self) -> Result<IntegrityReport> {
+        Ok(self.0.send(Request::Verify).await?)
+    }
+
+    /// Sends a request whose answer has no content.
+    async fn perform(&self, request: Request<'_>) -> Result<()> {
+        Ok(self.0.send::<IgnoredAny>(request).await.map(drop)?)
     }
 }
 
-fn options(config: &Kubeconfig) -> Result<ClientOptions, OptionsError> {
-    let mut options = ClientOptions::new([config.server()])?;
-    if let Some(authority) = config.trusted() {
-        options = options.trust(Trust::Authority(authority.to_owned()));
-    }
-    match config.credentials() {
-        KubeconfigUser::Nobody => Ok(options),
-        KubeconfigUser::Token(token) => options.token(token),
-        KubeconfigUser::Certificate(pair) => {
-            let identity = ClientIdentity::new();
-            identity.replace(&pair.certificate, &pair.key)?;
-            Ok(options.identity(identity))
+impl From<quorate_admin::Error> for Error {
+    fn from(error: quorate_admin::Error) -> Self {
+        match error {
+            quorate_admin::Error::Io { path, source } => Self::Io { path, source },
+            quorate_admin::Error::Objects(error) => Self::Objects(error),
+            quorate_admin::Error::Other(error) => Self::Other(error),
+            other => Self::other(other),
         }
     }
-}
-
-/// The reason for which a server has rejected a request.
-fn refusal(body: &[u8]) -> Error {
-    let status: Value = serde_json::from_slice(body).unwrap_or_default();
-    let message = status.get("message").and_then(Value::as_str);
-    Error::other(message.unwrap_or("the server refused the request without a reason").to_owned())
 }

@@ -41,8 +41,6 @@ mod wasm;
 #[cfg(feature = "worker")]
 mod worker;
 
-#[cfg(all(feature = "server", feature = "worker"))]
-pub use admin::{AdminClient, IntegrityReport, MemberHash, MemberInfo};
 pub use builder::{Backend, ClusterBuilder, NodeTiming};
 pub use cluster::Cluster;
 pub use error::{Error, Result};
@@ -63,6 +61,11 @@ pub use quorate_serving::{PodApi, ServeOptions, TlsFiles};
 pub use run::{MainOutput, run};
 #[cfg(feature = "worker")]
 pub use worker::{NodeEndpoints, Worker, WorkerBuilder};
+#[cfg(all(feature = "server", feature = "worker"))]
+pub use {
+    admin::AdminClient,
+    quorate_admin::{IntegrityReport, MemberHash, MemberInfo},
+};
 
 /// For implementations of [`Reconciler`](reconcile::Reconciler) and other async traits.
 pub use async_trait::async_trait;

@@ -1,8 +1,8 @@
 //! Connects `quorate-serving` to the parts of a cluster: its nodes, scheduler, metrics and maintenance.
 
-mod metrics;
 #[cfg(feature = "raft")]
-mod upkeep;
+mod maintenance;
+mod metrics;
 
 use crate::maintenance::StoreHandle;
 use crate::{Cluster, Error};
@@ -96,7 +96,8 @@ impl Cluster {
             .with_metrics(Arc::new(ClusterMetrics::of(self)))
             .with_paths(Arc::new(ExplainPaths::new(self.explainer())));
         #[cfg(feature = "raft")]
-        let api = api.with_paths(Arc::new(upkeep::UpkeepPaths(self.upkeep.clone())));
+        let api =
+            api.with_paths(Arc::new(quorate_admin::MaintenancePaths::new(self.upkeep.clone())));
         Ok(api.with_logs(pods.clone()).with_streams(pods))
     }
 

@@ -1,7 +1,7 @@
 //! Join tokens, which are stored as Secrets.
 
-use super::AdminClient;
-use crate::Result;
+use super::Connection;
+use crate::error::{Error, Result};
 use quorate_api_client::{JoinToken, Selection};
 use quorate_resources::{DeleteOptions, Object};
 use quorate_server::access::{JoinTokenInfo, NewJoinToken};
@@ -10,15 +10,11 @@ use quorate_types::GroupKind;
 /// The namespace of these Secrets.
 const NAMESPACE: &str = "kube-system";
 
-impl AdminClient {
-    /// Creates a token with which a node can join, see [`WorkerBuilder::join`](crate::WorkerBuilder::join). This also
-    /// deletes expired tokens.
-    ///
-    /// # Errors
-    /// The cluster serves its API without TLS, or the server does not answer.
+impl Connection {
+    /// Creates a join token, and deletes expired ones.
     pub async fn create_join_token(&self, new: NewJoinToken) -> Result<JoinToken> {
         let unknown = "nodes can only join with TLS, but the kubeconfig has no authority";
-        let authority = self.authority.ok_or(unknown)?;
+        let authority = self.authority.ok_or_else(|| Error::other(unknown))?;
         let now = self.seams.clock.wall().as_secs();
         for (info, secret) in self.token_secrets().await? {
             if !info.holds_at(now) {
@@ -30,18 +26,12 @@ impl AdminClient {
         Ok(JoinToken::new(text, authority))
     }
 
-    /// Lists all join tokens, without their secret parts.
-    ///
-    /// # Errors
-    /// The server does not answer.
+    /// Lists all join tokens.
     pub async fn join_tokens(&self) -> Result<Vec<JoinTokenInfo>> {
         Ok(self.token_secrets().await?.into_iter().map(|(info, _)| info).collect())
     }
 
-    /// Revokes a token by its id; `false` if there is none. Nodes that have already joined with it are not affected.
-    ///
-    /// # Errors
-    /// The server does not answer.
+    /// Revokes a token by its id; `false` if there is none.
     pub async fn delete_join_token(&self, id: &str) -> Result<bool> {
         let all = self.token_secrets().await?;
         let Some((_, secret)) = all.iter().find(|(info, _)| info.id == id) else {

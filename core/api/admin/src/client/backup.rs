@@ -1,7 +1,7 @@
 //! Backups that a server sends and this machine stores.
 
-use super::{AdminClient, refusal};
-use crate::{Error, Result};
+use super::{Connection, refusal};
+use crate::error::{Error, Result};
 use quorate_api_client::Call;
 use quorate_metrics::Progress;
 use quorate_seams::disk::Unfinished;
@@ -11,24 +11,18 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 /// The server sends the length of the backup after it, in this many bytes.
-const LENGTH: usize = 8;
+const LENGTH_BYTES: usize = 8;
 
-impl AdminClient {
-    /// Writes a backup of the whole store to a new file on this machine, and returns its size in bytes. The cluster
-    /// keeps serving. Only the file's owner can read it (mode 0600): it may contain Secrets.
-    /// [`ClusterBuilder::restore`](crate::ClusterBuilder::restore) creates a cluster from it.
-    ///
-    /// # Errors
-    /// The file exists or cannot be written, or the server does not send the whole backup. After an error, no file is
-    /// left behind.
+impl Connection {
+    /// Downloads a backup to a new file that only its owner can read, and returns its size in bytes.
     pub async fn backup(&self, file: impl Into<PathBuf> + Send) -> Result<u64> {
         let path = file.into();
         let failed = |source| Error::Io { path: path.clone(), source };
-        let mut file = Incoming::create(&path).map_err(failed)?;
+        let mut file = BackupFile::create(&path).map_err(failed)?;
         let call = Call::get("/maintenance/backup");
         let mut answer = self.client.channel().download(&call).await.map_err(Error::other)?;
         if !answer.status().is_success() {
-            return Err(refusal(&answer.next().await?.unwrap_or_default()));
+            return Err(refusal(&answer.next().await.map_err(Error::other)?.unwrap_or_default()));
         }
         let writing = Progress::new(format!("writing {}", path.display()));
         let broken = |error| {
@@ -36,14 +30,14 @@ impl AdminClient {
         };
         while let Some(piece) = answer.next().await.map_err(broken)? {
             writing.add(piece.len() as u64);
-            file = aside(move || file.write(&piece).map(|()| file)).await.map_err(failed)?;
+            file = blocking(move || file.write(&piece).map(|()| file)).await.map_err(failed)?;
         }
-        aside(move || file.finish()).await.map_err(failed)
+        blocking(move || file.finish()).await.map_err(failed)
     }
 }
 
 /// Runs blocking work on a thread that may block.
-async fn aside<T: Send + 'static>(
+async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     let done = spawn_blocking(work).await;
@@ -51,7 +45,7 @@ async fn aside<T: Send + 'static>(
 }
 
 /// A backup that is being received.
-struct Incoming {
+struct BackupFile {
     unfinished: Unfinished,
     file: File,
     /// The last bytes received, which may be the length.
@@ -59,7 +53,7 @@ struct Incoming {
     written: u64,
 }
 
-impl Incoming {
+impl BackupFile {
     fn create(path: &Path) -> io::Result<Self> {
         let unfinished = Unfinished::new(path)?;
         let file = OsDisk::create_private(unfinished.temporary())?;
@@ -68,7 +62,7 @@ impl Incoming {
 
     fn write(&mut self, piece: &[u8]) -> io::Result<()> {
         self.held.extend_from_slice(piece);
-        let whole = self.held.len().saturating_sub(LENGTH);
+        let whole = self.held.len().saturating_sub(LENGTH_BYTES);
         self.file.write_all(&self.held[..whole])?;
         self.held.drain(..whole);
         self.written += whole as u64;
@@ -92,12 +86,12 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn only_a_whole_backup_gets_its_name() {
+    fn an_incomplete_backup_leaves_no_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("backup");
         let files = || fs::read_dir(dir.path()).unwrap().count();
         let receive = |sent: &[u8], size: usize| -> io::Result<u64> {
-            let mut file = Incoming::create(&path)?;
+            let mut file = BackupFile::create(&path)?;
             sent.chunks(size).try_for_each(|piece| file.write(piece))?;
             file.finish()
         };
@@ -114,10 +108,10 @@ mod tests {
     }
 
     #[test]
-    fn of_two_backups_at_once_the_first_has_the_name() {
+    fn a_concurrent_backup_does_not_overwrite_the_first() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("backup");
-        let begin = || Incoming::create(&path).unwrap();
+        let begin = || BackupFile::create(&path).unwrap();
         let (mut first, mut last) = (begin(), begin());
         first.write(b"one").unwrap();
         last.write(b"another").unwrap();

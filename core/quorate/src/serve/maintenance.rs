@@ -1,0 +1,79 @@
+//! Carries out the requests of `AdminClient`.
+
+use crate::maintenance::StoreHandle;
+use crate::{Error, Maintenance};
+use async_trait::async_trait;
+use quorate_admin::{Maintainer, Request};
+use quorate_member::Role;
+use serde_json::{Value, json};
+use std::io::Write;
+
+#[async_trait]
+impl Maintainer for StoreHandle {
+    type Error = Error;
+
+    fn is_transient(error: &Error) -> bool {
+        matches!(error, Error::Store(error) if error.is_transient())
+    }
+
+    async fn perform(&self, request: Request<'_>) -> Result<Value, Error> {
+        let maintenance = self.maintenance();
+        match request {
+            Request::Members => return Ok(members(&maintenance).await),
+            Request::Status => return store(&maintenance).await,
+            Request::Verify => return verify(&maintenance).await,
+            Request::Compact => return Ok(json!({ "revision": maintenance.compact().await?.0 })),
+            Request::AddMember(name, address) => maintenance.add_member(name, address).await?,
+            Request::ReplaceMember(name, at) => maintenance.replace_member(name, at).await?,
+            Request::RemoveMember(name) => maintenance.remove_member(name).await?,
+            Request::MoveLeader(name) => maintenance.move_leader(name).await?,
+            Request::Defragment => maintenance.defragment().await?,
+            other => return Err(Error::other(format!("{other:?} is not supported"))),
+        }
+        Ok(json!({}))
+    }
+
+    async fn check_backup(&self) -> Result<(), Error> {
+        self.maintenance().check_copyable().await
+    }
+
+    async fn backup(&self, to: Box<dyn Write + Send>) -> Result<u64, Error> {
+        Ok(self.maintenance().backup_to(to).await?.1)
+    }
+}
+
+async fn members(maintenance: &Maintenance<'_>) -> Value {
+    let leader = maintenance.leader();
+    let members = maintenance.members().await.into_iter().map(|member| {
+        json!({
+            "id": format!("{:x}", member.id.0), "name": member.name, "address": member.addr,
+            "votes": member.role == Role::Voter, "leads": leader == Some(member.id),
+        })
+    });
+    members.collect()
+}
+
+async fn store(maintenance: &Maintenance<'_>) -> Result<Value, Error> {
+    let sizes = maintenance.sizes().await?.into_iter().map(|size| {
+        json!({
+            "member": format!("{:x}", size.member.0), "bytes": size.bytes, "quota": size.quota,
+            "full": size.full,
+        })
+    });
+    let alarms = maintenance.alarms().await;
+    let alarms = alarms.iter().map(|alarm| json!(format!("{:?}", alarm.kind)));
+    Ok(json!({ "sizes": sizes.collect::<Value>(), "alarms": alarms.collect::<Value>() }))
+}
+
+async fn verify(maintenance: &Maintenance<'_>) -> Result<Value, Error> {
+    let found = maintenance.verify().await?;
+    let members = found.hashes.iter().map(|(id, hash)| {
+        let (hash, error) = match hash {
+            Ok(hash) => (json!(hash.hash), Value::Null),
+            Err(error) => (Value::Null, json!(error)),
+        };
+        json!({ "id": format!("{:x}", id.0), "hash": hash, "error": error })
+    });
+    let members: Value = members.collect();
+    Ok(json!({ "revision": found.revision.0, "same": found.is_whole(), "members": members }))
+}
