@@ -25,8 +25,6 @@ mod admin;
 mod builder;
 mod cluster;
 mod containers;
-#[cfg(feature = "raft")]
-mod encryption;
 mod error;
 mod maintenance;
 mod node;

@@ -25,5 +25,7 @@ pub use layout::{Identity, Layout};
 pub use lock::DirLock;
 pub use memory::MemoryLauncher;
 #[cfg(feature = "raft")]
-pub use raft::{LocalLauncher, Membership, PeerLauncher, Peers, raft_member, write_metrics};
+pub use raft::{
+    EncryptingLauncher, LocalLauncher, Membership, PeerLauncher, Peers, raft_member, write_metrics,
+};
 pub use settings::{MemberSettings, MemberTiming, StoreLimits};

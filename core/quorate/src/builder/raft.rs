@@ -2,13 +2,21 @@
 
 use super::ClusterBuilder;
 use crate::Error;
-use crate::encryption::{self, Encrypted};
 use crate::range::Source;
-use quorate_embedded::{Identity, Layout, LocalLauncher, MemberLauncher, PeerLauncher, Peers};
+use quorate_embedded::{
+    EncryptingLauncher, Identity, Layout, LocalLauncher, MemberLauncher, PeerLauncher, Peers,
+};
+use quorate_encryption::{Encryption, rewrite_all};
 use quorate_network::{ClusterRange, RangeClaim};
+use quorate_reconcile::while_leading;
+use quorate_resources::manifest;
 use quorate_seams::Seams;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+/// Keys in the store that hold signing keys for certificates and tokens. They are not objects, but encrypted like
+/// Secrets.
+const CREDENTIALS: [&str; 2] = ["/quorate/mini-kube/credentials", "/quorate/pod-api/credentials"];
 
 impl ClusterBuilder {
     /// Runs one store member in this process, and each of the others in a process of its own; use it in place of
@@ -39,9 +47,13 @@ impl ClusterBuilder {
         launcher: Arc<dyn MemberLauncher>,
         seams: &Seams,
     ) -> Result<Arc<dyn MemberLauncher>, Error> {
-        let with = self.encryption_config.as_deref().map(encryption::read).transpose()?;
+        let with = self.encryption_config.as_deref().map(read_encryption_config).transpose()?;
         launcher.settle().await?;
-        Ok(Arc::new(Encrypted::new(launcher, with, seams)))
+        Ok(Arc::new(EncryptingLauncher::new(launcher, with, seams, |store, with, seams| {
+            while_leading(store.clone(), move |_| {
+                rewrite_all(store.clone(), with.clone(), seams.clone())
+            })
+        })))
     }
 
     /// Fills the data directory from a backup that [`Maintenance::backup`](crate::Maintenance::backup) has written.
@@ -119,4 +131,19 @@ impl ClusterBuilder {
             (ClusterRange::new(identity.range()), self.member_settings(dir, seams));
         Arc::new(LocalLauncher::new(identity, |number| range.member_address(number), settings))
     }
+}
+
+/// Reads a configuration file, in UTF-8 or UTF-16.
+fn read_encryption_config(path: &Path) -> Result<Encryption, Error> {
+    let bytes =
+        std::fs::read(path).map_err(|source| Error::Io { path: path.to_owned(), source })?;
+    let name = path.display().to_string();
+    let fault = |reason: String| Error::Builder {
+        field: "encryption_config",
+        reason: format!("{name}: {reason}"),
+    };
+    let text = manifest::text(&name, bytes).map_err(|error| fault(error.to_string()))?;
+    let value = manifest::value(&text).map_err(fault)?;
+    let encryption = Encryption::parse(&value).map_err(|error| fault(error.to_string()))?;
+    Ok(encryption.with_secrets(CREDENTIALS))
 }

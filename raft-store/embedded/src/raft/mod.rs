@@ -1,5 +1,6 @@
 //! Members of the replicated store.
 
+mod encrypted;
 mod local;
 mod member;
 mod membership;
@@ -7,6 +8,7 @@ mod metrics;
 mod peer_launcher;
 mod peers;
 
+pub use encrypted::EncryptingLauncher;
 pub use local::LocalLauncher;
 pub use member::raft_member;
 pub use membership::Membership;

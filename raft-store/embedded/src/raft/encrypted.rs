@@ -3,23 +3,16 @@
 //! Invariants: a cluster whose store contains encrypted values does not start without a configuration; nothing is
 //! encrypted before every member can read it.
 
+use crate::{Error, MemberLauncher, RunningMember};
 use async_trait::async_trait;
-use quorate_embedded::{Error, MemberLauncher, RunningMember};
-use quorate_encryption::{EncryptedStore, Encryption, Marker, rewrite_all};
+use quorate_encryption::{EncryptedStore, Encryption, Marker};
 use quorate_member::Member;
-use quorate_reconcile::while_leading;
-use quorate_resources::manifest;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Seams, Task, timeout};
 use quorate_store::SharedStore;
 use quorate_types::MemberId;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// Keys in the store that hold signing keys for certificates and tokens. They are not objects, but encrypted like
-/// Secrets.
-const CREDENTIALS: [&str; 2] = ["/quorate/mini-kube/credentials", "/quorate/pod-api/credentials"];
 
 /// The cluster version from which on all members can read encrypted values. Earlier ones take them for damaged objects.
 const READ_SINCE: u8 = 4;
@@ -43,42 +36,33 @@ async fn all_can_read(
     timeout(clock, limit, rises).await.ok_or_else(refused)
 }
 
-/// Reads a configuration file, in UTF-8 or UTF-16.
-pub(crate) fn read(path: &Path) -> Result<Encryption, Error> {
-    let bytes =
-        std::fs::read(path).map_err(|source| Error::Io { path: path.to_owned(), source })?;
-    let name = path.display().to_string();
-    let fault = |reason: String| Error::Setting {
-        field: "encryption_config",
-        reason: format!("{name}: {reason}"),
-    };
-    let text = manifest::text(&name, bytes).map_err(|error| fault(error.to_string()))?;
-    let value = manifest::value(&text).map_err(fault)?;
-    let encryption = Encryption::parse(&value).map_err(|error| fault(error.to_string()))?;
-    Ok(encryption.with_secrets(CREDENTIALS))
-}
+/// Starts the task that rewrites stored values while the member with this store leads.
+type StartRewrite = fn(SharedStore, Arc<Encryption>, Seams) -> Task<()>;
 
 /// A launcher whose members encrypt what they store.
 #[derive(Debug)]
-pub(crate) struct Encrypted {
+pub struct EncryptingLauncher {
     launcher: Arc<dyn MemberLauncher>,
     /// `None` if there is no configuration.
     with: Option<Arc<Encryption>>,
     seams: Seams,
+    rewrite: StartRewrite,
 }
 
-impl Encrypted {
-    pub(crate) fn new(
+impl EncryptingLauncher {
+    /// Without a configuration, members only check that their store has no encrypted values.
+    pub fn new(
         launcher: Arc<dyn MemberLauncher>,
         with: Option<Encryption>,
         seams: &Seams,
+        rewrite: StartRewrite,
     ) -> Self {
-        Self { launcher, with: with.map(Arc::new), seams: seams.clone() }
+        Self { launcher, with: with.map(Arc::new), seams: seams.clone(), rewrite }
     }
 }
 
 #[async_trait]
-impl MemberLauncher for Encrypted {
+impl MemberLauncher for EncryptingLauncher {
     fn ids(&self) -> Vec<MemberId> {
         self.launcher.ids()
     }
@@ -86,7 +70,13 @@ impl MemberLauncher for Encrypted {
     async fn start(&self, id: MemberId) -> Result<Arc<dyn RunningMember>, Error> {
         let member = self.launcher.start(id).await?;
         let (with, seams) = (self.with.clone(), self.seams.clone());
-        Ok(Arc::new(EncryptedMember { member, with, seams, rewriting: Mutex::default() }))
+        Ok(Arc::new(EncryptedMember {
+            member,
+            with,
+            seams,
+            rewrite: self.rewrite,
+            rewriting: Mutex::default(),
+        }))
     }
 
     fn peer_scheme(&self) -> Option<&'static str> {
@@ -100,6 +90,7 @@ struct EncryptedMember {
     member: Arc<dyn RunningMember>,
     with: Option<Arc<Encryption>>,
     seams: Seams,
+    rewrite: StartRewrite,
     /// Encrypts values that are already stored. It only works while this member leads.
     rewriting: Mutex<Option<Task<()>>>,
 }
@@ -134,10 +125,7 @@ impl EncryptedMember {
             all_can_read(version, &*self.seams.clock, limit).await?;
         }
         Marker::announce(&store, with).await?;
-        let (with, seams) = (Arc::clone(with), self.seams.clone());
-        let rewriting = while_leading(store.clone(), move |_| {
-            rewrite_all(store.clone(), Arc::clone(&with), seams.clone())
-        });
+        let rewriting = (self.rewrite)(store, Arc::clone(with), self.seams.clone());
         *self.rewriting.lock() = Some(rewriting);
         Ok(())
     }
