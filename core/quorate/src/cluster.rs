@@ -5,12 +5,14 @@ mod form;
 mod manifests;
 mod ready;
 mod signals;
+mod streams;
 
+use crate::Error;
 use crate::addon::{Addon, RunningAddon};
-use crate::maintenance::StoreHandle;
-use crate::node::{self, NodeRecipe, Nodes};
-use crate::range::{Range, Source};
-use crate::{ClusterBuilder, Error};
+use crate::maintenance::Maintenance;
+use crate::members::{LocalMember, LocalMembers, StoreHandle};
+use crate::node::{self, NodeLauncher, Nodes};
+use crate::range::{Range, RangeSource};
 use form::Started;
 use futures::future::BoxFuture;
 use quorate_agent::{Agent, LogOptions};
@@ -44,7 +46,7 @@ pub(crate) struct Parts {
     pub(crate) seams: Seams,
     pub(crate) registry: Arc<Registry>,
     /// `None` once the cluster is formed.
-    pub(crate) range: Option<Source>,
+    pub(crate) range: Option<RangeSource>,
     pub(crate) launcher: Arc<dyn MemberLauncher>,
     pub(crate) reconcilers: Reconcilers,
     /// Metrics of the reconcilers beside all members of this process.
@@ -53,19 +55,10 @@ pub(crate) struct Parts {
     pub(crate) admission: Vec<Arc<dyn Admission>>,
     pub(crate) proxy: Option<ProxyOptions>,
     pub(crate) addons: Vec<Arc<dyn Addon>>,
-    pub(crate) nodes: NodeRecipe,
+    pub(crate) nodes: NodeLauncher,
     pub(crate) agents: u8,
     pub(crate) retry_timeout: Duration,
 }
-
-/// A member with its control plane.
-pub(crate) struct LocalMember {
-    pub(crate) member: Arc<dyn RunningMember>,
-    control_plane: ControlPlane,
-}
-
-/// The members that run in this process.
-pub(crate) type LocalMembers = Arc<Mutex<BTreeMap<MemberId, LocalMember>>>;
 
 /// A running cluster: the store members, control plane, nodes and service proxy of this process.
 ///
@@ -77,8 +70,8 @@ pub struct Cluster {
     pub(crate) endpoints: Arc<FailoverStore>,
     objects: Objects,
     cache: Arc<Cache>,
-    seats: LocalMembers,
-    pub(crate) upkeep: StoreHandle,
+    members: LocalMembers,
+    pub(crate) handle: StoreHandle,
     pub(crate) nodes: Nodes,
     pub(crate) proxy: Option<Proxy>,
     addons: Vec<RunningAddon>,
@@ -98,12 +91,6 @@ impl fmt::Debug for Cluster {
 }
 
 impl Cluster {
-    /// Returns a builder for a new cluster, or for one that exists in a data directory.
-    #[must_use]
-    pub fn builder() -> ClusterBuilder {
-        ClusterBuilder::default()
-    }
-
     /// The store. Requests go to any member of this process that answers.
     #[must_use]
     pub fn store(&self) -> SharedStore {
@@ -121,6 +108,22 @@ impl Cluster {
     #[must_use]
     pub fn objects(&self) -> &Objects {
         &self.objects
+    }
+
+    /// Disk space, history, backups and members of the cluster.
+    ///
+    /// ```no_run
+    /// # async fn run(cluster: quorate::Cluster) -> Result<(), quorate::Error> {
+    /// let maintenance = cluster.maintenance();
+    /// for size in maintenance.sizes().await? {
+    ///     println!("member {}: {} of {} bytes", size.member, size.bytes, size.quota);
+    /// }
+    /// maintenance.backup("/backups/monday").await?;
+    /// # Ok(()) }
+    /// ```
+    #[must_use]
+    pub fn maintenance(&self) -> Maintenance<'_> {
+        Maintenance { handle: &self.handle }
     }
 
     /// The cache of all objects, which everything in this process shares.
@@ -168,9 +171,9 @@ impl Cluster {
     /// # Errors
     /// No member with this id runs in this process.
     pub async fn kill_member(&self, id: MemberId) -> Result<(), Error> {
-        let seat = self.seats.lock().await.remove(&id).ok_or_else(|| not_running(id))?;
-        seat.member.kill().await;
-        drop(seat.control_plane);
+        let local = self.members.lock().await.remove(&id).ok_or_else(|| not_running(id))?;
+        local.member.kill().await;
+        drop(local.control_plane);
         self.endpoints.remove(id);
         Ok(())
     }
@@ -180,16 +183,16 @@ impl Cluster {
     /// # Errors
     /// The member is already running, or cannot run.
     pub async fn restart_member(&self, id: MemberId) -> Result<(), Error> {
-        let mut seats = self.seats.lock().await;
-        if seats.contains_key(&id) {
+        let mut members = self.members.lock().await;
+        if members.contains_key(&id) {
             let reason = "is already running".to_owned();
             return Err(Error::Member { member: id, reason });
         }
         let member = self.parts.launcher.start(id).await?;
-        match self.seat(member.clone()).await {
-            Ok(seat) => {
+        match self.with_control_plane(member.clone()).await {
+            Ok(local) => {
                 self.endpoints.insert(id, member.store());
-                seats.insert(id, seat);
+                members.insert(id, local);
                 Ok(())
             }
             Err(error) => {
@@ -201,8 +204,11 @@ impl Cluster {
         }
     }
 
-    async fn seat(&self, member: Arc<dyn RunningMember>) -> Result<LocalMember, Error> {
-        member.ready(form::MEMBER_READY).await?;
+    async fn with_control_plane(
+        &self,
+        member: Arc<dyn RunningMember>,
+    ) -> Result<LocalMember, Error> {
+        member.ready(form::MEMBER_READY_TIMEOUT).await?;
         // No shared cache: the process's cache may still be looking for a member that answers.
         let control_plane = self.parts.control_plane(member.clone(), self.range.get(), None);
         Ok(LocalMember { control_plane: control_plane.await?, member })
@@ -214,7 +220,7 @@ impl Cluster {
     /// No such node runs in this process.
     pub async fn kill_node(&self, name: &str) -> Result<(), Error> {
         let mut nodes = self.nodes.lock().await;
-        let number = nodes.keys().copied().find(|number| NodeRecipe::name(*number) == name);
+        let number = nodes.keys().copied().find(|number| NodeLauncher::name(*number) == name);
         let node = number.and_then(|number| nodes.remove(&number));
         let node = node.ok_or_else(|| no_node(name, "is not running in this process"))?;
         drop(nodes);
@@ -228,7 +234,7 @@ impl Cluster {
     /// The node is already running, was never part of this process, or cannot run.
     pub async fn restart_node(&self, name: &str) -> Result<(), Error> {
         let mut nodes = self.nodes.lock().await;
-        let number = (0..self.parts.agents).find(|number| NodeRecipe::name(*number) == name);
+        let number = (0..self.parts.agents).find(|number| NodeLauncher::name(*number) == name);
         let number = number.ok_or_else(|| no_node(name, "is not part of this process"))?;
         if nodes.contains_key(&number) {
             return Err(no_node(name, "is already running"));
@@ -294,7 +300,7 @@ impl Cluster {
         self.stop().await
     }
 
-    /// Boxed for the same reason as [`ClusterBuilder::start`].
+    /// Boxed for the same reason as [`ClusterBuilder::start`](crate::ClusterBuilder::start).
     fn stop(self) -> BoxFuture<'static, Result<(), Error>> {
         Box::pin(self.stop_in_order())
     }
@@ -307,9 +313,9 @@ impl Cluster {
         drop((self.addons, self.proxy));
         let nodes = std::mem::take(&mut *self.nodes.lock().await);
         let mut running = Started { nodes, ..Started::default() };
-        for (id, seat) in std::mem::take(&mut *self.seats.lock().await) {
-            running.members.insert(id, seat.member);
-            running.control_planes.insert(id, seat.control_plane);
+        for (id, local) in std::mem::take(&mut *self.members.lock().await) {
+            running.members.insert(id, local.member);
+            running.control_planes.insert(id, local.control_plane);
         }
         running.stop().await
     }

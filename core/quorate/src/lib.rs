@@ -24,46 +24,28 @@ mod addon;
 mod admin;
 mod builder;
 mod cluster;
-mod containers;
 mod error;
 mod maintenance;
+mod members;
 mod node;
+mod paths;
 pub mod prelude;
 mod range;
 mod run;
 #[cfg(feature = "server")]
 mod serve;
 mod signals;
-mod streams;
-mod wasm;
 #[cfg(feature = "worker")]
 mod worker;
 
-pub use builder::{Backend, ClusterBuilder, NodeTiming};
+pub use builder::ClusterBuilder;
 pub use cluster::Cluster;
 pub use error::{Error, Result};
 pub use maintenance::{Maintenance, StoreSize};
-pub use node::NodeContext;
-#[cfg(any(feature = "process", feature = "wasm"))]
-pub use quorate_blobs::BlobStore;
-#[cfg(feature = "worker")]
-pub use quorate_control_plane::MetricsServer;
+pub use node::{Backend, NodeContext, NodeTiming};
 pub use quorate_embedded::MemberTiming;
-#[cfg(feature = "raft")]
-pub use quorate_embedded::Peers;
 pub use quorate_macros::main;
-#[cfg(feature = "process")]
-pub use quorate_process::maybe_shim;
-#[cfg(feature = "server")]
-pub use quorate_serving::{PodApi, ServeOptions, TlsFiles};
 pub use run::{MainOutput, run};
-#[cfg(feature = "worker")]
-pub use worker::{NodeEndpoints, Worker, WorkerBuilder};
-#[cfg(all(feature = "server", feature = "worker"))]
-pub use {
-    admin::AdminClient,
-    quorate_admin::{IntegrityReport, MemberHash, MemberInfo},
-};
 
 /// For implementations of [`Reconciler`](reconcile::Reconciler) and other async traits.
 pub use async_trait::async_trait;
@@ -72,27 +54,40 @@ pub use serde;
 pub use serde_json::{self, json};
 
 pub use quorate_agent as agent;
-#[cfg(feature = "worker")]
-pub use quorate_api_client as client;
 pub use quorate_controllers as controllers;
-#[cfg(feature = "docker")]
-pub use quorate_docker as docker;
 pub use quorate_executor as executor;
-#[cfg(feature = "server")]
-pub use quorate_ingress as ingress_proxy;
 pub use quorate_kinds as kinds;
-#[cfg(feature = "raft")]
-pub use quorate_member as member;
 pub use quorate_network as network;
-#[cfg(feature = "process")]
-pub use quorate_process as process;
 pub use quorate_reconcile as reconcile;
 pub use quorate_resources as resources;
 pub use quorate_scheduler as scheduler;
 pub use quorate_seams as seams;
-#[cfg(feature = "server")]
-pub use quorate_server as server;
-#[cfg(feature = "simulated")]
-pub use quorate_simulated as simulated;
 pub use quorate_store as store;
 pub use quorate_types as types;
+
+#[cfg(any(feature = "process", feature = "wasm"))]
+pub use quorate_blobs::BlobStore;
+#[cfg(feature = "docker")]
+pub use quorate_docker as docker;
+#[cfg(feature = "process")]
+pub use quorate_process::{self as process, maybe_shim};
+#[cfg(feature = "simulated")]
+pub use quorate_simulated as simulated;
+#[cfg(all(feature = "server", feature = "worker"))]
+pub use {
+    admin::AdminClient,
+    quorate_admin::{IntegrityReport, MemberHash, MemberInfo},
+};
+#[cfg(feature = "worker")]
+pub use {
+    quorate_api_client as client,
+    quorate_control_plane::MetricsServer,
+    worker::{NodeEndpoints, Worker, WorkerBuilder},
+};
+#[cfg(feature = "raft")]
+pub use {quorate_embedded::Peers, quorate_member as member};
+#[cfg(feature = "server")]
+pub use {
+    quorate_ingress as ingress_proxy, quorate_server as server,
+    quorate_serving::{PodApi, ServeOptions, TlsFiles},
+};

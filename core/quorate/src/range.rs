@@ -23,21 +23,21 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// Pause before the next attempt to claim a range that another process has claimed.
-const LOOK: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The cluster version from which on all members know private addresses. The first release does not start in a cluster
 /// that has them.
 const PRIVATE_SINCE: u8 = 4;
 /// The reason why private addresses have to wait.
-const OLDER: &str = "a server does not respond or runs a release that supports loopback addresses only: upgrade \
+const SERVERS_TOO_OLD: &str = "a server does not respond or runs a release that supports loopback addresses only: upgrade \
                      all servers, then restart them";
 
 /// The privileges that network namespaces for pods require.
-const RIGHTS: &str = "pod networks require root, or CAP_NET_ADMIN and CAP_SYS_ADMIN";
+const PRIVILEGES_MISSING: &str = "pod networks require root, or CAP_NET_ADMIN and CAP_SYS_ADMIN";
 
 /// The source of a cluster's range.
 #[derive(Debug)]
-pub(crate) enum Source {
+pub(crate) enum RangeSource {
     /// The range belongs to this process, and is released when it ends.
     Process,
     /// The range is recorded in a data directory with all members.
@@ -46,7 +46,7 @@ pub(crate) enum Source {
     Agreement(PathBuf),
 }
 
-impl Source {
+impl RangeSource {
     /// Claims the range of a data directory. A new directory gets the id of a new cluster.
     pub(crate) async fn directory(
         layout: &Layout,
@@ -78,20 +78,20 @@ impl Source {
 #[derive(Debug)]
 pub(crate) struct Range {
     range: ClusterRange,
-    source: Source,
+    source: RangeSource,
     claim: Option<RangeClaim>,
     _keeper: Option<Task<()>>,
 }
 
 impl Range {
     /// The initial range; [`Range::settle`] makes it final.
-    pub(crate) async fn of(source: Source, store: &SharedStore) -> Result<Self, Error> {
+    pub(crate) async fn of(source: RangeSource, store: &SharedStore) -> Result<Self, Error> {
         let claim = match &source {
-            Source::Directory(_, _, claim) => {
+            RangeSource::Directory(_, _, claim) => {
                 return Ok(Self { range: claim.range(), source, claim: None, _keeper: None });
             }
-            Source::Process => RangeClaim::any()?,
-            Source::Agreement(_) => loop {
+            RangeSource::Process => RangeClaim::any()?,
+            RangeSource::Agreement(_) => loop {
                 let agreed = AgreedRange::read(store).await?;
                 if let Some(range) = agreed.get().map(ClusterRange::loopback) {
                     return Ok(Self { range, source, claim: None, _keeper: None });
@@ -113,8 +113,8 @@ impl Range {
     /// store. It runs before anything in this process uses addresses.
     pub(crate) async fn settle(&mut self, objects: &Objects) -> Result<(), Error> {
         match &self.source {
-            Source::Process => Ok(()),
-            Source::Directory(layout, identity, _) => {
+            RangeSource::Process => Ok(()),
+            RangeSource::Directory(layout, identity, _) => {
                 // The store of a restored cluster still names the range of the original one.
                 let noted = AgreedRange::read(objects.store()).await?;
                 let restored = noted.get().filter(|range| range.loopback() != self.range);
@@ -136,7 +136,7 @@ impl Range {
                 RangeRegistry::shared().enter(self.range, &owner);
                 Ok(())
             }
-            Source::Agreement(file) => {
+            RangeSource::Agreement(file) => {
                 let owner = RangeOwner { file: file.clone(), cluster: Some(uid(objects).await?) };
                 self.share(objects, &owner).await
             }
@@ -175,7 +175,7 @@ impl Range {
 
 /// Whether pods get network namespaces of their own.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum OwnNetworks {
+pub(crate) enum PodNetworks {
     /// Pods share the network of their node.
     #[default]
     Never,
@@ -187,7 +187,7 @@ pub(crate) enum OwnNetworks {
 
 /// The parts of this process that use pod addresses, apart from the control plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Users {
+pub(crate) enum AddressUsers {
     Nodes,
     /// Only the service proxy.
     Services,
@@ -209,35 +209,35 @@ impl PodRange {
     pub(crate) async fn settle(
         objects: &Objects,
         loopback: ClusterRange,
-        own: OwnNetworks,
-        users: Users,
+        own: PodNetworks,
+        users: AddressUsers,
         members: &Members,
     ) -> Result<Self, Error> {
         let agreed = AgreedRange::read(objects.store()).await?.get();
         let agreed = agreed.filter(|range| !range.is_loopback() && range.loopback() == loopback);
         let mut wanted = agreed.into_iter().chain(loopback.private());
         let mut found = match (own, users) {
-            (OwnNetworks::Never, _) => Ok(loopback),
-            (_, Users::Nodes) => {
+            (PodNetworks::Never, _) => Ok(loopback),
+            (_, AddressUsers::Nodes) => {
                 let ranges: Vec<ClusterRange> = wanted.collect();
                 let tried = spawn_blocking(move || possible(&ranges)).await;
                 tried.unwrap_or_else(|| Err("the check panicked, see the log".to_owned()))
             }
-            (OwnNetworks::IfPossible, Users::Services) if agreed.is_none() => Ok(loopback),
-            (OwnNetworks::IfPossible, Users::Others) if agreed.is_none() => {
-                let objection = objection(objects).await?;
-                objection
+            (PodNetworks::IfPossible, AddressUsers::Services) if agreed.is_none() => Ok(loopback),
+            (PodNetworks::IfPossible, AddressUsers::Others) if agreed.is_none() => {
+                let reason_for_loopback = reason_for_loopback(objects).await?;
+                reason_for_loopback
                     .map_or_else(|| wanted.next().ok_or_else(String::new), |it| Err(it.to_owned()))
             }
             _ => wanted.next().ok_or_else(String::new),
         };
         let begins = agreed.is_none() && found.as_ref().is_ok_and(|range| !range.is_loopback());
-        if begins && !know_private(members, &*objects.seams().clock).await {
-            found = Err(OLDER.to_owned());
+        if begins && !all_support_private(members, &*objects.seams().clock).await {
+            found = Err(SERVERS_TOO_OLD.to_owned());
         }
         let (range, refused) = found.map_or_else(|it| (loopback, Some(it)), |range| (range, None));
         match &refused {
-            Some(reason) if own == OwnNetworks::Always => {
+            Some(reason) if own == PodNetworks::Always => {
                 tracing::warn!(reason, "pods do not get networks of their own");
             }
             Some(reason) => tracing::info!(reason, "pods share the network of their nodes"),
@@ -249,16 +249,16 @@ impl PodRange {
 }
 
 /// Whether every member of the cluster knows private addresses.
-async fn know_private(members: &Members, clock: &dyn Clock) -> bool {
+async fn all_support_private(members: &Members, clock: &dyn Clock) -> bool {
     let asked = members.values().map(|member| member.all_read(PRIVATE_SINCE, clock));
     join_all(asked).await.into_iter().all(|knows| knows)
 }
 
 /// Why a cluster without nodes in this process keeps loopback addresses, unless private ones were explicitly requested.
-async fn objection(objects: &Objects) -> Result<Option<&'static str>, Error> {
+async fn reason_for_loopback(objects: &Objects) -> Result<Option<&'static str>, Error> {
     // Nodes on this machine probably have the same privileges.
     if !PodAddresses::may_have_networks() {
-        return Ok(Some(RIGHTS));
+        return Ok(Some(PRIVILEGES_MISSING));
     }
     let nodes = objects.list(&Node::group_kind(), None, &Selector::default()).await?;
     Ok((!nodes.items.is_empty()).then_some("nodes with loopback addresses have already joined"))
@@ -267,7 +267,7 @@ async fn objection(objects: &Objects) -> Result<Option<&'static str>, Error> {
 /// The first range for which this machine allows network namespaces, or the reason why it allows none.
 fn possible(ranges: &[ClusterRange]) -> Result<ClusterRange, String> {
     if !PodAddresses::may_have_networks() {
-        return Err(RIGHTS.to_owned());
+        return Err(PRIVILEGES_MISSING.to_owned());
     }
     let mut refused = String::new();
     for range in ranges {
@@ -296,7 +296,7 @@ async fn keep(range: ClusterRange, clock: SharedClock) {
     let _claim = loop {
         match RangeClaim::hold(range) {
             Ok(claim) => break claim,
-            Err(_) => clock.sleep(LOOK).await,
+            Err(_) => clock.sleep(RETRY_INTERVAL).await,
         }
     };
     std::future::pending::<()>().await;
@@ -345,11 +345,11 @@ mod tests {
         let settle = async |version| {
             let member: Arc<dyn RunningMember> = Arc::new(Member(version, store.clone()));
             let members = Members::from([(MemberId(1), member)]);
-            let (own, users) = (OwnNetworks::Always, Users::Others);
+            let (own, users) = (PodNetworks::Always, AddressUsers::Others);
             PodRange::settle(&objects, loopback, own, users, &members).await.unwrap()
         };
         let before = settle(3).await;
-        assert_eq!((before.range, before.refused.as_deref()), (loopback, Some(OLDER)));
+        assert_eq!((before.range, before.refused.as_deref()), (loopback, Some(SERVERS_TOO_OLD)));
         assert_eq!(AgreedRange::read(&store).await.unwrap().get(), None);
         let after = settle(4).await;
         assert!(!after.range.is_loopback() && after.refused.is_none(), "{after:?}");

@@ -1,16 +1,12 @@
 //! The builder of a cluster: settings of the store, the nodes, the plugins and the API server.
 
-mod backend;
 mod controllers;
 mod history;
 #[cfg(feature = "server")]
 mod ingress;
-mod node_options;
 mod nodes;
-mod paths;
 mod plugins;
 mod pod_security;
-mod process;
 #[cfg(feature = "raft")]
 mod raft;
 #[cfg(feature = "server")]
@@ -19,17 +15,11 @@ mod serving;
 mod simulated;
 mod start;
 mod stop_pods;
-mod timing;
 
-pub use backend::Backend;
-pub(crate) use node_options::NodeOptions;
-#[cfg(feature = "worker")]
-pub(crate) use node_options::node_settings;
-pub(crate) use paths::{absolute, warn_of_missing};
-pub(crate) use process::ProcessPods;
-pub use timing::NodeTiming;
-
+use crate::Cluster;
 use crate::addon::Addon;
+use crate::node::NodeOptions;
+use crate::paths::absolute;
 use plugins::Plugins;
 use quorate_control_plane::Controllers;
 use quorate_controllers::Metrics;
@@ -44,7 +34,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Configures a [`Cluster`](crate::Cluster). Nothing runs before [`ClusterBuilder::start`].
+/// Configures a [`Cluster`]. Nothing runs before [`ClusterBuilder::start`].
 pub struct ClusterBuilder {
     data_dir: Option<PathBuf>,
     members: u64,
@@ -109,6 +99,14 @@ impl Default for ClusterBuilder {
             serve: None,
             encryption_config: None,
         }
+    }
+}
+
+impl Cluster {
+    /// Returns a builder for a new cluster, or for one that exists in a data directory.
+    #[must_use]
+    pub fn builder() -> ClusterBuilder {
+        ClusterBuilder::default()
     }
 }
 

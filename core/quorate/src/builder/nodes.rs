@@ -1,8 +1,8 @@
 //! Settings of the nodes in the cluster's process.
 
-use super::node_options::node_settings;
-use super::{ClusterBuilder, NodeTiming};
-use crate::range::OwnNetworks;
+use super::ClusterBuilder;
+use crate::node::{NodeTiming, node_settings};
+use crate::range::PodNetworks;
 use quorate_agent::{Capacity, NodeResources};
 use std::net::IpAddr;
 
@@ -46,7 +46,7 @@ impl ClusterBuilder {
     /// and an event of each pod says why.
     #[must_use]
     pub fn pod_networks(mut self, own: bool) -> Self {
-        self.node.pod_networks = if own { OwnNetworks::Always } else { OwnNetworks::Never };
+        self.node.pod_networks = if own { PodNetworks::Always } else { PodNetworks::Never };
         self
     }
 
@@ -54,7 +54,7 @@ impl ClusterBuilder {
     /// without an event; [`Cluster::shared_network`](crate::Cluster::shared_network) returns the reason.
     #[must_use]
     pub fn pod_networks_if_possible(mut self) -> Self {
-        self.node.pod_networks = OwnNetworks::IfPossible;
+        self.node.pod_networks = PodNetworks::IfPossible;
         self
     }
 
@@ -69,7 +69,7 @@ impl ClusterBuilder {
     /// Adds a label to every node.
     #[must_use]
     pub fn node_label(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
-        self.node.label(key, value);
+        self.node.labels.insert(key.into(), value.into());
         self
     }
 }

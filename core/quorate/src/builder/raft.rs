@@ -2,7 +2,7 @@
 
 use super::ClusterBuilder;
 use crate::Error;
-use crate::range::Source;
+use crate::range::RangeSource;
 use quorate_embedded::{
     EncryptingLauncher, Identity, Layout, LocalLauncher, MemberLauncher, PeerLauncher, Peers,
 };
@@ -37,7 +37,7 @@ impl ClusterBuilder {
     /// Keep this file outside the data directory, and back it up: without its keys the data is lost.
     #[must_use]
     pub fn encryption_config(mut self, file: impl Into<PathBuf>) -> Self {
-        self.encryption_config = Some(super::absolute(file));
+        self.encryption_config = Some(crate::paths::absolute(file));
         self
     }
 
@@ -116,8 +116,9 @@ impl ClusterBuilder {
         &self,
         dir: &Path,
         seams: &Seams,
-    ) -> Result<(Source, Arc<dyn MemberLauncher>), Error> {
-        let (range, identity) = Source::directory(&Layout::new(dir), self.members, seams).await?;
+    ) -> Result<(RangeSource, Arc<dyn MemberLauncher>), Error> {
+        let (range, identity) =
+            RangeSource::directory(&Layout::new(dir), self.members, seams).await?;
         Ok((range, self.local_launcher(identity, dir, seams)))
     }
 

@@ -1,11 +1,11 @@
 //! Starting the cluster that a builder describes.
 
-use super::{ClusterBuilder, NodeTiming};
+use super::ClusterBuilder;
 use crate::addon::Addon;
 use crate::cluster::Parts;
 use crate::cluster::Reconcilers;
-use crate::node::NodeRecipe;
-use crate::range::Source;
+use crate::node::{NodeLauncher, NodeTiming};
+use crate::range::RangeSource;
 use crate::{Cluster, Error};
 use futures::future::BoxFuture;
 use quorate_controllers::{ControllerOptions, DefaultTolerationSeconds, NodeLifecycleOptions};
@@ -68,7 +68,7 @@ impl ClusterBuilder {
             admission: self.admission,
             proxy: self.proxy,
             addons,
-            nodes: NodeRecipe { options: self.node, executors, dir: nodes_dir },
+            nodes: NodeLauncher { options: self.node, executors, dir: nodes_dir },
             agents: self.agents,
             // As an etcd client does: five seconds and two elections.
             retry_timeout: Duration::from_secs(5) + 4 * self.member_timing.election,
@@ -157,14 +157,17 @@ impl ClusterBuilder {
     }
 
     /// The source of the cluster's address range, and what starts its members.
-    async fn launcher(&self, seams: &Seams) -> Result<(Source, Arc<dyn MemberLauncher>), Error> {
+    async fn launcher(
+        &self,
+        seams: &Seams,
+    ) -> Result<(RangeSource, Arc<dyn MemberLauncher>), Error> {
         match (&self.data_dir, &self.peer_launcher) {
             (None, _) => {
                 let launcher = MemoryLauncher::new(seams.clock.clone(), self.history.kept);
-                Ok((Source::Process, Arc::new(launcher)))
+                Ok((RangeSource::Process, Arc::new(launcher)))
             }
             (Some(dir), Some(make)) => {
-                let range = Source::Agreement(Layout::new(dir).only_member());
+                let range = RangeSource::Agreement(Layout::new(dir).only_member());
                 Ok((range, make(self.member_settings(dir, seams))))
             }
             #[cfg(feature = "raft")]

@@ -59,7 +59,7 @@ impl ClusterBuilder {
             };
             let options = node.agent(context, &dir, executors).await?;
             let stopped = quorate_agent::stop_pods(&options, seams).await;
-            stopped.map_err(|error| Error::Node { node: name, reason: error.to_string() })
+            stopped.map_err(|error| Error::node(&name, &error))
         });
         join_all(stopping).await.into_iter().sum()
     }

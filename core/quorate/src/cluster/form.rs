@@ -1,9 +1,9 @@
 //! Starts all parts of a cluster, or none: if one cannot start, the others are stopped in order.
 
-use super::{Cluster, DEFAULT_NAMESPACE, LocalMember, LocalMembers, Parts};
+use super::{Cluster, DEFAULT_NAMESPACE, Parts};
 use crate::Error;
-use crate::maintenance::StoreHandle;
-use crate::range::{Range, Source, Users};
+use crate::members::{LocalMember, LocalMembers, StoreHandle};
+use crate::range::{AddressUsers, Range, RangeSource};
 use futures::future::{join_all, try_join_all};
 use quorate_agent::{Agent, StopMode};
 use quorate_control_plane::ControlPlane;
@@ -22,7 +22,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 
 /// How long a member may take to find a leader and catch up with it.
-pub(super) const MEMBER_READY: Duration = Duration::from_secs(60);
+pub(super) const MEMBER_READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Namespaces that every cluster has. The second one holds the leases of nodes, which are not allowed to create it.
 const NAMESPACES: [&str; 2] = [DEFAULT_NAMESPACE, "kube-node-lease"];
 
@@ -73,12 +73,13 @@ impl Cluster {
         let launcher = parts.launcher.clone();
         let members = launcher.ids().into_iter().map(|id| (id, launcher.start(id)));
         all(members.collect(), &mut started.members).await?;
-        try_join_all(started.members.values().map(|member| member.ready(MEMBER_READY))).await?;
+        try_join_all(started.members.values().map(|member| member.ready(MEMBER_READY_TIMEOUT)))
+            .await?;
         for (id, member) in &started.members {
             endpoints.insert(*id, member.store());
         }
         let store: SharedStore = endpoints.clone();
-        let source = parts.range.take().unwrap_or(Source::Process);
+        let source = parts.range.take().unwrap_or(RangeSource::Process);
         let mut range = Range::of(source, &store).await?;
         let objects = parts.objects(store, range.get());
         for namespace in NAMESPACES {
@@ -86,20 +87,20 @@ impl Cluster {
         }
         range.settle(&objects).await?;
         let users = match (parts.agents, &parts.proxy) {
-            (0, None) => Users::Others,
-            (0, Some(_)) => Users::Services,
-            _ => Users::Nodes,
+            (0, None) => AddressUsers::Others,
+            (0, Some(_)) => AddressUsers::Services,
+            _ => AddressUsers::Nodes,
         };
         let nodes = &mut parts.nodes.options;
         nodes.settle_networks(range.get(), &objects, users, &started.members).await?;
         let cache = Cache::start(objects.clone()).await?;
         parts.populate(range.get(), &objects, &cache, started).await?;
         let Started { members, mut control_planes, nodes } = std::mem::take(started);
-        let seats = members.into_iter().filter_map(|(id, member)| {
+        let local = members.into_iter().filter_map(|(id, member)| {
             Some((id, LocalMember { member, control_plane: control_planes.remove(&id)? }))
         });
-        let seats: LocalMembers = Arc::new(Mutex::new(seats.collect()));
-        let upkeep = StoreHandle::new(&seats, &parts.launcher, &objects, range.get());
+        let local: LocalMembers = Arc::new(Mutex::new(local.collect()));
+        let handle = StoreHandle::new(&local, &parts.launcher, &objects, range.get());
         let proxy = |options| {
             let proxy = Proxy::start(cache.clone(), parts.seams.clone(), options);
             proxy.with_events(cache.clone(), objects.clone())
@@ -108,8 +109,8 @@ impl Cluster {
             _lock: None,
             proxy: parts.proxy.map(proxy),
             addons: parts.addons.iter().filter_map(|addon| addon.start(&cache, &objects)).collect(),
-            seats,
-            upkeep,
+            members: local,
+            handle,
             nodes: Arc::new(Mutex::new(nodes)),
             #[cfg(feature = "server")]
             server: None,

@@ -1,7 +1,8 @@
 //! Waiting until a cluster is ready.
 
-use super::{Cluster, LocalMember};
+use super::Cluster;
 use crate::Error;
+use crate::members::LocalMember;
 use futures::future::BoxFuture;
 use quorate_agent::{AgentStatus, LeaseState};
 use quorate_kinds as kinds;
@@ -14,7 +15,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// Pause before the next request to a store that did not answer.
-const PAUSE: Duration = Duration::from_millis(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Cluster {
     /// Waits until the cluster is ready: the store answers, the controllers beside its leader run (if the leader is in
@@ -67,13 +68,13 @@ impl Cluster {
     async fn control_plane_active(&self) {
         // Only a leader with a majority can answer; one that has lost it may not have noticed yet.
         while self.endpoints.range(RangeRequest::key("/")).await.is_err() {
-            self.parts.seams.clock.sleep(PAUSE).await;
+            self.parts.seams.clock.sleep(RETRY_INTERVAL).await;
         }
         let here = self.parts.launcher.ids();
-        let seats = self.seats.lock().await;
-        let active = |(id, seat): (&MemberId, &LocalMember)| (*id, seat.control_plane.active());
-        let mut active: BTreeMap<_, _> = seats.iter().map(active).collect();
-        drop(seats);
+        let members = self.members.lock().await;
+        let active = |(id, local): (&MemberId, &LocalMember)| (*id, local.control_plane.active());
+        let mut active: BTreeMap<_, _> = members.iter().map(active).collect();
+        drop(members);
         let mut status = self.endpoints.status_watch();
         loop {
             let leader = status.borrow_and_update().leader;

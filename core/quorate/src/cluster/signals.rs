@@ -8,7 +8,7 @@ use futures::stream::FuturesUnordered;
 use std::time::Duration;
 
 /// Interval of the checks that the data directory still exists.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Cluster {
     /// Runs until the process receives SIGINT (Ctrl-C) or SIGTERM, then stops in order like [`Cluster::shutdown`]; pods
@@ -46,9 +46,9 @@ impl Cluster {
     }
 
     async fn members_failed(&self) -> Error {
-        let seats = self.seats.lock().await;
-        let members: Vec<_> = seats.values().map(|seat| seat.member.clone()).collect();
-        drop(seats);
+        let local = self.members.lock().await;
+        let members: Vec<_> = local.values().map(|local| local.member.clone()).collect();
+        drop(local);
         let mut failures: FuturesUnordered<_> =
             members.iter().map(|member| member.failed()).collect();
         while let Some(failure) = failures.next().await {
@@ -63,7 +63,7 @@ impl Cluster {
     async fn data_dir_gone(&self) -> Error {
         let Some(dir) = &self.parts.data_dir else { return std::future::pending().await };
         while dir.exists() {
-            self.parts.seams.clock.sleep(LOOK).await;
+            self.parts.seams.clock.sleep(POLL_INTERVAL).await;
         }
         let reason = "was moved or removed while the cluster was running, so the cluster stops: put it back and \
                       start again, or start a new cluster";

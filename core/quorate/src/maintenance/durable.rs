@@ -109,7 +109,7 @@ impl Maintenance<'_> {
     }
 
     pub(super) async fn running(&self) -> Vec<Arc<dyn RunningMember>> {
-        self.upkeep.running().await
+        self.handle.running().await
     }
 
     pub(super) async fn any(&self) -> Result<Arc<dyn RunningMember>, Error> {
@@ -132,7 +132,7 @@ impl Maintenance<'_> {
     async fn any_to_copy(&self) -> Result<Arc<dyn RunningMember>, Error> {
         let running = self.any().await?;
         let store = running.reserve();
-        AgreedRange::read(&store).await?.note(&store, self.upkeep.range).await?;
+        AgreedRange::read(&store).await?.note(&store, self.handle.range).await?;
         Ok(running)
     }
 }

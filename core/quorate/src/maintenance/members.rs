@@ -64,7 +64,7 @@ impl Maintenance<'_> {
     }
 
     async fn membership(&self) -> Result<Membership, Error> {
-        let clock = self.upkeep.objects.seams().clock.clone();
-        Ok(Membership::new(self.any().await?, &*self.upkeep.launcher, clock))
+        let clock = self.handle.objects.seams().clock.clone();
+        Ok(Membership::new(self.any().await?, &*self.handle.launcher, clock))
     }
 }

@@ -1,6 +1,6 @@
 //! Carries out the requests of `AdminClient`.
 
-use crate::maintenance::StoreHandle;
+use crate::members::StoreHandle;
 use crate::{Error, Maintenance};
 use async_trait::async_trait;
 use quorate_admin::{Maintainer, Request};
@@ -17,7 +17,7 @@ impl Maintainer for StoreHandle {
     }
 
     async fn perform(&self, request: Request<'_>) -> Result<Value, Error> {
-        let maintenance = self.maintenance();
+        let maintenance = Maintenance { handle: self };
         match request {
             Request::Members => return Ok(members(&maintenance).await),
             Request::Status => return store(&maintenance).await,
@@ -34,11 +34,11 @@ impl Maintainer for StoreHandle {
     }
 
     async fn check_backup(&self) -> Result<(), Error> {
-        self.maintenance().check_copyable().await
+        Maintenance { handle: self }.check_copyable().await
     }
 
     async fn backup(&self, to: Box<dyn Write + Send>) -> Result<u64, Error> {
-        Ok(self.maintenance().backup_to(to).await?.1)
+        Ok(Maintenance { handle: self }.backup_to(to).await?.1)
     }
 }
 

@@ -48,7 +48,7 @@ pub(super) struct ClusterMetrics {
 impl ClusterMetrics {
     pub(super) fn of(cluster: &Cluster) -> Self {
         // Nothing else holds the lock: members are only started and stopped once the API is served.
-        let mut running = cluster.upkeep.running().now_or_never().unwrap_or_default();
+        let mut running = cluster.handle.running().now_or_never().unwrap_or_default();
         Self {
             controllers: cluster.controller_metrics(),
             endpoints: cluster.endpoints.clone(),

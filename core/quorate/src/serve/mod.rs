@@ -4,7 +4,7 @@
 mod maintenance;
 mod metrics;
 
-use crate::maintenance::StoreHandle;
+use crate::members::StoreHandle;
 use crate::{Cluster, Error};
 use async_trait::async_trait;
 use metrics::ClusterMetrics;
@@ -85,7 +85,7 @@ impl Cluster {
     }
 
     fn storage(&self) -> Storage {
-        Storage::new(self.objects().clone(), self.cache().clone(), Arc::new(self.upkeep.clone()))
+        Storage::new(self.objects().clone(), self.cache().clone(), Arc::new(self.handle.clone()))
     }
 
     fn api(&self, keys: Option<&NodeKeys>, reach: &PodReach) -> Result<Api, Cause> {
@@ -97,7 +97,7 @@ impl Cluster {
             .with_paths(Arc::new(ExplainPaths::new(self.explainer())));
         #[cfg(feature = "raft")]
         let api =
-            api.with_paths(Arc::new(quorate_admin::MaintenancePaths::new(self.upkeep.clone())));
+            api.with_paths(Arc::new(quorate_admin::MaintenancePaths::new(self.handle.clone())));
         Ok(api.with_logs(pods.clone()).with_streams(pods))
     }
 

@@ -1,7 +1,8 @@
 //! Configures a node with a process of its own, and joins it to its cluster.
 
 use super::Worker;
-use crate::builder::{NodeOptions, absolute, node_settings};
+use crate::node::{NodeOptions, node_settings};
+use crate::paths::absolute;
 use crate::{Error, NodeContext, NodeTiming};
 use quorate_agent::{Capacity, NodeResources, PodAddresses};
 use quorate_api_client::JoinToken;
@@ -42,7 +43,7 @@ impl WorkerBuilder {
     /// Adds a label to the node.
     #[must_use]
     pub fn label(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
-        self.node.label(key, value);
+        self.node.labels.insert(key.into(), value.into());
         self
     }
 

@@ -12,6 +12,7 @@ mod builder;
 mod clock;
 #[cfg(all(feature = "process", feature = "raft"))]
 mod drivers;
+mod manifests;
 #[cfg(all(feature = "process", feature = "raft", feature = "server", feature = "worker"))]
 mod serve;
 #[cfg(feature = "process")]

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_backend_is_known_by_the_name_that_it_has_elsewhere() {
+    fn backends_parse_from_their_flannel_and_k3s_names() {
         let names = |text: &str| {
             let backend: Backend = text.parse().unwrap();
             let all = backend.of_node(&Seams::system()).unwrap();

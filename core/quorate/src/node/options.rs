@@ -1,16 +1,15 @@
 //! Settings of nodes, whether they run in the cluster's process or in one of their own.
 
-use super::{Backend, NodeTiming, ProcessPods, absolute, warn_of_missing};
+use super::context::{ExecutorFactory, NodeContext};
+use super::{Backend, NodeTiming};
 use crate::Error;
-use crate::containers::docker_executor;
-use crate::node::{ExecutorFactory, NodeContext, executor_factory};
-use crate::range::{OwnNetworks, PodRange, Users};
-use crate::wasm::wasm_executor;
+use crate::paths::warn_of_missing;
+use crate::range::{AddressUsers, PodNetworks, PodRange};
 use futures::future::try_join_all;
 use quorate_agent::csi::VolumeDriver;
 use quorate_agent::{AgentBuilder, AgentOptions, Capacity, NodeResources};
 use quorate_embedded::Members;
-use quorate_executor::SharedExecutor;
+use quorate_embedded::Members;
 use quorate_network::ClusterRange;
 use quorate_resources::Objects;
 use quorate_seams::Seams;
@@ -27,14 +26,19 @@ pub(crate) struct NodeOptions {
     pub(crate) capacity: Capacity,
     pub(crate) resources: NodeResources,
     pub(crate) docker: Option<PathBuf>,
-    process: ProcessPods,
-    host_paths: Vec<PathBuf>,
-    labels: BTreeMap<String, String>,
-    executors: Vec<ExecutorFactory>,
-    drivers: Vec<Arc<dyn VolumeDriver>>,
+    /// The directory of local images, which are named `name:tag`.
+    pub(crate) images: Option<PathBuf>,
+    /// The shim program, if one was configured.
+    pub(crate) shim: Option<PathBuf>,
+    /// Whether nodes run without the process executor.
+    shim_failed: bool,
+    pub(crate) host_paths: Vec<PathBuf>,
+    pub(crate) labels: BTreeMap<String, String>,
+    pub(crate) executors: Vec<ExecutorFactory>,
+    pub(crate) drivers: Vec<Arc<dyn VolumeDriver>>,
     pub(crate) backend: Backend,
     /// Whether pods get network namespaces of their own.
-    pub(crate) pod_networks: OwnNetworks,
+    pub(crate) pod_networks: PodNetworks,
     /// The address at which nodes on other machines reach this one.
     pub(crate) address: Option<IpAddr>,
     /// The resulting pod network, once it is decided.
@@ -49,7 +53,7 @@ macro_rules! node_settings {
             /// `<dir>/<name>/<tag>`. The directory must exist.
             #[must_use]
             pub fn images(mut self, dir: impl Into<std::path::PathBuf>) -> Self {
-                self.node.images(dir);
+                self.node.images = Some(crate::paths::absolute(dir));
                 self
             }
 
@@ -58,7 +62,7 @@ macro_rules! node_settings {
             /// a call to [`maybe_shim`](crate::maybe_shim) as its first statement.
             #[must_use]
             pub fn shim(mut self, program: impl Into<std::path::PathBuf>) -> Self {
-                self.node.shim(program);
+                self.node.shim = Some(crate::paths::absolute(program));
                 self
             }
 
@@ -67,7 +71,7 @@ macro_rules! node_settings {
             /// their `PersistentVolume` says.
             #[must_use]
             pub fn host_path(mut self, dir: impl Into<std::path::PathBuf>) -> Self {
-                self.node.host_path(dir);
+                self.node.host_paths.push(crate::paths::absolute(dir));
                 self
             }
 
@@ -81,7 +85,7 @@ macro_rules! node_settings {
                 + Sync
                 + 'static,
             ) -> Self {
-                self.node.executor(make);
+                self.node.executors.push(crate::node::executor_factory(make));
                 self
             }
 
@@ -92,7 +96,7 @@ macro_rules! node_settings {
                 mut self,
                 driver: impl quorate_agent::csi::VolumeDriver,
             ) -> Self {
-                self.node.volume_driver(driver);
+                self.node.drivers.push(std::sync::Arc::new(driver));
                 self
             }
 
@@ -118,38 +122,20 @@ macro_rules! node_settings {
 pub(crate) use node_settings;
 
 impl NodeOptions {
-    pub(crate) fn images(&mut self, dir: impl Into<PathBuf>) {
-        self.process.images = Some(absolute(dir));
-    }
-
-    pub(crate) fn shim(&mut self, program: impl Into<PathBuf>) {
-        self.process.shim = Some(absolute(program));
-    }
-
-    pub(crate) fn host_path(&mut self, dir: impl Into<PathBuf>) {
-        self.host_paths.push(absolute(dir));
-    }
-
-    pub(crate) fn label(&mut self, key: impl Into<String>, value: impl Into<String>) {
-        self.labels.insert(key.into(), value.into());
-    }
-
-    pub(crate) fn executor(
-        &mut self,
-        make: impl Fn(&NodeContext) -> Result<SharedExecutor, Error> + Send + Sync + 'static,
-    ) {
-        self.executors.push(executor_factory(make));
-    }
-
-    pub(crate) fn volume_driver(&mut self, driver: impl VolumeDriver) {
-        self.drivers.push(Arc::new(driver));
-    }
-
-    /// Fails if the nodes could not run any pods.
+    /// Fails if the nodes could not run any pods. If they have other executors, an unusable shim only disables process
+    /// pods, which is logged.
     pub(crate) async fn check(&mut self) -> Result<(), Error> {
         warn_of_missing("host_path", &self.host_paths);
-        let others = !self.executors.is_empty() || self.docker.is_some();
-        self.process.check(others).await
+        warn_of_missing("images", &self.images);
+        #[cfg(feature = "process")]
+        if let Err(error) = super::process::check_shim(self.shim.clone()).await {
+            if self.executors.is_empty() && self.docker.is_none() {
+                return Err(error);
+            }
+            tracing::warn!(%error, "pods cannot run as processes");
+            self.shim_failed = true;
+        }
+        Ok(())
     }
 
     /// Decides on the addresses of pods and Services, before any node starts. `range` is the cluster's range on this
@@ -158,7 +144,7 @@ impl NodeOptions {
         &mut self,
         range: ClusterRange,
         objects: &Objects,
-        users: Users,
+        users: AddressUsers,
         members: &Members,
     ) -> Result<(), Error> {
         let settled = PodRange::settle(objects, range, self.pod_networks, users, members).await?;
@@ -178,11 +164,18 @@ impl NodeOptions {
 
     /// The factories of each node's executors: those of this crate's features, then the application's. `nodes` is the
     /// number of nodes in this process, `dir` the data directory.
+    #[allow(unused_variables, reason = "each is for the executor of one feature")]
     pub(crate) fn factories(&self, nodes: u8, dir: Option<&Path>) -> Vec<ExecutorFactory> {
-        let process = self.process.executor();
-        let docker = docker_executor(self.docker.as_deref(), dir);
-        let built_in = process.into_iter().chain(wasm_executor(nodes)).chain(docker);
-        built_in.chain(self.executors.iter().cloned()).collect()
+        let built_in: [Option<ExecutorFactory>; _] = [
+            #[cfg(feature = "process")]
+            (!self.shim_failed)
+                .then(|| super::process::factory(self.images.clone(), self.shim.clone())),
+            #[cfg(feature = "wasm")]
+            Some(super::wasm::factory(nodes)),
+            #[cfg(feature = "docker")]
+            super::docker::factory(self.docker.as_deref(), dir),
+        ];
+        built_in.into_iter().flatten().chain(self.executors.iter().cloned()).collect()
     }
 
     /// The settings of a node's agent, which keeps its files in `dir`. The caller still has to set the pod addresses.

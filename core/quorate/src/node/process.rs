@@ -1,0 +1,36 @@
+//! Pods as plain processes.
+
+use super::context::{ExecutorFactory, executor_factory};
+use crate::{BlobStore, Error};
+use quorate_process::{ProcessExecutor, ProcessOptions, ShimCommand};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+fn command(shim: Option<PathBuf>) -> ShimCommand {
+    shim.map_or_else(ShimCommand::beside, ShimCommand::Program)
+}
+
+/// Fails if the configured shim, or else the default one, cannot be used.
+pub(super) async fn check_shim(shim: Option<PathBuf>) -> Result<(), Error> {
+    let command = command(shim);
+    let checked = quorate_seams::spawn_blocking(move || command.check()).await;
+    let reason = match checked {
+        Some(Ok(())) => return Ok(()),
+        Some(Err(quorate_executor::Error::Unreachable { reason, .. })) => reason,
+        Some(Err(error)) => error.to_string(),
+        None => "looking for quorate-shim panicked; see the log".to_owned(),
+    };
+    Err(Error::Builder { field: "agents", reason })
+}
+
+/// The factory of each node's process executor.
+pub(super) fn factory(images: Option<PathBuf>, shim: Option<PathBuf>) -> ExecutorFactory {
+    executor_factory(move |context| {
+        let mut options = ProcessOptions::new(context.dir.join("process"));
+        options.images.clone_from(&images);
+        options.blobs = context.store.clone().map(|store| Arc::new(BlobStore::new(store)) as _);
+        options.shim = command(shim.clone());
+        let executor = ProcessExecutor::new(options, context.seams.clone());
+        Ok(executor.map_err(|error| Error::node(&context.name, &error))?)
+    })
+}
