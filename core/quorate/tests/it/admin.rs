@@ -41,7 +41,7 @@ async fn an_administrator_sees_the_store_and_takes_a_backup() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn join_tokens_are_made_listed_and_ended() {
+async fn join_tokens_are_created_listed_and_revoked() {
     let dir = tempfile::tempdir().unwrap();
     let start =
         |name: &str, options: ServeOptions| cluster(&dir.path().join(name)).serve(options).start();

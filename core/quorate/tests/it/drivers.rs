@@ -4,9 +4,9 @@ use quorate::agent::csi::{
     NodePublishVolumeRequest, NodeUnpublishVolumeRequest, Result, VolumeDriver,
 };
 use quorate::kinds::{PersistentVolumeClaim, Pod};
-use quorate::process::testing::shim_program;
 use quorate::types::{GroupKind, ObjectKey};
 use quorate::{Cluster, async_trait};
+use quorate_test_support::built;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
@@ -66,10 +66,7 @@ spec:
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_claim_is_bound_to_a_volume_of_the_applications_driver() {
-    let Some(shim) = shim_program() else {
-        println!("SKIP: there is no quorate-shim beside the tests");
-        return;
-    };
+    let Some(shim) = built("quorate-shim") else { return };
     let (dir, shared) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let cluster = Cluster::builder().data_dir(dir.path()).agents(1).shim(shim);
     let driver = Directories(shared.path().to_owned());

@@ -1,7 +1,6 @@
 //! Clusters as applications configure them: settings that `start` rejects, the API, autoscaling.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail as tests do")]
-#![allow(clippy::print_stdout, reason = "tests say why they are skipped")]
 
 #[cfg(all(feature = "raft", feature = "server", feature = "worker"))]
 mod admin;

@@ -7,9 +7,9 @@ use quorate::agent::csi::{
     self, NodeGetInfoResponse, NodePublishVolumeRequest, NodeUnpublishVolumeRequest, VolumeDriver,
 };
 use quorate::kinds::Pod;
-use quorate::process::testing::shim_program;
 use quorate::types::{GroupKind, ObjectKey};
 use quorate::{Cluster, ClusterBuilder, ServeOptions, TlsFiles, Worker, async_trait};
+use quorate_test_support::built;
 use quorate_tls::AnyServer;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -111,10 +111,7 @@ async fn the_rate_limit_of_users_can_be_set() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_address_is_enough_for_get_logs_and_exec() {
-    let Some(shim) = shim_program() else {
-        println!("SKIP: quorate-shim is not built; cargo build -p quorate-process makes it");
-        return;
-    };
+    let Some(shim) = built("quorate-shim") else { return };
     let dir = tempfile::tempdir().unwrap();
     let start = || Cluster::builder().data_dir(dir.path()).agents(1).shim(&shim);
     let cluster = start().serve("127.0.0.1:0").start().await.unwrap();
@@ -167,11 +164,8 @@ impl VolumeDriver for Buggy {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn metrics_tell_of_plugins_that_panic() {
-    let Some(shim) = shim_program() else {
-        println!("SKIP: quorate-shim is not built; cargo build -p quorate-process makes it");
-        return;
-    };
+async fn metrics_count_panics_of_plugins() {
+    let Some(shim) = built("quorate-shim") else { return };
     let dir = tempfile::tempdir().unwrap();
     let cluster = Cluster::builder().data_dir(dir.path()).agents(1).shim(shim).volume_driver(Buggy);
     let cluster = cluster.serve("127.0.0.1:0").start().await.unwrap();
@@ -246,11 +240,8 @@ async fn ask_node(address: SocketAddr, certificate: Option<&Path>, header: &str)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn with_tls_the_administrator_gets_in_nodes_join_and_nobody_else_does() {
-    let Some(shim) = shim_program() else {
-        println!("SKIP: quorate-shim is not built; cargo build -p quorate-process makes it");
-        return;
-    };
+async fn tls_admits_only_the_administrator_and_joined_nodes() {
+    let Some(shim) = built("quorate-shim") else { return };
     let place = tempfile::tempdir().unwrap();
     let dir = place.path().join("data");
     let start = async |options: ServeOptions| {
@@ -307,7 +298,7 @@ async fn with_tls_the_administrator_gets_in_nodes_join_and_nobody_else_does() {
 }
 
 #[tokio::test]
-async fn a_certificate_from_elsewhere_is_shown_and_one_that_cannot_be_used_is_named() {
+async fn a_provided_certificate_is_served_and_an_invalid_one_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name);
     let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
@@ -338,7 +329,7 @@ async fn refusal(builder: ClusterBuilder) -> String {
 }
 
 #[tokio::test]
-async fn what_cannot_be_served_is_an_error_of_start_after_which_nothing_runs() {
+async fn a_failure_to_serve_fails_the_start_and_stops_the_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let builder = || Cluster::builder().data_dir(dir.path().join("data"));
     let error = refusal(builder().serve("0.0.0.0:0")).await;

@@ -41,7 +41,7 @@ async fn a_backup_becomes_a_cluster_of_another_size() {
 }
 
 #[tokio::test]
-async fn a_cluster_in_memory_says_what_it_cannot_do() {
+async fn a_cluster_in_memory_refuses_disk_maintenance() {
     let _alone = crate::alone();
     let cluster = Cluster::builder().bare().start().await.unwrap();
     let maintenance = cluster.maintenance();

@@ -90,7 +90,7 @@ async fn write(members: u64, quota: u64, times: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn history_is_forgotten_and_caches_go_on() {
+async fn caches_survive_compaction() {
     let _alone = crate::alone();
     let dir = tempfile::tempdir().unwrap();
     let builder = Cluster::builder().data_dir(dir.path()).bare();

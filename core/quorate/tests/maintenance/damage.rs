@@ -34,7 +34,7 @@ fn flip(dir: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_fails_with_the_member_the_file_and_the_remedy_which_works() {
+async fn corruption_is_reported_with_member_file_and_a_working_remedy() {
     let _alone = crate::alone();
     let dir = tempfile::tempdir().unwrap();
     let address = quorate_seams::unused_loopback(1).unwrap()[0];

@@ -79,7 +79,7 @@ async fn a_removed_member_ends_and_does_not_start_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_others_follow_a_member_to_its_new_address_whatever_their_peers_say() {
+async fn peers_follow_a_moved_member_despite_stale_configuration() {
     let _alone = crate::alone();
     let dir = tempfile::tempdir().unwrap();
     let addresses = quorate_seams::unused_loopback(4).unwrap();
@@ -115,7 +115,7 @@ async fn the_others_follow_a_member_to_its_new_address_whatever_their_peers_say(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_has_moved_takes_in_others() {
+async fn a_moved_member_can_add_members() {
     let _alone = crate::alone();
     let dir = tempfile::tempdir().unwrap();
     let any: SocketAddr = "127.0.0.1:0".parse().unwrap();

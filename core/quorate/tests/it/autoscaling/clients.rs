@@ -15,7 +15,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// The time limit of an attempt.
-const PATIENCE: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -46,7 +46,7 @@ impl Clients {
         self.waiting.fetch_add(1, Ordering::Relaxed);
         let _waiting = Waiting(self.waiting.clone());
         loop {
-            match timeout(&*self.clock, PATIENCE, attempt(service)).await {
+            match timeout(&*self.clock, REQUEST_TIMEOUT, attempt(service)).await {
                 Some(Ok(answer)) if !answer.is_empty() => return answer,
                 _ => self.clock.sleep(PAUSE).await,
             }

@@ -9,9 +9,9 @@ use clients::Clients;
 use fast_clock::FastClock;
 use quorate::Cluster;
 use quorate::kinds::{HorizontalPodAutoscaler, Pod, Service};
-use quorate::process::testing::shim_program;
 use quorate::seams::{Seams, spawn};
 use quorate::types::ObjectKey;
+use quorate_test_support::built;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -102,10 +102,7 @@ async fn service(cluster: &Cluster) -> SocketAddr {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn processes_follow_their_load_from_one_to_eight_to_none_and_back() {
-    let Some(shim) = shim_program() else {
-        println!("SKIP: quorate-shim is not built; cargo build -p quorate-process makes it");
-        return;
-    };
+    let Some(shim) = built("quorate-shim") else { return };
     let dir = tempfile::tempdir().unwrap();
     let seams = Seams { clock: FastClock::shared(), ..Seams::system() };
     let clients = Clients::new(seams.clock.clone());

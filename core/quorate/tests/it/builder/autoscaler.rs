@@ -55,7 +55,7 @@ impl Metrics for Queue {
 }
 
 #[tokio::test(start_paused = true)]
-async fn pods_go_when_there_is_nothing_to_do_and_come_back_when_there_is() {
+async fn an_external_metric_scales_to_zero_and_back() {
     let jobs = Arc::new(AtomicI64::new(0));
     let seams = Seams { clock: RuntimeClock::shared(), ..Seams::system() };
     let builder = Cluster::builder().seams(seams).simulated_nodes(2).metrics(Queue(jobs.clone()));

@@ -31,7 +31,7 @@ async fn get(cluster: &Cluster, path: &str) -> (String, Value) {
 }
 
 #[tokio::test]
-async fn every_refusal_and_what_would_help_is_told_over_the_api() {
+async fn the_api_explains_refusals_with_hints() {
     let builder = Cluster::builder().simulated_nodes(3).serve("127.0.0.1:0");
     let cluster = builder.start().await.unwrap();
     cluster.ready(LIMIT).await.unwrap();

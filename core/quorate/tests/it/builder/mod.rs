@@ -34,7 +34,7 @@ async fn refused(builder: ClusterBuilder) -> String {
 }
 
 #[tokio::test]
-async fn a_setting_that_cannot_be_is_named_before_anything_starts() {
+async fn invalid_settings_are_reported_before_anything_starts() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let nodes = || Cluster::builder().data_dir(&data).agents(1);
