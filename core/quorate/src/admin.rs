@@ -51,6 +51,12 @@ impl AdminClient {
     /// keeps serving. Only the file's owner can read it (mode 0600): it may contain Secrets.
     /// [`ClusterBuilder::restore`](crate::ClusterBuilder::restore) creates a cluster from it.
     ///
+    /// ```no_run
+    /// # async fn example() -> quorate::Result<()> {
+    /// let bytes = quorate::AdminClient::open("data/kubeconfig")?.backup("monday.backup").await?;
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// The file exists or cannot be written, or the server does not send the whole backup. After an error, no file is
     /// left behind.
@@ -84,6 +90,14 @@ impl AdminClient {
     }
 
     /// All members of the store; voters come first. Empty if the store is kept in memory.
+    ///
+    /// ```no_run
+    /// # async fn example(admin: quorate::AdminClient) -> quorate::Result<()> {
+    /// for member in admin.members().await? {
+    ///     println!("{} at {}", member.name, member.address);
+    /// }
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     /// The server does not answer.

@@ -64,6 +64,14 @@ pub(crate) struct Parts {
 ///
 /// Dropping it stops everything as a crash would; [`Cluster::shutdown`] stops in order. In both cases pods keep
 /// running, and are adopted when the cluster starts again from the same directory.
+///
+/// ```no_run
+/// # async fn example() -> quorate::Result<()> {
+/// let cluster = quorate::Cluster::builder().data_dir("data").agents(1).start().await?;
+/// cluster.apply_file("app.yaml").await?;
+/// cluster.shutdown().await?;
+/// # Ok(()) }
+/// ```
 pub struct Cluster {
     parts: Parts,
     range: Range,
@@ -105,6 +113,14 @@ impl Cluster {
     }
 
     /// Reads and writes objects. Requests go to any store member of this process that answers.
+    ///
+    /// ```no_run
+    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// use quorate::{kinds::ConfigMap, resources::Api};
+    /// let maps = Api::<ConfigMap>::new(cluster.objects().clone(), Some("default"));
+    /// let settings = maps.get("settings").await?;
+    /// # Ok(()) }
+    /// ```
     #[must_use]
     pub fn objects(&self) -> &Objects {
         &self.objects
@@ -139,6 +155,12 @@ impl Cluster {
     }
 
     /// A snapshot of all objects, from the cache.
+    ///
+    /// ```no_run
+    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// let pods = cluster.snapshot().list::<quorate::kinds::Pod>().count();
+    /// # Ok(()) }
+    /// ```
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         self.cache.snapshot()
@@ -146,6 +168,14 @@ impl Cluster {
 
     /// Waits until the condition returns a value for the objects in the cache; `None` if that takes longer than the
     /// limit.
+    ///
+    /// ```no_run
+    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// use quorate::{kinds::Pod, prelude::*};
+    /// let web = ObjectKey::namespaced("default", "web");
+    /// let pod = cluster.until(Duration::from_secs(30), |all| all.get::<Pod>(&web)).await;
+    /// # Ok(()) }
+    /// ```
     pub async fn until<T>(
         &self,
         limit: Duration,
@@ -252,6 +282,13 @@ impl Cluster {
     }
 
     /// Reads the log of a container.
+    ///
+    /// ```no_run
+    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// let pod = quorate::types::ObjectKey::namespaced("default", "web");
+    /// print!("{}", cluster.logs(&pod, "main", &Default::default()).await?);
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     /// No node of this process runs the pod, or its log cannot be read.

@@ -113,6 +113,10 @@ impl Cluster {
 impl ClusterBuilder {
     /// The directory for all persistent data. Without it the store is kept in memory, and the cluster can have no
     /// agents.
+    ///
+    /// ```
+    /// let builder = quorate::Cluster::builder().data_dir("/var/lib/shop");
+    /// ```
     #[must_use]
     pub fn data_dir(mut self, dir: impl Into<PathBuf>) -> Self {
         self.data_dir = Some(absolute(dir));
@@ -120,6 +124,10 @@ impl ClusterBuilder {
     }
 
     /// The number of store members: 1, 3 or 5; 1 by default. More than one need [`Self::data_dir`].
+    ///
+    /// ```
+    /// let builder = quorate::Cluster::builder().data_dir("data").members(3);
+    /// ```
     #[must_use]
     pub fn members(mut self, members: u64) -> Self {
         self.members = members;
@@ -134,6 +142,12 @@ impl ClusterBuilder {
     }
 
     /// Registers a kind of the application: any Rust type that implements [`Kind`].
+    ///
+    /// ```
+    /// # fn example<Backup: quorate::resources::Kind>() {
+    /// let builder = quorate::Cluster::builder().register::<Backup>();
+    /// # }
+    /// ```
     #[must_use]
     pub fn register<K: Kind>(self) -> Self {
         self.kind(KindInfo::of::<K>())
@@ -148,6 +162,12 @@ impl ClusterBuilder {
     }
 
     /// Adds a reconciler. It runs in the process of the store's leader.
+    ///
+    /// ```
+    /// # fn example(backups: impl quorate::reconcile::Reconciler) {
+    /// let builder = quorate::Cluster::builder().reconciler(backups);
+    /// # }
+    /// ```
     #[must_use]
     pub fn reconciler(mut self, reconciler: impl Reconciler) -> Self {
         self.reconcilers.push(Arc::new(reconciler));

@@ -10,6 +10,10 @@ node_settings!(ClusterBuilder);
 
 impl ClusterBuilder {
     /// The number of nodes in this process, at most 100; none by default.
+    ///
+    /// ```
+    /// let builder = quorate::Cluster::builder().data_dir("data").agents(3).node_label("zone", "a");
+    /// ```
     #[must_use]
     pub fn agents(mut self, agents: u8) -> Self {
         self.agents = agents;

@@ -21,6 +21,12 @@ const CREDENTIALS: [&str; 2] = ["/quorate/mini-kube/credentials", "/quorate/pod-
 impl ClusterBuilder {
     /// Runs one store member in this process, and each of the others in a process of its own; use it in place of
     /// [`Self::members`]. The first start waits for all members, later ones for a majority. Nodes join through the API.
+    ///
+    /// ```
+    /// let all = [("a", 1), ("b", 2), ("c", 3)];
+    /// let all = all.map(|(name, host)| (name.to_owned(), ([10, 0, 0, host], 2380).into()));
+    /// let builder = quorate::Cluster::builder().data_dir("data").peers(quorate::Peers::new("a", all.into()));
+    /// ```
     #[must_use]
     pub fn peers(mut self, peers: Peers) -> Self {
         self.members = u64::try_from(peers.count()).unwrap_or(u64::MAX);

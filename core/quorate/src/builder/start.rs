@@ -21,6 +21,12 @@ impl ClusterBuilder {
     /// Creates the cluster, or restarts it from its data directory. Returns once the store has a leader and everything
     /// runs. Nodes become ready a little later, see [`Cluster::ready`].
     ///
+    /// ```no_run
+    /// # async fn example() -> quorate::Result<()> {
+    /// let in_memory = quorate::Cluster::builder().start().await?;
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// An invalid setting, a directory of another cluster, an address in use, or a member or node that cannot run.
     /// Existing data is never overwritten.

@@ -16,6 +16,12 @@ impl Cluster {
     /// Namespaced objects without a namespace go into `default`, as with `kubectl apply`. A manifest may define a kind
     /// with a CustomResourceDefinition and use it in later documents.
     ///
+    /// ```no_run
+    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// cluster.apply("shop.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: shop}}").await?;
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// The error names file, document, line, path and reason. Documents before the faulty one stay applied. A manifest
     /// without objects is an error.
@@ -34,6 +40,12 @@ impl Cluster {
     /// Applies a YAML or JSON file, in UTF-8 or UTF-16, like [`Cluster::apply`]. It may be a pipe, such as
     /// `/dev/stdin`. If it is a directory, the files in it that end in `.yaml`, `.yml` or `.json` are applied in the
     /// order of their names.
+    ///
+    /// ```no_run
+    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// let applied = cluster.apply_file("manifests/").await?;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     /// The file cannot be read, or as for [`Cluster::apply`]. Files of a directory may be empty, as long as one has

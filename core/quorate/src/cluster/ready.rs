@@ -21,6 +21,12 @@ impl Cluster {
     /// Waits until the cluster is ready: the store answers, the controllers beside its leader run (if the leader is in
     /// this process), and every node of this process reports that it is ready.
     ///
+    /// ```no_run
+    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// cluster.ready(std::time::Duration::from_secs(30)).await?;
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// [`Error::NotInTime`], which names what is not ready.
     pub async fn ready(&self, limit: Duration) -> Result<(), Error> {

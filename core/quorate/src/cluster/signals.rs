@@ -14,6 +14,12 @@ impl Cluster {
     /// Runs until the process receives SIGINT (Ctrl-C) or SIGTERM, then stops in order like [`Cluster::shutdown`]; pods
     /// keep running. A second signal ends the process at once, which the next start handles like a crash.
     ///
+    /// ```no_run
+    /// # async fn example() -> quorate::Result<()> {
+    /// quorate::Cluster::builder().data_dir("data").start().await?.run_until_signal().await?;
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// As for [`Cluster::failed`], or something could not stop in order.
     pub async fn run_until_signal(self) -> Result<(), Error> {

@@ -46,6 +46,12 @@ impl Maintenance<'_> {
     /// the file's owner can read it (mode 0600): it may contain Secrets.
     /// [`ClusterBuilder::restore`](crate::ClusterBuilder::restore) creates a cluster from it.
     ///
+    /// ```no_run
+    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// let bytes = cluster.maintenance().backup("/backups/monday").await?;
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// The file exists or cannot be written, or the store is kept in memory. After an error, no file is left behind.
     pub async fn backup(&self, file: impl Into<PathBuf> + Send) -> Result<u64, Error> {

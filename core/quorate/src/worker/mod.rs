@@ -16,6 +16,13 @@ use std::time::Duration;
 
 /// A node that has joined a cluster. Dropping it stops it as a crash would. Its pods keep running, and the next start
 /// from the same directory adopts them.
+///
+/// ```no_run
+/// # async fn example(token: quorate::client::JoinToken) -> quorate::Result<()> {
+/// let worker = quorate::Worker::builder("edge", "data").label("zone", "a");
+/// worker.join(["https://10.0.0.1:6443"], &token).await?.run_until_signal().await?;
+/// # Ok(()) }
+/// ```
 pub struct Worker {
     node: RunningNode,
     /// Declared last, so that the directory stays locked until everything else has stopped.
