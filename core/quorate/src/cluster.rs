@@ -16,22 +16,18 @@ use crate::range::{Range, RangeSource};
 use form::Started;
 use futures::future::BoxFuture;
 use quorate_agent::{Agent, LogOptions};
-use quorate_control_plane::{ControlPlane, Scheduling};
-use quorate_embedded::DirLock;
-use quorate_embedded::FailoverStore;
-use quorate_embedded::{MemberLauncher, RunningMember};
+use quorate_control_plane::Scheduling;
+use quorate_embedded::{DirLock, FailoverStore, MemberLauncher, RunningMember};
 use quorate_network::{Proxy, ProxyOptions, ProxyStats};
 use quorate_reconcile::{Cache, Reconciler, RuntimeMetrics, Snapshot};
 use quorate_resources::{Admission, Objects, Registry};
 use quorate_seams::Seams;
 use quorate_store::{SharedStore, Store};
 use quorate_types::{MemberId, ObjectKey};
-use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Mutex;
 
 /// The namespace of objects that need one and name none.
 const DEFAULT_NAMESPACE: &str = "default";

@@ -11,8 +11,7 @@
 use crate::Error;
 use futures::future::join_all;
 use quorate_agent::PodAddresses;
-use quorate_embedded::Members;
-use quorate_embedded::{Identity, Layout};
+use quorate_embedded::{Identity, Layout, Members};
 use quorate_kinds::{Namespace, Node};
 use quorate_network::{AgreedRange, ClusterRange, RangeClaim, RangeOwner, RangeRegistry, renumber};
 use quorate_resources::{Kind, Objects, Selector};

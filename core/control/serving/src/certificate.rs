@@ -1,8 +1,7 @@
 //! The server's certificate, issued by the cluster's own authority or read from files.
 
-use crate::Cause;
-use crate::Error;
 use crate::options::TlsFiles;
+use crate::{Cause, Error};
 use quorate_api_client::{Fingerprint, JoinToken};
 use quorate_server::ServerTls;
 use quorate_server::pki::KeyPair;

@@ -4,11 +4,10 @@
 //! processes must share the authority, the key that signs tokens of service accounts, and the join secret; these are in
 //! the store, at a key that the API cannot read. So a user who may read every Secret still cannot issue certificates.
 
-use crate::Cause;
-use crate::Error;
 use crate::certificate::ServerCertificate;
 use crate::renewal::Issued;
 use crate::stored::{read_or_make, renew_authority};
+use crate::{Cause, Error};
 use quorate_api_client::ClientIdentity;
 use quorate_resources::Objects;
 use quorate_seams::{Seams, SharedClock, Task};

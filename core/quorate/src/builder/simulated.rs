@@ -45,7 +45,7 @@ impl ClusterBuilder {
 #[async_trait]
 impl Addon for SimulatedNodes {
     fn reconcilers(&self, timing: NodeTiming) -> Vec<Arc<dyn Reconciler>> {
-        self.clone().heartbeat(timing.heartbeat, timing.lease).reconcilers()
+        self.clone().heartbeat(timing.heartbeat, timing.lease).reconcilers().into()
     }
 
     async fn register(&self, cache: &Cache, objects: &Objects) -> Result<(), Error> {

@@ -2,8 +2,7 @@
 
 use super::ClusterBuilder;
 use crate::addon::Addon;
-use crate::cluster::Parts;
-use crate::cluster::Reconcilers;
+use crate::cluster::{Parts, Reconcilers};
 use crate::node::{NodeLauncher, NodeTiming};
 use crate::range::RangeSource;
 use crate::{Cluster, Error};

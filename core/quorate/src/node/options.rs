@@ -9,7 +9,6 @@ use futures::future::try_join_all;
 use quorate_agent::csi::VolumeDriver;
 use quorate_agent::{AgentBuilder, AgentOptions, Capacity, NodeResources};
 use quorate_embedded::Members;
-use quorate_embedded::Members;
 use quorate_network::ClusterRange;
 use quorate_resources::Objects;
 use quorate_seams::Seams;

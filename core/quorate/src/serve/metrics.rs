@@ -7,8 +7,7 @@
 use crate::Cluster;
 use crate::node::Nodes;
 use futures::FutureExt;
-use quorate_embedded::FailoverStore;
-use quorate_embedded::RunningMember;
+use quorate_embedded::{FailoverStore, RunningMember};
 use quorate_metrics::{Page, Type};
 use quorate_network::{Connections, Proxy, ServiceTraffic};
 use quorate_reconcile::RuntimeMetrics;

@@ -145,12 +145,8 @@ impl MemberLauncher for PeerLauncher {
         // Others cannot call an address that stands for any.
         let announcing = (!address.ip().is_unspecified() && address.port() != 0).then(|| {
             let (store, url) = (member.member.core().clone(), self.peers.url(address));
-            spawn(announce(
-                store,
-                url,
-                raft_timing(self.settings.timing).election_max,
-                self.settings.seams.clock.clone(),
-            ))
+            let every = raft_timing(self.settings.timing).election_max;
+            spawn(announce(store, url, every, self.settings.seams.clock.clone()))
         });
         Ok(Arc::new(PeerMember { member, name, _announcing: announcing }))
     }

@@ -1,4 +1,4 @@
-//! A node's private key and its certificates, stored together in PEM. PeerLauncher from key generation, this code is pure.
+//! A node's private key and its certificates, stored together in PEM. Apart from key generation, this code is pure.
 
 use crate::error::Cause;
 use quorate_seams::WallTime;
