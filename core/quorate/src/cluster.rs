@@ -5,36 +5,35 @@ mod form;
 mod manifests;
 mod ready;
 mod signals;
+mod streams;
 
-use crate::builder::DirLock;
-use crate::control_plane::{ControlPlane, Reconcilers, Scheduling};
-use crate::endpoints::Endpoints;
-use crate::formation::{Formation, RunningMember};
-use crate::ingress::{Ingress, IngressProxy};
-use crate::maintenance::Upkeep;
-use crate::node::{Node, NodeRecipe, Nodes};
-use crate::range::{Range, Source};
-use crate::serve::Served;
-use crate::simulated::SimulatedNodes;
-use crate::{ClusterBuilder, Error};
+use crate::Error;
+use crate::addon::{Addon, RunningAddon};
+use crate::maintenance::Maintenance;
+use crate::members::{LocalMember, LocalMembers, StoreHandle};
+use crate::node::{self, NodeLauncher, Nodes};
+use crate::range::{Range, RangeSource};
 use form::Started;
 use futures::future::BoxFuture;
 use quorate_agent::{Agent, LogOptions};
+use quorate_control_plane::Scheduling;
+use quorate_embedded::{DirLock, FailoverStore, MemberLauncher, RunningMember};
 use quorate_network::{Proxy, ProxyOptions, ProxyStats};
-use quorate_reconcile::{Cache, RuntimeMetrics, Snapshot};
+use quorate_reconcile::{Cache, Reconciler, RuntimeMetrics, Snapshot};
 use quorate_resources::{Admission, Objects, Registry};
 use quorate_seams::Seams;
 use quorate_store::{SharedStore, Store};
 use quorate_types::{MemberId, ObjectKey};
-use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Mutex;
 
 /// The namespace of objects that need one and name none.
 const DEFAULT_NAMESPACE: &str = "default";
+
+/// Creates the reconcilers for one member.
+pub(crate) type Reconcilers = Arc<dyn Fn() -> Vec<Arc<dyn Reconciler>> + Send + Sync>;
 
 /// The components from which a cluster is assembled.
 pub(crate) struct Parts {
@@ -43,46 +42,45 @@ pub(crate) struct Parts {
     pub(crate) seams: Seams,
     pub(crate) registry: Arc<Registry>,
     /// `None` once the cluster is formed.
-    pub(crate) range: Option<Source>,
-    pub(crate) formation: Arc<dyn Formation>,
+    pub(crate) range: Option<RangeSource>,
+    pub(crate) launcher: Arc<dyn MemberLauncher>,
     pub(crate) reconcilers: Reconcilers,
     /// Metrics of the reconcilers beside all members of this process.
     pub(crate) controllers: RuntimeMetrics,
     pub(crate) scheduler: Option<Scheduling>,
     pub(crate) admission: Vec<Arc<dyn Admission>>,
     pub(crate) proxy: Option<ProxyOptions>,
-    pub(crate) ingress: Ingress,
-    pub(crate) nodes: NodeRecipe,
+    pub(crate) addons: Vec<Arc<dyn Addon>>,
+    pub(crate) nodes: NodeLauncher,
     pub(crate) agents: u8,
-    pub(crate) simulated: Option<SimulatedNodes>,
-    pub(crate) patience: Duration,
+    pub(crate) retry_timeout: Duration,
 }
-
-/// A member with its control plane.
-pub(crate) struct Seat {
-    pub(crate) member: Arc<dyn RunningMember>,
-    control_plane: ControlPlane,
-}
-
-/// The members that run in this process.
-pub(crate) type Seats = Arc<Mutex<BTreeMap<MemberId, Seat>>>;
 
 /// A running cluster: the store members, control plane, nodes and service proxy of this process.
 ///
 /// Dropping it stops everything as a crash would; [`Cluster::shutdown`] stops in order. In both cases pods keep
 /// running, and are adopted when the cluster starts again from the same directory.
+///
+/// ```no_run
+/// # async fn example() -> quorate::Result<()> {
+/// let cluster = quorate::Cluster::builder().data_dir("data").agents(1).start().await?;
+/// cluster.apply_file("app.yaml").await?;
+/// cluster.shutdown().await?;
+/// # Ok(()) }
+/// ```
 pub struct Cluster {
     parts: Parts,
     range: Range,
-    endpoints: Arc<Endpoints>,
+    pub(crate) endpoints: Arc<FailoverStore>,
     objects: Objects,
     cache: Arc<Cache>,
-    seats: Seats,
-    pub(crate) upkeep: Upkeep,
+    members: LocalMembers,
+    pub(crate) handle: StoreHandle,
     pub(crate) nodes: Nodes,
-    proxy: Option<Proxy>,
-    ingress: Option<IngressProxy>,
-    pub(crate) served: Option<Served>,
+    pub(crate) proxy: Option<Proxy>,
+    addons: Vec<RunningAddon>,
+    #[cfg(feature = "server")]
+    pub(crate) server: Option<quorate_serving::RunningServer>,
     /// Declared last, so that the directory stays locked until everything else has stopped.
     _lock: Option<DirLock>,
 }
@@ -90,19 +88,13 @@ pub struct Cluster {
 impl fmt::Debug for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Cluster")
-            .field("members", &self.parts.formation.ids())
+            .field("members", &self.parts.launcher.ids())
             .field("agents", &self.parts.agents)
             .finish_non_exhaustive()
     }
 }
 
 impl Cluster {
-    /// Returns a builder for a new cluster, or for one that exists in a data directory.
-    #[must_use]
-    pub fn builder() -> ClusterBuilder {
-        ClusterBuilder::default()
-    }
-
     /// The store. Requests go to any member of this process that answers.
     #[must_use]
     pub fn store(&self) -> SharedStore {
@@ -116,36 +108,34 @@ impl Cluster {
         crate::BlobStore::new(self.store())
     }
 
-    #[cfg(feature = "server")]
-    pub(crate) fn endpoints(&self) -> Arc<Endpoints> {
-        self.endpoints.clone()
-    }
-
-    /// Traffic to each address of a Service, as far as this process forwards it.
-    #[cfg(feature = "server")]
-    pub(crate) fn traffic(&self) -> Option<quorate_network::ServiceTraffic> {
-        self.proxy.as_ref().map(Proxy::traffic)
-    }
-
-    #[cfg(feature = "server")]
-    pub(crate) fn serves_ingresses(&self) -> bool {
-        self.ingress.is_some()
-    }
-
     /// Reads and writes objects. Requests go to any store member of this process that answers.
+    ///
+    /// ```no_run
+    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// use quorate::{kinds::ConfigMap, resources::Api};
+    /// let maps = Api::<ConfigMap>::new(cluster.objects().clone(), Some("default"));
+    /// let settings = maps.get("settings").await?;
+    /// # Ok(()) }
+    /// ```
     #[must_use]
     pub fn objects(&self) -> &Objects {
         &self.objects
     }
 
-    /// The objects, for what a starting server writes: a full store accepts that, too. All requests go to one member, so
-    /// do not keep this.
-    #[cfg(feature = "server")]
-    pub(crate) async fn objects_with_reserve(&self) -> Objects {
-        match self.upkeep.running().await.first() {
-            Some(member) => self.objects.over(member.reserve()),
-            None => self.objects.clone(),
-        }
+    /// Disk space, history, backups and members of the cluster.
+    ///
+    /// ```no_run
+    /// # async fn run(cluster: quorate::Cluster) -> Result<(), quorate::Error> {
+    /// let maintenance = cluster.maintenance();
+    /// for size in maintenance.sizes().await? {
+    ///     println!("member {}: {} of {} bytes", size.member, size.bytes, size.quota);
+    /// }
+    /// maintenance.backup("/backups/monday").await?;
+    /// # Ok(()) }
+    /// ```
+    #[must_use]
+    pub fn maintenance(&self) -> Maintenance<'_> {
+        Maintenance { handle: &self.handle }
     }
 
     /// The cache of all objects, which everything in this process shares.
@@ -161,6 +151,12 @@ impl Cluster {
     }
 
     /// A snapshot of all objects, from the cache.
+    ///
+    /// ```no_run
+    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// let pods = cluster.snapshot().list::<quorate::kinds::Pod>().count();
+    /// # Ok(()) }
+    /// ```
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         self.cache.snapshot()
@@ -168,6 +164,14 @@ impl Cluster {
 
     /// Waits until the condition returns a value for the objects in the cache; `None` if that takes longer than the
     /// limit.
+    ///
+    /// ```no_run
+    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// use quorate::{kinds::Pod, prelude::*};
+    /// let web = ObjectKey::namespaced("default", "web");
+    /// let pod = cluster.until(Duration::from_secs(30), |all| all.get::<Pod>(&web)).await;
+    /// # Ok(()) }
+    /// ```
     pub async fn until<T>(
         &self,
         limit: Duration,
@@ -193,9 +197,9 @@ impl Cluster {
     /// # Errors
     /// No member with this id runs in this process.
     pub async fn kill_member(&self, id: MemberId) -> Result<(), Error> {
-        let seat = self.seats.lock().await.remove(&id).ok_or_else(|| not_running(id))?;
-        seat.member.kill().await;
-        drop(seat.control_plane);
+        let local = self.members.lock().await.remove(&id).ok_or_else(|| not_running(id))?;
+        local.member.kill().await;
+        drop(local.control_plane);
         self.endpoints.remove(id);
         Ok(())
     }
@@ -205,16 +209,16 @@ impl Cluster {
     /// # Errors
     /// The member is already running, or cannot run.
     pub async fn restart_member(&self, id: MemberId) -> Result<(), Error> {
-        let mut seats = self.seats.lock().await;
-        if seats.contains_key(&id) {
+        let mut members = self.members.lock().await;
+        if members.contains_key(&id) {
             let reason = "is already running".to_owned();
             return Err(Error::Member { member: id, reason });
         }
-        let member = self.parts.formation.start(id).await?;
-        match self.seat(member.clone()).await {
-            Ok(seat) => {
+        let member = self.parts.launcher.start(id).await?;
+        match self.with_control_plane(member.clone()).await {
+            Ok(local) => {
                 self.endpoints.insert(id, member.store());
-                seats.insert(id, seat);
+                members.insert(id, local);
                 Ok(())
             }
             Err(error) => {
@@ -226,11 +230,14 @@ impl Cluster {
         }
     }
 
-    async fn seat(&self, member: Arc<dyn RunningMember>) -> Result<Seat, Error> {
-        member.ready(form::MEMBER_READY).await?;
+    async fn with_control_plane(
+        &self,
+        member: Arc<dyn RunningMember>,
+    ) -> Result<LocalMember, Error> {
+        member.ready(form::MEMBER_READY_TIMEOUT).await?;
         // No shared cache: the process's cache may still be looking for a member that answers.
         let control_plane = self.parts.control_plane(member.clone(), self.range.get(), None);
-        Ok(Seat { control_plane: control_plane.await?, member })
+        Ok(LocalMember { control_plane: control_plane.await?, member })
     }
 
     /// Simulates a power failure of a node: its agent and its workloads vanish without notice.
@@ -239,11 +246,12 @@ impl Cluster {
     /// No such node runs in this process.
     pub async fn kill_node(&self, name: &str) -> Result<(), Error> {
         let mut nodes = self.nodes.lock().await;
-        let number = nodes.keys().copied().find(|number| NodeRecipe::name(*number) == name);
+        let number = nodes.keys().copied().find(|number| NodeLauncher::name(*number) == name);
         let node = number.and_then(|number| nodes.remove(&number));
         let node = node.ok_or_else(|| no_node(name, "is not running in this process"))?;
         drop(nodes);
-        node.kill().await
+        node.kill();
+        node.kill_workloads().await.map(drop).map_err(|error| Error::node(name, &error))
     }
 
     /// Starts a stopped node again: its agent adopts or cleans up what is left of its pods, and reports their status.
@@ -252,7 +260,7 @@ impl Cluster {
     /// The node is already running, was never part of this process, or cannot run.
     pub async fn restart_node(&self, name: &str) -> Result<(), Error> {
         let mut nodes = self.nodes.lock().await;
-        let number = (0..self.parts.agents).find(|number| NodeRecipe::name(*number) == name);
+        let number = (0..self.parts.agents).find(|number| NodeLauncher::name(*number) == name);
         let number = number.ok_or_else(|| no_node(name, "is not part of this process"))?;
         if nodes.contains_key(&number) {
             return Err(no_node(name, "is already running"));
@@ -271,6 +279,13 @@ impl Cluster {
 
     /// Reads the log of a container.
     ///
+    /// ```no_run
+    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// let pod = quorate::types::ObjectKey::namespaced("default", "web");
+    /// print!("{}", cluster.logs(&pod, "main", &Default::default()).await?);
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// No node of this process runs the pod, or its log cannot be read.
     pub async fn logs(
@@ -281,25 +296,27 @@ impl Cluster {
     ) -> Result<String, Error> {
         let nodes = self.nodes.lock().await;
         let mut failure = no_node("(none)", &format!("pod {pod} runs on no node of this process"));
-        for (number, node) in &*nodes {
-            match node.agent().logs(pod, Some(container), options.clone()).await {
+        for node in nodes.values() {
+            match node.logs(pod, Some(container), options.clone()).await {
                 Ok(text) => return Ok(text),
-                Err(error) => failure = no_node(&NodeRecipe::name(*number), &error.to_string()),
+                Err(error) => failure = Error::node(node.node_name(), &error),
             }
         }
         Err(failure)
     }
 
-    #[cfg(all(feature = "raft", feature = "server"))]
-    pub(crate) async fn running_members(&self) -> Vec<Arc<dyn RunningMember>> {
-        self.upkeep.running().await
-    }
-
     /// The agent in this process that runs a pod.
     pub(crate) async fn agent_of(&self, pod: &ObjectKey) -> Result<Arc<Agent>, Error> {
         let nodes = self.nodes.lock().await;
-        let found = nodes.values().map(Node::agent).find(|agent| agent.has_pod(pod));
+        let found = nodes.values().find(|agent| agent.has_pod(pod));
         found.cloned().ok_or_else(|| quorate_agent::Error::NoPod(pod.clone()).into())
+    }
+
+    /// The control plane for an [`Agent`] that the application itself runs in this process. Its
+    /// pods can reach the API like those of the cluster's own nodes.
+    #[must_use]
+    pub fn agent_control_plane(&self) -> impl quorate_agent::ControlPlane + use<> {
+        node::control_plane(self.objects().clone())
     }
 
     /// Statistics of the service proxy; `None` if this process has none.
@@ -316,21 +333,22 @@ impl Cluster {
         self.stop().await
     }
 
-    /// Boxed for the same reason as [`ClusterBuilder::start`].
+    /// Boxed for the same reason as [`ClusterBuilder::start`](crate::ClusterBuilder::start).
     fn stop(self) -> BoxFuture<'static, Result<(), Error>> {
         Box::pin(self.stop_in_order())
     }
 
     async fn stop_in_order(self) -> Result<(), Error> {
-        if let Some(served) = self.served {
-            served.stop().await;
+        #[cfg(feature = "server")]
+        if let Some(server) = self.server {
+            server.stop().await;
         }
-        drop((self.ingress, self.proxy));
+        drop((self.addons, self.proxy));
         let nodes = std::mem::take(&mut *self.nodes.lock().await);
         let mut running = Started { nodes, ..Started::default() };
-        for (id, seat) in std::mem::take(&mut *self.seats.lock().await) {
-            running.members.insert(id, seat.member);
-            running.control_planes.insert(id, seat.control_plane);
+        for (id, local) in std::mem::take(&mut *self.members.lock().await) {
+            running.members.insert(id, local.member);
+            running.control_planes.insert(id, local.control_plane);
         }
         running.stop().await
     }

@@ -1,6 +1,14 @@
 #![doc = include_str!("../README.md")]
 // The future that starts a member contains the futures of every layer below it.
 #![recursion_limit = "256"]
+#![cfg_attr(docsrs, feature(doc_cfg))]
+#![cfg_attr(
+    not(all(feature = "process", feature = "raft", feature = "server", feature = "worker")),
+    allow(
+        dead_code,
+        reason = "what only a feature uses is checked in the build that has them all"
+    )
+)]
 //!
 //! # Parts
 //!
@@ -11,78 +19,33 @@
 //! There is no global state: several clusters can run in one process. Everything that a cluster starts stops with it,
 //! except pods: they keep running, and the next start adopts them.
 
+mod addon;
 #[cfg(all(feature = "server", feature = "worker"))]
 mod admin;
-#[cfg(any(feature = "process", feature = "wasm"))]
-mod blobs;
 mod builder;
 mod cluster;
-#[cfg(feature = "server")]
-mod common;
-mod containers;
-mod control_plane;
-#[cfg(feature = "raft")]
-mod durable;
-#[cfg(feature = "raft")]
-mod encryption;
-mod endpoints;
 mod error;
-mod formation;
-mod in_memory;
-#[cfg(feature = "server")]
-mod ingress;
-#[cfg(not(feature = "server"))]
-#[path = "ingress/none.rs"]
-mod ingress;
-#[cfg_attr(not(feature = "raft"), allow(dead_code, reason = "only members are kept on disk"))]
-mod layout;
 mod maintenance;
-#[cfg(feature = "worker")]
-mod metrics_server;
+mod members;
 mod node;
-#[cfg(feature = "raft")]
-mod peers;
+mod paths;
 pub mod prelude;
 mod range;
 mod run;
 #[cfg(feature = "server")]
 mod serve;
-#[cfg(not(feature = "server"))]
-#[path = "serve/none.rs"]
-mod serve;
 mod signals;
-#[cfg(not(feature = "simulated"))]
-#[path = "simulated/none.rs"]
-mod simulated;
-mod store_full;
-mod streams;
-mod wasm;
 #[cfg(feature = "worker")]
 mod worker;
 
-#[cfg(all(feature = "server", feature = "worker"))]
-pub use admin::{AdminClient, IntegrityReport, MemberHash, MemberInfo};
-#[cfg(any(feature = "process", feature = "wasm"))]
-pub use blobs::BlobStore;
-pub use builder::{Backend, ClusterBuilder, MemberTiming, NodeTiming};
+pub use builder::ClusterBuilder;
 pub use cluster::Cluster;
-#[cfg(feature = "server")]
-pub use control_plane::pod_api::PodApi;
 pub use error::{Error, Result};
 pub use maintenance::{Maintenance, StoreSize};
-#[cfg(feature = "worker")]
-pub use metrics_server::MetricsServer;
-pub use node::NodeContext;
-#[cfg(feature = "raft")]
-pub use peers::Peers;
+pub use node::{Backend, NodeContext, NodeTiming};
+pub use quorate_embedded::MemberTiming;
 pub use quorate_macros::main;
-#[cfg(feature = "process")]
-pub use quorate_process::maybe_shim;
 pub use run::{MainOutput, run};
-#[cfg(feature = "server")]
-pub use serve::{ServeOptions, TlsFiles};
-#[cfg(feature = "worker")]
-pub use worker::{NodeEndpoints, Worker, WorkerBuilder};
 
 /// For implementations of [`Reconciler`](reconcile::Reconciler) and other async traits.
 pub use async_trait::async_trait;
@@ -91,27 +54,40 @@ pub use serde;
 pub use serde_json::{self, json};
 
 pub use quorate_agent as agent;
-#[cfg(feature = "worker")]
-pub use quorate_api_client as client;
 pub use quorate_controllers as controllers;
-#[cfg(feature = "docker")]
-pub use quorate_docker as docker;
 pub use quorate_executor as executor;
-#[cfg(feature = "server")]
-pub use quorate_ingress as ingress_proxy;
 pub use quorate_kinds as kinds;
-#[cfg(feature = "raft")]
-pub use quorate_member as member;
 pub use quorate_network as network;
-#[cfg(feature = "process")]
-pub use quorate_process as process;
 pub use quorate_reconcile as reconcile;
 pub use quorate_resources as resources;
 pub use quorate_scheduler as scheduler;
 pub use quorate_seams as seams;
-#[cfg(feature = "server")]
-pub use quorate_server as server;
-#[cfg(feature = "simulated")]
-pub use quorate_simulated as simulated;
 pub use quorate_store as store;
 pub use quorate_types as types;
+
+#[cfg(any(feature = "process", feature = "wasm"))]
+pub use quorate_blobs::BlobStore;
+#[cfg(feature = "docker")]
+pub use quorate_docker as docker;
+#[cfg(feature = "process")]
+pub use quorate_process::{self as process, maybe_shim};
+#[cfg(feature = "simulated")]
+pub use quorate_simulated as simulated;
+#[cfg(all(feature = "server", feature = "worker"))]
+pub use {
+    admin::AdminClient,
+    quorate_admin::{IntegrityReport, MemberHash, MemberInfo},
+};
+#[cfg(feature = "worker")]
+pub use {
+    quorate_api_client as client,
+    quorate_control_plane::MetricsServer,
+    worker::{NodeEndpoints, Worker, WorkerBuilder},
+};
+#[cfg(feature = "raft")]
+pub use {quorate_embedded::Peers, quorate_member as member};
+#[cfg(feature = "server")]
+pub use {
+    quorate_ingress as ingress_proxy, quorate_server as server,
+    quorate_serving::{PodApi, ServeOptions, TlsFiles},
+};

@@ -1,42 +1,29 @@
 //! The builder of a cluster: settings of the store, the nodes, the plugins and the API server.
 
-mod backend;
 mod controllers;
-#[cfg(feature = "raft")]
-mod encryption;
 mod history;
-mod lock;
-mod node_options;
+#[cfg(feature = "server")]
+mod ingress;
 mod nodes;
-mod paths;
 mod plugins;
 mod pod_security;
-mod process;
 #[cfg(feature = "raft")]
-mod restore;
+mod raft;
+#[cfg(feature = "server")]
 mod serving;
+#[cfg(feature = "simulated")]
+mod simulated;
 mod start;
 mod stop_pods;
-mod timing;
 
-pub use backend::Backend;
-pub(crate) use history::History;
-pub(crate) use lock::DirLock;
-pub(crate) use node_options::NodeOptions;
-#[cfg(feature = "worker")]
-pub(crate) use node_options::node_settings;
-pub(crate) use paths::{absolute, warn_of_missing};
-pub(crate) use process::ProcessPods;
-pub(crate) use serving::Serving;
-pub use timing::{MemberTiming, NodeTiming};
-
-use crate::formation::Formation;
-use crate::ingress::Ingress;
-use crate::layout::Layout;
-use crate::simulated::SimulatedNodes;
-use controllers::Controllers;
+use crate::Cluster;
+use crate::addon::Addon;
+use crate::node::NodeOptions;
+use crate::paths::absolute;
 use plugins::Plugins;
+use quorate_control_plane::Controllers;
 use quorate_controllers::Metrics;
+use quorate_embedded::{MemberLauncher, MemberSettings, MemberTiming, StoreLimits};
 use quorate_network::ProxyOptions;
 use quorate_reconcile::Reconciler;
 use quorate_resources::{Admission, Kind, KindInfo};
@@ -46,13 +33,14 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Configures a [`Cluster`](crate::Cluster). Nothing runs before [`ClusterBuilder::start`].
+/// Configures a [`Cluster`]. Nothing runs before [`ClusterBuilder::start`].
 pub struct ClusterBuilder {
     data_dir: Option<PathBuf>,
     members: u64,
     agents: u8,
     pub(crate) node: NodeOptions,
-    simulated: Option<SimulatedNodes>,
+    #[cfg(feature = "simulated")]
+    simulated: Option<quorate_simulated::SimulatedNodes>,
     member_timing: MemberTiming,
     kinds: Vec<KindInfo>,
     reconcilers: Vec<Arc<dyn Reconciler>>,
@@ -62,18 +50,17 @@ pub struct ClusterBuilder {
     scheduler: Option<SchedulerOptions>,
     plugins: Plugins,
     proxy: Option<ProxyOptions>,
-    pub(crate) ingress: Ingress,
+    ingress: Option<Arc<dyn Addon>>,
     seams: Option<Seams>,
-    apart: Option<FormationFactory>,
-    history: History,
-    serving: Serving,
-    #[cfg(feature = "raft")]
+    peer_launcher: Option<LauncherFactory>,
+    history: StoreLimits,
+    #[cfg(feature = "server")]
+    serve: Option<crate::ServeOptions>,
     encryption_config: Option<PathBuf>,
 }
 
-/// Creates a formation of which only one member runs in this process.
-type FormationFactory =
-    Arc<dyn Fn(&Layout, MemberTiming, History, &Seams) -> Arc<dyn Formation> + Send + Sync>;
+/// Creates a launcher of which only one member runs in this process.
+type LauncherFactory = Arc<dyn Fn(MemberSettings) -> Arc<dyn MemberLauncher> + Send + Sync>;
 
 impl fmt::Debug for ClusterBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -92,6 +79,7 @@ impl Default for ClusterBuilder {
             members: 1,
             agents: 0,
             node: NodeOptions::default(),
+            #[cfg(feature = "simulated")]
             simulated: None,
             member_timing: MemberTiming::default(),
             kinds: Vec::new(),
@@ -102,20 +90,32 @@ impl Default for ClusterBuilder {
             scheduler: Some(SchedulerOptions::default()),
             plugins: Plugins::default(),
             proxy: Some(ProxyOptions::default()),
-            ingress: Ingress::default(),
+            ingress: None,
             seams: None,
-            apart: None,
-            history: History::default(),
-            serving: Serving::default(),
-            #[cfg(feature = "raft")]
+            peer_launcher: None,
+            history: StoreLimits::default(),
+            #[cfg(feature = "server")]
+            serve: None,
             encryption_config: None,
         }
+    }
+}
+
+impl Cluster {
+    /// Returns a builder for a new cluster, or for one that exists in a data directory.
+    #[must_use]
+    pub fn builder() -> ClusterBuilder {
+        ClusterBuilder::default()
     }
 }
 
 impl ClusterBuilder {
     /// The directory for all persistent data. Without it the store is kept in memory, and the cluster can have no
     /// agents.
+    ///
+    /// ```
+    /// let builder = quorate::Cluster::builder().data_dir("/var/lib/shop");
+    /// ```
     #[must_use]
     pub fn data_dir(mut self, dir: impl Into<PathBuf>) -> Self {
         self.data_dir = Some(absolute(dir));
@@ -123,6 +123,10 @@ impl ClusterBuilder {
     }
 
     /// The number of store members: 1, 3 or 5; 1 by default. More than one need [`Self::data_dir`].
+    ///
+    /// ```
+    /// let builder = quorate::Cluster::builder().data_dir("data").members(3);
+    /// ```
     #[must_use]
     pub fn members(mut self, members: u64) -> Self {
         self.members = members;
@@ -137,6 +141,12 @@ impl ClusterBuilder {
     }
 
     /// Registers a kind of the application: any Rust type that implements [`Kind`].
+    ///
+    /// ```
+    /// # fn example<Backup: quorate::resources::Kind>() {
+    /// let builder = quorate::Cluster::builder().register::<Backup>();
+    /// # }
+    /// ```
     #[must_use]
     pub fn register<K: Kind>(self) -> Self {
         self.kind(KindInfo::of::<K>())
@@ -151,6 +161,12 @@ impl ClusterBuilder {
     }
 
     /// Adds a reconciler. It runs in the process of the store's leader.
+    ///
+    /// ```
+    /// # fn example(backups: impl quorate::reconcile::Reconciler) {
+    /// let builder = quorate::Cluster::builder().reconciler(backups);
+    /// # }
+    /// ```
     #[must_use]
     pub fn reconciler(mut self, reconciler: impl Reconciler) -> Self {
         self.reconcilers.push(Arc::new(reconciler));
@@ -179,20 +195,6 @@ impl ClusterBuilder {
         self
     }
 
-    /// Runs one store member in this process, and each of the others in a process of its own; use it in place of
-    /// [`Self::members`]. The first start waits for all members, later ones for a majority. Nodes join through the API.
-    #[cfg(feature = "raft")]
-    #[must_use]
-    pub fn peers(mut self, peers: crate::Peers) -> Self {
-        self.members = u64::try_from(peers.count()).unwrap_or(u64::MAX);
-        self.apart = Some(Arc::new(move |layout, timing, history, seams| {
-            let (peers, layout) = (peers.clone(), layout.clone());
-            let timing = start::raft_timing(timing);
-            Arc::new(crate::peers::Apart::new(peers, layout, timing, history, seams.clone()))
-        }));
-        self
-    }
-
     /// Runs only the application's own reconcilers: no built-in controllers, no scheduler, no service proxy, no
     /// Ingresses.
     #[must_use]
@@ -200,7 +202,7 @@ impl ClusterBuilder {
         self.controllers = Controllers::chosen::<&str>([]);
         self.scheduler = None;
         self.proxy = None;
-        self.ingress = Ingress::none();
+        self.ingress = None;
         self
     }
 

@@ -1,8 +1,8 @@
 //! Settings of the nodes in the cluster's process.
 
-use super::node_options::node_settings;
-use super::{ClusterBuilder, NodeTiming};
-use crate::range::OwnNetworks;
+use super::ClusterBuilder;
+use crate::node::{NodeTiming, node_settings};
+use crate::range::PodNetworks;
 use quorate_agent::{Capacity, NodeResources};
 use std::net::IpAddr;
 
@@ -10,6 +10,10 @@ node_settings!(ClusterBuilder);
 
 impl ClusterBuilder {
     /// The number of nodes in this process, at most 100; none by default.
+    ///
+    /// ```
+    /// let builder = quorate::Cluster::builder().data_dir("data").agents(3).node_label("zone", "a");
+    /// ```
     #[must_use]
     pub fn agents(mut self, agents: u8) -> Self {
         self.agents = agents;
@@ -46,7 +50,7 @@ impl ClusterBuilder {
     /// and an event of each pod says why.
     #[must_use]
     pub fn pod_networks(mut self, own: bool) -> Self {
-        self.node.pod_networks = if own { OwnNetworks::Always } else { OwnNetworks::Never };
+        self.node.pod_networks = if own { PodNetworks::Always } else { PodNetworks::Never };
         self
     }
 
@@ -54,7 +58,7 @@ impl ClusterBuilder {
     /// without an event; [`Cluster::shared_network`](crate::Cluster::shared_network) returns the reason.
     #[must_use]
     pub fn pod_networks_if_possible(mut self) -> Self {
-        self.node.pod_networks = OwnNetworks::IfPossible;
+        self.node.pod_networks = PodNetworks::IfPossible;
         self
     }
 
@@ -69,45 +73,7 @@ impl ClusterBuilder {
     /// Adds a label to every node.
     #[must_use]
     pub fn node_label(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
-        self.node.label(key, value);
+        self.node.labels.insert(key.into(), value.into());
         self
     }
-}
-
-#[cfg(feature = "simulated")]
-impl ClusterBuilder {
-    /// Adds simulated nodes, thousands if need be: they exist only as objects, and pods on them only report that they
-    /// run. They are called `simulated-1` and so on, and have the label `quorate.dev/simulated`; other nodes that are
-    /// created with this label are simulated as well. Needs the feature `simulated`.
-    ///
-    /// ```
-    /// use quorate::{Cluster, kinds::Node};
-    ///
-    /// # tokio::runtime::Runtime::new().unwrap().block_on(async {
-    /// let cluster = Cluster::builder().simulated_nodes(1000).start().await?;
-    /// assert_eq!(cluster.snapshot().list::<Node>().count(), 1000);
-    /// # cluster.shutdown().await
-    /// # }).unwrap();
-    /// ```
-    #[must_use]
-    pub fn simulated_nodes(mut self, count: u32) -> Self {
-        self.simulated = Some(self.simulated.unwrap_or_else(none_yet).count(count));
-        self
-    }
-
-    /// Decides the outcome of each pod on a simulated node. By default pods of Jobs succeed at once, and all others
-    /// run.
-    #[must_use]
-    pub fn simulated_pods(
-        mut self,
-        fate: impl Fn(&quorate_kinds::Pod) -> crate::simulated::Fate + Send + Sync + 'static,
-    ) -> Self {
-        self.simulated = Some(self.simulated.unwrap_or_else(none_yet).pods(fate));
-        self
-    }
-}
-
-#[cfg(feature = "simulated")]
-fn none_yet() -> crate::simulated::SimulatedNodes {
-    crate::simulated::SimulatedNodes::new(0)
 }

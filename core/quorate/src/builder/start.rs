@@ -1,30 +1,30 @@
 //! Starting the cluster that a builder describes.
 
-use super::{ClusterBuilder, DirLock, History, MemberTiming, NodeTiming};
-use crate::cluster::Parts;
-use crate::control_plane::Reconcilers;
-use crate::formation::Formation;
-use crate::in_memory::InMemory;
-use crate::layout::Layout;
-use crate::node::NodeRecipe;
-use crate::range::Source;
-use crate::simulated::SimulatedNodes;
+use super::ClusterBuilder;
+use crate::addon::Addon;
+use crate::cluster::{Parts, Reconcilers};
+use crate::node::{NodeLauncher, NodeTiming};
+use crate::range::RangeSource;
 use crate::{Cluster, Error};
 use futures::future::BoxFuture;
 use quorate_controllers::{ControllerOptions, DefaultTolerationSeconds, NodeLifecycleOptions};
+use quorate_embedded::{DirLock, Layout, MemberLauncher, MemberSettings, MemoryLauncher};
 use quorate_reconcile::RuntimeMetrics;
 use quorate_resources::Registry;
 use quorate_seams::Seams;
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// The source of the cluster's address range, its members, and the directory of its nodes.
-type Ground = (Source, Arc<dyn Formation>, PathBuf);
 
 impl ClusterBuilder {
     /// Creates the cluster, or restarts it from its data directory. Returns once the store has a leader and everything
     /// runs. Nodes become ready a little later, see [`Cluster::ready`].
+    ///
+    /// ```no_run
+    /// # async fn example() -> quorate::Result<()> {
+    /// let in_memory = quorate::Cluster::builder().start().await?;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     /// An invalid setting, a directory of another cluster, an address in use, or a member or node that cannot run.
@@ -48,12 +48,15 @@ impl ClusterBuilder {
         let lock = self.data_dir.as_deref().map(DirLock::take).transpose()?;
         let seams = self.seams.clone().unwrap_or_else(Seams::system);
         let registry = Arc::new(self.registry()?);
-        let reconcilers = self.reconcilers();
-        let (range, formation, nodes_dir) = self.formation(&seams).await?;
+        let addons = self.addons();
+        let reconcilers = self.reconcilers(addons.clone());
+        let nodes_dir =
+            self.data_dir.as_ref().map(|dir| Layout::new(dir).nodes()).unwrap_or_default();
+        let (range, launcher) = self.launcher(&seams).await?;
         #[cfg(feature = "raft")]
-        let formation = self.encrypted(formation, &seams).await?;
-        let (data_dir, peers) = (self.data_dir.clone(), self.apart.is_some());
-        let entrance = self.serving.clone().open(data_dir, peers, &seams).await?;
+        let launcher = self.encrypted(launcher, &seams).await?;
+        #[cfg(feature = "server")]
+        let server = self.bind_server(&seams).await?;
         let executors = self.node.factories(self.agents, self.data_dir.as_deref());
         let tolerations = DefaultTolerationSeconds::new(self.node_lifecycle());
         self.admission.insert(0, Arc::new(tolerations));
@@ -63,30 +66,28 @@ impl ClusterBuilder {
             seams,
             registry,
             range: Some(range),
-            formation,
+            launcher,
             reconcilers,
             controllers: RuntimeMetrics::default(),
             scheduler,
-            admission: [self.admission, self.serving.admission()].concat(),
+            admission: self.admission,
             proxy: self.proxy,
-            ingress: self.ingress,
-            nodes: NodeRecipe { options: self.node, executors, dir: nodes_dir },
+            addons,
+            nodes: NodeLauncher { options: self.node, executors, dir: nodes_dir },
             agents: self.agents,
-            simulated: self.simulated,
             // As an etcd client does: five seconds and two elections.
-            patience: Duration::from_secs(5) + 4 * self.member_timing.election,
+            retry_timeout: Duration::from_secs(5) + 4 * self.member_timing.election,
         };
         let cluster = Cluster::form(parts).await?;
-        match entrance {
-            Some(entrance) => entrance.serve(cluster).await,
-            None => Ok(cluster),
-        }
+        #[cfg(feature = "server")]
+        let cluster = server.serve(cluster).await?;
+        Ok(cluster)
     }
 
     pub(super) fn check(&self) -> Result<(), Error> {
         let fail = |field, reason: &str| Err(Error::Builder { field, reason: reason.to_owned() });
         if !matches!(self.members, 1 | 3 | 5) {
-            let (field, reason) = match self.apart {
+            let (field, reason) = match self.peer_launcher {
                 None => ("members", "must be 1, 3 or 5, so that a majority is always possible"),
                 Some(_) => {
                     ("peers", "must be 1, 3 or 5 to form a cluster: join if it exists already")
@@ -97,13 +98,13 @@ impl ClusterBuilder {
         if self.data_dir.is_none() && self.members > 1 {
             return fail("members", "more than one member requires a data_dir");
         }
-        if self.data_dir.is_none() && self.apart.is_some() {
+        if self.data_dir.is_none() && self.peer_launcher.is_some() {
             return fail("peers", "require a data_dir");
         }
         if self.data_dir.is_none() && self.agents > 0 {
             return fail("agents", "require a data_dir for their journals and logs");
         }
-        if self.agents > 0 && self.apart.is_some() {
+        if self.agents > 0 && self.peer_launcher.is_some() {
             return fail(
                 "agents",
                 "must have processes of their own if the members do: see Worker",
@@ -115,8 +116,8 @@ impl ClusterBuilder {
         if self.node.timing.lease <= self.node.timing.heartbeat {
             return fail("node_timing", "lease must be longer than heartbeat");
         }
-        self.history.check()?;
-        self.controllers.check()
+        self.check_limits()?;
+        self.controllers.check().map_err(|reason| Error::Builder { field: "controllers", reason })
     }
 
     fn registry(&self) -> Result<Registry, Error> {
@@ -132,90 +133,68 @@ impl ClusterBuilder {
         NodeLifecycleOptions { grace: lease, evict_after }
     }
 
+    fn addons(&self) -> Vec<Arc<dyn Addon>> {
+        let addons = self.ingress.clone().into_iter();
+        #[cfg(feature = "simulated")]
+        let addons = addons.chain(self.simulated.clone().map(|nodes| Arc::new(nodes) as _));
+        addons.collect()
+    }
+
     /// Each member gets built-in controllers of its own; the application's reconcilers are shared.
-    fn reconcilers(&self) -> Reconcilers {
+    fn reconcilers(&self, addons: Vec<Arc<dyn Addon>>) -> Reconcilers {
         let own = self.reconcilers.clone();
-        let NodeTiming { heartbeat, lease, .. } = self.node.timing;
         let mut options = ControllerOptions::default().node(self.node_lifecycle());
         if let Some(metrics) = &self.metrics {
             options = options.metrics(metrics.clone());
         }
         let built_in = self.controllers.clone();
-        let simulated = self.simulated.clone().map(|nodes| nodes.heartbeat(heartbeat, lease));
-        let (serves, ingress) = (self.proxy.is_some(), self.ingress.clone());
+        let (serves, timing) = (self.proxy.is_some(), self.node.timing);
         Arc::new(move || {
             let mut all = built_in.make(options.clone());
             if serves {
                 all.push(Arc::new(quorate_network::LoadBalancers));
                 all.push(Arc::new(quorate_network::policy::PolicyReporter));
             }
-            all.extend(ingress.reconcilers());
-            all.extend(simulated.iter().flat_map(SimulatedNodes::reconcilers));
+            all.extend(addons.iter().flat_map(|addon| addon.reconcilers(timing)));
             all.extend(own.iter().cloned());
             all
         })
     }
 
-    async fn formation(&self, seams: &Seams) -> Result<Ground, Error> {
-        let Some(dir) = &self.data_dir else {
-            let formation = Arc::new(InMemory::new(seams.clock.clone(), self.history.kept));
-            return Ok((Source::Process, formation, PathBuf::new()));
-        };
-        let layout = Layout::new(dir);
-        let (timing, history) = (self.member_timing, self.history);
-        if let Some(apart) = &self.apart {
-            let formation = apart(&layout, timing, history, seams);
-            return Ok((Source::Agreement(layout.only_member()), formation, layout.nodes()));
+    /// The source of the cluster's address range, and what starts its members.
+    async fn launcher(
+        &self,
+        seams: &Seams,
+    ) -> Result<(RangeSource, Arc<dyn MemberLauncher>), Error> {
+        match (&self.data_dir, &self.peer_launcher) {
+            (None, _) => {
+                let launcher = MemoryLauncher::new(seams.clock.clone(), self.history.kept);
+                Ok((RangeSource::Process, Arc::new(launcher)))
+            }
+            (Some(dir), Some(make)) => {
+                let range = RangeSource::Agreement(Layout::new(dir).only_member());
+                Ok((range, make(self.member_settings(dir, seams))))
+            }
+            #[cfg(feature = "raft")]
+            (Some(dir), None) => self.on_disk(dir, seams).await,
+            #[cfg(not(feature = "raft"))]
+            (Some(_), None) => {
+                let reason = "requires the feature \"raft\" of the quorate crate".to_owned();
+                Err(Error::Builder { field: "data_dir", reason })
+            }
         }
-        let (range, formation) = on_disk(&layout, self.members, timing, history, seams).await?;
-        Ok((range, formation, layout.nodes()))
     }
-}
 
-#[cfg(feature = "raft")]
-async fn on_disk(
-    layout: &Layout,
-    members: u64,
-    timing: MemberTiming,
-    history: History,
-    seams: &Seams,
-) -> Result<(Source, Arc<dyn Formation>), Error> {
-    let (range, identity) = Source::directory(layout, members, seams).await?;
-    let timing = raft_timing(timing);
-    let layout = layout.clone();
-    let formation = crate::durable::Durable::new(identity, layout, timing, history, seams.clone());
-    Ok((range, Arc::new(formation)))
-}
-
-/// A Raft member waits for the old leader's lease, which is as long as the longest election timeout, before its own
-/// random timeout starts.
-#[cfg(feature = "raft")]
-pub(super) fn raft_timing(timing: MemberTiming) -> quorate_member::Timing {
-    quorate_member::Timing {
-        heartbeat: timing.heartbeat,
-        election_min: timing.election * 2 / 5,
-        election_max: timing.election * 9 / 10,
+    pub(super) fn member_settings(&self, dir: &Path, seams: &Seams) -> MemberSettings {
+        MemberSettings::new(Layout::new(dir), self.member_timing, self.history, seams.clone())
     }
-}
-
-#[cfg(not(feature = "raft"))]
-#[allow(clippy::unused_async, reason = "with the feature it waits")]
-async fn on_disk(
-    _: &Layout,
-    _: u64,
-    _: MemberTiming,
-    _: History,
-    _: &Seams,
-) -> Result<(Source, Arc<dyn Formation>), Error> {
-    let reason = "requires the feature \"raft\" of the quorate crate".to_owned();
-    Err(Error::Builder { field: "data_dir", reason })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::formation::RunningMember;
     use async_trait::async_trait;
+    use quorate_embedded::{Error, RunningMember};
     use quorate_seams::SystemClock;
     use quorate_seams::sync::Mutex;
     use quorate_store::{MemoryStore, SharedStore};
@@ -241,7 +220,7 @@ mod tests {
     }
 
     #[async_trait]
-    impl Formation for Broken {
+    impl MemberLauncher for Broken {
         fn ids(&self) -> Vec<MemberId> {
             vec![MemberId(1), MemberId(2), MemberId(3)]
         }
@@ -276,13 +255,13 @@ mod tests {
     async fn members_are_stopped_in_order_if_another_cannot_start() {
         for (starts, expected) in [(false, vec![1, 3]), (true, vec![1, 2, 3])] {
             let dir = tempfile::tempdir().unwrap();
-            let formation = Broken { starts, stopped: Log::default() };
-            let made = formation.clone();
+            let launcher = Broken { starts, stopped: Log::default() };
+            let made = launcher.clone();
             let mut builder = Cluster::builder().data_dir(dir.path());
-            builder.apart = Some(Arc::new(move |_, _, _, _| Arc::new(made.clone())));
+            builder.peer_launcher = Some(Arc::new(move |_| Arc::new(made.clone())));
             let error = builder.start().await.unwrap_err().to_string();
             assert_eq!(error, "member 2: is broken");
-            let stopped = formation.stopped.lock().clone();
+            let stopped = launcher.stopped.lock().clone();
             assert_eq!(stopped, expected.into_iter().map(MemberId).collect::<Vec<_>>());
         }
     }

@@ -1,9 +1,9 @@
 //! Stopping the pods that a cluster or a node has left running.
 
-use super::{ClusterBuilder, DirLock};
-use crate::layout::Layout;
+use super::ClusterBuilder;
 use crate::{Error, NodeContext};
 use futures::future::{BoxFuture, join_all};
+use quorate_embedded::{DirLock, Layout};
 use quorate_seams::Seams;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -59,7 +59,7 @@ impl ClusterBuilder {
             };
             let options = node.agent(context, &dir, executors).await?;
             let stopped = quorate_agent::stop_pods(&options, seams).await;
-            stopped.map_err(|error| Error::Node { node: name, reason: error.to_string() })
+            stopped.map_err(|error| Error::node(&name, &error))
         });
         join_all(stopping).await.into_iter().sum()
     }

@@ -1,17 +1,16 @@
 //! Starts all parts of a cluster, or none: if one cannot start, the others are stopped in order.
 
-use super::{Cluster, DEFAULT_NAMESPACE, Parts, Seat, Seats};
+use super::{Cluster, DEFAULT_NAMESPACE, Parts};
 use crate::Error;
-use crate::control_plane::ControlPlane;
-use crate::endpoints::Endpoints;
-use crate::formation::{Members, RunningMember};
-use crate::maintenance::Upkeep;
-use crate::node::Node;
-use crate::range::{Range, Source, Users};
+use crate::members::{LocalMember, LocalMembers, StoreHandle};
+use crate::range::{AddressUsers, Range, RangeSource};
 use futures::future::{join_all, try_join_all};
+use quorate_agent::{Agent, StopMode};
+use quorate_control_plane::ControlPlane;
+use quorate_embedded::{FailoverStore, Members, RunningMember};
 use quorate_kinds as kinds;
 use quorate_network::{LoopbackRange, NodeAddresses, Proxy, ServiceAddresses};
-use quorate_reconcile::{Cache, Context};
+use quorate_reconcile::Cache;
 use quorate_resources::{Object, Objects};
 use quorate_store::SharedStore;
 use quorate_types::MemberId;
@@ -22,7 +21,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 
 /// How long a member may take to find a leader and catch up with it.
-pub(super) const MEMBER_READY: Duration = Duration::from_secs(60);
+pub(super) const MEMBER_READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Namespaces that every cluster has. The second one holds the leases of nodes, which are not allowed to create it.
 const NAMESPACES: [&str; 2] = [DEFAULT_NAMESPACE, "kube-node-lease"];
 
@@ -31,7 +30,7 @@ const NAMESPACES: [&str; 2] = [DEFAULT_NAMESPACE, "kube-node-lease"];
 pub(super) struct Started {
     pub(super) members: Members,
     pub(super) control_planes: BTreeMap<MemberId, ControlPlane>,
-    pub(super) nodes: BTreeMap<u8, Node>,
+    pub(super) nodes: BTreeMap<u8, Arc<Agent>>,
 }
 
 impl Started {
@@ -39,13 +38,14 @@ impl Started {
     pub(super) async fn stop(self) -> Result<(), Error> {
         let mut outcome = Ok(());
         for node in self.nodes.into_values() {
-            outcome = outcome.and(node.stop().await);
+            let stopped = node.stop(StopMode::LeaveTasks).await;
+            outcome = outcome.and(stopped.map_err(|error| Error::node(node.node_name(), &error)));
         }
         for control_plane in self.control_planes.into_values() {
             control_plane.stop().await;
         }
         for member in self.members.into_values() {
-            outcome = outcome.and(member.shut_down().await);
+            outcome = outcome.and(member.shut_down().await.map_err(Error::from));
         }
         outcome
     }
@@ -68,16 +68,17 @@ impl Cluster {
     }
 
     async fn assemble(mut parts: Parts, started: &mut Started) -> Result<Self, Error> {
-        let endpoints = Endpoints::new(parts.seams.clone(), parts.patience);
-        let formation = parts.formation.clone();
-        let members = formation.ids().into_iter().map(|id| (id, formation.start(id)));
+        let endpoints = FailoverStore::new(parts.seams.clone(), parts.retry_timeout);
+        let launcher = parts.launcher.clone();
+        let members = launcher.ids().into_iter().map(|id| (id, launcher.start(id)));
         all(members.collect(), &mut started.members).await?;
-        try_join_all(started.members.values().map(|member| member.ready(MEMBER_READY))).await?;
+        try_join_all(started.members.values().map(|member| member.ready(MEMBER_READY_TIMEOUT)))
+            .await?;
         for (id, member) in &started.members {
             endpoints.insert(*id, member.store());
         }
         let store: SharedStore = endpoints.clone();
-        let source = parts.range.take().unwrap_or(Source::Process);
+        let source = parts.range.take().unwrap_or(RangeSource::Process);
         let mut range = Range::of(source, &store).await?;
         let objects = parts.objects(store, range.get());
         for namespace in NAMESPACES {
@@ -85,20 +86,20 @@ impl Cluster {
         }
         range.settle(&objects).await?;
         let users = match (parts.agents, &parts.proxy) {
-            (0, None) => Users::Others,
-            (0, Some(_)) => Users::Services,
-            _ => Users::Nodes,
+            (0, None) => AddressUsers::Others,
+            (0, Some(_)) => AddressUsers::Services,
+            _ => AddressUsers::Nodes,
         };
         let nodes = &mut parts.nodes.options;
         nodes.settle_networks(range.get(), &objects, users, &started.members).await?;
         let cache = Cache::start(objects.clone()).await?;
         parts.populate(range.get(), &objects, &cache, started).await?;
         let Started { members, mut control_planes, nodes } = std::mem::take(started);
-        let seats = members.into_iter().filter_map(|(id, member)| {
-            Some((id, Seat { member, control_plane: control_planes.remove(&id)? }))
+        let local = members.into_iter().filter_map(|(id, member)| {
+            Some((id, LocalMember { member, control_plane: control_planes.remove(&id)? }))
         });
-        let seats: Seats = Arc::new(Mutex::new(seats.collect()));
-        let upkeep = Upkeep::new(&seats, &parts.formation, &objects, range.get());
+        let local: LocalMembers = Arc::new(Mutex::new(local.collect()));
+        let handle = StoreHandle::new(&local, &parts.launcher, &objects, range.get());
         let proxy = |options| {
             let proxy = Proxy::start(cache.clone(), parts.seams.clone(), options);
             proxy.with_events(cache.clone(), objects.clone())
@@ -106,11 +107,12 @@ impl Cluster {
         Ok(Self {
             _lock: None,
             proxy: parts.proxy.map(proxy),
-            ingress: parts.ingress.start(&cache, &objects),
-            seats,
-            upkeep,
+            addons: parts.addons.iter().filter_map(|addon| addon.start(&cache, &objects)).collect(),
+            members: local,
+            handle,
             nodes: Arc::new(Mutex::new(nodes)),
-            served: None,
+            #[cfg(feature = "server")]
+            server: None,
             parts,
             range,
             endpoints,
@@ -121,7 +123,7 @@ impl Cluster {
 }
 
 impl Parts {
-    /// Registers simulated nodes, starts the control planes, and then the nodes that run pods.
+    /// Registers the objects of addons, starts the control planes, and then the nodes that run pods.
     async fn populate(
         &self,
         range: LoopbackRange,
@@ -129,11 +131,8 @@ impl Parts {
         cache: &Arc<Cache>,
         started: &mut Started,
     ) -> Result<(), Error> {
-        // Before controllers and scheduler act on them.
-        if let Some(nodes) = &self.simulated {
-            let cx = Context::new("quorate", cache.snapshot(), objects.clone());
-            let registered = nodes.register(&cx).await?;
-            cache.wait_for(registered).await;
+        for addon in &self.addons {
+            addon.register(cache, objects).await?;
         }
         // The control plane of a single member can share the cache of the process, because both follow the same store.
         let shared = (started.members.len() == 1).then_some(cache);
@@ -174,12 +173,13 @@ impl Parts {
         };
         let (scheduler, metrics) = (self.scheduler.clone(), self.controllers.clone());
         let reconcilers = (self.reconcilers)();
-        Ok(ControlPlane::start(member, objects, cache, reconcilers, scheduler, metrics))
+        let is_full = move || member.is_full();
+        Ok(ControlPlane::start(is_full, objects, cache, reconcilers, scheduler, metrics))
     }
 }
 
 /// Waits until every future has ended, and keeps what has started even if something else failed.
-async fn all<K: Ord, T, F: Future<Output = Result<T, Error>>>(
+async fn all<K: Ord, T, E: Into<Error>, F: Future<Output = Result<T, E>>>(
     starting: Vec<(K, F)>,
     started: &mut BTreeMap<K, T>,
 ) -> Result<(), Error> {
@@ -188,7 +188,7 @@ async fn all<K: Ord, T, F: Future<Output = Result<T, Error>>>(
     for (key, result) in keys.into_iter().zip(join_all(starting).await) {
         match result {
             Ok(value) => drop(started.insert(key, value)),
-            Err(error) => outcome = outcome.and(Err(error)),
+            Err(error) => outcome = outcome.and(Err(error.into())),
         }
     }
     outcome

@@ -1,8 +1,8 @@
 //! Waiting until a cluster is ready.
 
-use super::{Cluster, Seat};
+use super::Cluster;
 use crate::Error;
-use crate::node::Node;
+use crate::members::LocalMember;
 use futures::future::BoxFuture;
 use quorate_agent::{AgentStatus, LeaseState};
 use quorate_kinds as kinds;
@@ -15,11 +15,17 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// Pause before the next request to a store that did not answer.
-const PAUSE: Duration = Duration::from_millis(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Cluster {
     /// Waits until the cluster is ready: the store answers, the controllers beside its leader run (if the leader is in
     /// this process), and every node of this process reports that it is ready.
+    ///
+    /// ```no_run
+    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// cluster.ready(std::time::Duration::from_secs(30)).await?;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     /// [`Error::NotInTime`], which names what is not ready.
@@ -39,7 +45,7 @@ impl Cluster {
         let members = "a majority of the store's members and the controllers of their leader";
         active.ok_or_else(|| late(members.to_owned()))?;
         let mut nodes: Vec<(String, watch::Receiver<AgentStatus>)> = Vec::new();
-        for node in self.nodes.lock().await.values().map(Node::agent) {
+        for node in self.nodes.lock().await.values() {
             nodes.push((node.node_name().to_owned(), node.status_watch()));
         }
         // Until the node has registered again, its object may show the status of an earlier run.
@@ -68,13 +74,13 @@ impl Cluster {
     async fn control_plane_active(&self) {
         // Only a leader with a majority can answer; one that has lost it may not have noticed yet.
         while self.endpoints.range(RangeRequest::key("/")).await.is_err() {
-            self.parts.seams.clock.sleep(PAUSE).await;
+            self.parts.seams.clock.sleep(RETRY_INTERVAL).await;
         }
-        let here = self.parts.formation.ids();
-        let seats = self.seats.lock().await;
-        let active = |(id, seat): (&MemberId, &Seat)| (*id, seat.control_plane.active());
-        let mut active: BTreeMap<_, _> = seats.iter().map(active).collect();
-        drop(seats);
+        let here = self.parts.launcher.ids();
+        let members = self.members.lock().await;
+        let active = |(id, local): (&MemberId, &LocalMember)| (*id, local.control_plane.active());
+        let mut active: BTreeMap<_, _> = members.iter().map(active).collect();
+        drop(members);
         let mut status = self.endpoints.status_watch();
         loop {
             let leader = status.borrow_and_update().leader;

@@ -8,11 +8,17 @@ use futures::stream::FuturesUnordered;
 use std::time::Duration;
 
 /// Interval of the checks that the data directory still exists.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Cluster {
     /// Runs until the process receives SIGINT (Ctrl-C) or SIGTERM, then stops in order like [`Cluster::shutdown`]; pods
     /// keep running. A second signal ends the process at once, which the next start handles like a crash.
+    ///
+    /// ```no_run
+    /// # async fn example() -> quorate::Result<()> {
+    /// quorate::Cluster::builder().data_dir("data").start().await?.run_until_signal().await?;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     /// As for [`Cluster::failed`], or something could not stop in order.
@@ -30,7 +36,7 @@ impl Cluster {
             _ = signals.next() => None,
             failure = self.failed() => Some(failure),
         };
-        let _impatient = signals.impatient();
+        let _exit = signals.exit_on_next();
         let stopped = self.shutdown().await;
         failure.map_or(stopped, Err)
     }
@@ -46,14 +52,14 @@ impl Cluster {
     }
 
     async fn members_failed(&self) -> Error {
-        let seats = self.seats.lock().await;
-        let members: Vec<_> = seats.values().map(|seat| seat.member.clone()).collect();
-        drop(seats);
+        let local = self.members.lock().await;
+        let members: Vec<_> = local.values().map(|local| local.member.clone()).collect();
+        drop(local);
         let mut failures: FuturesUnordered<_> =
             members.iter().map(|member| member.failed()).collect();
         while let Some(failure) = failures.next().await {
             if failures.len() <= members.len() / 2 {
-                return failure;
+                return failure.into();
             }
         }
         std::future::pending().await
@@ -63,7 +69,7 @@ impl Cluster {
     async fn data_dir_gone(&self) -> Error {
         let Some(dir) = &self.parts.data_dir else { return std::future::pending().await };
         while dir.exists() {
-            self.parts.seams.clock.sleep(LOOK).await;
+            self.parts.seams.clock.sleep(POLL_INTERVAL).await;
         }
         let reason = "was moved or removed while the cluster was running, so the cluster stops: put it back and \
                       start again, or start a new cluster";

@@ -1,7 +1,6 @@
 //! Clusters as applications configure them: settings that `start` rejects, the API, autoscaling.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail as tests do")]
-#![allow(clippy::print_stdout, reason = "tests say why they are skipped")]
 
 #[cfg(all(feature = "raft", feature = "server", feature = "worker"))]
 mod admin;
@@ -12,6 +11,7 @@ mod builder;
 mod clock;
 #[cfg(all(feature = "process", feature = "raft"))]
 mod drivers;
+mod manifests;
 #[cfg(all(feature = "process", feature = "raft", feature = "server", feature = "worker"))]
 mod serve;
 #[cfg(feature = "process")]

@@ -1,0 +1,58 @@
+//! Join tokens, which are stored as Secrets.
+
+use super::Connection;
+use crate::error::{Error, Result};
+use quorate_api_client::{JoinToken, Selection};
+use quorate_resources::{DeleteOptions, Object};
+use quorate_server::access::{JoinTokenInfo, NewJoinToken};
+use quorate_types::GroupKind;
+
+/// The namespace of these Secrets.
+const NAMESPACE: &str = "kube-system";
+
+impl Connection {
+    /// Creates a join token, and deletes expired ones.
+    pub async fn create_join_token(&self, new: NewJoinToken) -> Result<JoinToken> {
+        let unknown = "nodes can only join with TLS, but the kubeconfig has no authority";
+        let authority = self.authority.ok_or_else(|| Error::other(unknown))?;
+        let now = self.seams.clock.wall().as_secs();
+        for (info, secret) in self.token_secrets().await? {
+            if !info.holds_at(now) {
+                self.delete_secret(&secret).await?;
+            }
+        }
+        let (secret, text) = new.make(&self.seams);
+        self.client.create(&secret).await?;
+        Ok(JoinToken::new(text, authority))
+    }
+
+    /// Lists all join tokens.
+    pub async fn join_tokens(&self) -> Result<Vec<JoinTokenInfo>> {
+        Ok(self.token_secrets().await?.into_iter().map(|(info, _)| info).collect())
+    }
+
+    /// Revokes a token by its id; `false` if there is none.
+    pub async fn delete_join_token(&self, id: &str) -> Result<bool> {
+        let all = self.token_secrets().await?;
+        let Some((_, secret)) = all.iter().find(|(info, _)| info.id == id) else {
+            return Ok(false);
+        };
+        self.delete_secret(secret).await?;
+        Ok(true)
+    }
+
+    async fn token_secrets(&self) -> Result<Vec<(JoinTokenInfo, Object)>> {
+        let secrets = Selection::of(GroupKind::new("", "Secret")).namespace(NAMESPACE);
+        let secrets = self.client.list(&secrets).await?.items.into_iter();
+        Ok(secrets.filter_map(|secret| Some((JoinTokenInfo::of(&secret)?, secret))).collect())
+    }
+
+    /// Deletes a Secret, unless it is already gone.
+    async fn delete_secret(&self, secret: &Object) -> Result<()> {
+        let (kind, key) = (secret.group_kind(), secret.key());
+        match self.client.delete(&kind, &key, &DeleteOptions::default()).await {
+            Err(error) if !error.is_not_found() => Err(error.into()),
+            _ => Ok(()),
+        }
+    }
+}

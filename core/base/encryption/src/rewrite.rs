@@ -1,0 +1,249 @@
+//! Rewrites values that do not match the configuration, encrypted with the current key.
+//!
+//! Invariants: rewriting never changes the content of a value; if a value changes meanwhile, it is skipped, because
+//! that write is a change of its own.
+
+use super::store::{seal, unreadable};
+use futures::StreamExt;
+use futures::stream::SelectAll;
+use quorate_auth::encryption::Encryption;
+use quorate_seams::Seams;
+use quorate_store::{
+    Compare, Error, Event, EventKind, KeyRange, KeyValue, Op, PutOp, RangeRequest, SharedStore,
+    Txn, WatchRequest,
+};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The key that records where encrypted values may be.
+const MARKER: &str = "/quorate/encryption";
+/// The target by which log filters select these messages.
+const LOG_TARGET: &str = "quorate::encryption::rewrite";
+/// The newest format of encrypted values that this program reads, and the one that it writes.
+const FORMAT: u32 = 1;
+/// The number of values that are read at once.
+const PAGE_SIZE: usize = 200;
+/// Pause before the next attempt.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The record of which keys may have encrypted values.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Marker {
+    /// The newest format of encrypted values.
+    format: u32,
+    prefixes: Vec<String>,
+}
+
+impl Marker {
+    /// Reads the record; `None` if no value is encrypted.
+    pub async fn read(store: &SharedStore) -> Result<Option<Self>, Error> {
+        let found = store.range(RangeRequest::key(MARKER)).await?;
+        found.kvs.first().map(|kv| Self::parse(&kv.value)).transpose()
+    }
+
+    fn parse(text: &[u8]) -> Result<Self, Error> {
+        let marker: Self = serde_json::from_slice(text).map_err(|error| malformed(&error))?;
+        let found = marker.format;
+        if found > FORMAT {
+            let reason = format!(
+                "{MARKER} has format {found}, but this program reads format {FORMAT}: use the version that wrote it"
+            );
+            return Err(Error::Invalid { reason });
+        }
+        Ok(marker)
+    }
+
+    /// Adds the keys that a configuration encrypts.
+    pub async fn announce(store: &SharedStore, with: &Encryption) -> Result<(), Error> {
+        if !with.seals() {
+            return Ok(());
+        }
+        loop {
+            let before = Self::read(store).await?;
+            let mut prefixes = with.prefixes();
+            prefixes.extend(before.iter().flat_map(|marker| marker.prefixes.iter().cloned()));
+            prefixes.sort_unstable();
+            prefixes.dedup();
+            let next = Self { format: FORMAT, prefixes };
+            if before.as_ref() == Some(&next) || Self::replace(store, before, Some(next)).await? {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Replaces the record; `false` if another member has changed it meanwhile.
+    async fn replace(
+        store: &SharedStore,
+        before: Option<Self>,
+        next: Option<Self>,
+    ) -> Result<bool, Error> {
+        let text = |marker: &Self| serde_json::to_vec(marker).map_err(|error| malformed(&error));
+        let unchanged = match &before {
+            None => Compare::absent(MARKER),
+            Some(before) => Compare {
+                target: quorate_store::CompareTarget::Value(text(before)?.into()),
+                ..Compare::absent(MARKER)
+            },
+        };
+        let write = match &next {
+            Some(next) => Txn::put(MARKER, text(next)?),
+            None => Txn::delete(MARKER),
+        };
+        Ok(store.txn(write.when(unchanged)).await?.succeeded)
+    }
+}
+
+fn malformed(error: &serde_json::Error) -> Error {
+    Error::Invalid { reason: format!("{MARKER} cannot be read: {error}") }
+}
+
+/// Rewrites all values that do not match the configuration, and then those that other servers write: until they have
+/// the same configuration, they encrypt with a former key. Runs until it is dropped.
+pub async fn rewrite_all(store: SharedStore, with: Arc<Encryption>, seams: Seams) {
+    loop {
+        if let Err(error) = keep_current(&store, &with, &seams).await {
+            tracing::warn!(target: LOG_TARGET, %error, "cannot re-encrypt all stored values, retrying");
+        }
+        seams.clock.sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Returns when a watch fails or all have ended.
+async fn keep_current(store: &SharedStore, with: &Encryption, seams: &Seams) -> Result<(), Error> {
+    let mut changes = SelectAll::new();
+    for prefix in concerned(store, with).await? {
+        let request = WatchRequest::new(KeyRange::prefix(prefix)).without(EventKind::Delete);
+        changes.push(store.watch(request).await?);
+    }
+    let count = once(store, with, seams).await?;
+    if count > 0 {
+        tracing::info!(target: LOG_TARGET, count, "re-encrypted stored values to match the configuration");
+    }
+    while let Some(batch) = changes.next().await {
+        let batch = batch?;
+        let is_former = |event: &&Event| !with.is_current(&event.kv.key, &event.kv.value);
+        for event in batch.events.iter().filter(is_former) {
+            rewrite(store, with, seams, &event.kv).await?;
+        }
+    }
+    Ok(())
+}
+
+/// The prefixes of all keys that have encrypted values, or should have.
+async fn concerned(store: &SharedStore, with: &Encryption) -> Result<Vec<String>, Error> {
+    let marker = Marker::read(store).await?;
+    let mut prefixes = with.prefixes();
+    prefixes.extend(marker.into_iter().flat_map(|marker| marker.prefixes));
+    prefixes.sort_unstable();
+    prefixes.dedup();
+    Ok(prefixes)
+}
+
+/// Makes one pass, and returns the number of values that were rewritten.
+async fn once(store: &SharedStore, with: &Encryption, seams: &Seams) -> Result<u64, Error> {
+    let before = Marker::read(store).await?;
+    let (mut count, mut failure) = (0, None);
+    for prefix in concerned(store, with).await? {
+        let mut request = RangeRequest::prefix(prefix).limit(PAGE_SIZE);
+        loop {
+            let page = store.page(request.clone()).await?;
+            for kv in page.kvs.iter().filter(|kv| !with.is_current(&kv.key, &kv.value)) {
+                match rewrite(store, with, seams, kv).await {
+                    Ok(written) => count += u64::from(written),
+                    Err(error) if error.is_transient() => return Err(error),
+                    Err(error) => failure = Some(error),
+                }
+            }
+            let Some(last) = page.kvs.last().filter(|_| page.more) else { break };
+            request = after(&request, &last.key);
+        }
+    }
+    if let Some(failure) = failure {
+        return Err(failure);
+    }
+    let next = with.seals().then(|| Marker { format: FORMAT, prefixes: with.prefixes() });
+    if before != next {
+        // This does nothing if another member has changed the record meanwhile.
+        Marker::replace(store, before, next).await?;
+    }
+    Ok(count)
+}
+
+/// The rest of a range after this key.
+fn after(request: &RangeRequest, last: &[u8]) -> RangeRequest {
+    let start = [last, &[0]].concat().into();
+    let range = match request.range.end() {
+        Some(end) => KeyRange::Span(start, end),
+        None => KeyRange::From(start),
+    };
+    RangeRequest { range, ..request.clone() }
+}
+
+/// Rewrites one value; `false` if it has changed meanwhile.
+async fn rewrite(
+    store: &SharedStore,
+    with: &Encryption,
+    seams: &Seams,
+    kv: &KeyValue,
+) -> Result<bool, Error> {
+    let opened = with.open(&kv.key, &kv.value).map_err(|error| unreadable(&error))?;
+    let plain = opened.unwrap_or_else(|| kv.value.to_vec());
+    let value = seal(with, &seams.random, &kv.key, &plain).unwrap_or(plain);
+    let put =
+        PutOp { key: kv.key.clone(), value: value.into(), ignore_lease: true, ..PutOp::default() };
+    let unchanged = Compare::mod_revision(kv.key.clone(), kv.mod_revision);
+    Ok(store.txn(Txn::ops([Op::Put(put)]).when(unchanged)).await?.succeeded)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_seams::spawn;
+    use quorate_store::MemoryStore;
+    use serde_json::{Value, json};
+
+    const KEY: &str = "/registry/core/secrets/default/door";
+
+    fn with(names: &[&str]) -> Encryption {
+        let key = |name: &&str| json!({ "name": name, "secret": "c2VjcmV0IGlzIHNlY3VyZQ==" });
+        let keys: Vec<Value> = names.iter().map(key).collect();
+        let config = json!({
+            "apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration",
+            "resources": [{ "resources": ["secrets"], "providers": [{ "aesgcm": { "keys": keys } }] }],
+        });
+        Encryption::parse(&config).unwrap()
+    }
+
+    #[tokio::test]
+    async fn values_written_with_an_old_key_are_rewritten() {
+        let (seams, former, next) = (Seams::system(), with(&["old"]), with(&["new", "old"]));
+        let (store, next) = (MemoryStore::new(seams.clock.clone()), Arc::new(next));
+        let store: SharedStore = store;
+        let _rewriting = spawn(rewrite_all(store.clone(), Arc::clone(&next), seams.clone()));
+        for value in ["first", "second"] {
+            let sealed = seal(&former, &seams.random, KEY.as_bytes(), value.as_bytes()).unwrap();
+            store.txn(Txn::put(KEY, sealed)).await.unwrap();
+            let current = loop {
+                let found = store.range(RangeRequest::key(KEY)).await.unwrap();
+                let stored = found.kvs[0].value.clone();
+                if next.is_current(KEY.as_bytes(), &stored) {
+                    break stored;
+                }
+                tokio::task::yield_now().await;
+            };
+            assert_eq!(next.open(KEY.as_bytes(), &current).unwrap().unwrap(), value.as_bytes());
+        }
+    }
+
+    #[test]
+    fn a_marker_of_a_newer_format_is_refused_by_name() {
+        let marker = |format: u32| {
+            let marker = Marker { format, prefixes: vec!["/registry/core/secrets/".to_owned()] };
+            Marker::parse(&serde_json::to_vec(&marker).unwrap())
+        };
+        assert_eq!(marker(FORMAT).unwrap().prefixes, ["/registry/core/secrets/"]);
+        let error = marker(9).unwrap_err().to_string();
+        assert!(error.contains(MARKER) && error.contains("format 9"), "{error}");
+    }
+}

@@ -1,0 +1,234 @@
+//! Keys and certificates of a server with TLS, from the data directory or from the store.
+//!
+//! A cluster in one process keeps them in its data directory, where administrators can find them. Servers in several
+//! processes must share the authority, the key that signs tokens of service accounts, and the join secret; these are in
+//! the store, at a key that the API cannot read. So a user who may read every Secret still cannot issue certificates.
+
+use crate::certificate::ServerCertificate;
+use crate::renewal::Issued;
+use crate::stored::{read_or_make, renew_authority};
+use crate::{Cause, Error};
+use quorate_api_client::ClientIdentity;
+use quorate_resources::Objects;
+use quorate_seams::{Seams, SharedClock, Task};
+use quorate_server::access::{JoinTokens, User};
+use quorate_server::pki::{Authority, KeyPair, Pki, PkiError, write_private};
+use quorate_server::{Kubeconfig, KubeconfigUser, ServerTls};
+use quorate_store::{Compare, Txn};
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+/// The file in the data directory that holds the join token.
+pub(crate) const JOIN_TOKEN: &str = "join-token";
+/// The key in the store. It is named after the program that first used it.
+const KEY: &str = "/quorate/mini-kube/credentials";
+
+/// Keys and certificates of one server.
+pub(crate) struct Keys {
+    pub(crate) pki: Pki,
+    pub(crate) nodes: NodeKeys,
+    /// When the certificates were issued, and the hosts in that of the server.
+    issued: Issued,
+    /// The directory of their files; `None` if they come from the store.
+    dir: Option<PathBuf>,
+}
+
+/// The credentials by which servers and nodes recognize each other.
+pub struct NodeKeys {
+    /// The join token that any number of nodes can use. Nodes of earlier releases have no other credentials.
+    pub(crate) secret: String,
+    authority: [String; 2],
+}
+
+/// Leaves out the secrets.
+impl fmt::Debug for NodeKeys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NodeKeys").finish_non_exhaustive()
+    }
+}
+
+impl NodeKeys {
+    /// The secret by which nodes without a certificate recognize servers.
+    pub fn secret(&self) -> &str {
+        &self.secret
+    }
+
+    /// The certificate by which all other nodes recognize this server, and the task that renews it.
+    pub fn client_identity(&self, clock: SharedClock) -> Result<(ClientIdentity, Task<()>), Cause> {
+        let (authority, identity) = (self.authority()?, ClientIdentity::new());
+        let shown = identity.clone();
+        let issue = move |issued: &Issued| -> Result<(), Cause> {
+            let pair = authority.node_client(issued.at)?;
+            Ok(shown.replace(&pair.certificate, &pair.key)?)
+        };
+        let issued = Issued { at: clock.wall(), names: Vec::new() };
+        issue(&issued)?;
+        Ok((
+            identity,
+            issued.renew("the certificate for requests to nodes", clock, Vec::new, issue),
+        ))
+    }
+
+    /// The authority that signs certificates of nodes, and of servers that connect to nodes.
+    pub(crate) fn authority(&self) -> Result<Authority, PkiError> {
+        let [certificate, key] = &self.authority;
+        Authority::from_pem(certificate, key)
+    }
+}
+
+/// What the store keeps: certificate and keys in PEM, and the join secret.
+#[derive(Serialize, Deserialize)]
+struct StoredKeys {
+    authority: String,
+    authority_key: String,
+    account_key: String,
+    node_secret: String,
+}
+
+impl Keys {
+    /// Reads the keys from a data directory, or creates them at the first start. `hosts` are the server's names and
+    /// addresses.
+    pub(crate) fn of_directory(dir: &Path, hosts: &[String], seams: &Seams) -> Result<Self, Cause> {
+        let issued = Issued { at: seams.clock.wall(), names: hosts.to_vec() };
+        let pki = Pki::open(&dir.join("pki"), hosts, issued.at)?;
+        let path = dir.join(JOIN_TOKEN);
+        let token = match std::fs::read_to_string(&path) {
+            Err(source) if source.kind() != ErrorKind::NotFound => {
+                return Err(Error::Io { path, source }.into());
+            }
+            read => read.unwrap_or_default(),
+        };
+        // Keep the secret that nodes have already joined with.
+        let secret = token.split_once('.').map(|(secret, _)| secret.to_owned());
+        let secret = secret.unwrap_or_else(|| new_secret(seams));
+        let authority = Pki::authority_in(&dir.join("pki"))?;
+        let authority = [authority.certificate().to_owned(), authority.key()];
+        Ok(Self { pki, nodes: NodeKeys { secret, authority }, issued, dir: Some(dir.join("pki")) })
+    }
+
+    /// Reads the shared keys from the store, or creates them if this server is the first, and issues a certificate for
+    /// this server.
+    pub(crate) async fn of_cluster(objects: &Objects, hosts: &[String]) -> Result<Self, Cause> {
+        renew_authority(objects, KEY).await?;
+        let stored = StoredKeys::read(objects).await?;
+        let now = objects.seams().clock.wall();
+        let authority = Authority::from_pem(&stored.authority, &stored.authority_key)?;
+        let pki = Pki {
+            server: authority.server(hosts, now)?,
+            admin: authority.client(&admin(), now)?,
+            authority: stored.authority.clone(),
+            account_key: stored.account_key.clone(),
+        };
+        let issued = Issued { at: now, names: hosts.to_vec() };
+        Ok(Self { pki, nodes: stored.of_nodes(), issued, dir: None })
+    }
+
+    /// Keeps the server's certificate valid for its present hosts, until the task is dropped.
+    pub(crate) fn renew_server(
+        &self,
+        tls: ServerTls,
+        clock: SharedClock,
+        hosts: impl FnMut() -> Vec<String> + Send + 'static,
+    ) -> Result<Task<()>, Cause> {
+        let (authority, dir) = (self.nodes.authority()?, self.dir.clone());
+        let issue = move |next: &Issued| {
+            let (pair, trusted) =
+                (authority.server(&next.names, next.at)?, authority.certificate());
+            tls.replace(&ServerCertificate::of(&pair, trusted).tls(trusted)?);
+            save(dir.as_deref(), "server", &pair)
+        };
+        Ok(self.issued.clone().renew("the server's certificate", clock, hosts, issue))
+    }
+
+    /// Keeps the administrator's certificate valid, and the kubeconfig up to date, until the task is dropped.
+    /// `kubeconfig` creates one without a user for a URL.
+    pub(crate) fn renew_admin(
+        &self,
+        path: Option<PathBuf>,
+        clock: SharedClock,
+        mut url: impl FnMut() -> String + Send + 'static,
+        kubeconfig: impl Fn(&str) -> Kubeconfig + Send + 'static,
+    ) -> Result<Task<()>, Cause> {
+        let (authority, dir) = (self.nodes.authority()?, self.dir.clone());
+        let issue = move |next: &Issued| -> Result<(), Cause> {
+            let pair = authority.client(&admin(), next.at)?;
+            save(dir.as_deref(), "admin", &pair)?;
+            let Some(path) = &path else { return Ok(()) };
+            let config = kubeconfig(&next.names[0]).user(KubeconfigUser::Certificate(pair));
+            Ok(config.write(path).map_err(|source| Error::Io { path: path.clone(), source })?)
+        };
+        let issued = Issued { at: self.issued.at, names: vec![url()] };
+        Ok(issued.renew("the administrator's kubeconfig", clock, move || vec![url()], issue))
+    }
+
+    /// Registers the secret as a join token. If an administrator has revoked it, a new one is created.
+    pub(crate) async fn share(&mut self, objects: &Objects) -> Result<(), Cause> {
+        let tokens = JoinTokens::new(objects.clone());
+        while !tokens.share(&self.nodes.secret).await? {
+            self.nodes.secret = match self.dir.is_none() {
+                true => StoredKeys::renewed(objects, &self.nodes.secret).await?.node_secret,
+                false => new_secret(objects.seams()),
+            };
+        }
+        Ok(())
+    }
+}
+
+/// The credentials for nodes that have joined any of the servers.
+pub(crate) async fn of_nodes(objects: &Objects) -> Result<NodeKeys, Cause> {
+    Ok(StoredKeys::read(objects).await?.of_nodes())
+}
+
+fn admin() -> User {
+    User::new("system:admin").with_group("system:masters")
+}
+
+/// Replaces the files of a certificate, if there is a directory for them.
+fn save(dir: Option<&Path>, name: &str, pair: &KeyPair) -> Result<(), Cause> {
+    let Some(dir) = dir else { return Ok(()) };
+    for (ending, text) in [("key", &pair.key), ("crt", &pair.certificate)] {
+        let path = dir.join(name).with_extension(ending);
+        write_private(&path, text.as_bytes()).map_err(|source| Error::Io { path, source })?;
+    }
+    Ok(())
+}
+
+fn new_secret(seams: &Seams) -> String {
+    format!("{:032x}", seams.random.next_u128())
+}
+
+impl StoredKeys {
+    async fn read(objects: &Objects) -> Result<Self, Cause> {
+        Ok(read_or_make(objects, KEY, Self::make).await?.0)
+    }
+
+    /// Replaces a revoked join secret, unless another server has already done so.
+    async fn renewed(objects: &Objects, ended: &str) -> Result<Self, Cause> {
+        let (stored, revision) = read_or_make(objects, KEY, Self::make).await?;
+        if stored.node_secret == ended {
+            let next = Self { node_secret: new_secret(objects.seams()), ..stored };
+            let unchanged = Compare::mod_revision(KEY, revision);
+            let write = Txn::put(KEY, serde_json::to_vec(&next)?).when(unchanged);
+            objects.store().txn(write).await?;
+        }
+        Self::read(objects).await
+    }
+
+    fn of_nodes(self) -> NodeKeys {
+        NodeKeys { secret: self.node_secret, authority: [self.authority, self.authority_key] }
+    }
+
+    fn make(seams: &Seams) -> Result<Self, PkiError> {
+        let now = seams.clock.wall();
+        let authority = Authority::create("quorate", now)?;
+        Ok(Self {
+            authority: authority.certificate().to_owned(),
+            authority_key: authority.key(),
+            // Any new key will do; the certificate that comes with it is not used.
+            account_key: authority.client(&User::new("service-accounts"), now)?.key,
+            node_secret: new_secret(seams),
+        })
+    }
+}

@@ -1,0 +1,275 @@
+//! The API for pods, as clients in a cluster expect it: served with TLS at the Service `kubernetes`, and authenticated
+//! by tokens of service accounts.
+//!
+//! The main API server may have no TLS, or a certificate from another authority. A client in a pod only knows the
+//! Service's address and the mounted CA certificate. That is why pods have a listener of their own.
+
+mod credentials;
+mod endpoint_lease;
+mod published;
+
+use crate::machine::AdvertiseAddress;
+use crate::renewal::Issued;
+use crate::{Cause, Error, Storage};
+use credentials::Credentials;
+use endpoint_lease::{EndpointLease, remove_if_dead};
+use published::{Published, concerns, servers, service_address};
+use quorate_kinds::Secret;
+use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
+use quorate_reconcile::{Changes, Snapshot};
+use quorate_resources::{Error as ObjectError, Kind, Objects};
+use quorate_seams::{SharedClock, Task, spawn, timeout};
+use quorate_server::access::{Access, AccountTokens, Rbac, TokenError};
+use quorate_server::pki::Authority;
+use quorate_server::{Api, Server, ServerOptions, ServerTls};
+use quorate_types::{GroupKind, ObjectKey};
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpListener;
+use tokio::sync::oneshot;
+
+/// The issuer in tokens of service accounts.
+pub(crate) const ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
+/// The names by which clients in pods can address the Service.
+const NAMES: [&str; 5] = [
+    "kubernetes",
+    "kubernetes.default",
+    "kubernetes.default.svc",
+    "kubernetes.default.svc.cluster.local",
+    "localhost",
+];
+/// Interval of checks of the servers of earlier releases, and of retries after a failure.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Access to the API for pods. Dropping this value closes the listener and all connections; the Service loses
+/// its endpoint a few seconds later.
+#[derive(Debug)]
+pub struct PodApi {
+    address: SocketAddr,
+    serving: Task<()>,
+    stop: AssertUnwindSafe<oneshot::Sender<()>>,
+}
+
+impl PodApi {
+    /// The address of the listener. Pods reach it through the Service.
+    #[must_use]
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Serves `api` to the pods of a cluster. `beside` is the address of the main API server, and `account_key` its key
+    /// for tokens of service accounts, if it has one.
+    pub(crate) async fn open(
+        storage: &Storage,
+        api: Api,
+        beside: SocketAddr,
+        account_key: Option<&str>,
+    ) -> Result<Self, Cause> {
+        let (objects, cache) = (storage.objects.clone(), &storage.cache);
+        let listener = listen(beside).await?;
+        let address = listener.local_addr()?;
+        // Otherwise, a server could not start while the store is full, and nobody could make room.
+        let reserve = storage.reserve.objects(&objects).await;
+        let mut credentials = Credentials::renewed(&reserve).await?;
+        if let Some(key) = account_key {
+            credentials = credentials.signing_with(key, &reserve).await?;
+        }
+        let reachable = AdvertiseAddress::new(address.ip());
+        let (service, clock) = (service_address(&reserve).await?, objects.seams().clock.clone());
+        let (tls, renewal) = tls(&credentials, service, reachable, clock)?;
+
+        let accounts =
+            AccountTokens::new(objects.clone(), credentials.account_key.as_bytes(), ISSUER)?;
+        let accounts = Arc::new(accounts);
+        // Nodes do not authenticate here, and nobody can gain their permissions by impersonating one.
+        let rbac = Arc::new(Rbac::new(objects.clone()).without_node_roles());
+        let access = Access::new().with_accounts(Arc::clone(&accounts)).with_anonymous();
+        let api = api.with_access(access.with_rbac(Arc::clone(&rbac)));
+
+        let published = Published { authority: credentials.authority };
+        let written = published.write(&reserve, &cache.snapshot()).await?;
+        let server = SocketAddr::new(reachable.last(), address.port());
+        let (lease, listed) = EndpointLease::acquire(objects.clone(), &reserve, server).await?;
+        // Pods that start from now on see the Service.
+        cache.wait_for(written.max(listed)).await;
+        let publisher = Publisher { objects, published, rbac, accounts, changes: cache.changes() };
+        let (reserve, (stop, stopped)) = (Arc::clone(&storage.reserve), oneshot::channel());
+        let serving = spawn(async move {
+            let (_renewal, mut running) = (renewal, None);
+            let serve = async {
+                publisher.ensure_roles().await;
+                match Server::on(api, listener, ServerOptions::new().tls(tls)) {
+                    Ok(started) => running = Some(started),
+                    Err(error) => return tracing::error!(%error, "cannot serve the API to pods"),
+                }
+                publisher.run(server.ip()).await;
+            };
+            tokio::select! {
+                () = serve => {}
+                () = lease.keep(&*reserve, reachable, server.port()) => {}
+                _ = stopped => {}
+            }
+            lease.release().await;
+            if let Some(running) = running {
+                running.stop().await;
+            }
+        });
+        Ok(Self { address, serving, stop: AssertUnwindSafe(stop) })
+    }
+
+    /// Leaves the Service, and stops once pending requests are answered.
+    pub(crate) async fn stop(self) {
+        drop(self.stop);
+        self.serving.join().await;
+    }
+}
+
+/// TLS with a certificate for the Service and this server's address, and the task that renews it.
+fn tls(
+    credentials: &Credentials,
+    service: String,
+    mut address: AdvertiseAddress,
+    clock: SharedClock,
+) -> Result<(ServerTls, Task<()>), Cause> {
+    let authority = Authority::from_pem(&credentials.authority, &credentials.authority_key)?;
+    let mut names = move || {
+        let hosts = [service.clone(), address.current().to_string()];
+        let hosts = hosts.into_iter().filter(|host| !host.is_empty());
+        NAMES.map(str::to_owned).into_iter().chain(hosts).collect::<Vec<_>>()
+    };
+    let issue = move |Issued { at, names }: &Issued| -> Result<ServerTls, Cause> {
+        let pair = authority.server(names, *at)?;
+        Ok(ServerTls::new(pair.certificate.as_bytes(), pair.key.as_bytes(), None)?)
+    };
+    let issued = Issued { at: clock.wall(), names: names() };
+    let tls = issue(&issued)?;
+    let shown = tls.clone();
+    let replace = move |next: &Issued| issue(next).map(|next| shown.replace(&next));
+    Ok((tls, issued.renew("the certificate of the API for pods", clock, names, replace)))
+}
+
+/// Serves the API to pods only, on this machine.
+pub async fn serve_pods(storage: &Storage) -> Result<PodApi, Error> {
+    let (api, here) = (Api::new(storage.objects.clone()), (Ipv4Addr::LOCALHOST, 0));
+    let opened = PodApi::open(storage, api, here.into(), None).await;
+    opened.map_err(|source| Error::Serve { address: "the Service kubernetes".to_owned(), source })
+}
+
+/// Creates a token of a service account that the API for pods accepts.
+pub async fn create_account_token(
+    objects: &Objects,
+    account: &ObjectKey,
+    request: TokenRequestSpec,
+) -> Result<String, ObjectError> {
+    let refused = |reason: String| ObjectError::Denied {
+        kind: GroupKind::new("", "ServiceAccount"),
+        key: account.clone(),
+        reason,
+    };
+    let key = Credentials::read(objects).await?.account_key;
+    let tokens = AccountTokens::new(objects.clone(), key.as_bytes(), ISSUER);
+    let tokens = tokens.map_err(|error| refused(error.to_string()))?;
+    tokens.create(account, request).await.map_err(|error| match error {
+        TokenError::Objects(error) => error,
+        other => refused(other.to_string()),
+    })
+}
+
+/// Listens on the port after that of the main server, so that firewalls can be configured for it, or on any free port
+/// if that one is in use.
+async fn listen(beside: SocketAddr) -> io::Result<TcpListener> {
+    if let Some(port) = beside.port().checked_add(1).filter(|port| *port > 1)
+        && let Ok(listener) = TcpListener::bind((beside.ip(), port)).await
+    {
+        return Ok(listener);
+    }
+    TcpListener::bind((beside.ip(), 0)).await
+}
+
+/// Keeps the published objects up to date.
+struct Publisher {
+    objects: Objects,
+    published: Published,
+    rbac: Arc<Rbac>,
+    accounts: Arc<AccountTokens>,
+    changes: Changes,
+}
+
+impl Publisher {
+    fn clock(&self) -> &SharedClock {
+        &self.objects.seams().clock
+    }
+
+    /// Without the built-in roles, clients in pods could not even discover the API's resources.
+    async fn ensure_roles(&self) {
+        while let Err(error) = self.rbac.bootstrap().await {
+            tracing::warn!(%error, "cannot create the built-in roles, retrying");
+            self.clock().sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Runs until the cache is gone. `own` is the address of this server.
+    async fn run(mut self, own: IpAddr) {
+        let mut own = Some(own);
+        loop {
+            let snapshot = self.changes.seen().clone();
+            let written = self.published.write(&self.objects, &snapshot).await;
+            if let Err(error) = &written {
+                tracing::warn!(%error, "cannot publish the API to pods, retrying");
+            }
+            let filled = self.fill_secrets(&snapshot).await;
+            let removed = self.remove_dead(&snapshot, own.take()).await;
+            // If so, there is nothing to check until something changes.
+            let settled = written.is_ok() && filled && removed;
+            let clock = Arc::clone(self.clock());
+            let concerned = async {
+                loop {
+                    match self.changes.next().await {
+                        Some(update) if update.changes.iter().any(concerns) => return true,
+                        Some(_) => {}
+                        None => return false,
+                    }
+                }
+            };
+            let goes_on = match settled {
+                true => concerned.await,
+                false => timeout(&*clock, RETRY_INTERVAL, concerned).await.unwrap_or(true),
+            };
+            if !goes_on {
+                return;
+            }
+        }
+    }
+
+    /// Fills Secrets that wait for a token of a service account; `false` if one must be retried.
+    async fn fill_secrets(&self, snapshot: &Snapshot) -> bool {
+        let secrets = snapshot.objects(&Secret::group_kind());
+        let awaited: Vec<_> = secrets.filter(|secret| AccountTokens::is_awaited(secret)).collect();
+        let mut filled = true;
+        for secret in awaited {
+            if let Err(error) = self.accounts.fill(&secret, &self.published.authority).await {
+                tracing::warn!(%error, secret = %secret.key(), "cannot fill token Secret yet");
+                filled = false;
+            }
+        }
+        filled
+    }
+
+    /// Removes endpoints of stopped servers that have no lease, or that an earlier run at the address `own` has left;
+    /// `false` if one must be checked again.
+    async fn remove_dead(&self, snapshot: &Snapshot, own: Option<IpAddr>) -> bool {
+        let mut settled = true;
+        for (key, addresses) in servers(snapshot) {
+            let is_local = addresses.iter().any(|address| Some(address.ip()) == own);
+            let removed = remove_if_dead(&self.objects, &key, &addresses, is_local).await;
+            settled &= removed.unwrap_or_else(|error| {
+                tracing::debug!(%error, server = %key, "cannot check a server's endpoint");
+                false
+            });
+        }
+        settled
+    }
+}

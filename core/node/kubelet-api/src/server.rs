@@ -1,0 +1,265 @@
+//! The node's server, which answers requests of the cluster's API servers about its pods, like a kubelet.
+//!
+//! The node generates a certificate at every start, and publishes its fingerprint in the node's object; servers
+//! recognize the node by it. The node in turn only answers servers of its cluster: see [`Authenticator`].
+
+use crate::request::Request as PodRequest;
+use crate::{Authenticator, CERTIFICATE, PROTOCOL, session};
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt};
+use http_body_util::Full;
+use hyper::body::Incoming;
+use hyper::header::{CONNECTION, HeaderValue, UPGRADE};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::upgrade::OnUpgrade;
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use quorate_agent::Agent;
+use quorate_api_client::Fingerprint;
+use quorate_seams::sync::Mutex;
+use quorate_seams::{SharedClock, Task, TaskSet, spawn, timeout};
+use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use std::convert::Infallible;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio_rustls::TlsAcceptor;
+
+/// The limit of simultaneous connections; others wait.
+const MAX_CONNECTIONS: usize = 256;
+/// The time limit of the TLS handshake, and after it of the request header.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A listening socket, with the certificate for its connections.
+#[derive(Debug)]
+pub struct NodeServer {
+    listener: TcpListener,
+    address: SocketAddr,
+    shown: Arc<SingleCertAndKey>,
+    certificate: Fingerprint,
+}
+
+impl NodeServer {
+    /// Listens on a free port of this address.
+    pub async fn open(address: IpAddr) -> io::Result<Self> {
+        let listener = TcpListener::bind((address, 0)).await?;
+        let made = rcgen::generate_simple_self_signed([address.to_string()]);
+        let made = made.map_err(io::Error::other)?;
+        let certificate = Fingerprint::of(made.cert.der());
+        let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
+        let (chain, key) = (vec![made.cert.der().clone()], PrivateKeyDer::from(key));
+        let shown = CertifiedKey::from_der(chain, key, &quorate_tls::provider());
+        let shown = Arc::new(SingleCertAndKey::from(shown.map_err(io::Error::other)?));
+        Ok(Self { address: listener.local_addr()?, listener, shown, certificate })
+    }
+
+    /// The port on which it listens.
+    pub fn port(&self) -> u16 {
+        self.address.port()
+    }
+
+    /// The annotation of the node's object by which API servers recognize its certificate.
+    pub fn annotation(&self) -> (String, String) {
+        (CERTIFICATE.to_owned(), self.certificate.to_string())
+    }
+
+    /// Answers requests about the agent's pods until the task is dropped.
+    pub fn serve(
+        self,
+        agent: Arc<Agent>,
+        authenticator: Authenticator,
+        clock: SharedClock,
+    ) -> Task<()> {
+        spawn(self.accept(Arc::new(Handler { agent, authenticator, clock })))
+    }
+
+    async fn accept(self, handler: Arc<Handler>) {
+        let (connections, permits) = (TaskSet::new(), Arc::new(Semaphore::new(MAX_CONNECTIONS)));
+        // The semaphore is never closed.
+        while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
+            match self.listener.accept().await {
+                Ok((stream, _)) => {
+                    let (handler, shown) = (Arc::clone(&handler), Arc::clone(&self.shown));
+                    connections.spawn(async move {
+                        match handler.authenticator.tls(shown) {
+                            Ok(tls) => handler.connection(stream, tls).await,
+                            Err(error) => tracing::warn!(%error, "cannot configure TLS"),
+                        }
+                        drop(permit);
+                    });
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "cannot accept a server's connection");
+                    handler.clock.sleep(Duration::from_millis(50)).await;
+                }
+            }
+        }
+    }
+}
+
+/// Answers the requests of the cluster's servers.
+struct Handler {
+    agent: Arc<Agent>,
+    authenticator: Authenticator,
+    clock: SharedClock,
+}
+
+type Reply = Response<Full<Bytes>>;
+/// What happens on a connection after its upgrade.
+type Session = BoxFuture<'static, ()>;
+
+impl Handler {
+    async fn connection(self: Arc<Self>, stream: TcpStream, tls: TlsAcceptor) {
+        let clock = self.clock.clone();
+        let Some(Ok(stream)) = timeout(&*clock, HANDSHAKE_TIMEOUT, tls.accept(stream)).await else {
+            return tracing::debug!("TLS handshake failed or timed out");
+        };
+        let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        let is_server = shown.is_some_and(|shown| self.authenticator.trust.is_api_server(shown));
+        let session: Arc<Mutex<Option<Session>>> = Arc::default();
+        let slot = Arc::clone(&session);
+        let service = service_fn(move |request| {
+            let (handler, slot) = (Arc::clone(&self), Arc::clone(&slot));
+            async move {
+                let (reply, session) = handler.answer(request, is_server).await;
+                *slot.lock() = session;
+                Ok::<_, Infallible>(reply)
+            }
+        });
+        let connection = http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(HANDSHAKE_TIMEOUT)
+            .serve_connection(TokioIo::new(stream), service)
+            .with_upgrades();
+        if let Err(error) = connection.await {
+            tracing::debug!(%error, "a server's connection ended");
+        }
+        let session = session.lock().take();
+        if let Some(session) = session {
+            session.await;
+        }
+    }
+
+    async fn answer(
+        &self,
+        mut request: Request<Incoming>,
+        is_server: bool,
+    ) -> (Reply, Option<Session>) {
+        if !is_server && !self.authenticator.has_secret(request.headers()) {
+            let text = "only servers of this node's cluster have access";
+            return (reply(StatusCode::UNAUTHORIZED, text), None);
+        }
+        let (path, query) = (request.uri().path(), request.uri().query().unwrap_or_default());
+        let Some(wanted) =
+            PodRequest::parse(path, query).filter(|_| request.method() == Method::GET)
+        else {
+            return (reply(StatusCode::NOT_FOUND, "unknown path"), None);
+        };
+        let upgrade = hyper::upgrade::on(&mut request);
+        self.carry_out(wanted, upgrade)
+            .await
+            .unwrap_or_else(|error| (reply(StatusCode::BAD_REQUEST, error.to_string()), None))
+    }
+
+    async fn carry_out(
+        &self,
+        wanted: PodRequest,
+        upgrade: OnUpgrade,
+    ) -> Result<(Reply, Option<Session>), quorate_agent::Error> {
+        let session = match wanted {
+            PodRequest::Logs(pod, container, options) => {
+                let output = self.agent.log_bytes(&pod, Some(&container), options).await?;
+                return Ok((reply(StatusCode::OK, output), None));
+            }
+            PodRequest::Stream(pod, container, options) => {
+                let output = self.agent.stream_logs(&pod, &container, options).await?;
+                return Ok((switched(), Some(pass_on(output, upgrade).boxed())));
+            }
+            PodRequest::Follow(pod, container, options) => {
+                let output = self.agent.follow_logs(&pod, &container, options)?;
+                return Ok((switched(), Some(pass_on(output, upgrade).boxed())));
+            }
+            PodRequest::Connect(pod, port) => {
+                let mut port = self.agent.connect(&pod, port).await?;
+                let session = async move {
+                    let Ok(server) = upgrade.await else { return };
+                    // Either side may close the connection at any time.
+                    let _ = copy_bidirectional(&mut TokioIo::new(server), &mut port).await;
+                };
+                return Ok((switched(), Some(session.boxed())));
+            }
+            PodRequest::Exec(pod, container, exec) => {
+                self.agent.exec(&pod, &container, &exec).await?
+            }
+            PodRequest::Attach(pod, container, input) => {
+                self.agent.attach(&pod, &container, input).await?
+            }
+        };
+        let session = async move {
+            if let Ok(server) = upgrade.await {
+                session::serve(TokioIo::new(server), session).await;
+            }
+        };
+        Ok((switched(), Some(session.boxed())))
+    }
+}
+
+/// Sends output on a connection once it is upgraded.
+async fn pass_on(output: BoxStream<'static, io::Result<Bytes>>, upgrade: OnUpgrade) {
+    if let Ok(server) = upgrade.await {
+        send(output, TokioIo::new(server)).await;
+    }
+}
+
+/// Sends output until it ends or the server disconnects.
+async fn send(
+    mut output: BoxStream<'static, io::Result<Bytes>>,
+    mut server: impl AsyncRead + AsyncWrite + Unpin,
+) {
+    let mut nothing = [0; 1];
+    loop {
+        let piece = tokio::select! {
+            piece = output.next() => piece,
+            // Servers send nothing here, so this is the end of the connection.
+            _ = server.read(&mut nothing) => return,
+        };
+        let piece = match piece {
+            None => break,
+            Some(Ok(piece)) => piece,
+            Some(Err(error)) => {
+                tracing::warn!(%error, "reading a container's output failed");
+                // The connection is closed without a proper TLS shutdown, by which the server notices the failure.
+                let _ = server.flush().await;
+                return;
+            }
+        };
+        if server.write_all(&piece).await.is_err() {
+            return;
+        }
+    }
+    // This fails only if the server has disconnected.
+    let _ = server.shutdown().await;
+}
+
+/// Switches protocols: from now on the connection carries frames, or the raw data of a port.
+fn switched() -> Reply {
+    let mut reply = reply(StatusCode::SWITCHING_PROTOCOLS, Bytes::new());
+    let headers = reply.headers_mut();
+    headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
+    headers.insert(UPGRADE, HeaderValue::from_static(PROTOCOL));
+    reply
+}
+
+fn reply(status: StatusCode, text: impl Into<Bytes>) -> Reply {
+    let mut reply = Response::new(Full::new(text.into()));
+    *reply.status_mut() = status;
+    reply
+}

@@ -1,0 +1,223 @@
+//! The identity of a node towards the servers of its cluster: a certificate for its name. A node gets the first
+//! certificate for its join token, and later renews it with the current one, without interrupting requests.
+//!
+//! The private key and the certificates are in one file in the node's directory. The key is saved before the first
+//! certificate is requested, so that a node which misses the response can ask again.
+
+mod credentials;
+
+use crate::Error;
+use crate::error::{Cause, failed};
+use crate::remote::ask;
+use crate::retry_log::RetryLog;
+use credentials::{Credentials, is_of_server};
+use quorate_api_client::{Client, ClientIdentity};
+use quorate_kinds::k8s_openapi::ByteString;
+use quorate_kinds::k8s_openapi::api::authentication::v1::SelfSubjectReview;
+use quorate_kinds::k8s_openapi::api::certificates::v1::{
+    CertificateSigningRequest, CertificateSigningRequestSpec,
+};
+use quorate_kubelet_api::ClusterTrust;
+use quorate_resources::Error as ObjectError;
+use quorate_seams::sync::RwLock;
+use quorate_seams::{Seams, WallTime, disk};
+use quorate_types::{GroupKind, ObjectKey};
+use rustls::pki_types::CertificateDer;
+use rustls::server::danger::ClientCertVerifier;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The file in the node's directory.
+const FILE: &str = "node.pem";
+const REQUESTS: &str = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
+const REVIEWS: &str = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
+const SIGNER: &str = "kubernetes.io/kube-apiserver-client-kubelet";
+
+/// Certificates are valid for a year, and are renewed when a fifth of that is left.
+const RENEW_BEFORE: Duration = Duration::from_secs(73 * 86_400);
+/// Interval of the checks whether the certificate must be renewed. It is short because the clock may be set.
+const POLL_INTERVAL: Duration = Duration::from_secs(30);
+/// Pause between two attempts to get a certificate.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// The same for a node that can work without: it has a certificate, or uses the shared secret of earlier releases.
+const BACKGROUND_RETRY_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The credentials of a node. Clones share them.
+#[derive(Clone)]
+pub(crate) struct Identity(Arc<Inner>);
+
+struct Inner {
+    name: String,
+    file: PathBuf,
+    seams: Seams,
+    credentials: RwLock<Arc<Credentials>>,
+    /// The certificate that requests present.
+    shown: ClientIdentity,
+    /// Whether the node has never run.
+    is_new: bool,
+}
+
+impl ClusterTrust for Identity {
+    fn verifier(&self) -> Option<Arc<dyn ClientCertVerifier>> {
+        self.credentials().cluster()
+    }
+
+    fn is_api_server(&self, certificate: &CertificateDer<'_>) -> bool {
+        is_of_server(certificate)
+    }
+}
+
+impl Identity {
+    /// Reads the credentials from the node's directory, or creates a key without a certificate.
+    pub(crate) fn open(name: &str, dir: &Path, seams: &Seams) -> Result<Self, Error> {
+        let file = dir.join(FILE);
+        let io = |source| Error::Io { path: file.clone(), source };
+        let unusable = |reason: Cause| failed(name, format!("{}: {reason}", file.display()));
+        let credentials = if seams.disk.exists(&file) {
+            let text = disk::read(&*seams.disk, &file).map_err(io)?;
+            Credentials::read(&String::from_utf8_lossy(&text)).map_err(unusable)?
+        } else {
+            let made = Credentials::make().map_err(unusable)?;
+            seams.disk.create_dir_all(dir).map_err(io)?;
+            disk::replace(&*seams.disk, &file, made.text().as_bytes()).map_err(io)?;
+            made
+        };
+        let shown = ClientIdentity::new();
+        // Also one that seems to be invalid, because the clock may not be set yet. Servers that do not accept it accept
+        // the join token, which is sent with it.
+        if credentials.cluster().is_some() {
+            let text = credentials.text();
+            shown.replace(text, text).map_err(|error| unusable(error.into()))?;
+        }
+        let credentials = RwLock::new(Arc::new(credentials));
+        let (name, seams) = (name.to_owned(), seams.clone());
+        let is_new = !seams.disk.exists(&dir.join("journal"));
+        Ok(Self(Arc::new(Inner { name, file, seams, credentials, shown, is_new })))
+    }
+
+    /// The certificate for requests of the node's client.
+    pub(crate) fn shown(&self) -> ClientIdentity {
+        self.0.shown.clone()
+    }
+
+    fn credentials(&self) -> Arc<Credentials> {
+        Arc::clone(&self.0.credentials.read())
+    }
+
+    fn has_certificate(&self) -> bool {
+        self.credentials().is_valid_at(self.0.seams.clock.wall())
+    }
+
+    /// Waits until a new node has a certificate. A node that has run before starts even if no server can be reached.
+    /// Servers of an earlier release issue no certificates, and accept the token instead.
+    ///
+    /// # Errors
+    /// The servers reject the token or the name.
+    pub(crate) async fn join(&self, client: &Client) -> Result<(), Error> {
+        let (mut retry_log, clock) = (RetryLog::new(&self.0.seams.clock), &self.0.seams.clock);
+        while self.0.is_new && !self.has_certificate() {
+            match self.renew(client).await {
+                Ok(()) => break,
+                Err(error) if error.is_not_found() => {
+                    tracing::info!("the servers do not issue certificates to nodes yet");
+                    break;
+                }
+                Err(error @ ObjectError::Store(_)) => {
+                    retry_log.warn(&error);
+                    clock.sleep(RETRY_INTERVAL).await;
+                }
+                Err(error) => return Err(failed(&self.0.name, error)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Gets a certificate if there is none that the servers accept, and renews it before it expires. Runs for as long
+    /// as it is polled.
+    pub(crate) async fn keep(self, client: Client) {
+        let clock = &self.0.seams.clock;
+        let (mut retry_log, mut is_accepted) = (RetryLog::new(clock), false);
+        loop {
+            let later = clock.wall().0.saturating_add(RENEW_BEFORE);
+            let holds = self.has_certificate() && self.credentials().is_valid_at(WallTime(later));
+            if holds && is_accepted {
+                clock.sleep(POLL_INTERVAL).await;
+                continue;
+            }
+            let outcome = match holds {
+                true => self.ensure_accepted(&client).await,
+                false => self.renew(&client).await,
+            };
+            match outcome {
+                Ok(()) => is_accepted = true,
+                Err(error) => retry_log.warn(&error),
+            }
+            clock.sleep(BACKGROUND_RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Asks the servers whether they accept the certificate. If not, it is of another cluster, such as the former one if
+    /// this was created anew, and the node gets one of this cluster for its join token.
+    async fn ensure_accepted(&self, client: &Client) -> Result<(), ObjectError> {
+        let own = format!("system:node:{}", self.0.name);
+        let object = (GroupKind::new("", "Node"), ObjectKey::cluster(self.0.name.as_str()));
+        let user = match ask(client, REVIEWS, &SelfSubjectReview::default(), object).await {
+            Ok(answer) => answer.status.and_then(|status| status.user_info?.username),
+            Err(ObjectError::Denied { .. }) => None,
+            // Servers of an earlier release cannot tell.
+            Err(error) if error.is_not_found() => return Ok(()),
+            Err(error) => return Err(error),
+        };
+        if user == Some(own) {
+            return Ok(());
+        }
+        // With the same key, the node can ask again if it misses the response.
+        self.request(client, &self.credentials()).await
+    }
+
+    /// Requests a certificate, authenticated by the current one or by the join token.
+    async fn renew(&self, client: &Client) -> Result<(), ObjectError> {
+        let asking = match self.has_certificate() {
+            true => Arc::new(Credentials::make().map_err(|reason| self.unusable(reason))?),
+            false => self.credentials(),
+        };
+        self.request(client, &asking).await
+    }
+
+    fn unusable(&self, reason: Cause) -> ObjectError {
+        let what = format!("the certificate of node {}", self.0.name);
+        ObjectError::Malformed { what, message: reason.to_string() }
+    }
+
+    /// Requests a certificate for a key, and uses it from then on.
+    async fn request(&self, client: &Client, asking: &Credentials) -> Result<(), ObjectError> {
+        let (kind, key) = (GroupKind::new("", "Node"), ObjectKey::cluster(self.0.name.as_str()));
+        let unusable = |reason| self.unusable(reason);
+        let request = asking.request(&self.0.name).map_err(unusable)?;
+        let request = CertificateSigningRequest {
+            spec: CertificateSigningRequestSpec {
+                request: ByteString(request.into_bytes()),
+                signer_name: SIGNER.to_owned(),
+                usages: Some(vec!["digital signature".to_owned(), "client auth".to_owned()]),
+                ..CertificateSigningRequestSpec::default()
+            },
+            ..CertificateSigningRequest::default()
+        };
+        let answer = ask(client, REQUESTS, &request, (kind, key)).await?;
+        let chain = answer.status.and_then(|status| status.certificate).unwrap_or_default();
+        let chain = String::from_utf8_lossy(&chain.0).into_owned();
+        let got = asking.with(&chain).map_err(unusable)?;
+        let (disk, text) = (&*self.0.seams.disk, got.text());
+        // If it cannot be saved, it must not be used: after a restart the node would have another identity.
+        disk::replace(disk, &self.0.file, text.as_bytes())
+            .map_err(|error| unusable(error.into()))?;
+        self.0.shown.replace(text, text).map_err(|error| unusable(error.into()))?;
+        *self.0.credentials.write() = Arc::new(got);
+        tracing::info!("the node has a new certificate");
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,166 @@
+//! The pods of other nodes and the objects behind Ingresses, which servers stream to this node (see `quorate-serving`)
+//! and which have a cache of their own. Also runs the Ingress proxy.
+
+use hyper::StatusCode;
+use quorate_agent::Agent;
+use quorate_api_client::{Call, Client};
+use quorate_ingress::{CONDITION, IngressOptions, IngressProxy};
+use quorate_kinds::IngressClass;
+use quorate_reconcile::{Feeder, Snapshot, SyncingCache};
+use quorate_resources::Object;
+use quorate_seams::{Seams, SharedClock};
+use quorate_types::{GroupKind, ObjectKey};
+use std::collections::BTreeSet;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+const PATH: &str = "/quorate/network";
+/// Pause before the next request to a server.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// The time limit of one wait for an IngressClass; the wait is then repeated.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(3600);
+
+type ObjectId = (GroupKind, ObjectKey);
+
+/// The kind that stands for the whole stream: it is marked as synced once all objects have arrived.
+pub(crate) fn kind() -> GroupKind {
+    GroupKind::new("networking.k8s.io", "NetworkPolicy")
+}
+
+/// Fills the cache from any server that answers. Runs for as long as it is polled.
+pub(crate) async fn follow(client: Client, feeder: Arc<Feeder>, clock: SharedClock) {
+    let mut streamed = StreamedObjects { feeder, known: BTreeSet::new() };
+    loop {
+        if let Err(error) = streamed.follow(&client).await {
+            tracing::debug!(%error, "watch of other nodes failed, retrying");
+        }
+        clock.sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Serves Ingresses on the node's address, and reports in the node's object whether that works.
+pub(crate) async fn serve(agent: Arc<Agent>, cache: SyncingCache, seams: Seams, address: IpAddr) {
+    let cache = cache.wait_for_sync().await;
+    // Without an IngressClass, Ingresses belong to another controller.
+    let has_class = |known: &Snapshot| known.list::<IngressClass>().next().map(drop);
+    while cache.until(&seams.clock, WAIT_TIMEOUT, has_class).await.is_none() {}
+    let options = IngressOptions::default().address(address);
+    let tell = move |fault| agent.set_condition(CONDITION, fault);
+    let _proxy = IngressProxy::start_apart(&cache, seams, options, tell);
+    std::future::pending::<()>().await;
+}
+
+/// The objects in the cache that came from a server's stream.
+struct StreamedObjects {
+    feeder: Arc<Feeder>,
+    known: BTreeSet<ObjectId>,
+}
+
+impl StreamedObjects {
+    /// Reads one stream, which ends when its server stops.
+    async fn follow(&mut self, client: &Client) -> io::Result<()> {
+        let answer = client.channel().download(&Call::get(PATH)).await;
+        let mut answer = answer.map_err(io::Error::other)?;
+        if matches!(answer.status(), StatusCode::NOT_FOUND | StatusCode::FORBIDDEN) {
+            // Servers of earlier releases have no such stream, and nodes with their shared secret may not read it.
+            // Services must work nevertheless. Without namespaces in the cache, the rules of pods stay as they are.
+            self.feeder.mark_synced(&kind());
+        }
+        if !answer.status().is_success() {
+            return Err(io::Error::other(answer.status().to_string()));
+        }
+        // Objects that the new stream does not contain have been deleted.
+        let (mut missing, mut text) = (self.known.clone(), Vec::new());
+        while let Some(piece) = answer.next().await? {
+            text.extend_from_slice(&piece);
+            let Some(end) = text.iter().rposition(|byte| *byte == b'\n') else { continue };
+            let rest = text.split_off(end + 1);
+            for line in text.split(|byte| *byte == b'\n') {
+                self.take(line, &mut missing)?;
+            }
+            text = rest;
+        }
+        Ok(())
+    }
+
+    fn take(&mut self, line: &[u8], missing: &mut BTreeSet<ObjectId>) -> io::Result<()> {
+        match line {
+            [] => {}
+            b"." => {
+                std::mem::take(missing).into_iter().rev().for_each(|id| self.remove(id));
+                self.feeder.mark_synced(&kind());
+            }
+            [b'-', name @ ..] => {
+                let object: Object = serde_json::from_slice(name)?;
+                self.remove((object.group_kind(), object.key()));
+            }
+            _ => {
+                let object: Object = serde_json::from_slice(line)?;
+                let id = (object.group_kind(), object.key());
+                missing.remove(&id);
+                self.put(id, object);
+            }
+        }
+        Ok(())
+    }
+
+    fn put(&mut self, id: ObjectId, mut object: Object) {
+        let snapshot = self.feeder.snapshot();
+        let known = snapshot.object(&id.0, &id.1);
+        object.metadata.resource_version =
+            known.as_ref().and_then(|known| known.metadata.resource_version);
+        if known.is_none_or(|known| *known != object) {
+            // Consumers detect changes by comparing resource versions.
+            object.metadata.resource_version = Some(snapshot.revision().next());
+            self.feeder.put(object);
+        }
+        self.known.insert(id);
+    }
+
+    fn remove(&mut self, id: ObjectId) {
+        self.known.remove(&id);
+        self.feeder.remove(&id.0, id.1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_reconcile::Cache;
+
+    #[test]
+    fn objects_missing_from_a_new_stream_are_removed() {
+        let (cache, feeder) =
+            Cache::builder().syncing(Arc::new(quorate_kinds::registry()), [kind()]);
+        let mut streamed = StreamedObjects { feeder: Arc::new(feeder), known: BTreeSet::new() };
+        let namespace = |name: &str, label: &str| {
+            let metadata = format!(r#"{{"name":"{name}","labels":{{"is":"{label}"}}}}"#);
+            format!(r#"{{"apiVersion":"v1","kind":"Namespace","metadata":{metadata}}}"#)
+        };
+        streamed.take(namespace("a", "1").as_bytes(), &mut BTreeSet::new()).unwrap();
+        assert!(cache.snapshot().is_none(), "more objects may follow");
+        let mut follow = |lines: &[String]| {
+            let mut missing = streamed.known.clone();
+            for line in lines {
+                streamed.take(line.as_bytes(), &mut missing).unwrap();
+            }
+            let names = cache.snapshot().unwrap();
+            let names = names.objects(&GroupKind::new("", "Namespace"));
+            let names: Vec<_> = names
+                .map(|it| (it.metadata.name.clone(), it.metadata.labels["is"].clone()))
+                .collect();
+            (cache.snapshot().unwrap().revision(), format!("{names:?}"))
+        };
+        let all = [namespace("a", "1"), namespace("b", "1"), ".".to_owned()];
+        let (first, names) = follow(&all);
+        assert_eq!(names, r#"[("a", "1"), ("b", "1")]"#);
+        assert_eq!(follow(&all).0, first, "nothing is new");
+        let fewer = [namespace("b", "2"), String::new()];
+        assert_eq!(follow(&fewer).1, r#"[("a", "1"), ("b", "2")]"#, "a may still follow");
+        assert_eq!(follow(&[namespace("b", "2"), ".".to_owned()]).1, r#"[("b", "2")]"#);
+        let gone = format!("-{}", namespace("b", ""));
+        assert_eq!(follow(&[gone]).1, "[]");
+    }
+}

@@ -1,0 +1,33 @@
+//! All nodes of the cluster, for a node whose pods have network namespaces of their own: their addresses lead to the
+//! pods on other machines.
+
+use crate::reflect::reflect;
+use quorate_agent::PodAddresses;
+use quorate_api_client::{Client, Selection};
+use quorate_reconcile::{Feeder, SyncingCache};
+use quorate_types::{GroupKind, ObjectKey};
+use std::sync::Arc;
+use tokio::sync::watch;
+
+pub(crate) fn kind() -> GroupKind {
+    GroupKind::new("", "Node")
+}
+
+/// Fills a cache with all nodes. As long as the node's pods have loopback addresses, it needs none of them.
+pub(crate) async fn follow(client: Client, feeder: Arc<Feeder>, own: SyncingCache, name: String) {
+    let (own, key) = (own.wait_for_sync().await, ObjectKey::cluster(name));
+    let mut snapshot = own.snapshot();
+    loop {
+        if let Some(node) = snapshot.object(&kind(), &key) {
+            let range =
+                node.pointer("/spec/podCIDR").and_then(|range| range.as_str()?.parse().ok());
+            if !range.is_some_and(|range: PodAddresses| range.is_loopback()) {
+                break;
+            }
+            feeder.mark_synced(&kind());
+        }
+        snapshot = own.wait_for(snapshot.revision().next()).await;
+    }
+    drop(snapshot);
+    reflect(client, feeder, Selection::of(kind()), |_| true, watch::Sender::default()).await;
+}

@@ -1,0 +1,112 @@
+//! Access to the control plane over its HTTP API, for a node with credentials of its own.
+
+use async_trait::async_trait;
+use hyper::Method;
+use quorate_agent::ControlPlane;
+use quorate_api_client::{Call, Client, Selection};
+use quorate_kinds::k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
+use quorate_resources::{DeleteOptions, Error, Object};
+use quorate_seams::Seams;
+use quorate_store::Error as StoreError;
+use quorate_types::{GroupKind, ObjectKey};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+/// Carries out an agent's requests with the node's credentials.
+#[derive(Debug)]
+pub(crate) struct Remote {
+    pub(crate) client: Client,
+    pub(crate) seams: Seams,
+}
+
+/// Selects the pods that are bound to a node.
+pub(crate) fn pods_of(node: &str) -> Selection {
+    Selection::of(GroupKind::new("", "Pod")).field("spec.nodeName", node)
+}
+
+#[async_trait]
+impl ControlPlane for Remote {
+    fn seams(&self) -> &Seams {
+        &self.seams
+    }
+
+    async fn get(&self, kind: &GroupKind, key: &ObjectKey) -> Result<Object, Error> {
+        self.client.get(kind, key).await
+    }
+
+    async fn pods(&self, node: &str) -> Result<Vec<Object>, Error> {
+        self.client.list(&pods_of(node)).await.map(|list| list.items)
+    }
+
+    async fn create(&self, object: Object) -> Result<Object, Error> {
+        self.client.create(&object).await
+    }
+
+    async fn update(&self, object: Object) -> Result<Object, Error> {
+        self.client.update(&object).await
+    }
+
+    async fn update_status(&self, object: Object) -> Result<Object, Error> {
+        self.client.update_status(&object).await
+    }
+
+    async fn delete(
+        &self,
+        kind: &GroupKind,
+        key: &ObjectKey,
+        options: DeleteOptions,
+    ) -> Result<(), Error> {
+        self.client.delete(kind, key, &options).await
+    }
+
+    fn issues_tokens(&self) -> bool {
+        true
+    }
+
+    async fn create_token(
+        &self,
+        account: &ObjectKey,
+        request: TokenRequestSpec,
+    ) -> Result<String, Error> {
+        let kind = GroupKind::new("", "ServiceAccount");
+        let namespace = account.namespace.as_deref().unwrap_or_default();
+        let path = format!("/api/v1/namespaces/{namespace}/serviceaccounts/{}/token", account.name);
+        let request = TokenRequest { spec: Some(request), ..TokenRequest::default() };
+        let answer = ask(&self.client, path, &request, (kind, account.clone())).await?;
+        answer.status.and_then(|status| status.token).ok_or_else(|| Error::Malformed {
+            what: format!("the token of service account {account}"),
+            message: "the server's response has none".to_owned(),
+        })
+    }
+}
+
+/// Posts a request that is not stored as an object; the server returns it with the result filled in. Errors name the
+/// given object.
+pub(crate) async fn ask<T: Serialize + DeserializeOwned>(
+    client: &Client,
+    path: impl Into<String>,
+    request: &T,
+    (kind, key): (GroupKind, ObjectKey),
+) -> Result<T, Error> {
+    let path = path.into();
+    let malformed = |error: serde_json::Error| Error::Malformed {
+        what: path.clone(),
+        message: error.to_string(),
+    };
+    let body = serde_json::to_vec(request).map_err(malformed)?;
+    let answer = client.channel().ask(&Call::new(Method::POST, path.as_str(), body)).await;
+    let unavailable = |reason: String| Error::Store(StoreError::unavailable(reason));
+    let (status, answer) = answer.map_err(|lost| unavailable(lost.to_string()))?;
+    if status.is_success() {
+        return serde_json::from_slice(&answer).map_err(malformed);
+    }
+    let told: Value = serde_json::from_slice(&answer).unwrap_or_default();
+    let reason = told.get("message").and_then(Value::as_str).map(str::to_owned);
+    let reason = reason.unwrap_or_else(|| format!("the server responded with status {status}"));
+    Err(match status.as_u16() {
+        404 => Error::NotFound { kind, key },
+        429 | 500.. => unavailable(reason),
+        _ => Error::Denied { kind, key, reason },
+    })
+}

@@ -1,0 +1,42 @@
+//! Logs why a node has to wait for its servers.
+
+use quorate_resources::Error;
+use quorate_seams::{Monotonic, SharedClock};
+use std::time::Duration;
+
+/// The interval at which the message is repeated.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Logs failed attempts: the first one at once, and later ones only from time to time.
+pub(crate) struct RetryLog {
+    clock: SharedClock,
+    last: Option<Monotonic>,
+}
+
+impl RetryLog {
+    pub(crate) fn new(clock: &SharedClock) -> Self {
+        Self { clock: clock.clone(), last: None }
+    }
+
+    pub(crate) fn warn(&mut self, error: &Error) {
+        let now = self.clock.now();
+        if self.last.is_none_or(|last| now - last >= LOG_INTERVAL) {
+            tracing::warn!("no server accepts this node, retrying: {}", explain(error));
+            self.last = Some(now);
+        }
+    }
+}
+
+/// Adds a remedy to TLS errors that do not explain themselves.
+fn explain(error: &Error) -> String {
+    let text = error.to_string();
+    if text.contains("UnknownIssuer") {
+        return format!(
+            "{text} (the server has another authority than the join token: use a join token of this cluster)"
+        );
+    }
+    if text.contains("certificate expired") || text.contains("certificate not valid yet") {
+        return format!("{text} (check the clocks of this machine and of the server)");
+    }
+    text
+}

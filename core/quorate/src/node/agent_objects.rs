@@ -1,0 +1,64 @@
+//! Access to the control plane for agents in the same process: objects, and tokens of service accounts.
+
+use async_trait::async_trait;
+use quorate_agent::{ControlPlane, StatusChange};
+use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
+use quorate_resources::{DeleteOptions, Error, Object, Objects};
+use quorate_seams::Seams;
+use quorate_types::{GroupKind, ObjectKey};
+
+/// Objects for an [`Agent`](quorate_agent::Agent).
+#[derive(Clone, Debug)]
+pub(super) struct AgentObjects(pub(super) Objects);
+
+#[async_trait]
+impl ControlPlane for AgentObjects {
+    fn seams(&self) -> &Seams {
+        self.0.seams()
+    }
+
+    async fn get(&self, kind: &GroupKind, key: &ObjectKey) -> Result<Object, Error> {
+        self.0.get(kind, key).await
+    }
+
+    async fn pods(&self, node: &str) -> Result<Vec<Object>, Error> {
+        ControlPlane::pods(&self.0, node).await
+    }
+
+    async fn create(&self, object: Object) -> Result<Object, Error> {
+        self.0.create(object).await
+    }
+
+    async fn update(&self, object: Object) -> Result<Object, Error> {
+        self.0.update(object).await
+    }
+
+    async fn update_status(&self, object: Object) -> Result<Object, Error> {
+        self.0.update_status(object).await
+    }
+
+    async fn update_statuses(&self, changes: Vec<StatusChange>) -> Result<(), Error> {
+        ControlPlane::update_statuses(&self.0, changes).await
+    }
+
+    async fn delete(
+        &self,
+        kind: &GroupKind,
+        key: &ObjectKey,
+        options: DeleteOptions,
+    ) -> Result<(), Error> {
+        self.0.delete(kind, key, options).await.map(drop)
+    }
+
+    fn issues_tokens(&self) -> bool {
+        true
+    }
+
+    async fn create_token(
+        &self,
+        account: &ObjectKey,
+        request: TokenRequestSpec,
+    ) -> Result<String, Error> {
+        quorate_serving::create_account_token(&self.0, account, request).await
+    }
+}

@@ -1,0 +1,106 @@
+//! The pod network between machines.
+
+use crate::Error;
+use quorate_agent::backend::{HostGateway, NetworkBackend, WireGuard};
+use quorate_seams::Seams;
+use std::mem::discriminant;
+use std::str::FromStr;
+use std::sync::Arc;
+
+/// How packets travel between pods on different machines, if pods have network namespaces of their own. All nodes of a
+/// cluster need the same backend; only [`Backend::Auto`] also works with nodes that use one of the encrypting backends.
+/// Otherwise nodes cannot reach each other's pods.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub enum Backend {
+    /// `host-gw`: plain routes via the nodes, which must be on one network.
+    #[default]
+    HostGateway,
+    /// `wireguard`: encrypted by the kernel; needs its WireGuard module.
+    WireGuard,
+    /// `tls`: encrypted connections between the agents. Needs the feature `worker`.
+    #[cfg(feature = "worker")]
+    Tls,
+    /// `auto`: encrypted, with WireGuard between machines that support it, and otherwise TLS between the agents.
+    Auto,
+    /// A backend that the application implements.
+    Own(Arc<dyn NetworkBackend>),
+}
+
+impl Backend {
+    /// The backends that a node can use, in order of preference.
+    pub(crate) fn of_node(&self, seams: &Seams) -> Result<Vec<Arc<dyn NetworkBackend>>, Error> {
+        let wireguard =
+            || -> Arc<dyn NetworkBackend> { Arc::new(WireGuard::new(seams.random.clone())) };
+        Ok(match self {
+            Self::HostGateway => vec![Arc::new(HostGateway) as Arc<dyn NetworkBackend>],
+            Self::WireGuard => vec![wireguard()],
+            #[cfg(feature = "worker")]
+            Self::Tls => vec![tls(seams)?],
+            #[cfg(feature = "worker")]
+            Self::Auto => vec![wireguard(), tls(seams)?],
+            #[cfg(not(feature = "worker"))]
+            Self::Auto => vec![wireguard()],
+            Self::Own(backend) => vec![Arc::clone(backend)],
+        })
+    }
+}
+
+/// Connections between agents, with a self-signed certificate generated for this one.
+#[cfg(feature = "worker")]
+fn tls(seams: &Seams) -> Result<Arc<dyn NetworkBackend>, Error> {
+    let made = rcgen::generate_simple_self_signed(["quorate-agent".to_owned()]);
+    let made = made.map_err(|error| Error::Builder {
+        field: "network_backend",
+        reason: format!("cannot create a certificate: {error}"),
+    })?;
+    let (certificate, key) = (made.cert.der().to_vec(), made.signing_key.serialize_der());
+    Ok(Arc::new(quorate_agent::backend::Tls::new(certificate, key, seams.clock.clone())))
+}
+
+/// Two backends of the application are equal only if they are the same value.
+impl PartialEq for Backend {
+    fn eq(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Own(one), Self::Own(other)) => Arc::ptr_eq(one, other),
+            _ => discriminant(self) == discriminant(other),
+        }
+    }
+}
+
+impl Eq for Backend {}
+
+/// Parses the names above, and `wireguard-native`, which is k3s' name for `wireguard`.
+impl FromStr for Backend {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Ok(match text.to_ascii_lowercase().as_str() {
+            "host-gw" => Self::HostGateway,
+            "wireguard" | "wireguard-native" => Self::WireGuard,
+            #[cfg(feature = "worker")]
+            "tls" => Self::Tls,
+            "auto" => Self::Auto,
+            _ => return Err("must be host-gw, wireguard, tls or auto".to_owned()),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backends_parse_from_their_flannel_and_k3s_names() {
+        let names = |text: &str| {
+            let backend: Backend = text.parse().unwrap();
+            let all = backend.of_node(&Seams::system()).unwrap();
+            all.iter().map(|backend| backend.name()).collect::<Vec<_>>()
+        };
+        assert_eq!(names("host-gw"), ["host-gw"]);
+        assert_eq!(names("WireGuard-Native"), ["wireguard"]);
+        #[cfg(feature = "worker")]
+        assert_eq!((names("tls"), names("auto")), (vec!["tls"], vec!["wireguard", "tls"]));
+        assert!("vxlan".parse::<Backend>().unwrap_err().contains("host-gw"));
+    }
+}

@@ -1,0 +1,89 @@
+//! Nodes in this process: each is an agent with its executors.
+
+#[cfg(feature = "server")]
+mod agent_objects;
+mod backend;
+mod context;
+#[cfg(feature = "docker")]
+mod docker;
+mod options;
+#[cfg(feature = "process")]
+mod process;
+mod timing;
+#[cfg(feature = "wasm")]
+mod wasm;
+
+pub use backend::Backend;
+pub use context::NodeContext;
+pub(crate) use context::{ExecutorFactory, executor_factory};
+pub(crate) use options::{NodeOptions, node_settings};
+pub use timing::NodeTiming;
+
+use crate::Error;
+use crate::range::PodNetworks;
+use quorate_agent::{Agent, PodAddresses};
+use quorate_network::LoopbackRange;
+use quorate_reconcile::Cache;
+use quorate_resources::Objects;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use tokio::sync::Mutex;
+
+/// What all nodes of this process have in common.
+pub(crate) struct NodeLauncher {
+    pub(crate) options: NodeOptions,
+    pub(crate) executors: Vec<ExecutorFactory>,
+    pub(crate) dir: PathBuf,
+}
+
+/// The nodes that run in this process, by number.
+pub(crate) type Nodes = Arc<Mutex<BTreeMap<u8, Arc<Agent>>>>;
+
+impl NodeLauncher {
+    /// The name of the node with this number.
+    pub(crate) fn name(number: u8) -> String {
+        format!("node-{}", u16::from(number) + 1)
+    }
+
+    /// Starts the node with this number, for the first time or again.
+    pub(crate) async fn start(
+        &self,
+        number: u8,
+        range: LoopbackRange,
+        objects: Objects,
+        cache: Arc<Cache>,
+    ) -> Result<Arc<Agent>, Error> {
+        let name = Self::name(number);
+        let dir = self.dir.join(&name);
+        let seams = objects.seams().clone();
+        let networks = self.options.networks(range);
+        let pods = PodAddresses::new(networks.range.node_subnet(number), 24);
+        let pods = pods.map_err(|reason| Error::Node { node: name.clone(), reason })?;
+        let context = NodeContext {
+            name: name.clone(),
+            dir: dir.join("run"),
+            address: pods.host(),
+            store: Some(objects.store().clone()),
+            seams: seams.clone(),
+        };
+        let mut options = self.options.agent(context, &dir, &self.executors).await?;
+        options.pod_addresses = pods;
+        let mut agent = Agent::builder(control_plane(objects), cache, options);
+        agent = match (networks.refused, self.options.pod_networks) {
+            (_, PodNetworks::Never) => agent,
+            // Events tell pods about it only if network namespaces were requested explicitly.
+            (Some(reason), PodNetworks::Always) => agent.shared_network(reason),
+            _ => agent.pod_networks(),
+        };
+        let agent = self.options.configure(&seams)?(agent).start().await;
+        agent.map(Arc::new).map_err(|error| Error::node(&name, &error))
+    }
+}
+
+/// The view of the control plane for an agent in this process.
+pub(crate) fn control_plane(objects: Objects) -> impl quorate_agent::ControlPlane {
+    #[cfg(feature = "server")]
+    let objects = agent_objects::AgentObjects(objects);
+    objects
+}

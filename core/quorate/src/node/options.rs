@@ -1,0 +1,210 @@
+//! Settings of nodes, whether they run in the cluster's process or in one of their own.
+
+use super::context::{ExecutorFactory, NodeContext};
+use super::{Backend, NodeTiming};
+use crate::Error;
+use crate::paths::warn_of_missing;
+use crate::range::{AddressUsers, PodNetworks, PodRange};
+use futures::future::try_join_all;
+use quorate_agent::csi::VolumeDriver;
+use quorate_agent::{AgentBuilder, AgentOptions, Capacity, NodeResources};
+use quorate_embedded::Members;
+use quorate_network::ClusterRange;
+use quorate_resources::Objects;
+use quorate_seams::Seams;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// The node settings that [`ClusterBuilder`](crate::ClusterBuilder) and [`WorkerBuilder`](crate::WorkerBuilder) have in
+/// common.
+#[derive(Clone, Default)]
+pub(crate) struct NodeOptions {
+    pub(crate) timing: NodeTiming,
+    pub(crate) capacity: Capacity,
+    pub(crate) resources: NodeResources,
+    pub(crate) docker: Option<PathBuf>,
+    /// The directory of local images, which are named `name:tag`.
+    pub(crate) images: Option<PathBuf>,
+    /// The shim program, if one was configured.
+    pub(crate) shim: Option<PathBuf>,
+    /// Whether nodes run without the process executor.
+    shim_failed: bool,
+    pub(crate) host_paths: Vec<PathBuf>,
+    pub(crate) labels: BTreeMap<String, String>,
+    pub(crate) executors: Vec<ExecutorFactory>,
+    pub(crate) drivers: Vec<Arc<dyn VolumeDriver>>,
+    pub(crate) backend: Backend,
+    /// Whether pods get network namespaces of their own.
+    pub(crate) pod_networks: PodNetworks,
+    /// The address at which nodes on other machines reach this one.
+    pub(crate) address: Option<IpAddr>,
+    /// The resulting pod network, once it is decided.
+    networks: Option<PodRange>,
+}
+
+/// Defines the setters that both builders have, for one of them.
+macro_rules! node_settings {
+    ($builder:ty) => {
+        impl $builder {
+            /// Directory of local images: the image `name:tag` of a process pod is the executable file
+            /// `<dir>/<name>/<tag>`. The directory must exist.
+            #[must_use]
+            pub fn images(mut self, dir: impl Into<std::path::PathBuf>) -> Self {
+                self.node.images = Some(crate::paths::absolute(dir));
+                self
+            }
+
+            /// The program that supervises process pods. By default it is `quorate-shim` if that lies beside this
+            /// program, and otherwise this program itself, whose `main` then needs [`#[quorate::main]`](crate::main) or
+            /// a call to [`maybe_shim`](crate::maybe_shim) as its first statement.
+            #[must_use]
+            pub fn shim(mut self, program: impl Into<std::path::PathBuf>) -> Self {
+                self.node.shim = Some(crate::paths::absolute(program));
+                self
+            }
+
+            /// Allows pods to mount this directory, or anything in it, as a `hostPath` volume. By default all such
+            /// volumes are rejected. The directory must exist. It does not restrict persistent volumes: they lie where
+            /// their `PersistentVolume` says.
+            #[must_use]
+            pub fn host_path(mut self, dir: impl Into<std::path::PathBuf>) -> Self {
+                self.node.host_paths.push(crate::paths::absolute(dir));
+                self
+            }
+
+            /// Adds an executor to every node that this builder creates, in addition to those that this crate's
+            /// features provide.
+            #[must_use]
+            pub fn executor(
+                mut self,
+                make: impl Fn(&crate::NodeContext) -> crate::Result<quorate_executor::SharedExecutor>
+                + Send
+                + Sync
+                + 'static,
+            ) -> Self {
+                self.node.executors.push(crate::node::executor_factory(make));
+                self
+            }
+
+            /// Adds a volume driver, which PersistentVolumes name in `csi.driver`, to every node that this builder
+            /// creates. See [`csi`](quorate_agent::csi).
+            #[must_use]
+            pub fn volume_driver(
+                mut self,
+                driver: impl quorate_agent::csi::VolumeDriver,
+            ) -> Self {
+                self.node.drivers.push(std::sync::Arc::new(driver));
+                self
+            }
+
+            /// How packets travel between pods on different machines, if pods have network namespaces of their own;
+            /// plain routes by default.
+            #[must_use]
+            pub fn network_backend(mut self, backend: crate::Backend) -> Self {
+                self.node.backend = backend;
+                self
+            }
+
+            /// Runs pods with `runtimeClassName: docker` as containers of the Docker Engine that listens on this
+            /// socket, usually `/var/run/docker.sock`. Needs the feature `docker`.
+            #[cfg(feature = "docker")]
+            #[must_use]
+            pub fn docker(mut self, socket: impl Into<std::path::PathBuf>) -> Self {
+                self.node.docker = Some(socket.into());
+                self
+            }
+        }
+    };
+}
+pub(crate) use node_settings;
+
+impl NodeOptions {
+    /// Fails if the nodes could not run any pods. If they have other executors, an unusable shim only disables process
+    /// pods, which is logged.
+    pub(crate) async fn check(&mut self) -> Result<(), Error> {
+        warn_of_missing("host_path", &self.host_paths);
+        warn_of_missing("images", &self.images);
+        #[cfg(feature = "process")]
+        if let Err(error) = super::process::check_shim(self.shim.clone()).await {
+            if self.executors.is_empty() && self.docker.is_none() {
+                return Err(error);
+            }
+            tracing::warn!(%error, "pods cannot run as processes");
+            self.shim_failed = true;
+        }
+        Ok(())
+    }
+
+    /// Decides on the addresses of pods and Services, before any node starts. `range` is the cluster's range on this
+    /// machine.
+    pub(crate) async fn settle_networks(
+        &mut self,
+        range: ClusterRange,
+        objects: &Objects,
+        users: AddressUsers,
+        members: &Members,
+    ) -> Result<(), Error> {
+        let settled = PodRange::settle(objects, range, self.pod_networks, users, members).await?;
+        self.networks = Some(settled);
+        Ok(())
+    }
+
+    /// The pod network that [`Self::settle_networks`] has chosen; `range` if it has not run.
+    pub(crate) fn networks(&self, range: ClusterRange) -> PodRange {
+        self.networks.clone().unwrap_or(PodRange { range, refused: None })
+    }
+
+    /// Why pods share the network of their nodes although network namespaces were requested.
+    pub(crate) fn refused_networks(&self) -> Option<&str> {
+        self.networks.as_ref()?.refused.as_deref()
+    }
+
+    /// The factories of each node's executors: those of this crate's features, then the application's. `nodes` is the
+    /// number of nodes in this process, `dir` the data directory.
+    #[allow(unused_variables, reason = "each is for the executor of one feature")]
+    pub(crate) fn factories(&self, nodes: u8, dir: Option<&Path>) -> Vec<ExecutorFactory> {
+        let built_in: [Option<ExecutorFactory>; _] = [
+            #[cfg(feature = "process")]
+            (!self.shim_failed)
+                .then(|| super::process::factory(self.images.clone(), self.shim.clone())),
+            #[cfg(feature = "wasm")]
+            Some(super::wasm::factory(nodes)),
+            #[cfg(feature = "docker")]
+            super::docker::factory(self.docker.as_deref(), dir),
+        ];
+        built_in.into_iter().flatten().chain(self.executors.iter().cloned()).collect()
+    }
+
+    /// The settings of a node's agent, which keeps its files in `dir`. The caller still has to set the pod addresses.
+    pub(crate) async fn agent(
+        &self,
+        context: NodeContext,
+        dir: &Path,
+        factories: &[ExecutorFactory],
+    ) -> Result<AgentOptions, Error> {
+        let mut options = AgentOptions::new(&context.name, dir);
+        options.labels.clone_from(&self.labels);
+        options.capacity = self.capacity;
+        options.host_paths.clone_from(&self.host_paths);
+        options.host_ip = self.address;
+        (options.heartbeat, options.lease_duration) = (self.timing.heartbeat, self.timing.lease);
+        options.executors =
+            try_join_all(factories.iter().map(|make| make(context.clone()))).await?;
+        Ok(options)
+    }
+
+    /// Returns what adds the resources, the network backends and the volume drivers to an agent.
+    pub(crate) fn configure(
+        &self,
+        seams: &Seams,
+    ) -> Result<impl FnOnce(AgentBuilder) -> AgentBuilder + use<>, Error> {
+        let backends = self.backend.of_node(seams)?;
+        let (resources, drivers) = (self.resources.clone(), self.drivers.clone());
+        Ok(move |agent: AgentBuilder| {
+            let agent = backends.into_iter().fold(agent, AgentBuilder::network_backend);
+            drivers.into_iter().fold(agent, AgentBuilder::volume_driver).resources(resources)
+        })
+    }
+}

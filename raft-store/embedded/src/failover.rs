@@ -1,0 +1,279 @@
+//! One store handle for all members of the process: requests go to the preferred member for as long as it answers.
+//!
+//! Agents, the service proxy and the application use it, so that the loss of a member costs them a retry at most.
+//! Invariant: a write is only retried on the next member if the previous one has certainly not carried it out. If the
+//! outcome is unknown, the caller gets the error.
+
+use async_trait::async_trait;
+use quorate_seams::sync::Mutex;
+use quorate_seams::{Monotonic, Seams, Task, spawn};
+use quorate_store::{
+    Certainty, Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, SharedStore,
+    Status, Store, Txn, TxnResponse, WatchRequest, WatchStream,
+};
+use quorate_types::{LeaseId, MemberId, Revision};
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// Pause before the next attempt if a member could not answer.
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A store whose members may come and go.
+#[derive(Debug)]
+pub struct FailoverStore {
+    members: Mutex<Members>,
+    seams: Seams,
+    /// How long a request is retried.
+    retry_timeout: Duration,
+    status: watch::Sender<Status>,
+    follower: Mutex<Option<Task<()>>>,
+}
+
+#[derive(Debug, Default)]
+struct Members {
+    stores: BTreeMap<MemberId, SharedStore>,
+    preferred: Option<MemberId>,
+}
+
+impl FailoverStore {
+    /// A store without members, which retries each request for this time.
+    pub fn new(seams: Seams, retry_timeout: Duration) -> Arc<Self> {
+        Arc::new(Self {
+            members: Mutex::default(),
+            seams,
+            retry_timeout,
+            status: watch::Sender::new(Status::default()),
+            follower: Mutex::default(),
+        })
+    }
+
+    /// Adds a member, or replaces its store.
+    pub fn insert(&self, id: MemberId, store: SharedStore) {
+        let mut members = self.members.lock();
+        members.stores.insert(id, store);
+        if members.preferred.is_none() {
+            self.prefer(&mut members, id);
+        }
+    }
+
+    /// Removes a member.
+    pub fn remove(&self, id: MemberId) {
+        let mut members = self.members.lock();
+        members.stores.remove(&id);
+        if members.preferred == Some(id) {
+            members.preferred = None;
+            if let Some(next) = members.stores.keys().next().copied() {
+                self.prefer(&mut members, next);
+            }
+        }
+    }
+
+    /// The status of each member in this process.
+    pub fn statuses(&self) -> Vec<Status> {
+        self.members.lock().stores.values().map(|store| store.status()).collect()
+    }
+
+    /// Sends requests to this member from now on, and forwards its status.
+    fn prefer(&self, members: &mut Members, id: MemberId) {
+        members.preferred = Some(id);
+        let Some(store) = members.stores.get(&id) else { return };
+        let (mut source, target) = (store.status_watch(), self.status.clone());
+        let follow = async move {
+            loop {
+                target.send_replace(*source.borrow_and_update());
+                if source.changed().await.is_err() {
+                    return;
+                }
+            }
+        };
+        let mut follower = self.follower.lock();
+        *follower = Some(spawn(follow));
+    }
+
+    fn current(&self) -> Option<(MemberId, SharedStore)> {
+        let members = self.members.lock();
+        let id = members.preferred?;
+        Some((id, members.stores.get(&id)?.clone()))
+    }
+
+    /// Prefers the next member instead of one that could not answer, unless that has already happened.
+    fn leave(&self, id: MemberId) {
+        let mut members = self.members.lock();
+        if members.preferred != Some(id) {
+            return;
+        }
+        let after = members.stores.range(MemberId(id.0 + 1)..).next();
+        let next = after.or_else(|| members.stores.iter().next()).map(|(next, _)| *next);
+        if let Some(next) = next {
+            self.prefer(&mut members, next);
+        }
+    }
+
+    async fn ask<T, F, Fut>(&self, request: F) -> Result<T, Error>
+    where
+        F: Fn(SharedStore) -> Fut,
+        Fut: Future<Output = Result<T, Error>>,
+    {
+        let give_up = self.seams.clock.now() + self.retry_timeout;
+        loop {
+            let error = match self.current() {
+                Some((id, store)) => match request(store).await {
+                    Err(error) if may_move_on(&error) => {
+                        self.leave(id);
+                        error
+                    }
+                    Err(error @ Error::Fatal { .. }) => {
+                        self.leave(id);
+                        return Err(error);
+                    }
+                    settled => return settled,
+                },
+                None => Error::unavailable("no member of the store runs in this process"),
+            };
+            self.pause(give_up).await.ok_or(error)?;
+        }
+    }
+
+    /// As [`Self::ask`], for a request that changes nothing: if a member has failed, the next one is asked.
+    async fn read<T, F, Fut>(&self, request: F) -> Result<T, Error>
+    where
+        F: Fn(SharedStore) -> Fut,
+        Fut: Future<Output = Result<T, Error>>,
+    {
+        let mut asked = 1;
+        loop {
+            match self.ask(&request).await {
+                Err(Error::Fatal { .. }) if asked < self.members.lock().stores.len() => asked += 1,
+                settled => return settled,
+            }
+        }
+    }
+
+    /// Pauses before a retry; `None` once the time limit has passed.
+    async fn pause(&self, give_up: Monotonic) -> Option<()> {
+        if self.seams.clock.now() >= give_up {
+            return None;
+        }
+        self.seams.clock.sleep(RETRY_INTERVAL).await;
+        Some(())
+    }
+}
+
+fn may_move_on(error: &Error) -> bool {
+    error.is_transient() && error.certainty() == Certainty::DefinitelyNot
+}
+
+#[async_trait]
+impl Store for FailoverStore {
+    async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
+        let request = &request;
+        self.read(|store| async move { store.range(request.clone()).await }).await
+    }
+
+    async fn page(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
+        let request = &request;
+        self.read(|store| async move { store.page(request.clone()).await }).await
+    }
+
+    async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
+        let txn = &txn;
+        self.ask(|store| async move { store.txn(txn.clone()).await }).await
+    }
+
+    async fn compact(&self, revision: Revision) -> Result<(), Error> {
+        self.ask(|store| async move { store.compact(revision).await }).await
+    }
+
+    async fn watch(&self, request: WatchRequest) -> Result<WatchStream, Error> {
+        let request = &request;
+        self.read(|store| async move { store.watch(request.clone()).await }).await
+    }
+
+    async fn lease_grant(&self, id: LeaseId, ttl: Duration) -> Result<LeaseGranted, Error> {
+        self.ask(|store| async move { store.lease_grant(id, ttl).await }).await
+    }
+
+    async fn lease_revoke(&self, id: LeaseId) -> Result<(), Error> {
+        self.ask(|store| async move { store.lease_revoke(id).await }).await
+    }
+
+    async fn lease_keep_alive(&self, id: LeaseId) -> Result<Duration, Error> {
+        self.ask(|store| async move { store.lease_keep_alive(id).await }).await
+    }
+
+    async fn lease_time_to_live(&self, id: LeaseId) -> Result<LeaseTimeToLive, Error> {
+        self.ask(|store| async move { store.lease_time_to_live(id).await }).await
+    }
+
+    async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
+        self.ask(|store| async move { store.leases().await }).await
+    }
+
+    fn status(&self) -> Status {
+        self.current().map(|(_, store)| store.status()).unwrap_or_default()
+    }
+
+    fn status_watch(&self) -> watch::Receiver<Status> {
+        self.status.subscribe()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_seams::SystemClock;
+    use quorate_store::MemoryStore;
+
+    fn member() -> Arc<MemoryStore> {
+        MemoryStore::new(SystemClock::shared())
+    }
+
+    fn over(stores: [&Arc<MemoryStore>; 2]) -> Arc<FailoverStore> {
+        let endpoints = FailoverStore::new(Seams::system(), Duration::from_secs(5));
+        for (id, store) in (1..).zip(stores) {
+            endpoints.insert(MemberId(id), store.clone());
+        }
+        endpoints
+    }
+
+    #[tokio::test]
+    async fn an_unavailable_member_is_failed_over() {
+        let (one, two) = (member(), member());
+        one.fail_next(Error::unavailable("stopping"));
+        over([&one, &two]).txn(Txn::put("key", "value")).await.unwrap();
+        assert_eq!(two.range(RangeRequest::key("key")).await.unwrap().kvs.len(), 1);
+        assert_eq!(one.range(RangeRequest::key("key")).await.unwrap().kvs.len(), 0);
+    }
+
+    #[tokio::test]
+    async fn an_unknown_outcome_is_never_tried_elsewhere() {
+        let (one, two) = (member(), member());
+        one.fail_next(Error::Timeout);
+        let error = over([&one, &two]).txn(Txn::put("key", "value")).await.unwrap_err();
+        assert_eq!(error, Error::Timeout);
+        assert_eq!(two.range(RangeRequest::key("key")).await.unwrap().kvs.len(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_member_that_has_failed_is_left_and_the_write_is_not_repeated() {
+        let (one, two) = (member(), member());
+        let (endpoints, failed) =
+            (over([&one, &two]), Error::Fatal { reason: "damaged".to_owned() });
+        one.fail_next(failed.clone());
+        assert_eq!(endpoints.txn(Txn::put("key", "lost")).await.unwrap_err(), failed);
+        endpoints.txn(Txn::put("key", "value")).await.unwrap();
+        assert_eq!(two.range(RangeRequest::key("key")).await.unwrap().kvs[0].version, 1);
+    }
+
+    #[tokio::test]
+    async fn a_removed_member_is_no_longer_asked() {
+        let (one, two) = (member(), member());
+        let endpoints = over([&one, &two]);
+        endpoints.remove(MemberId(1));
+        endpoints.txn(Txn::put("key", "value")).await.unwrap();
+        assert_eq!(two.range(RangeRequest::key("key")).await.unwrap().kvs.len(), 1);
+    }
+}

@@ -1,0 +1,76 @@
+//! Launchers start the members of a cluster, whatever kind of store these are.
+
+use crate::Error;
+use async_trait::async_trait;
+use quorate_seams::Clock;
+use quorate_store::SharedStore;
+use quorate_types::MemberId;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Starts the members of one cluster that run in this process.
+#[async_trait]
+pub trait MemberLauncher: Send + Sync + fmt::Debug {
+    /// The ids of these members.
+    fn ids(&self) -> Vec<MemberId>;
+    /// Starts a member. The first start helps to form the cluster; later ones rejoin it.
+    async fn start(&self, id: MemberId) -> Result<Arc<dyn RunningMember>, Error>;
+    /// Restores a backup into the unused directories of this process's members; every process restores the same backup.
+    async fn restore(&self, _: &std::path::Path) -> Result<(), Error> {
+        let reason = "only a member that has a process of its own can be restored alone".to_owned();
+        Err(Error::Setting { field: "peers", reason })
+    }
+    /// Makes this process's member, which must be stopped, the only one of its cluster.
+    async fn force_new_cluster(&self) -> Result<(), Error> {
+        let reason = "only a member that has a process of its own can be left alone".to_owned();
+        Err(Error::Setting { field: "peers", reason })
+    }
+    /// Finds out the ids of this process's members. Called before [`Self::ids`] is used.
+    async fn settle(&self) -> Result<(), Error> {
+        Ok(())
+    }
+    /// What precedes an address in the URL of a peer; `None` if all members share this process.
+    fn peer_scheme(&self) -> Option<&'static str> {
+        None
+    }
+}
+
+/// The running members of this process.
+pub type Members = BTreeMap<MemberId, Arc<dyn RunningMember>>;
+
+/// A running member. It compacts the store's history while it leads.
+#[async_trait]
+pub trait RunningMember: Send + Sync + fmt::Debug {
+    /// The store as seen by this member.
+    fn store(&self) -> SharedStore;
+    /// The same for control plane and maintenance, whose writes a full store still accepts.
+    fn reserve(&self) -> SharedStore {
+        self.store()
+    }
+    /// Whether it rejects writes that would make the store grow.
+    fn is_full(&self) -> bool {
+        false
+    }
+    /// The member of the replicated store; `None` if the store is kept in memory.
+    #[cfg(feature = "raft")]
+    fn durable(&self) -> Option<&quorate_member::Member> {
+        None
+    }
+    /// Waits until the member knows the leader and has caught up with it.
+    async fn ready(&self, limit: Duration) -> Result<(), Error>;
+    /// Whether all members of the cluster can read the formats of this version. This waits a moment for members that
+    /// are just starting.
+    async fn all_read(&self, _: u8, _: &dyn Clock) -> bool {
+        true
+    }
+    /// Waits until the member has failed permanently, and returns the reason. Never returns if that does not happen.
+    async fn failed(&self) -> Error {
+        std::future::pending().await
+    }
+    /// Stops it in order.
+    async fn shut_down(&self) -> Result<(), Error>;
+    /// Stops it as a crash would.
+    async fn kill(&self);
+}

@@ -1,0 +1,115 @@
+//! The lock of a data directory: only one cluster or node uses it at a time.
+
+use crate::Error;
+use crate::layout::unusable;
+use quorate_seams::OsDisk;
+use std::fs::{DirBuilder, File, TryLockError};
+use std::io::{Read, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::Path;
+
+/// The file that is locked; it contains the process id of the holder.
+const LOCK_FILE: &str = "lock";
+
+/// All names of any group together show that a cluster or node has used the directory before.
+const MARKER_FILES: [&[&str]; 4] =
+    [&[LOCK_FILE], &["cluster.json"], &["member/identity"], &["journal", "run"]];
+
+/// An exclusive lock on a directory, held until the value is dropped or the process ends, however it ends.
+#[derive(Debug)]
+pub struct DirLock {
+    _file: File,
+}
+
+impl DirLock {
+    /// Locks a directory, and creates it if necessary.
+    pub fn take(dir: &Path) -> Result<Self, Error> {
+        let path = dir.join(LOCK_FILE);
+        let io = |source| unusable(dir, &source);
+        // An earlier run may have left its directory readable to others. The first release made no lock file.
+        let is_ours =
+            MARKER_FILES.iter().any(|names| names.iter().all(|name| dir.join(name).exists()));
+        DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(io)?;
+        let mut options = File::options();
+        let file =
+            options.create(true).truncate(false).read(true).write(true).mode(0o600).open(&path);
+        let mut file = file.map_err(io)?;
+        if is_ours && let Err(error) = OsDisk::restrict(dir).and_then(|()| OsDisk::restrict(&path))
+        {
+            tracing::warn!("other users may be able to read {}: {error}", dir.display());
+        }
+        match file.try_lock() {
+            Ok(()) => {}
+            Err(TryLockError::WouldBlock) => return Err(in_use(dir, file)),
+            Err(TryLockError::Error(source)) => return Err(io(source)),
+        }
+        file.set_len(0).and_then(|()| write!(file, "{}", std::process::id())).map_err(io)?;
+        Ok(Self { _file: file })
+    }
+}
+
+fn in_use(dir: &Path, mut file: File) -> Error {
+    let mut holder = String::new();
+    // The process id is only for the error message: the holder may not have written it yet.
+    let _ = file.read_to_string(&mut holder);
+    let holder = match holder.parse::<u32>() {
+        Ok(pid) if pid == std::process::id() => {
+            "this process, which has started it already".to_owned()
+        }
+        Ok(pid) => format!("process {pid}"),
+        Err(_) => "another process".to_owned(),
+    };
+    let reason = format!("is in use by {holder}: stop it first, or choose another directory");
+    Error::Layout { path: dir.to_owned(), reason }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_has_one_user_at_a_time() {
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path().join("data");
+        let held = DirLock::take(&dir).unwrap();
+        let error = DirLock::take(&dir).unwrap_err().to_string();
+        for words in [dir.to_str().unwrap(), "is in use by this process"] {
+            assert!(error.contains(words), "{error}");
+        }
+        drop(held);
+        DirLock::take(&dir).unwrap();
+    }
+
+    #[test]
+    fn the_directory_and_its_lock_are_made_private() {
+        use std::os::unix::fs::PermissionsExt;
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path().join("data");
+        for _ in 0..2 {
+            drop(DirLock::take(&dir).unwrap());
+            for (path, wanted) in [(dir.clone(), 0o700), (dir.join(LOCK_FILE), 0o600)] {
+                let mode = std::fs::metadata(&path).unwrap().permissions().mode() & 0o777;
+                assert_eq!(mode, wanted, "{}: {mode:o}", path.display());
+                std::fs::set_permissions(&path, PermissionsExt::from_mode(wanted | 0o044)).unwrap();
+            }
+        }
+    }
+
+    #[test]
+    fn a_directory_of_the_first_release_is_closed_at_the_next_start() {
+        use std::os::unix::fs::PermissionsExt;
+        let mode_after = |names: &[&str]| {
+            let root = tempfile::tempdir().unwrap();
+            for name in names {
+                std::fs::create_dir_all(root.path().join(name)).unwrap();
+            }
+            std::fs::set_permissions(root.path(), PermissionsExt::from_mode(0o755)).unwrap();
+            drop(DirLock::take(root.path()).unwrap());
+            std::fs::metadata(root.path()).unwrap().permissions().mode() & 0o777
+        };
+        for names in &MARKER_FILES[1..] {
+            assert_eq!(mode_after(names), 0o700, "{names:?}");
+        }
+        assert_eq!(mode_after(&["journal"]), 0o755, "other directories have a journal, too");
+    }
+}

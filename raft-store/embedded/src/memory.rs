@@ -1,0 +1,61 @@
+//! A launcher with a single member that keeps everything in memory, for tests and experiments.
+
+use crate::Error;
+use crate::launcher::{MemberLauncher, RunningMember};
+use async_trait::async_trait;
+use quorate_seams::{SharedClock, Task, spawn};
+use quorate_store::{AutoCompaction, MemoryStore, SharedStore, auto_compact};
+use quorate_types::MemberId;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Starts the only member of a store in memory.
+#[derive(Debug)]
+pub struct MemoryLauncher {
+    store: Arc<MemoryStore>,
+    clock: SharedClock,
+    kept: AutoCompaction,
+}
+
+impl MemoryLauncher {
+    /// An empty store that keeps this much history.
+    pub fn new(clock: SharedClock, kept: AutoCompaction) -> Self {
+        Self { store: MemoryStore::new(clock.clone()), clock, kept }
+    }
+}
+
+#[async_trait]
+impl MemberLauncher for MemoryLauncher {
+    fn ids(&self) -> Vec<MemberId> {
+        vec![MemberId(1)]
+    }
+
+    async fn start(&self, _: MemberId) -> Result<Arc<dyn RunningMember>, Error> {
+        let (store, clock, kept) = (self.store.clone(), self.clock.clone(), self.kept);
+        let compactor = spawn(async move { auto_compact(&*store, &clock, kept).await });
+        Ok(Arc::new(MemoryMember { store: self.store.clone(), _compactor: compactor }))
+    }
+}
+
+#[derive(Debug)]
+struct MemoryMember {
+    store: Arc<MemoryStore>,
+    _compactor: Task<()>,
+}
+
+#[async_trait]
+impl RunningMember for MemoryMember {
+    fn store(&self) -> SharedStore {
+        self.store.clone()
+    }
+
+    async fn ready(&self, _: Duration) -> Result<(), Error> {
+        Ok(())
+    }
+
+    async fn shut_down(&self) -> Result<(), Error> {
+        Ok(())
+    }
+
+    async fn kill(&self) {}
+}

@@ -1,0 +1,207 @@
+//! Puts `quorate-encryption` around every member of the store, which are the only way to it.
+//!
+//! Invariants: a cluster whose store contains encrypted values does not start without a configuration; nothing is
+//! encrypted before every member can read it.
+
+use crate::{Error, MemberLauncher, RunningMember};
+use async_trait::async_trait;
+use quorate_encryption::{EncryptedStore, Encryption, Marker};
+use quorate_member::Member;
+use quorate_seams::sync::Mutex;
+use quorate_seams::{Clock, Seams, Task, timeout};
+use quorate_store::SharedStore;
+use quorate_types::MemberId;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The cluster version from which on all members can read encrypted values. Earlier ones take them for damaged objects.
+const READ_SINCE: u8 = 4;
+/// Interval at which the cluster's version is checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Waits until every member can read encrypted values.
+async fn all_can_read(
+    version: impl Fn() -> u8,
+    clock: &dyn Clock,
+    limit: Duration,
+) -> Result<(), Error> {
+    let rises = async {
+        while version() < READ_SINCE {
+            clock.sleep(POLL_INTERVAL).await;
+        }
+    };
+    let reason = "a server does not respond or runs a release that cannot read encrypted values: \
+                  upgrade all servers before you configure encryption";
+    let refused = || Error::Setting { field: "encryption_config", reason: reason.to_owned() };
+    timeout(clock, limit, rises).await.ok_or_else(refused)
+}
+
+/// Starts the task that rewrites stored values while the member with this store leads.
+type StartRewrite = fn(SharedStore, Arc<Encryption>, Seams) -> Task<()>;
+
+/// A launcher whose members encrypt what they store.
+#[derive(Debug)]
+pub struct EncryptingLauncher {
+    launcher: Arc<dyn MemberLauncher>,
+    /// `None` if there is no configuration.
+    with: Option<Arc<Encryption>>,
+    seams: Seams,
+    rewrite: StartRewrite,
+}
+
+impl EncryptingLauncher {
+    /// Without a configuration, members only check that their store has no encrypted values.
+    pub fn new(
+        launcher: Arc<dyn MemberLauncher>,
+        with: Option<Encryption>,
+        seams: &Seams,
+        rewrite: StartRewrite,
+    ) -> Self {
+        Self { launcher, with: with.map(Arc::new), seams: seams.clone(), rewrite }
+    }
+}
+
+#[async_trait]
+impl MemberLauncher for EncryptingLauncher {
+    fn ids(&self) -> Vec<MemberId> {
+        self.launcher.ids()
+    }
+
+    async fn start(&self, id: MemberId) -> Result<Arc<dyn RunningMember>, Error> {
+        let member = self.launcher.start(id).await?;
+        let (with, seams) = (self.with.clone(), self.seams.clone());
+        Ok(Arc::new(EncryptedMember {
+            member,
+            with,
+            seams,
+            rewrite: self.rewrite,
+            rewriting: Mutex::default(),
+        }))
+    }
+
+    fn peer_scheme(&self) -> Option<&'static str> {
+        self.launcher.peer_scheme()
+    }
+}
+
+/// A member whose store is only accessible through [`EncryptedStore`].
+#[derive(Debug)]
+struct EncryptedMember {
+    member: Arc<dyn RunningMember>,
+    with: Option<Arc<Encryption>>,
+    seams: Seams,
+    rewrite: StartRewrite,
+    /// Encrypts values that are already stored. It only works while this member leads.
+    rewriting: Mutex<Option<Task<()>>>,
+}
+
+impl EncryptedMember {
+    fn sealing(&self, store: SharedStore) -> SharedStore {
+        match &self.with {
+            Some(with) => {
+                let random = self.seams.random.clone();
+                Arc::new(EncryptedStore::new(store, Arc::clone(with), random))
+            }
+            None => store,
+        }
+    }
+
+    /// Records which keys may be encrypted, before any value is, and starts to rewrite existing values.
+    async fn begin(&self, limit: Duration) -> Result<(), Error> {
+        // A full store accepts this write as well.
+        let store = self.member.reserve();
+        let Some(with) = &self.with else {
+            if Marker::read(&store).await?.is_some() {
+                let reason = "the store holds encrypted values: name the file that has their keys";
+                return Err(Error::Setting { field: "encryption_config", reason: reason.into() });
+            }
+            return Ok(());
+        };
+        if with.seals()
+            && let Some(member) = self.member.durable()
+            && Marker::read(&store).await?.is_none()
+        {
+            let version = || member.core().cluster_version();
+            all_can_read(version, &*self.seams.clock, limit).await?;
+        }
+        Marker::announce(&store, with).await?;
+        let rewriting = (self.rewrite)(store, Arc::clone(with), self.seams.clone());
+        *self.rewriting.lock() = Some(rewriting);
+        Ok(())
+    }
+
+    fn end(&self) {
+        drop(self.rewriting.lock().take());
+    }
+}
+
+#[async_trait]
+impl RunningMember for EncryptedMember {
+    fn store(&self) -> SharedStore {
+        self.sealing(self.member.store())
+    }
+
+    fn reserve(&self) -> SharedStore {
+        self.sealing(self.member.reserve())
+    }
+
+    fn is_full(&self) -> bool {
+        self.member.is_full()
+    }
+
+    fn durable(&self) -> Option<&Member> {
+        self.member.durable()
+    }
+
+    async fn ready(&self, limit: Duration) -> Result<(), Error> {
+        self.member.ready(limit).await?;
+        self.begin(limit).await
+    }
+
+    async fn all_read(&self, version: u8, clock: &dyn Clock) -> bool {
+        self.member.all_read(version, clock).await
+    }
+
+    async fn failed(&self) -> Error {
+        self.member.failed().await
+    }
+
+    async fn shut_down(&self) -> Result<(), Error> {
+        self.end();
+        self.member.shut_down().await
+    }
+
+    async fn kill(&self) {
+        self.end();
+        self.member.kill().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+    use quorate_seams::ManualClock;
+    use std::sync::atomic::{AtomicU8, Ordering};
+
+    #[test]
+    fn encryption_waits_for_the_cluster_version() {
+        let (clock, version) = (ManualClock::new(), AtomicU8::new(3));
+        let limit = Duration::from_secs(60);
+        let wait = || {
+            let version = || version.load(Ordering::Relaxed);
+            all_can_read(version, &*clock, limit).boxed()
+        };
+        let mut waits = wait();
+        assert!((&mut waits).now_or_never().is_none());
+        clock.advance(limit);
+        let refused = (&mut waits).now_or_never().expect("an end").unwrap_err().to_string();
+        assert!(refused.contains("a release that cannot read encrypted values"), "{refused}");
+
+        let mut waits = wait();
+        assert!((&mut waits).now_or_never().is_none());
+        version.store(READ_SINCE, Ordering::Relaxed);
+        clock.advance(POLL_INTERVAL);
+        (&mut waits).now_or_never().expect("an end").unwrap();
+    }
+}

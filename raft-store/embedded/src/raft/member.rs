@@ -1,0 +1,178 @@
+//! A member that keeps its data on disk and replicates it with Raft.
+
+use crate::layout::is_released;
+use crate::{Error, MemberTiming, RunningMember, StoreLimits};
+use async_trait::async_trait;
+use quorate_member::{Member, MemberOptions, Retention, Timing, WhenFull};
+use quorate_seams::{Clock, Seams, Task, spawn, spawn_detached, timeout};
+use quorate_store::{SharedStore, auto_compact};
+use quorate_types::MemberId;
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::Handle;
+
+/// How long to wait for members that are just starting to report which versions they can read.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
+/// Interval at which the cluster's version is checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The member of the replicated store; an error if the store is kept in memory, and so cannot be `what`.
+pub fn raft_member<'a>(
+    running: &'a Arc<dyn RunningMember>,
+    what: &str,
+) -> Result<&'a Member, Error> {
+    running.durable().ok_or_else(|| Error::Member {
+        member: running.store().status().member,
+        reason: format!("keeps all data in memory and cannot be {what}: set data_dir"),
+    })
+}
+
+/// A Raft member waits for the old leader's lease, which is as long as the longest election timeout, before its own
+/// random timeout starts.
+pub(super) fn raft_timing(timing: MemberTiming) -> Timing {
+    Timing {
+        heartbeat: timing.heartbeat,
+        election_min: timing.election * 2 / 5,
+        election_max: timing.election * 9 / 10,
+    }
+}
+
+/// As [`Error::member`], for a member that does not start.
+fn not_started(id: MemberId, error: &quorate_member::Error) -> Error {
+    let listening = match error {
+        quorate_member::Error::Listen { addr, source } => Some((addr.to_string(), source)),
+        quorate_member::Error::ListenUrl(error) => Some((error.url.to_string(), &error.source)),
+        _ => None,
+    };
+    match listening.filter(|(_, source)| source.kind() == ErrorKind::AddrNotAvailable) {
+        Some((address, _)) => {
+            let reason = format!(
+                "cannot listen on {address}, which is not an address of this machine: if its address has \
+                 changed, start the member with the new one in its peers, and the others follow it there"
+            );
+            Error::Member { member: id, reason }
+        }
+        None => Error::member(id, error),
+    }
+}
+
+/// A member of the replicated store.
+#[derive(Debug)]
+pub(crate) struct DurableMember {
+    pub(crate) member: Member,
+    _compactor: Task<()>,
+}
+
+impl DurableMember {
+    /// Starts a member that compacts its history and recovers automatically when it is full.
+    pub(crate) async fn start(
+        options: MemberOptions,
+        history: StoreLimits,
+        seams: &Seams,
+    ) -> Result<Self, Error> {
+        let id = options.id;
+        // A store with a small quota keeps a shorter Raft log.
+        let usual = Retention::default();
+        let retention = Retention {
+            snapshot_bytes: usual.snapshot_bytes.min(history.quota / 4),
+            keep_bytes: usual.keep_bytes.min(history.quota / 2),
+        };
+        let options =
+            options.quota(history.quota).when_full(WhenFull::Recover).retention(retention);
+        // If it is not, starting the member fails with the reason.
+        is_released(&options.data_dir, &*seams.clock).await;
+        let member = Member::start(options, seams.clone()).await;
+        let member = member.map_err(|error| not_started(id, &error))?;
+        let (core, clock) = (member.core().clone(), seams.clock.clone());
+        let compact = async move {
+            core.ask_for_vote().await;
+            auto_compact(&core, &clock, history.kept).await;
+        };
+        Ok(Self { member, _compactor: spawn(compact) })
+    }
+}
+
+/// Stops a member that was neither shut down nor killed. Its directory stays locked until nothing uses it any more, so
+/// that the next start can wait for that.
+impl Drop for DurableMember {
+    fn drop(&mut self) {
+        // Without a runtime, nothing runs any more.
+        if Handle::try_current().is_ok() {
+            let member = self.member.clone();
+            drop(spawn_detached(async move { member.kill().await }));
+        }
+    }
+}
+
+#[async_trait]
+impl RunningMember for DurableMember {
+    fn store(&self) -> SharedStore {
+        self.member.store()
+    }
+
+    fn reserve(&self) -> SharedStore {
+        self.member.core().with_reserve()
+    }
+
+    fn is_full(&self) -> bool {
+        self.member.is_full()
+    }
+
+    fn durable(&self) -> Option<&Member> {
+        Some(&self.member)
+    }
+
+    async fn ready(&self, limit: Duration) -> Result<(), Error> {
+        let ready = self.member.wait_ready(limit).await;
+        ready.map(|_| ()).map_err(|error| Error::member(self.member.id(), &error))
+    }
+
+    async fn all_read(&self, version: u8, clock: &dyn Clock) -> bool {
+        let core = self.member.core();
+        let rises = async {
+            while core.cluster_version() < version {
+                let common = core.consensus().common_version().await;
+                if common.is_some_and(|common| common < version) {
+                    return false;
+                }
+                clock.sleep(POLL_INTERVAL).await;
+            }
+            true
+        };
+        timeout(clock, VERSION_TIMEOUT, rises).await.unwrap_or(false)
+    }
+
+    async fn failed(&self) -> Error {
+        match self.member.ended().await {
+            Err(error) => Error::member(self.member.id(), &error),
+            Ok(()) => std::future::pending().await,
+        }
+    }
+
+    async fn shut_down(&self) -> Result<(), Error> {
+        self.member.shutdown().await.map_err(|error| Error::member(self.member.id(), &error))
+    }
+
+    async fn kill(&self) {
+        self.member.kill().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_types::ClusterId;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn all_members_support_the_cluster_version_and_no_later_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let (seams, address) = (Seams::system(), quorate_seams::unused_loopback(1).unwrap()[0]);
+        let options = MemberOptions::new(ClusterId(7), MemberId(1), dir.path().join("m"), address);
+        let member = DurableMember::start(options, StoreLimits::default(), &seams).await.unwrap();
+        member.ready(VERSION_TIMEOUT).await.unwrap();
+        assert!(member.all_read(4, &*seams.clock).await);
+        assert!(!member.all_read(u8::MAX, &*seams.clock).await);
+        member.shut_down().await.unwrap();
+    }
+}
