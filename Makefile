@@ -125,7 +125,7 @@ upgrade: prepare-tests
 	@older="$$(.ci/older $(OLDER))" && \
 	  QUORATE_OLDER="$$older" $(CARGO) test --package quorate-member --package quorate-workspace --test it -- --nocapture upgrade::
 	@older="$$(.ci/older $(OLDER) mini-kube)" && \
-	  QUORATE_OLDER="$$older" $(CARGO) test --package mini-kube --package quorate-workspace --test upgrade -- --nocapture
+	  QUORATE_OLDER="$$older" $(CARGO) test --package mini-kube --package quorate-workspace --test it -- --nocapture upgrade::
 
 fuzz: prepare-tests
 	@CARGO="$(CARGO)" fuzz/run $(FUZZ)

@@ -35,7 +35,7 @@ pub(super) async fn run(extent: Rounds) -> Outcome<()> {
         served.feeder.put(Object::from_value(object)?);
     }
     let options = IngressOptions::default().ports(8000, 443).address(NODE_ADDRESS.into());
-    let _ours = IngressProxy::start_apart(&served.cache, Seams::system(), options, |_| {});
+    let _ours = IngressProxy::start_for_node(&served.cache, Seams::system(), options, |_| {});
     let dir = tempfile::tempdir()?;
     let (ours, theirs) =
         (SocketAddrV4::new(NODE_ADDRESS, 8000), SocketAddrV4::new(NODE_ADDRESS, 8001));

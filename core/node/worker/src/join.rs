@@ -174,9 +174,9 @@ async fn run_proxy(
     options: ProxyOptions,
 ) {
     let (cache, policies) = (cache.wait_for_sync().await, policies.wait_for_sync().await);
-    let proxy = Proxy::start_apart(Arc::clone(&cache), policies, seams, options);
+    let proxy = Proxy::start_with_policies(Arc::clone(&cache), policies, seams, options);
     let tell = move |service: Arc<Object>, reason, message| agent.warn(&service, reason, message);
-    let _proxy = proxy.tell_refusals(cache, tell);
+    let _proxy = proxy.with_event_sink(cache, tell);
     std::future::pending::<()>().await;
 }
 

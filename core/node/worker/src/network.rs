@@ -48,7 +48,7 @@ pub(crate) async fn serve(agent: Arc<Agent>, cache: SyncingCache, seams: Seams, 
     while cache.until(&seams.clock, WAIT_TIMEOUT, has_class).await.is_none() {}
     let options = IngressOptions::default().address(address);
     let tell = move |fault| agent.set_condition(CONDITION, fault);
-    let _proxy = IngressProxy::start_apart(&cache, seams, options, tell);
+    let _proxy = IngressProxy::start_for_node(&cache, seams, options, tell);
     std::future::pending::<()>().await;
 }
 

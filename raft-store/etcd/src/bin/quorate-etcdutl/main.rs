@@ -22,7 +22,7 @@ use arguments::{Arguments, Failure, UsageError};
 use quorate_etcd::snapshot::{Imported, RevisionBump, SnapshotFile, import_above};
 use quorate_etcd::{InitialCluster, InitialMember};
 use quorate_member::Restore;
-use quorate_metrics::show_progress;
+use quorate_metrics::draw_progress;
 use quorate_seams::Seams;
 use std::io::{Write, stdout};
 use std::path::Path;
@@ -64,7 +64,7 @@ fn tell_failure(error: &dyn std::error::Error) {
 }
 
 async fn run() -> Result<String, Failure> {
-    let _shown = show_progress();
+    let _shown = draw_progress();
     let arguments = Arguments::parse(std::env::args().skip(1))?;
     let words: Vec<&str> = arguments.words.iter().map(String::as_str).collect();
     match words[..] {
