@@ -2,7 +2,7 @@
 
 use crate::failure::holds;
 use crate::{Bench, Case, Failure, Need, Verdict};
-use quorate_executor::{Error, Observed, TaskSpec};
+use quorate_executor::{Error, TaskSpec};
 use std::time::Duration;
 
 pub(super) const CASES: &[Case] = &[

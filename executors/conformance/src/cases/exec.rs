@@ -5,7 +5,7 @@ use crate::{Bench, Case, Failure, Need, Verdict};
 use bytes::Bytes;
 use futures::sink::SinkExt;
 use futures::stream::StreamExt;
-use quorate_executor::{Error, ExecEvent, ExecSession, ExecSpec, Observed, Stop, TaskSpec};
+use quorate_executor::{Error, ExecEvent, ExecSession, ExecSpec, TaskSpec};
 
 pub(super) const CASES: &[Case] = &[
     case!("exec.a_command_runs_and_its_end_is_told", runs, [Exec]),

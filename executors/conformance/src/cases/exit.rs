@@ -2,7 +2,7 @@
 
 use crate::failure::{holds, same};
 use crate::{Bench, Case, Need, Verdict};
-use quorate_executor::{ExitCause, Stop};
+use quorate_executor::ExitCause;
 
 pub(super) const CASES: &[Case] = &[
     case!("exit.codes_are_kept", codes),

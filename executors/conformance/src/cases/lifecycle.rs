@@ -2,7 +2,7 @@
 
 use crate::failure::{holds, same};
 use crate::{Bench, Case, Failure, Verdict};
-use quorate_executor::{Health, Observed, Stop};
+use quorate_executor::{Health, Observed};
 
 pub(super) const CASES: &[Case] = &[
     case!("lifecycle.an_executor_is_healthy", healthy),

@@ -2,7 +2,7 @@
 
 use crate::failure::{holds, same};
 use crate::{Bench, Case, Failure, Need, Verdict};
-use quorate_executor::{Observed, TaskExtras, TaskSpec};
+use quorate_executor::{TaskExtras, TaskSpec};
 use quorate_types::Uid;
 use std::fs::File;
 use std::io::Read;

@@ -1,6 +1,6 @@
 //! Many idle guests are cheap.
 
-use crate::support::{Bench, SLEEPER, start, until};
+use crate::support::{Bench, SLEEPER};
 use quorate_executor::{Executor, Stop};
 use quorate_test_support::{Need, require};
 

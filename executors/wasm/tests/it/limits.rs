@@ -1,7 +1,7 @@
 //! Limits for the total memory and CPU time of a task.
 
 use crate::support::{Bench, SLEEPER, start, until};
-use quorate_executor::{Executor, ExitCause, Stop, TaskSpec};
+use quorate_executor::{Executor, ExitCause, TaskSpec};
 use quorate_seams::SystemClock;
 use std::time::Duration;
 

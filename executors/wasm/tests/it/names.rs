@@ -7,7 +7,7 @@ use hickory_proto::rr::{RData, Record, RecordType};
 use quorate_seams::{TaskSet, unused_loopback};
 use quorate_test_support::{Need, require};
 use quorate_wasm::Network;
-use std::io::{self, ErrorKind};
+use std::io::{self};
 use std::net::IpAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, UdpSocket};

@@ -120,7 +120,7 @@ mod tests {
         create(json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": { "ports": ports } })).await;
         let key = ObjectKey::namespaced("a", "hook");
         let none = endpoint(&objects, &key, "443").await.unwrap_err();
-        assert_eq!(none, "no endpoints available for service \"hook\"");
+        assert_eq!(none.to_string(), "no endpoints available for service \"hook\"");
         let pod = json!({ "kind": "Pod", "namespace": "a", "name": "p" });
         create(json!({ "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
             "metadata": { "name": "s", "namespace": "a", "labels": { OWNER: "hook" } },
@@ -134,7 +134,7 @@ mod tests {
             [("hook", "444", "no service port 444"), ("no", "443", "not found")]
         {
             let error = endpoint(&objects, &ObjectKey::namespaced("a", name), port).await;
-            assert!(error.unwrap_err().contains(words), "{name}");
+            assert!(error.unwrap_err().to_string().contains(words), "{name}");
         }
     }
 }

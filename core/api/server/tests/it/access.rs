@@ -14,7 +14,6 @@ use quorate_server::Api;
 use quorate_server::access::{Access, AccountTokens, Rbac, Tokens, User};
 use quorate_server::audit::{Audit, AuditLog, AuditPolicy};
 use quorate_server::pki::Pki;
-use quorate_store::MemoryStore;
 use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::sync::Arc;

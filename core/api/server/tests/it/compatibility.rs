@@ -3,8 +3,6 @@
 
 use crate::client::{Client, MAPS, map, read};
 use crate::corpus::path;
-use crate::world::World;
-use quorate_resources::KindInfo;
 use serde_json::{Value, json};
 
 const PODS: &str = "/api/v1/namespaces/default/pods";

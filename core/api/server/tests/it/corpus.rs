@@ -2,7 +2,6 @@
 //! nothing is written.
 
 use crate::client::Client;
-use crate::world::World;
 use quorate_resources::KindInfo;
 use quorate_resources::schema::{REFERENCE, Schemas};
 use serde_json::{Value, json};

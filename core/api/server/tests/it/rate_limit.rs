@@ -4,11 +4,9 @@
 use crate::client::{Client, read};
 use crate::world::{self, create};
 use http_body_util::BodyExt;
-use quorate_resources::Objects;
 use quorate_seams::{ManualClock, Seams};
 use quorate_server::access::{Access, Tokens};
 use quorate_server::{Api, Server, ServerOptions};
-use quorate_store::MemoryStore;
 use serde_json::{Value, json};
 use std::pin::pin;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Invalid input is rejected with the right status, and nothing is written.
 
 use crate::client::{Client, MAPS, map, read};
-use crate::world::{self, World, create};
+use crate::world::{self, create};
 use quorate_kinds::registry;
 use quorate_resources::{Kind, KindInfo, Objects};
 use quorate_seams::Seams;

@@ -1,7 +1,7 @@
 //! Requests that do not concern stored objects: metrics, documents, other API versions, resource usage.
 
 use crate::client::{Client, MAPS, map, read};
-use crate::world::{World, create};
+use crate::world::create;
 use http_body_util::BodyExt;
 use quorate_resources::{GroupKind, Selector};
 use serde_json::{Value, json};

@@ -1,7 +1,6 @@
 //! The first events of a watch without a resource version.
 
 use crate::client::{Client, Events, MAPS, map};
-use crate::world::World;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty};
 use hyper::Request;

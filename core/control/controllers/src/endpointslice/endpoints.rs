@@ -180,7 +180,7 @@ fn mirrored(service: &Object, subset: &Value) -> Vec<Object> {
     };
     let mut slices = Vec::new();
     for (family, addresses) in [("IPv4", four), ("IPv6", six)] {
-        let parts = addresses.chunks(layout::MAX_ADDRESSES).enumerate();
+        let parts = addresses.chunks(layout::MAX_ENDPOINTS_PER_SLICE).enumerate();
         slices.extend(parts.map(|(number, part)| slice(family, number, part)));
     }
     slices

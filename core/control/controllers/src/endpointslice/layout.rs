@@ -224,7 +224,7 @@ impl Layout {
         for is_ready in [true, false] {
             for (name, slice) in &self.slices {
                 let addresses = if is_ready { slice.ready } else { slice.waiting };
-                if addresses > 0 && count <= endpoints::MAX_ENDPOINTS_PER_SLICE {
+                if addresses > 0 && count <= endpoints::MAX_ADDRESSES {
                     count += addresses;
                     shown.insert(Arc::clone(name));
                 }

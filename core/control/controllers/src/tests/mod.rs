@@ -4,8 +4,7 @@ mod events;
 
 use crate::objects::edit;
 use crate::testing::{
-    Fleet, World, calls, deployment, key, kind, manifest, object, pods, service, serving,
-    site_definition,
+    Fleet, World, calls, deployment, key, kind, manifest, pods, service, serving, site_definition,
 };
 use crate::{ControllerOptions, NodeLifecycleOptions, all};
 use quorate_reconcile::{Running, Snapshot};

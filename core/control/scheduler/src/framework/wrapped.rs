@@ -1,7 +1,7 @@
 //! [`Filter`], [`PreFilter`] and [`Score`] as plugins.
 
 use super::PodView;
-use super::any_plugin::{AnyPlugin, CycleState, RejectedPod, filtered, guarded, keep};
+use super::any_plugin::{AnyPlugin, CycleState, Refused, filtered, guarded, keep};
 use crate::cluster::Cluster;
 use crate::{Filter, NodeInfo, PreFilter, Score};
 use std::sync::Arc;
@@ -29,7 +29,7 @@ impl AnyPlugin for SinglePoint {
         pod: PodView<'_>,
         cluster: &Cluster,
         nodes: &mut Vec<usize>,
-    ) -> RejectedPod {
+    ) -> Refused {
         let node = |at: usize| &cluster.state.nodes[at];
         filtered(self.name(), nodes, |nodes, refused| {
             match self {

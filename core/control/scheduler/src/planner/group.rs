@@ -3,7 +3,7 @@
 use super::FitError;
 use super::anti_affinity::AntiAffinity;
 use super::inter_pod::InterPodPoints;
-use super::local::{self, POINT, RejectedPod, is_feasible};
+use super::local::{self, POINT, Refused, is_feasible};
 use super::node_scores::NodeScores;
 use super::peaks::VisitLimitExceeded;
 use super::ranking::{OwnPoints, Ranking};
@@ -31,7 +31,7 @@ pub(crate) struct Group {
     sections: Arc<Sections>,
     /// By node: whether the claims can be satisfied there. Empty if they are satisfied everywhere,
     /// or there are none.
-    claims: Vec<Result<(), RejectedPod>>,
+    claims: Vec<Result<(), Refused>>,
     /// How many nodes may still be looked at one by one.
     looks: usize,
     /// The points of all nodes, once they were scored together.
@@ -39,7 +39,7 @@ pub(crate) struct Group {
     /// By node: its own points plus those of the rules, once they were added up.
     totals: Vec<i64>,
     /// Refusals by the application's plugins, by node.
-    refused: BTreeMap<usize, RejectedPod>,
+    refused: BTreeMap<usize, Refused>,
     /// Scores of the application's plugins.
     scored: Scored,
 }
@@ -188,7 +188,7 @@ impl Group {
         profile: &SchedulerProfile,
         pod: &PodEntry,
         at: usize,
-    ) -> Option<RejectedPod> {
+    ) -> Option<Refused> {
         let (node, extra) = (&cluster.state.nodes[at], &cluster.extras[at]);
         let local = local::check_node(profile, &pod.info, node)
             .and_then(|()| local::check_free(profile, pod, node, extra));
@@ -251,7 +251,7 @@ fn claims(
     cluster: &Cluster,
     profile: &SchedulerProfile,
     pod: &PodEntry,
-) -> Vec<Result<(), RejectedPod>> {
+) -> Vec<Result<(), Refused>> {
     if !profile.enabled.volumes || pod.info.placement.claims.is_empty() {
         return Vec::new();
     }

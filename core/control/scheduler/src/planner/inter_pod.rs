@@ -4,7 +4,7 @@
 //! the points of all nodes in a zone by the same amount, but not their order.
 
 use super::anti_affinity::AntiAffinity;
-use super::local::{REFUSED, RejectedPod};
+use super::local::{REFUSED, Refused};
 use super::rule::Rule;
 use super::siblings::SiblingPoints;
 use crate::cluster::Sections;
@@ -17,7 +17,7 @@ pub(super) struct InterPodPoints<'g> {
     pub(super) anti_affinity: &'g [AntiAffinity],
     pub(super) siblings: Option<SiblingPoints<'g>>,
     /// By node: whether the claims can be satisfied there; empty if they are satisfied everywhere.
-    pub(super) claims: &'g [Result<(), RejectedPod>],
+    pub(super) claims: &'g [Result<(), Refused>],
     pub(super) sections: &'g Arc<Sections>,
 }
 

@@ -36,7 +36,7 @@ pub(super) fn inherit(service: &mut Object, old: &Object) {
     match address {
         (true, true) => keep(spec, before, CLUSTER_IP_FIELDS),
         (true, false) => {
-            leave(spec, before, &[CLUSTER_IP_FIELDS, &["internalTrafficPolicy"]].concat())
+            leave(spec, before, &[CLUSTER_IP_FIELDS, &["internalTrafficPolicy"]].concat());
         }
         _ => {}
     }
