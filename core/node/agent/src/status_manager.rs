@@ -5,12 +5,12 @@
 //! kept, so the number of pods on the node bounds the queue.
 //!
 //! Invariants: a status is written only to the pod with the same uid or to its mirror pod.
-//! Conditions that others have set stay. A status that the API already shows is not written. A
-//! failed write is retried until a newer status replaces it or the pod is gone. A status that the
-//! API rejects does not hold up the others.
+//! A terminal phase never changes. Conditions that others have set stay. A status that the API
+//! already shows is not written. A failed write is retried until a newer status replaces it or the
+//! pod is gone. A status that the API rejects does not hold up the others.
 
 use crate::machine::PodRecord;
-use crate::status::merge_conditions;
+use crate::status::{is_terminal, merge_conditions};
 use crate::{ControlPlane, StatusChange};
 use quorate_kinds::k8s_openapi::api::core::v1::PodStatus;
 use quorate_reconcile::{Backoff, SyncingCache};
@@ -226,7 +226,8 @@ fn pod_kind() -> GroupKind {
     GroupKind::new("", "Pod")
 }
 
-/// The pod with its new status; `None` if this is another pod or if it already has that status.
+/// The pod with its new status; `None` if this is another pod, if it already has that status, or if
+/// it has ended in another phase.
 fn with_status(current: &Object, uid: &Uid, status: &PodStatus) -> Option<Object> {
     let mirrors = || current.metadata.annotations.get(MIRROR).map(String::as_str);
     if current.metadata.uid.as_ref() != Some(uid) && mirrors() != Some(uid.as_str()) {
@@ -234,6 +235,10 @@ fn with_status(current: &Object, uid: &Uid, status: &PodStatus) -> Option<Object
     }
     let shown = current.body.get("status").cloned().unwrap_or(Value::Null);
     let before: PodStatus = serde_json::from_value(shown.clone()).unwrap_or_default();
+    // A static pod may run again under the same mirror pod.
+    if is_terminal(&before) && before.phase != status.phase && mirrors().is_none() {
+        return None;
+    }
     let mut status = status.clone();
     status.conditions = status.conditions.map(|conditions| merge_conditions(conditions, &before));
     let status = serde_json::to_value(status).ok()?;

@@ -21,7 +21,7 @@ use crate::machine::{
 };
 use crate::pod_manager::{Changed, PodSignal};
 use crate::pod_spec::on_host_network;
-use crate::status::View;
+use crate::status::{View, catch_up, is_terminal};
 use quorate_executor::{SharedExecutor, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_resources::Object;
@@ -145,7 +145,8 @@ impl PodWorker {
             }
             let deadline = self.check_deadline();
             // A container that starts now would be stopped again immediately.
-            self.operations.cancel_starts(self.ends() || self.stop_within().is_some());
+            let is_over = is_over(&self.desired.plan, &self.history);
+            self.operations.cancel_starts(is_over || self.ends() || self.stop_within().is_some());
             let mut wake = None;
             if let Some(decision) = self.decide_and_journal().await {
                 wake = decision.wake;
@@ -231,6 +232,10 @@ impl PodWorker {
         let former = self.desired.pod.clone();
         let Some(pod) = self.desired.update(object, executor) else { return };
         self.history.restarts = read_restarts(&pod);
+        // The last report of an agent that lost its power may be committed only after this one has started.
+        if pod.status.as_ref().is_some_and(is_terminal) {
+            catch_up(&mut self.history.record, object);
+        }
         if self.failover.is_none()
             && let Some(after) = quorate_kinds::failover::after(&object.metadata)
             && let Some(executor) = self.executor.clone()

@@ -11,6 +11,7 @@ mod container;
 mod events;
 mod phase;
 mod readiness_gates;
+mod recover;
 
 #[cfg(test)]
 mod tests;
@@ -19,6 +20,7 @@ pub use condition::merge_conditions;
 pub(crate) use condition::{DEADLINE_EXCEEDED, LOG_TOO_LARGE, POD_TOO_LARGE, VOLUME_TOO_LARGE};
 pub(crate) use events::{ContainerEvent, container_events};
 pub(crate) use readiness_gates::apply_readiness_gates;
+pub(crate) use recover::{catch_up, eviction_of, is_terminal, record_from_status};
 
 use crate::machine::{ContainerPlan, History, Observation, PodPlan};
 use crate::probe::Health;

@@ -2,17 +2,9 @@
 
 use super::Message;
 use crate::context::NodeContext;
-use crate::machine::{ContainerRecord, Eviction, PastRun, PodRecord};
-use quorate_executor::{ExitCause, ExitRecord, Found, SharedExecutor, Started};
-use quorate_kinds::k8s_openapi::api::core::v1::{
-    ContainerState, ContainerStateTerminated, ContainerStatus, Pod, PodStatus,
-};
-use quorate_kinds::k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use quorate_resources::Object;
-use quorate_seams::Backoff;
-use quorate_seams::bug;
+use quorate_executor::{Found, SharedExecutor};
+use quorate_seams::{Backoff, bug};
 use quorate_types::Uid;
-use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -84,104 +76,4 @@ pub(crate) async fn find_pods(
     };
     // An error means that the agent has stopped.
     let _ = to.send(Message::Existing { kind, existing }).await;
-}
-
-/// Adds the starts and ends that a pod's status reports and its record lacks. The journal is not
-/// synced, so a power failure may set it back, and a container would then run a second time.
-pub(crate) fn catch_up(record: &mut PodRecord, pod: &Object) {
-    let Some(status) = pod.decode::<Pod>().ok().and_then(|pod| pod.status) else { return };
-    let progress =
-        |run: &ContainerRecord| (run.attempt, run.ended.is_some(), run.started.is_some());
-    for container in statuses(&status) {
-        // The status of a waiting container does not say whether its next run has begun.
-        let is_waiting = container.state.as_ref().is_none_or(|state| state.waiting.is_some());
-        if let Some(reported) = container_record(container).filter(|_| !is_waiting)
-            && record.containers.get(&container.name).map(progress) < Some(progress(&reported))
-            && !bug("agent-trusts-an-outdated-journal")
-        {
-            record.containers.insert(container.name.clone(), reported);
-        }
-    }
-}
-
-/// The eviction according to a pod's status. The journal may lack it, because the disk was full or
-/// has been replaced.
-pub(crate) fn eviction_of(pod: &Object) -> Option<Eviction> {
-    let text = |pointer: &str| pod.pointer(pointer).and_then(Value::as_str).map(str::to_owned);
-    let reason = text("/status/reason")
-        .filter(|_| text("/status/phase").is_some_and(|it| it == "Failed"))?;
-    let message = text("/status/message").unwrap_or_default();
-    Some(Eviction { reason, message, grace_seconds: 0 })
-}
-
-/// Fills a record from the pod's status, for pods that are missing in the journal.
-pub(crate) fn record_from_status(record: &mut PodRecord, pod: &Pod) {
-    let Some(status) = &pod.status else { return };
-    record.pod_ip = status.pod_ip.as_deref().and_then(|ip| ip.parse().ok());
-    if let Some(start) = &status.start_time {
-        record.accepted_ms = start.0.as_millisecond();
-    }
-    for container in statuses(status) {
-        if let Some(known) = container_record(container) {
-            record.containers.insert(container.name.clone(), known);
-        }
-    }
-}
-
-fn statuses(status: &PodStatus) -> impl Iterator<Item = &ContainerStatus> {
-    let init = status.init_container_statuses.iter().flatten();
-    let ephemeral = status.ephemeral_container_statuses.iter().flatten();
-    init.chain(status.container_statuses.iter().flatten()).chain(ephemeral)
-}
-
-fn container_record(status: &ContainerStatus) -> Option<ContainerRecord> {
-    let state = status.state.clone().unwrap_or_default();
-    let last = status.last_state.as_ref().and_then(|last| last.terminated.as_ref());
-    let waiting_first = state.running.is_none() && state.terminated.is_none() && last.is_none();
-    if waiting_first && status.restart_count == 0 {
-        return None;
-    }
-    let attempt = u32::try_from(status.restart_count).unwrap_or(0);
-    let level = attempt.min(8);
-    let record = ContainerRecord { attempt, level, ..ContainerRecord::default() };
-    let record = match state {
-        ContainerState { terminated: Some(terminated), .. } => {
-            ContainerRecord { ended: Some(exit(&terminated)), level: level + 1, ..record }
-        }
-        ContainerState { running: Some(running), .. } => {
-            let started_ms = running.started_at.map_or(0, |at| at.0.as_millisecond());
-            let external_id = status.container_id.clone().unwrap_or_default();
-            let started = Started { started_ms, pid: None, external_id };
-            let last = last.map(past_run);
-            ContainerRecord { started: Some(started), last, ..record }
-        }
-        // Between two runs, `lastState` shows the end of the latest run.
-        _ => ContainerRecord { ended: last.map(exit), level: level + 1, ..record },
-    };
-    Some(record)
-}
-
-fn past_run(terminated: &ContainerStateTerminated) -> PastRun {
-    PastRun { exit: exit(terminated), external_id: terminated.container_id.clone() }
-}
-
-fn exit(terminated: &ContainerStateTerminated) -> ExitRecord {
-    let ms = |time: &Option<Time>| time.as_ref().map_or(0, |time| time.0.as_millisecond());
-    let message = || terminated.message.clone().unwrap_or_default();
-    let cause = match terminated.reason.as_deref() {
-        Some("OOMKilled") => ExitCause::OutOfMemory { limit_bytes: None },
-        Some("Trap") => ExitCause::Trap(message()),
-        Some("StartError") => ExitCause::StartFailed(message()),
-        Some("ContainerStatusUnknown") => ExitCause::ExecutorLost,
-        _ => ExitCause::Normal,
-    };
-    let code =
-        (terminated.signal.is_none() && cause == ExitCause::Normal).then_some(terminated.exit_code);
-    ExitRecord {
-        code,
-        signal: terminated.signal,
-        cause,
-        started_ms: ms(&terminated.started_at),
-        finished_ms: ms(&terminated.finished_at),
-    }
 }

@@ -1,6 +1,6 @@
 //! The supervisor's loop.
 
-use super::adopt::{catch_up, eviction_of, find_pods, find_tasks, record_from_status};
+use super::adopt::{find_pods, find_tasks};
 use super::static_pods::{Manifests, StaticPods, mirrored};
 use crate::AgentOptions;
 use crate::context::NodeContext;
@@ -10,6 +10,7 @@ use crate::pod::{Managers, PodUpdate, WorkerConfig, keep};
 use crate::pod_manager::{PodManager, PodSignal};
 use crate::pod_spec::grace_seconds;
 use crate::status::ContainerEvent;
+use crate::status::{catch_up, eviction_of, record_from_status};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use quorate_executor::{Event, SharedExecutor, TaskId};

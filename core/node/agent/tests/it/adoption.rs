@@ -100,6 +100,27 @@ async fn a_container_does_not_run_again_because_a_power_failure_has_set_the_jour
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_terminal_phase_that_a_former_agent_reports_late_is_final() {
+    let (world, _agent) = World::with_agent().await;
+    let containers = json!([{"name": "main", "image": "app"}]);
+    let uid = world.pod("once", json!({"restartPolicy": "Never", "containers": containers})).await;
+    world.running("once").await;
+    let report = async || {
+        let mut pod = world.objects.get(&GroupKind::new("", "Pod"), &key("once")).await?;
+        pod.body["status"]["phase"] = json!("Succeeded");
+        pod.body["status"]["containerStatuses"][0]["state"] =
+            json!({"terminated": {"exitCode": 0}});
+        world.objects.update_status(pod).await
+    };
+    while let Err(error) = report().await {
+        assert!(error.is_conflict(), "{error}");
+    }
+    world.eventually("the pod is freed", || world.executor.state().freed.contains(&uid)).await;
+    world.in_phase("once", "Succeeded").await;
+    assert_eq!(world.executor.state().starts.values().sum::<u32>(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tasks_of_pods_that_are_gone_are_stopped_and_removed() {
     let (world, agent) = World::with_agent().await;
     let (gone, kept) = (world.simple_pod("gone").await, world.simple_pod("kept").await);
