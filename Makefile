@@ -76,8 +76,8 @@ else
 	fi
 	$(CARGO) test --workspace --doc
 endif
-	@sort -u $(QUORATE_SKIPPED)
-	@echo "$$(cut -d' ' -f2 $(QUORATE_SKIPPED) | sort -u | wc -l) tests were skipped, or a part of each"
+	@sort -u $(QUORATE_SKIPPED) | cut -c 1-200
+	@echo "$$(sort -u $(QUORATE_SKIPPED) | wc -l) tests or parts of tests were skipped"
 
 doc: prepare
 	$(CARGO) doc --package quorate --all-features

@@ -188,14 +188,14 @@ fn errors_name_their_cause() {
         ("server --data-dir /d --name a --peer-ca f", "--peer-cert"),
         ("agent --token t.t --name n", "--server"),
         ("agent --server https://a --name n", "--token"),
-        ("agent --server https://a --token secret --name n", "invalid join token"),
+        ("agent --server https://a --token hunter2 --name n", "invalid join token"),
         ("dev --data-dir /d --network-backend vxlan", "host-gw"),
         ("dev --data-dir /d --pod-security strict", "baseline"),
     ] {
         let error = parse(line).unwrap_err();
         let text = error.to_string();
         assert!(text.contains(name) && error.exit_code() == 2, "{line}: {error}");
-        assert!(!line.contains("secret") || !text.contains("secret"), "{error}");
+        assert!(!text.contains("hunter2"), "{error}");
     }
 }
 

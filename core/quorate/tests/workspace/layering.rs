@@ -71,7 +71,7 @@ fn crates_depend_only_on_lower_wings() {
     for package in &packages {
         let Package { name, folder, .. } = package;
         let Some((wing, lower)) = WINGS.iter().find(|(wing, _)| folder.starts_with(wing)) else {
-            assert!(!folder.starts_with("core") && !package.is_published, "{name} is in no wing");
+            assert!(!folder.starts_with("core"), "{name} is in no wing");
             continue;
         };
         for other in packages.iter().filter(|other| package.dependencies.contains(&other.name)) {

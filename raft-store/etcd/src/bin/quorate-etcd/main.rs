@@ -80,7 +80,7 @@ async fn serve(config: Config) -> Result<(), Box<dyn Error>> {
         ended = server.ended() => match ended {
             // Not a failure, and a restart would not help.
             Err(removed @ LaunchError::Removed { .. }) => tracing::warn!("{removed}"),
-            ended => ended?,
+            ended => ended.map_err(|error| format!("{} exits: {error}", config.name))?,
         },
         () = ready => {}
     }

@@ -184,7 +184,8 @@ async fn a_corrupt_member_exits_is_reported_by_name_and_restarts() {
     ask(&third, "/v3/kv/range", &key);
     assert!(!until("its process ends", || third.ended()).await.success());
     let log = three.log(2);
-    assert!(log.contains("(m2) no longer takes part") && log.contains(".sst"), "{log}");
+    let last = log.lines().find(|line| line.contains("m2 exits: member ")).expect(&log);
+    assert!(last.contains("no longer takes part") && last.contains(".sst"), "{log}");
 
     let others = || three.log(0) + &three.log(1);
     until("it is missed", || others().contains("(m2) have failed for").then_some(())).await;
