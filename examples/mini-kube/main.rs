@@ -108,12 +108,11 @@ async fn announce<T>(running: impl Future<Output = T>, text: &str) -> T {
     ended
 }
 
-#[allow(clippy::print_stdout, reason = "the program's output, which scripts wait for")]
 fn print(text: &str) -> ExitCode {
     use std::io::Write;
-    print!("{text}");
-    // Otherwise, the text would stay in the buffer if the output is a pipe.
-    match std::io::stdout().flush() {
+    // Not `print!`, which panics if the reader has gone. Scripts wait for the text, so it is flushed.
+    let mut stdout = std::io::stdout();
+    match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(_) => ExitCode::FAILURE,
     }

@@ -30,3 +30,12 @@ fn version_and_completions_succeed_and_usage_errors_exit_with_2() {
     assert!(output("completions bash").contains("--data-dir"));
     assert_eq!(mini_kube("dev").status.code(), Some(2));
 }
+
+#[test]
+fn a_closed_pipe_causes_no_panic() {
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
+    let output = command.args(["completions", "bash"]).stdout(writer).output().unwrap();
+    assert_eq!((output.status.code(), &*text(&output.stderr)), (Some(1), ""));
+}

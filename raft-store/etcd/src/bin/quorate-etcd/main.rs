@@ -93,10 +93,10 @@ fn version() -> String {
     format!("etcd Version: {ETCD_VERSION}\nQuorate Version: {}\n", env!("CARGO_PKG_VERSION"))
 }
 
-#[allow(clippy::print_stdout, reason = "the answer to a question on the command line")]
+/// Not `print!`, which panics if the reader has gone.
 fn print(text: &str) -> ExitCode {
-    print!("{text}");
-    ExitCode::SUCCESS
+    let written = std::io::Write::write_all(&mut std::io::stdout(), text.as_bytes());
+    written.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
 #[allow(clippy::print_stderr, reason = "there is no log yet")]
