@@ -1,1 +1,47 @@
-//! Coordination.
+//! Typed maps, locks and elections on any [`quorate_store::Store`], without Kubernetes' types.
+//!
+//! | to | use |
+//! |---|---|
+//! | share typed values, change them atomically, follow them | [`Map`] |
+//! | own something for as long as this process lives | [`Session`] |
+//! | exclude others, and reject the writes of a former holder | [`Session::lock`] |
+//! | choose one of several processes, and tell the others which | [`Election`] |
+//! | run something only on the Raft leader | [`while_leading`] |
+//!
+//! Invariants: locks and elections use the keys of etcd's recipes, so they work together with
+//! `etcdctl lock`, `etcdctl elect` and Go's package `concurrency`. A write whose outcome is unknown
+//! is repeated only with a request id, so that it is applied once.
+//!
+//! ```
+//! use quorate_coordination::{Map, Session};
+//! use quorate_store::{MemoryStore, SharedStore, Txn};
+//! use std::time::Duration;
+//! # #[tokio::main] async fn main() -> Result<(), quorate_coordination::Error> {
+//! let store: SharedStore = MemoryStore::new(quorate_seams::SystemClock::shared());
+//! let builds = Map::<u64>::new(store.clone(), "/builds/");
+//! builds.update("main", |count| Some(count.unwrap_or(0) + 1)).await?;
+//!
+//! let session = Session::start(store, Duration::from_secs(10)).await?;
+//! let lock = session.lock("/locks/reset").await?;
+//! // Applied only if the lock is still held.
+//! lock.txn(Txn::ops([builds.put_op("main", &0)?])).await?;
+//! lock.unlock().await?;
+//! # Ok(()) }
+//! ```
+
+mod claim;
+mod election;
+mod error;
+mod follower;
+mod leading;
+mod lock;
+mod map;
+mod retry;
+mod session;
+
+pub use election::{Election, Leader, Leadership};
+pub use error::Error;
+pub use leading::while_leading;
+pub use lock::LockGuard;
+pub use map::{Entry, Event, Map};
+pub use session::Session;

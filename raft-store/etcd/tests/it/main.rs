@@ -7,6 +7,7 @@ mod auth;
 mod authority;
 mod clients;
 mod compatibility;
+mod coordination;
 mod differential;
 mod election;
 mod failures;

@@ -1,0 +1,202 @@
+//! A lease that is kept alive.
+
+use crate::Error;
+use crate::retry::retry;
+use bytes::Bytes;
+use quorate_seams::sync::Mutex;
+use quorate_seams::{Monotonic, SharedClock, SystemClock, spawn_detached, timeout};
+use quorate_store::{Error as StoreError, SharedStore};
+use quorate_types::LeaseId;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::sync::{oneshot, watch};
+
+/// A lease that is renewed in the background: what it owns lasts as long as this process does.
+///
+/// Clones share the lease. It is revoked once they and all locks and leaderships taken with them
+/// have been dropped; if the process dies, it expires after its time to live.
+#[derive(Clone, Debug)]
+pub struct Session {
+    inner: Arc<Inner>,
+}
+
+#[derive(Debug)]
+struct Inner {
+    lease: Lease,
+    /// A session has one key per name, so its own claims to a name take turns.
+    turns: Mutex<BTreeMap<Bytes, Weak<tokio::sync::Mutex<()>>>>,
+    /// Dropping it ends the renewals.
+    _owner: oneshot::Sender<()>,
+}
+
+#[derive(Clone, Debug)]
+struct Lease {
+    store: SharedStore,
+    clock: SharedClock,
+    id: LeaseId,
+    ttl: Duration,
+    /// The boot time until which it lives for certain; `None` once it is lost.
+    deadline: watch::Sender<Option<Monotonic>>,
+}
+
+impl Session {
+    /// Grants a lease and keeps it alive. The store may round `ttl` up.
+    ///
+    /// # Errors
+    /// `ttl` is out of range, or the store failed.
+    pub async fn start(store: SharedStore, ttl: Duration) -> Result<Self, Error> {
+        Self::start_with_clock(store, ttl, SystemClock::shared()).await
+    }
+
+    /// As [`Session::start`], with the clock that times the renewals.
+    ///
+    /// # Errors
+    /// As [`Session::start`].
+    pub async fn start_with_clock(
+        store: SharedStore,
+        ttl: Duration,
+        clock: SharedClock,
+    ) -> Result<Self, Error> {
+        // The lease of an attempt whose response was lost has no keys, and expires.
+        let grant = || async {
+            let sent = clock.boot_time();
+            Ok((sent, store.lease_grant(LeaseId::NONE, ttl).await?))
+        };
+        let (sent, granted) = retry(grant).await?;
+        let deadline = watch::Sender::new(Some(sent + granted.ttl));
+        let lease = Lease { store, clock, id: granted.id, ttl: granted.ttl, deadline };
+        let (owner, dropped) = oneshot::channel();
+        spawn_detached(lease.clone().run(dropped));
+        Ok(Self { inner: Arc::new(Inner { lease, turns: Mutex::default(), _owner: owner }) })
+    }
+
+    /// The lease. Keys that are attached to it are deleted when the session ends.
+    #[must_use]
+    pub fn lease(&self) -> LeaseId {
+        self.inner.lease.id
+    }
+
+    /// Whether the lease has ended, or may have because it was not renewed in time. A lost session
+    /// stays lost.
+    #[must_use]
+    pub fn is_lost(&self) -> bool {
+        self.inner.lease.remaining().is_none()
+    }
+
+    /// Waits until the session is lost. If the store cannot be reached, that is no later than the
+    /// lease can expire. A revocation by someone else is noticed at the next renewal.
+    pub async fn lost(&self) {
+        self.inner.lease.lost().await;
+    }
+
+    /// Revokes the lease, which releases everything that the session and its clones hold.
+    ///
+    /// # Errors
+    /// The store failed; the lease expires after its time to live.
+    pub async fn close(self) -> Result<(), Error> {
+        self.abandon();
+        Ok(self.inner.lease.revoke().await?)
+    }
+
+    pub(crate) fn store(&self) -> &SharedStore {
+        &self.inner.lease.store
+    }
+
+    /// Gives the session up, so that its keys are deleted.
+    pub(crate) fn abandon(&self) {
+        self.inner.lease.deadline.send_replace(None);
+    }
+
+    /// Runs a request, unless the session is lost first.
+    pub(crate) async fn unless_lost<T>(
+        &self,
+        request: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        tokio::select! {
+            biased;
+            () = self.lost() => {}
+            done = request => match done {
+                Err(Error::Store(StoreError::LeaseNotFound(_))) => self.abandon(),
+                Ok(_) if self.is_lost() => {}
+                done => return done,
+            },
+        }
+        Err(Error::SessionLost { lease: self.lease() })
+    }
+
+    /// The mutex that this session's claims to a prefix take turns at.
+    pub(crate) fn turn(&self, prefix: &Bytes) -> Arc<tokio::sync::Mutex<()>> {
+        let mut turns = self.inner.turns.lock();
+        turns.get(prefix).and_then(Weak::upgrade).unwrap_or_else(|| {
+            turns.retain(|_, turn| turn.strong_count() > 0);
+            let turn = Arc::default();
+            turns.insert(prefix.clone(), Arc::downgrade(&turn));
+            turn
+        })
+    }
+}
+
+impl Lease {
+    async fn run(self, dropped: oneshot::Receiver<()>) {
+        tokio::select! {
+            biased;
+            _ = dropped => {}
+            () = self.lost() => {}
+            () = self.keep_alive() => {}
+        }
+        self.deadline.send_replace(None);
+        if let Err(error) = self.revoke().await {
+            tracing::debug!(lease = %self.id, %error, "cannot revoke a lease; it will expire");
+        }
+    }
+
+    /// Renews the lease until it is lost.
+    async fn keep_alive(&self) {
+        let interval = self.ttl / 3;
+        while let Some(remaining) = self.remaining() {
+            let pause = remaining.saturating_sub(self.ttl - interval).max(interval / 10);
+            self.clock.sleep(pause.min(remaining)).await;
+            // The store counts from when it receives the request, which is later.
+            let sent = self.clock.boot_time();
+            match timeout(&*self.clock, interval, self.store.lease_keep_alive(self.id)).await {
+                Some(Ok(ttl)) => self.extend(sent + ttl),
+                Some(Err(StoreError::LeaseNotFound(_))) => return,
+                Some(Err(error)) => {
+                    tracing::debug!(lease = %self.id, %error, "cannot renew a lease");
+                }
+                None => {}
+            }
+        }
+    }
+
+    fn extend(&self, until: Monotonic) {
+        let now = self.clock.boot_time();
+        self.deadline.send_modify(|deadline| {
+            *deadline = deadline.filter(|deadline| now < *deadline).map(|_| until);
+        });
+    }
+
+    fn remaining(&self) -> Option<Duration> {
+        let deadline = self.deadline.borrow();
+        let now = self.clock.boot_time();
+        deadline.filter(|deadline| now < *deadline).map(|deadline| deadline - now)
+    }
+
+    async fn lost(&self) {
+        let mut deadline = self.deadline.subscribe();
+        while let Some(remaining) = self.remaining() {
+            timeout(&*self.clock, remaining, deadline.changed()).await;
+        }
+    }
+
+    async fn revoke(&self) -> Result<(), StoreError> {
+        retry(|| async {
+            match self.store.lease_revoke(self.id).await {
+                Err(StoreError::LeaseNotFound(_)) => Ok(()),
+                revoked => revoked,
+            }
+        })
+        .await
+    }
+}

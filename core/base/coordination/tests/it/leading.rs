@@ -1,0 +1,41 @@
+//! Work on the Raft leader.
+
+use crate::support::{Faulty, settle, soon};
+use quorate_coordination::while_leading;
+use quorate_store::MemoryStore;
+use quorate_types::Term;
+use tokio::sync::{mpsc, oneshot};
+
+#[tokio::test]
+async fn work_is_cancelled_with_its_term_and_starts_again_in_the_next() {
+    let store = Faulty::new();
+    let (started, mut starts) = mpsc::unbounded_channel();
+    let _task = while_leading(store.shared(), move |term| {
+        let (running, cancelled) = oneshot::channel::<()>();
+        started.send((term, cancelled)).unwrap();
+        async move {
+            let _running = running;
+            std::future::pending::<()>().await;
+        }
+    });
+    let (term, cancelled) = soon(starts.recv()).await.unwrap();
+    assert_eq!(term, Term(1));
+    store.memory.set_leadership(None, Term(2));
+    soon(cancelled).await.unwrap_err();
+    store.memory.set_leadership(Some(MemoryStore::MEMBER), Term(3));
+    assert_eq!(soon(starts.recv()).await.unwrap().0, Term(3));
+}
+
+#[tokio::test]
+async fn work_that_ends_runs_once_per_term() {
+    let store = Faulty::new();
+    let (started, mut starts) = mpsc::unbounded_channel();
+    let _task = while_leading(store.shared(), move |term| {
+        started.send(term).unwrap();
+        async {}
+    });
+    assert_eq!(soon(starts.recv()).await, Some(Term(1)));
+    settle().await;
+    store.memory.set_leadership(Some(MemoryStore::MEMBER), Term(2));
+    assert_eq!(soon(starts.recv()).await, Some(Term(2)));
+}

@@ -1,0 +1,10 @@
+//! Maps, sessions, locks and elections on the store in memory.
+
+#![allow(clippy::unwrap_used, reason = "helpers of tests fail as tests do")]
+
+mod election;
+mod leading;
+mod lock;
+mod map;
+mod session;
+mod support;
