@@ -22,8 +22,8 @@ impl MemberStore {
     /// atomically, exactly once, in log order, on every member.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the machine refuses, the error of the transaction that it returned,
-    /// [`Error::Invalid`] if this member has no such machine, or as for
+    /// [`Error::Refused`] if the machine refuses or panics, the error of the transaction that it
+    /// returned, [`Error::Invalid`] if this member has no such machine, or as for
     /// [`quorate_store::Store::txn`].
     pub async fn execute(
         &self,

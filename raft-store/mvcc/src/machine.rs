@@ -1,11 +1,14 @@
 //! Commands defined by the application; see [`Machine`].
 
-use crate::db::View;
+use crate::db::{Family, Step, View};
+use crate::layout::{Head, cur_bounds, decode_current};
 use crate::meta::Meta;
+use crate::recent::Remembered;
 use crate::{Error, read};
 use bytes::Bytes;
-use quorate_store::{Error as Refusal, KeyValue, Op, RangeRequest, RangeResponse};
+use quorate_store::{Error as Refusal, KeyRange, KeyValue, Op, RangeRequest, RangeResponse};
 use quorate_types::{LogIndex, Revision, Term};
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -21,7 +24,10 @@ use std::sync::Arc;
 /// Invariants: the result of a machine depends only on its arguments. It uses no clock, no
 /// randomness and no memory of its own, and every member runs the same code. The returned
 /// operations run as one transaction; if the store refuses that, the command is refused and has no
-/// effect.
+/// effect. So is a command that makes the machine panic, unless the program is built with
+/// `panic = "abort"`.
+///
+/// The crate `quorate-machine` adds types, versions and a test kit to this trait.
 ///
 /// ```
 /// use bytes::Bytes;
@@ -107,6 +113,11 @@ pub struct MachineView<'a> {
     pub(crate) meta: &'a Meta,
     pub(crate) index: LogIndex,
     pub(crate) term: Term,
+    /// Reads that failed or panicked. They do so on this member only, so whatever the machine makes
+    /// of them must not count.
+    pub(crate) failed_reads: Cell<usize>,
+    /// The keys that were read, for the cache: the next command is likely to read them again.
+    pub(crate) read: RefCell<Vec<(Bytes, Option<Remembered>)>>,
 }
 
 impl MachineView<'_> {
@@ -115,7 +126,13 @@ impl MachineView<'_> {
     /// # Errors
     /// The database failed.
     pub fn get(&self, key: &[u8]) -> Result<Option<KeyValue>, MachineError> {
-        Ok(read::current(self.view, key)?.map(|current| current.kv))
+        self.reading(|| {
+            let Some(stored) = self.view.value(Family::Cur, key)? else { return Ok(None) };
+            let current = decode_current(stored.clone(), key)?;
+            let now = Remembered { head: Head::of(current.sub, &current.kv), value: Some(stored) };
+            self.read.borrow_mut().push((current.kv.key.clone(), Some(now)));
+            Ok(Some(current.kv))
+        })
     }
 
     /// Reads a range, now or at an old revision. [`RangeRequest::consistency`] is ignored, because
@@ -126,7 +143,27 @@ impl MachineView<'_> {
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, MachineError> {
         let at = read::check(request, self.meta)
             .map_err(|refusal| MachineError::Refused(refusal.to_string()))?;
-        Ok(read::range(self.view, request, at, self.meta.revision)?)
+        self.reading(|| read::range(self.view, request, at, self.meta.revision))
+    }
+
+    /// The first keys with a prefix, at most `limit`. Unlike [`MachineView::range`], it does not
+    /// count the others, so its cost does not depend on them.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub fn first(&self, prefix: &[u8], limit: usize) -> Result<Vec<KeyValue>, MachineError> {
+        let (start, end) = cur_bounds(&KeyRange::prefix(Bytes::copy_from_slice(prefix)));
+        let mut found = Vec::new();
+        self.reading(|| {
+            self.view.scan(Family::Cur, &start, end.as_deref(), &mut |key, value| {
+                if found.len() == limit {
+                    return Ok(Step::Stop);
+                }
+                found.push(decode_current(Bytes::copy_from_slice(value), key)?.kv);
+                Ok(Step::Next)
+            })
+        })?;
+        Ok(found)
     }
 
     /// The store's revision. Changes made by the command get the next one.
@@ -145,6 +182,21 @@ impl MachineView<'_> {
     #[must_use]
     pub fn term(&self) -> Term {
         self.term
+    }
+
+    /// The error for a command that needs a newer version of a machine than this member has. The
+    /// member stops at the command, because it cannot reach the same state as the others.
+    #[must_use]
+    pub fn unsupported(&self, machine: &str, version: u32) -> MachineError {
+        let name = format!("{machine}, version {version}");
+        MachineError::State(Error::UnknownMachine { index: self.index, name })
+    }
+
+    fn reading<T>(&self, read: impl FnOnce() -> Result<T, Error>) -> Result<T, MachineError> {
+        self.failed_reads.update(|count| count + 1);
+        let found = read()?;
+        self.failed_reads.update(|count| count - 1);
+        Ok(found)
     }
 }
 

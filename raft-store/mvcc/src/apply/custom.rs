@@ -6,20 +6,41 @@ use crate::{Error, MachineError, MachineView, Outcome, Reply};
 use bytes::Bytes;
 use quorate_store::Txn;
 use quorate_types::limits;
-use std::sync::Arc;
+use std::any::Any;
+use std::cell::{Cell, RefCell};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 impl Machine<'_> {
     pub(super) fn custom(&mut self, name: &str, body: Bytes) -> Result<Outcome, Error> {
         let index = self.entry.index;
-        let Some(machine) = self.machines.get(name).map(Arc::clone) else {
+        let Some(machine) = self.machines.get(name) else {
             return Err(Error::UnknownMachine { index, name: name.to_owned() });
         };
-        let (meta, term) = (&self.meta, self.entry.term);
-        let view = MachineView { view: &self.state, meta, index, term };
-        let effects = match machine.apply(&view, body) {
-            Ok(effects) => effects,
-            Err(MachineError::Refused(reason)) => return Ok(Err(refused(name, reason))),
-            Err(MachineError::State(error)) => return Err(error),
+        let view = MachineView {
+            view: &self.state,
+            meta: &self.meta,
+            index,
+            term: self.entry.term,
+            failed_reads: Cell::new(0),
+            read: RefCell::default(),
+        };
+        // A machine only reads, so a panic leaves nothing half done. Every member panics at the
+        // same command, and would do so again at each restart if it stopped.
+        let applied = catch_unwind(AssertUnwindSafe(|| machine.apply(&view, body)));
+        let has_failed = view.failed_reads.get() > 0;
+        self.written.append(&mut view.read.into_inner());
+        let effects = match applied {
+            Ok(Err(MachineError::State(error))) => return Err(error),
+            Err(panic) if has_failed => resume_unwind(panic),
+            Ok(_) if has_failed => {
+                let reason = format!("the machine {name:?} ignored the failure");
+                return Err(Error::Database { operation: "read", reason });
+            }
+            Ok(Ok(effects)) => effects,
+            Ok(Err(MachineError::Refused(reason))) => return Ok(Err(refused(name, reason))),
+            Err(panic) => {
+                return Ok(Err(refused(name, format!("it panicked: {}", message(&*panic)))));
+            }
         };
         let (answer, txn) = (effects.answer, Txn::ops(effects.ops));
         // No member checked the size of these operations when it accepted the command, so the same
@@ -35,4 +56,10 @@ impl Machine<'_> {
             Err(refusal) => Err(refusal),
         })
     }
+}
+
+/// The message of a panic.
+fn message(panic: &(dyn Any + Send)) -> &str {
+    let formatted = panic.downcast_ref::<String>().map(String::as_str);
+    formatted.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message")
 }

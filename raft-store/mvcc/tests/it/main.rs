@@ -10,6 +10,7 @@ mod durability;
 mod etcd;
 mod history;
 mod install;
+mod machines;
 mod overlap;
 mod script;
 mod single;

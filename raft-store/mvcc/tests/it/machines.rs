@@ -1,0 +1,170 @@
+//! Machines that panic, and reads of machines that fail.
+
+use crate::script::{apply, entries, put};
+use bytes::Bytes;
+use quorate_mvcc::db::{Batch, Family, SharedView, View, Visit};
+use quorate_mvcc::{
+    Command, Error, Machine, MachineEffects, MachineError, MachineView, Machines, MemoryDb, Mvcc,
+    Options, Reply, StateDb,
+};
+use quorate_store::{Error as Refusal, Op, RangeRequest, Txn};
+use quorate_types::Revision;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::sync::Arc;
+
+/// A machine that makes the mistake that its command names.
+#[derive(Debug)]
+struct Careless;
+
+impl Machine for Careless {
+    fn name(&self) -> &str {
+        "careless"
+    }
+
+    fn apply(&self, state: &MachineView<'_>, what: Bytes) -> Result<MachineEffects, MachineError> {
+        let found = match &what[..] {
+            b"panic" => panic!("division by zero"),
+            b"unwrap" => state.get(b"unreadable").unwrap(),
+            b"ignore" => state.get(b"unreadable").unwrap_or_default(),
+            key => state.get(key)?,
+        };
+        let value = found.map(|kv| kv.value).unwrap_or_default();
+        Ok(MachineEffects::answer(value.clone()).op(Op::put("copy", value)))
+    }
+}
+
+/// A database that fails to read the key `unreadable`, and panics at the key `explosive`.
+#[derive(Debug, Default)]
+struct FaultyDb(MemoryDb);
+
+struct FaultyView(SharedView);
+
+impl View for FaultyView {
+    fn value(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        match key {
+            b"unreadable" => {
+                Err(Error::Database { operation: "read", reason: "bad sector".into() })
+            }
+            b"explosive" => panic!("a bug in the database"),
+            _ => self.0.value(family, key),
+        }
+    }
+
+    fn scan(
+        &self,
+        family: Family,
+        start: &[u8],
+        end: Option<&[u8]>,
+        visit: &mut Visit<'_>,
+    ) -> Result<(), Error> {
+        self.0.scan(family, start, end, visit)
+    }
+}
+
+impl StateDb for FaultyDb {
+    fn write(&self, batch: &Batch) -> Result<(), Error> {
+        self.0.write(batch)
+    }
+
+    fn view(&self) -> SharedView {
+        Arc::new(FaultyView(self.0.view()))
+    }
+
+    fn flush(&self) -> Result<(), Error> {
+        self.0.flush()
+    }
+
+    fn checkpoint(&self, dir: &Path) -> Result<(), Error> {
+        self.0.checkpoint(dir)
+    }
+
+    fn replace(
+        &self,
+        dir: &Path,
+        accept: &mut dyn FnMut(&dyn View) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        self.0.replace(dir, accept)
+    }
+
+    fn size(&self) -> Result<u64, Error> {
+        self.0.size()
+    }
+
+    fn defragment(&self) -> Result<(), Error> {
+        self.0.defragment()
+    }
+}
+
+fn open() -> Arc<Mvcc> {
+    let machines = Machines::default().with(Arc::new(Careless));
+    Mvcc::open(Arc::new(FaultyDb::default()), Options { machines, ..Options::default() }).unwrap()
+}
+
+fn careless(what: &'static str) -> Command {
+    Command::Custom { machine: "careless".to_owned(), body: what.into() }
+}
+
+#[test]
+fn a_command_that_panics_is_refused_and_the_next_one_is_applied() {
+    let mvcc = open();
+    let outcomes = apply(&mvcc, &[put("k", "1"), careless("panic"), put("k", "2")]);
+    let (machine, reason) = ("careless".to_owned(), "it panicked: division by zero".to_owned());
+    assert_eq!(outcomes[1], Some(Err(Refusal::Refused { machine, reason })));
+    assert_eq!(mvcc.revision(), Revision(3));
+}
+
+#[test]
+fn a_failed_read_stops_the_member_whatever_the_machine_makes_of_it() {
+    let mvcc = open();
+    for (what, expected) in [("unreadable", "bad sector"), ("ignore", "ignored the failure")] {
+        let error = mvcc.apply(entries(1, &[careless(what)])).unwrap_err();
+        assert!(error.to_string().contains(expected), "{error}");
+    }
+    for what in ["unwrap", "explosive"] {
+        let applied = catch_unwind(AssertUnwindSafe(|| mvcc.apply(entries(1, &[careless(what)]))));
+        assert!(applied.is_err(), "{what}: a refusal would happen on this member only");
+    }
+    assert_eq!(mvcc.applied().index, None);
+}
+
+#[test]
+fn entries_overlap_after_a_panic() {
+    let mvcc = open();
+    let mistake = entries(1, &[careless("explosive")]);
+    assert!(catch_unwind(AssertUnwindSafe(|| mvcc.prepare(mistake))).is_err());
+    let first = mvcc.prepare(entries(1, &[put("k", "1")])).unwrap();
+    let second = mvcc.prepare(entries(2, &[put("k", "2")])).unwrap();
+    for prepared in [first, second] {
+        mvcc.announce(mvcc.write(prepared).unwrap().1);
+    }
+    assert_eq!(mvcc.range(&RangeRequest::key("k")).unwrap().kvs[0].version, 2);
+}
+
+#[test]
+fn a_key_that_a_machine_has_read_is_never_served_stale() {
+    let delete = Command::Txn(Txn::delete("k"));
+    let read = || careless("k");
+    let commands = [
+        put("k", "1"),
+        read(),
+        put("k", "2"),
+        read(),
+        read(),
+        delete,
+        read(),
+        put("k", "3"),
+        read(),
+    ];
+    for batch in 1..=commands.len() {
+        let mvcc = open();
+        let outcomes = commands.chunks(batch).flat_map(|batch| apply(&mvcc, batch));
+        let answers: Vec<_> = outcomes
+            .filter_map(|outcome| match outcome {
+                Some(Ok(Reply::Custom { answer, .. })) => Some(answer),
+                _ => None,
+            })
+            .collect();
+        assert_eq!(answers, ["1", "2", "2", "", "3"], "in batches of {batch}");
+    }
+}
