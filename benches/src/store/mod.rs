@@ -7,6 +7,7 @@ mod large;
 mod large_list;
 mod lease;
 mod load;
+mod machine;
 mod mixed;
 mod options;
 mod phase;
@@ -41,6 +42,7 @@ pub(crate) async fn run(options: Options) -> Outcome<()> {
             "watch" => watch::run(&mut bench).await,
             "lease" => lease::run(&mut bench).await,
             "restart" => restart::run(&mut bench).await,
+            "machine" => machine::run(&mut bench).await,
             "soak" => soak::run(&mut bench).await,
             "large" => large::run(&mut bench).await,
             _ => large_list::run(&mut bench).await,

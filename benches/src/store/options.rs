@@ -10,8 +10,8 @@ pub(super) const SCENARIOS: [&str; 7] =
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Options {
-    /// What to measure; all leaves out soak and large, which take minutes.
-    #[arg(value_parser = [&SCENARIOS[..], &["all", "soak", "large"]].concat(), required = true)]
+    /// What to measure; all leaves out machine, soak and large, which take minutes.
+    #[arg(value_parser = [&SCENARIOS[..], &["all", "machine", "soak", "large"]].concat(), required = true)]
     pub(crate) scenarios: Vec<String>,
     /// Fewer and shorter rounds with less data.
     #[arg(long)]

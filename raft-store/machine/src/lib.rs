@@ -1,1 +1,67 @@
-//! State machines.
+//! An application's own replicated state machines, with typed commands.
+//!
+//! Implement [`StateMachine`], register it with [`Machines`] on every member, and send it commands
+//! with a [`Client`]. A `Cluster` does the wiring. [`testing`] runs a machine without a store and
+//! checks that it is deterministic.
+//!
+//! Invariants: the state is ordinary keys below `/quorate/machines/<name>/`, so snapshots, backups
+//! and hashes cover it. A command is one log entry. No command enters the log before every member
+//! can apply it, and a member that is older than the active version stops instead of diverging.
+//!
+//! ```
+//! use quorate_machine::{Machines, State, StateMachine};
+//! use quorate_store::{MemoryStore, SharedStore};
+//!
+//! /// Hands out numbers, one after the other, per name.
+//! struct Tickets;
+//!
+//! impl StateMachine for Tickets {
+//!     const NAME: &'static str = "tickets";
+//!     type Command = String;
+//!     type Response = u64;
+//!     type Rejection = String;
+//!     type Value = u64;
+//!
+//!     fn apply(&self, state: &mut State<'_, u64>, name: String) -> Result<u64, String> {
+//!         let next = state.get(&name).unwrap_or(0) + 1;
+//!         state.put(&name, &next);
+//!         Ok(next)
+//!     }
+//! }
+//!
+//! # #[tokio::main] async fn main() -> Result<(), quorate_machine::Error> {
+//! # let seams = quorate_seams::Seams::system();
+//! let store: SharedStore = MemoryStore::new(seams.clock.clone());
+//! let mut machines = Machines::default();
+//! machines.add(Tickets);
+//! let proposer = machines.in_memory(store.clone()).await?;
+//! let tickets = machines.client::<Tickets>(store, proposer, &seams)?;
+//! assert_eq!(tickets.execute("builds".to_owned()).await?, Ok(1));
+//! # Ok(()) }
+//! ```
+
+mod apply;
+mod client;
+mod error;
+mod keys;
+mod machine;
+mod machines;
+mod memory;
+mod proposer;
+#[cfg(feature = "raft")]
+mod raft;
+mod requests;
+mod state;
+pub mod testing;
+mod versions;
+mod wire;
+
+pub use client::Client;
+pub use error::Error;
+pub use machine::StateMachine;
+pub use machines::Machines;
+pub use proposer::Proposer;
+pub use quorate_coordination::{Entry, Event};
+pub use requests::RequestId;
+pub use state::State;
+pub use versions::check_versions;

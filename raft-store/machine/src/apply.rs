@@ -1,0 +1,139 @@
+//! Applies an encoded command to a machine. Members, stores in memory and the test kit all run this.
+//!
+//! Invariant: a pure function of the source and the command. A member that cannot be sure of the
+//! same result as the others returns none.
+
+use crate::keys::Keys;
+use crate::requests::Requests;
+use crate::state::{Draft, Source, Writes};
+use crate::wire::{Envelope, Kind, Outcome};
+use crate::{State, StateMachine, versions};
+use quorate_store::Op;
+use quorate_types::limits::REQUEST_WINDOW;
+use std::any::{Any, TypeId};
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+/// A machine without its types.
+pub(crate) struct Registered {
+    pub(crate) name: &'static str,
+    pub(crate) version: u32,
+    pub(crate) type_id: TypeId,
+    pub(crate) keys: Keys,
+    run: Box<Run>,
+}
+
+/// Decodes and applies a command; fails if it cannot be decoded.
+type Run = dyn Fn(Draft<'_>, &[u8]) -> serde_json::Result<Effects> + Send + Sync;
+
+/// The result of a command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Effects {
+    pub(crate) outcome: Outcome,
+    pub(crate) writes: Writes,
+}
+
+/// The command needs this version of the machine, which is newer than this program's.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Unsupported(pub(crate) u32);
+
+impl Registered {
+    pub(crate) fn new<M: StateMachine>(machine: M) -> Self {
+        Self {
+            name: M::NAME,
+            version: M::VERSION,
+            type_id: TypeId::of::<M>(),
+            keys: Keys::of(M::NAME),
+            run: Box::new(move |draft, json| run(&machine, draft, json)),
+        }
+    }
+
+    pub(crate) fn apply(
+        &self,
+        source: &dyn Source,
+        command: &[u8],
+    ) -> Result<Effects, Unsupported> {
+        let active = source.get(&self.keys.active).map_or(0, |text| versions::parse(&text));
+        if active > self.version {
+            return Err(Unsupported(active));
+        }
+        let Some(command) = Envelope::decode(command) else {
+            return Ok(Effects::none(Kind::Refused, "it was not sent by the machine's client"));
+        };
+        let Some(id) = command.id else { return self.apply_new(source, active, command) };
+        let requests = Requests::read(source, &self.keys.root);
+        if let Some(outcome) = requests.outcome(id) {
+            return Ok(Effects { outcome, writes: Writes::new() });
+        }
+        let mut effects = self.apply_new(source, active, command)?;
+        requests.remember(id, &effects.outcome, REQUEST_WINDOW, &mut effects.writes);
+        Ok(effects)
+    }
+
+    fn apply_new(
+        &self,
+        source: &dyn Source,
+        active: u32,
+        command: Envelope<'_>,
+    ) -> Result<Effects, Unsupported> {
+        if command.since > active {
+            let reason = format!("it needs version {}, which is not active", command.since);
+            return Ok(Effects::none(Kind::Refused, reason));
+        }
+        let draft = Draft::new(source, &self.keys.state, active);
+        // Outside `run`, because the application's serde code may panic as well.
+        match catch_unwind(AssertUnwindSafe(|| (self.run)(draft, command.json))) {
+            Ok(Ok(effects)) => Ok(effects),
+            // `since` was wrong: members of the sender's release apply this command.
+            Ok(Err(_)) if command.sender > self.version => Err(Unsupported(command.sender)),
+            Ok(Err(error)) => Ok(Effects::none(Kind::Refused, format!("invalid command: {error}"))),
+            Err(panic) => Ok(Effects::none(Kind::Panicked, message(&*panic))),
+        }
+    }
+}
+
+impl fmt::Debug for Registered {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} (version {})", self.name, self.version)
+    }
+}
+
+impl Effects {
+    fn none(kind: Kind, body: impl Into<Vec<u8>>) -> Self {
+        Self { outcome: Outcome::new(kind, body), writes: Writes::new() }
+    }
+}
+
+/// The operations that carry out writes.
+pub(crate) fn ops(writes: Writes) -> Vec<Op> {
+    let op = |(key, json): (String, _)| match json {
+        Some(json) => Op::put(key, json),
+        None => Op::delete(key),
+    };
+    writes.into_iter().map(op).collect()
+}
+
+fn run<M: StateMachine>(machine: &M, draft: Draft<'_>, json: &[u8]) -> serde_json::Result<Effects> {
+    let command = serde_json::from_slice(json)?;
+    let mut state = State::new(draft);
+    // A panic may be the consequence of a value that was left out, which is then the better reason.
+    let answer = catch_unwind(AssertUnwindSafe(|| machine.apply(&mut state, command)));
+    let (kind, json, writes) = match (state.finish(), answer) {
+        (Err((key, error)), _) => {
+            return Ok(Effects::none(Kind::Refused, format!("invalid value of {key:?}: {error}")));
+        }
+        (Ok(_), Err(panic)) => return Ok(Effects::none(Kind::Panicked, message(&*panic))),
+        (Ok(writes), Ok(Ok(response))) => (Kind::Response, serde_json::to_vec(&response), writes),
+        (Ok(_), Ok(Err(why))) => (Kind::Rejection, serde_json::to_vec(&why), Writes::new()),
+    };
+    Ok(match json {
+        Ok(json) => Effects { outcome: Outcome::new(kind, json), writes },
+        Err(error) => Effects::none(Kind::Refused, format!("invalid answer: {error}")),
+    })
+}
+
+/// The message of a panic.
+fn message(panic: &(dyn Any + Send)) -> &str {
+    let formatted = panic.downcast_ref::<String>().map(String::as_str);
+    formatted.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message")
+}

@@ -1,0 +1,231 @@
+//! Commands, queries and watches of one machine.
+
+use crate::apply::Registered;
+use crate::versions::{self, Versions};
+use crate::wire::{self, Envelope, Outcome};
+use crate::{Error, Event, Proposer, RequestId, StateMachine};
+use bytes::Bytes;
+use futures::stream::{BoxStream, StreamExt, TryStreamExt};
+use quorate_coordination::Map;
+use quorate_seams::{Backoff, Seams, SharedClock, SharedRandom, timeout};
+use quorate_store::{Certainty, RangeRequest, SharedStore};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+/// How long a command waits for its version by default: members that start together publish theirs
+/// at slightly different times.
+const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a command with a request id is repeated before its error is returned.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
+const BACKOFF: Backoff = Backoff { base: Duration::from_millis(5), limit: Duration::from_secs(1) };
+
+/// The client of a machine. It works on any member, and is cheap to clone.
+///
+/// Queries are linearizable: they see every command that was answered before they began.
+pub struct Client<M: StateMachine> {
+    inner: Arc<Inner>,
+    state: Map<M::Value>,
+    activation_timeout: Duration,
+}
+
+/// The part of a client that does not depend on the machine's types.
+struct Inner {
+    machine: Arc<Registered>,
+    store: SharedStore,
+    proposer: Arc<dyn Proposer>,
+    clock: SharedClock,
+    random: SharedRandom,
+    /// The active version is at least this.
+    active: AtomicU32,
+}
+
+impl<M: StateMachine> Client<M> {
+    /// Applies a command atomically, at most once, and returns the machine's response or rejection.
+    ///
+    /// # Errors
+    /// [`Error::Inactive`], [`Error::Panicked`], [`Error::Refused`], or the store failed.
+    /// [`Error::certainty`] says whether the command may have been applied; if that must not stay
+    /// open, use [`Client::execute_once`].
+    pub async fn execute(
+        &self,
+        command: M::Command,
+    ) -> Result<Result<M::Response, M::Rejection>, Error> {
+        let (since, command) = (wire::since::<M>(&command), Envelope::encode::<M>(&command, None)?);
+        self.admit(since, &command).await?;
+        self.inner.propose(command).await?.decode::<M>()
+    }
+
+    /// A new id for [`Client::execute_once`]. Take it just before the first attempt.
+    #[must_use]
+    pub fn request_id(&self) -> RequestId {
+        let Inner { random, store, .. } = &*self.inner;
+        RequestId { random: random.next_u128(), created: store.status().revision }
+    }
+
+    /// As [`Client::execute`], but safe to repeat: all calls with one id, on any member, apply the
+    /// command once and get the same answer. It retries by itself for up to 15 seconds, which
+    /// covers the election of a leader.
+    ///
+    /// A machine remembers the last 65,536 ids, with answers of up to 4 KiB. That costs three more
+    /// puts in the command's transaction.
+    ///
+    /// # Errors
+    /// As [`Client::execute`], and [`Error::Forgotten`].
+    pub async fn execute_once(
+        &self,
+        id: RequestId,
+        command: M::Command,
+    ) -> Result<Result<M::Response, M::Rejection>, Error> {
+        let since = wire::since::<M>(&command);
+        let command = Envelope::encode::<M>(&command, Some(id))?;
+        let (clock, random) = (&self.inner.clock, &self.inner.random);
+        let deadline = clock.now() + RETRY_TIMEOUT;
+        let (mut failures, mut unknown) = (0, None);
+        loop {
+            let error = match self.admit(since, &command).await {
+                Ok(()) => match self.inner.propose(command.clone()).await {
+                    Ok(outcome) => return outcome.decode::<M>(),
+                    Err(error) if error.certainty() == Certainty::Unknown => {
+                        unknown.insert(error).clone()
+                    }
+                    Err(error) => error,
+                },
+                Err(Error::Store(error)) => error,
+                Err(error) => return Err(error),
+            };
+            if !error.is_transient() || clock.now() >= deadline {
+                return Err(unknown.unwrap_or(error).into());
+            }
+            failures += 1;
+            clock.sleep(BACKOFF.delay(failures, random.next_u64())).await;
+        }
+    }
+
+    /// The value of a key.
+    ///
+    /// # Errors
+    /// [`Error::Value`], or the store failed.
+    pub async fn get(&self, key: &str) -> Result<Option<M::Value>, Error> {
+        Ok(self.state.get(key).await?.map(|entry| entry.value))
+    }
+
+    /// The values of several keys between the same two commands, in the order of `keys`.
+    ///
+    /// # Errors
+    /// As [`Client::get`].
+    pub async fn get_many(&self, keys: &[&str]) -> Result<Vec<Option<M::Value>>, Error> {
+        let found = self.state.get_many(keys).await?;
+        Ok(found.into_iter().map(|entry| entry.map(|entry| entry.value)).collect())
+    }
+
+    /// All keys that begin with `prefix`, between the same two commands.
+    ///
+    /// # Errors
+    /// As [`Client::get`].
+    pub async fn list(&self, prefix: &str) -> Result<BTreeMap<String, M::Value>, Error> {
+        let found = self.state.list(prefix).await?;
+        Ok(found.into_iter().map(|entry| (entry.key, entry.value)).collect())
+    }
+
+    /// Reports the keys that begin with `prefix`, and then their changes, as [`Map::watch`] does.
+    #[must_use]
+    pub fn watch(&self, prefix: &str) -> BoxStream<'static, Result<Event<M::Value>, Error>> {
+        self.state.watch(prefix).map_err(Error::from).boxed()
+    }
+
+    /// The active version of the machine; 0 until all members have it.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn version(&self) -> Result<u32, Error> {
+        Ok(Versions::read(&*self.inner.store).await?.active(M::NAME))
+    }
+
+    /// Sets how long a command waits for its version to become active before it fails with
+    /// [`Error::Inactive`]; 5 seconds by default.
+    #[must_use]
+    pub fn activation_timeout(mut self, limit: Duration) -> Self {
+        self.activation_timeout = limit;
+        self
+    }
+
+    pub(crate) fn new(
+        machine: Arc<Registered>,
+        store: SharedStore,
+        proposer: Arc<dyn Proposer>,
+        seams: &Seams,
+    ) -> Self {
+        let state = Map::new(Arc::clone(&store), &*machine.keys.state);
+        let (clock, random) = (Arc::clone(&seams.clock), Arc::clone(&seams.random));
+        let inner = Inner { machine, store, proposer, clock, random, active: AtomicU32::new(0) };
+        Self { inner: Arc::new(inner), state, activation_timeout: ACTIVATION_TIMEOUT }
+    }
+
+    /// Makes sure that every member can apply a command.
+    async fn admit(&self, since: u32, command: &[u8]) -> Result<(), Error> {
+        if self.inner.active.load(Ordering::Relaxed) >= since.max(M::VERSION) {
+            return Ok(());
+        }
+        // Boxed, so that the future of most commands stays small.
+        let active = Box::pin(self.inner.activation(since, self.activation_timeout)).await?;
+        // An older member stops at a command that it cannot decode, so it must be readable here.
+        if let Some(command) = Envelope::decode(command).filter(|_| active < M::VERSION) {
+            serde_json::from_slice::<M::Command>(command.json)
+                .map_err(|source| Error::Encode { machine: M::NAME, source })?;
+        }
+        Ok(())
+    }
+}
+
+impl Inner {
+    async fn propose(&self, command: Bytes) -> Result<Outcome, quorate_store::Error> {
+        Ok(Outcome(self.proposer.propose(self.machine.name, command).await?.1))
+    }
+
+    /// Waits until a version is active, and returns the active one.
+    async fn activation(&self, needed: u32, limit: Duration) -> Result<u32, Error> {
+        let (machine, store) = (self.machine.name, &*self.store);
+        // The active version never falls, so a stale read is safe, and needs no round trip.
+        let stale = RangeRequest::key(self.machine.keys.active.clone()).serializable();
+        let stale = store.range(stale).await.map_err(unsent)?;
+        let mut active = stale.kvs.first().map_or(0, |kv| versions::parse(&kv.value));
+        let deadline = self.clock.now() + limit;
+        while active < needed {
+            let versions = Versions::read(store).await.map_err(unsent)?;
+            active = versions.active(machine);
+            if active < needed {
+                let now = self.clock.now();
+                if now >= deadline {
+                    return Err(Error::Inactive { machine, needed, active });
+                }
+                // If the watch has failed, the next read reports why.
+                timeout(&*self.clock, deadline - now, versions.changed(store)).await;
+            }
+        }
+        self.active.fetch_max(active, Ordering::Relaxed);
+        Ok(active)
+    }
+}
+
+/// The failure of a read before the command was sent, which therefore was not applied.
+fn unsent(error: quorate_store::Error) -> quorate_store::Error {
+    match error.is_transient() && error.certainty() == Certainty::Unknown {
+        true => quorate_store::Error::unavailable(error.to_string()),
+        false => error,
+    }
+}
+
+impl<M: StateMachine> Clone for Client<M> {
+    fn clone(&self) -> Self {
+        Self { inner: Arc::clone(&self.inner), state: self.state.clone(), ..*self }
+    }
+}
+
+impl<M: StateMachine> fmt::Debug for Client<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Client").field("machine", &M::NAME).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,138 @@
+//! Why a machine cannot be used, or a command was not applied.
+
+use quorate_store::Certainty;
+
+/// Failure of a command, a query or the set-up. A machine's rejection is no such failure.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The store failed or refused the request.
+    #[error(transparent)]
+    Store(#[from] quorate_store::Error),
+    /// A machine's name or version is not allowed, or its name is taken.
+    #[error("cannot register the machine {machine:?}: {reason}")]
+    Invalid {
+        /// The machine's name.
+        machine: &'static str,
+        /// What is wrong.
+        reason: &'static str,
+    },
+    /// No machine of this type has been registered.
+    #[error("the machine {machine:?} is not registered: add it on every member before the start")]
+    NotRegistered {
+        /// The machine's name.
+        machine: &'static str,
+    },
+    /// The cluster uses a machine, or a version of it, that this program does not have.
+    #[error(
+        "the cluster uses version {active} of the machine {machine:?}, but this program {}: run a \
+         release that supports it",
+        has(*supported)
+    )]
+    Unsupported {
+        /// The machine's name.
+        machine: String,
+        /// The active version.
+        active: u32,
+        /// The version of this program; 0 if it does not have the machine.
+        supported: u32,
+    },
+    /// Some member may not know the command, so it has not entered the log.
+    #[error(
+        "the command needs version {needed} of the machine {machine:?}, but the cluster {}: start \
+         all members with a release that supports it, or remove those that are lost",
+        has(*active)
+    )]
+    Inactive {
+        /// The machine's name.
+        machine: &'static str,
+        /// The version that the command needs.
+        needed: u32,
+        /// The active version; 0 if there is none yet.
+        active: u32,
+    },
+    /// The machine panicked. The command had no effect, and the members go on.
+    #[error("the machine {machine:?} panicked, so the command had no effect: {message}")]
+    Panicked {
+        /// The machine's name.
+        machine: &'static str,
+        /// The message of the panic.
+        message: String,
+    },
+    /// The members could not decode or encode the command, a value or the response. The command had
+    /// no effect.
+    #[error("the machine {machine:?} cannot apply the command: {reason}")]
+    Refused {
+        /// The machine's name.
+        machine: &'static str,
+        /// What the members report.
+        reason: String,
+    },
+    /// A command cannot be written as JSON and read back.
+    #[error("cannot encode a command for the machine {machine:?} as JSON: {source}")]
+    Encode {
+        /// The machine's name.
+        machine: &'static str,
+        /// What is wrong with it.
+        source: serde_json::Error,
+    },
+    /// A command was applied, but its response or rejection cannot be decoded.
+    #[error("the machine {machine:?} has run the command, but its answer is unreadable: {source}")]
+    Answer {
+        /// The machine's name.
+        machine: &'static str,
+        /// What is wrong with it.
+        source: serde_json::Error,
+    },
+    /// A stored value cannot be decoded.
+    #[error(transparent)]
+    Value(quorate_coordination::Error),
+    /// The request is too old, or its answer was too large, to be remembered. It has not been applied
+    /// again.
+    #[error(
+        "the machine {machine:?} may have applied this request, but no longer has its answer: read \
+         the current state"
+    )]
+    Forgotten {
+        /// The machine's name.
+        machine: &'static str,
+    },
+}
+
+impl Error {
+    /// Whether the command may have been applied.
+    #[must_use]
+    pub fn certainty(&self) -> Certainty {
+        match self {
+            Self::Store(error) => error.certainty(),
+            Self::Answer { .. } | Self::Forgotten { .. } => Certainty::Unknown,
+            _ => Certainty::DefinitelyNot,
+        }
+    }
+
+    /// Whether the same request may succeed later without being changed.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        match self {
+            Self::Store(error) => error.is_transient(),
+            Self::Inactive { .. } => true,
+            _ => false,
+        }
+    }
+}
+
+impl From<quorate_coordination::Error> for Error {
+    fn from(error: quorate_coordination::Error) -> Self {
+        match error {
+            quorate_coordination::Error::Store(error) => Self::Store(error),
+            other => Self::Value(other),
+        }
+    }
+}
+
+fn has(version: u32) -> String {
+    match version {
+        0 => "does not have the machine".to_owned(),
+        _ => format!("has version {version}"),
+    }
+}

@@ -1,0 +1,160 @@
+//! Machines on a store that is not replicated.
+//!
+//! A command reads synchronously and a store does not, so each machine has a copy of its keys.
+//!
+//! Invariant: effects are committed only if the copy was current. Every command that writes also
+//! writes one marker key, whose revision is compared.
+
+use crate::apply::{Registered, Unsupported, ops};
+use crate::state::{Source, Writes, with_prefix};
+use crate::versions::Versions;
+use crate::{Error, Machines, Proposer};
+use async_trait::async_trait;
+use bytes::Bytes;
+use quorate_store::{
+    Compare, Error as StoreError, KeyValue, Op, OpResponse, RangeRequest, SharedStore, Txn,
+};
+use quorate_types::Revision;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use tokio::sync::Mutex;
+
+impl Machines {
+    /// Runs the machines in this process, on a store that does not replicate commands, such as
+    /// [`quorate_store::MemoryStore`]. Their versions become active at once. Nothing but commands
+    /// may write their keys.
+    ///
+    /// # Errors
+    /// As [`Machines::check`] and [`crate::check_versions`].
+    pub async fn in_memory(&self, store: SharedStore) -> Result<Arc<dyn Proposer>, Error> {
+        self.check()?;
+        loop {
+            let versions = Versions::read(&*store).await?;
+            versions.check(&self.versions())?;
+            let newer = self.all.iter().filter(|it| versions.active(it.name) < it.version);
+            let txn =
+                Txn::ops(newer.map(|it| Op::put(it.keys.active.clone(), it.version.to_string())));
+            if txn.success.is_empty()
+                || store.txn(txn.when(versions.none_raised())).await?.succeeded
+            {
+                break;
+            }
+        }
+        let machines = self.all.iter().map(|it| (Arc::clone(it), Mutex::default())).collect();
+        Ok(Arc::new(InMemory { store, machines }))
+    }
+}
+
+/// Keys in memory.
+#[derive(Clone, Default)]
+pub(crate) struct Replica {
+    pub(crate) keys: BTreeMap<String, Bytes>,
+    pub(crate) revision: Revision,
+}
+
+impl Replica {
+    pub(crate) fn write(&mut self, writes: Writes, revision: Revision) {
+        for (key, json) in writes {
+            match json {
+                Some(json) => self.keys.insert(key, json),
+                None => self.keys.remove(&key),
+            };
+        }
+        self.revision = revision;
+    }
+}
+
+impl Source for Replica {
+    fn get(&self, key: &str) -> Option<Bytes> {
+        self.keys.get(key).cloned()
+    }
+
+    fn first(&self, prefix: &str, limit: usize) -> Vec<(String, Bytes)> {
+        let found = with_prefix(&self.keys, prefix).take(limit);
+        found.map(|(key, json)| (key.clone(), json.clone())).collect()
+    }
+
+    fn revision(&self) -> Revision {
+        self.revision
+    }
+}
+
+struct InMemory {
+    store: SharedStore,
+    machines: Vec<(Arc<Registered>, Mutex<Option<Cached>>)>,
+}
+
+/// A machine's keys, and the revisions that tell whether they are current.
+struct Cached {
+    replica: Replica,
+    marker: Revision,
+    active: Revision,
+}
+
+#[async_trait]
+impl Proposer for InMemory {
+    async fn propose(&self, name: &str, command: Bytes) -> Result<(Revision, Bytes), StoreError> {
+        let invalid = |reason| StoreError::Invalid { reason };
+        let found = self.machines.iter().find(|(machine, _)| machine.name == name);
+        let (machine, cache) = found.ok_or_else(|| invalid(format!("unknown machine {name:?}")))?;
+        let marker = format!("{}changed", machine.keys.root);
+        let mut cache = cache.lock().await;
+        loop {
+            let cached = match &mut *cache {
+                Some(cached) => cached,
+                None => cache.insert(self.load(machine, &marker).await?),
+            };
+            cached.replica.revision = cached.replica.revision.max(self.store.status().revision);
+            let effects =
+                machine.apply(&cached.replica, &command).map_err(|Unsupported(version)| {
+                    invalid(format!("this program lacks version {version} of the machine {name:?}"))
+                })?;
+            let mark = (!effects.writes.is_empty()).then(|| Op::put(marker.clone(), ""));
+            let txn = Txn::ops(ops(effects.writes.clone()).into_iter().chain(mark))
+                .when(Compare::mod_revision(marker.clone(), cached.marker))
+                .when(Compare::mod_revision(machine.keys.active.clone(), cached.active));
+            let done = self.store.txn(txn).await?;
+            if done.succeeded {
+                if !effects.writes.is_empty() {
+                    cached.marker = done.revision;
+                }
+                cached.replica.write(effects.writes, done.revision);
+                return Ok((done.revision, effects.outcome.0));
+            }
+            *cache = None;
+        }
+    }
+}
+
+impl InMemory {
+    async fn load(&self, machine: &Registered, marker: &str) -> Result<Cached, StoreError> {
+        let keys = &machine.keys;
+        let reads =
+            [RangeRequest::key(keys.active.clone()), RangeRequest::prefix(keys.root.clone())];
+        let done = self.store.txn(Txn::ops(reads.map(Op::Range))).await?;
+        let found = done.responses.into_iter().flat_map(|response| match response {
+            OpResponse::Range(found) => found.kvs,
+            _ => Vec::new(),
+        });
+        let kvs: Vec<KeyValue> = found.collect();
+        let changed = |key: &str| {
+            kvs.iter().find(|kv| kv.key == key).map_or(Revision::NONE, |kv| kv.mod_revision)
+        };
+        let (marker, active) = (changed(marker), changed(&keys.active));
+        let replica =
+            Replica { keys: kvs.into_iter().map(entry).collect(), revision: done.revision };
+        Ok(Cached { replica, marker, active })
+    }
+}
+
+impl fmt::Debug for InMemory {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("InMemory").finish_non_exhaustive()
+    }
+}
+
+/// A key as text, and its value.
+pub(crate) fn entry(kv: KeyValue) -> (String, Bytes) {
+    (String::from_utf8_lossy(&kv.key).into_owned(), kv.value)
+}

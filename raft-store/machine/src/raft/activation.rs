@@ -1,0 +1,118 @@
+//! The leader activates the versions that all members support, and forgets removed members.
+
+use crate::keys::ACTIVE;
+use crate::versions::Versions;
+use quorate_member::MemberStore;
+use quorate_seams::{Clock, SharedClock};
+use quorate_store::{Compare, Error, KeyValue, Op, Store, Txn};
+use quorate_types::{MemberId, Term};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The pause after a failure.
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// The members are compared at most this often, and only after the log has grown.
+const MEMBERS_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A member's id in its key.
+pub(super) fn text(id: MemberId) -> String {
+    format!("{:x}", id.0)
+}
+
+/// Runs for one term.
+pub(super) async fn run(member: MemberStore, clock: SharedClock, term: Term) {
+    loop {
+        if let Err(error) = step(&member, &*clock, term).await {
+            tracing::debug!(%error, "cannot update the versions of state machines");
+            clock.sleep(RETRY_INTERVAL).await;
+        }
+    }
+}
+
+/// Makes the next change, or waits until there may be one.
+async fn step(member: &MemberStore, clock: &dyn Clock, term: Term) -> Result<(), Error> {
+    let mut applied = member.consensus().applied();
+    applied.mark_unchanged();
+    let versions = Versions::read(member).await?;
+    // After the read, so that everybody who has published is known.
+    let members = ids(member);
+    let (txn, raised) = plan(&versions, &members);
+    if !txn.success.is_empty() {
+        if member.txn(txn.fenced(Some(term))).await?.succeeded {
+            for (name, version) in raised {
+                tracing::info!("version {version} of the state machine {name:?} is now active");
+            }
+        }
+        return Ok(());
+    }
+    let members_changed = async {
+        loop {
+            clock.sleep(MEMBERS_INTERVAL).await;
+            if ids(member) != members {
+                return Ok(());
+            }
+            applied.changed().await.map_err(|_| Error::unavailable("the member has stopped"))?;
+        }
+    };
+    tokio::select! {
+        biased;
+        changed = versions.changed(member) => changed,
+        changed = members_changed => changed,
+    }
+}
+
+/// All members, learners included.
+fn ids(member: &MemberStore) -> BTreeSet<String> {
+    member.members().into_iter().map(|known| text(known.id)).collect()
+}
+
+/// The transaction that brings the versions up to date, and the versions that it activates.
+fn plan(versions: &Versions, members: &BTreeSet<String>) -> (Txn, BTreeMap<String, u32>) {
+    let (current, removed): (Vec<_>, Vec<_>) =
+        versions.members().partition(|(id, _)| members.contains(*id));
+    let decode = |(_, kv): &(_, &KeyValue)| serde_json::from_slice(&kv.value).unwrap_or_default();
+    let published: Vec<BTreeMap<String, u32>> = current.iter().map(decode).collect();
+    // A member that has published nothing has no machines, or has not started yet.
+    let candidates = published.first().filter(|_| published.len() == members.len());
+    let common = |name| published.iter().map(|all| all.get(name).copied().unwrap_or(0)).min();
+    let raised: BTreeMap<String, u32> = candidates
+        .into_iter()
+        .flat_map(BTreeMap::keys)
+        .map(|name| (name.clone(), common(name).unwrap_or(0)))
+        .filter(|(name, version)| *version > versions.active(name))
+        .collect();
+
+    let raise = raised.iter().map(|(name, to)| Op::put(format!("{ACTIVE}{name}"), to.to_string()));
+    let forget = removed.iter().map(|(_, kv)| Op::delete(kv.key.clone()));
+    let mut txn = Txn::ops(raise.chain(forget)).when(versions.none_raised());
+    let unchanged =
+        |(_, kv): &(_, &KeyValue)| Compare::mod_revision(kv.key.clone(), kv.mod_revision);
+    txn.compares.extend(current.iter().map(unchanged));
+    (txn, raised)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::keys::MEMBERS;
+    use quorate_seams::ManualClock;
+    use quorate_store::MemoryStore;
+
+    #[tokio::test]
+    async fn a_version_is_not_activated_if_a_member_has_withdrawn_it_meanwhile() {
+        let key = format!("{MEMBERS}1");
+        let members = BTreeSet::from(["1".to_owned()]);
+        for (meanwhile, succeeds) in [
+            (Txn::put("other", ""), true),
+            (Txn::put(key.clone(), r#"{"m":1}"#), false),
+            (Txn::delete(key.clone()), false),
+        ] {
+            let store = MemoryStore::new(ManualClock::new());
+            store.txn(Txn::put(key.clone(), r#"{"m":2}"#)).await.unwrap();
+            let (txn, raised) = plan(&Versions::read(&*store).await.unwrap(), &members);
+            assert_eq!(raised, BTreeMap::from([("m".to_owned(), 2)]));
+            store.txn(meanwhile).await.unwrap();
+            assert_eq!(store.txn(txn).await.unwrap().succeeded, succeeds);
+        }
+    }
+}

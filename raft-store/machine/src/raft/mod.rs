@@ -1,0 +1,82 @@
+//! Machines on a member of the replicated store.
+
+mod activation;
+mod publish;
+
+use crate::apply::{Registered, Unsupported, ops};
+use crate::memory::entry;
+use crate::state::Source;
+use crate::{Machines, Proposer};
+use async_trait::async_trait;
+use bytes::Bytes;
+use quorate_member::{
+    Machine, MachineEffects, MachineError, MachineView, MemberOptions, MemberStore,
+};
+use quorate_types::Revision;
+use std::cell::OnceCell;
+use std::sync::Arc;
+
+impl Machines {
+    /// Adds the machines to a member. Call [`Machines::publish`] once it is ready.
+    #[must_use]
+    pub fn install(&self, options: MemberOptions) -> MemberOptions {
+        self.all.iter().fold(options, |options, machine| options.machine(Arc::clone(machine) as _))
+    }
+}
+
+#[async_trait]
+impl Proposer for MemberStore {
+    async fn propose(
+        &self,
+        machine: &str,
+        command: Bytes,
+    ) -> Result<(Revision, Bytes), quorate_store::Error> {
+        self.execute(machine, command).await.map(|done| (done.revision, done.answer))
+    }
+}
+
+impl Machine for Registered {
+    fn name(&self) -> &str {
+        self.name
+    }
+
+    fn apply(
+        &self,
+        view: &MachineView<'_>,
+        command: Bytes,
+    ) -> Result<MachineEffects, MachineError> {
+        let source = MemberSource { view, failure: OnceCell::new() };
+        let applied = Registered::apply(self, &source, &command);
+        if let Some(failure) = source.failure.into_inner() {
+            return Err(failure);
+        }
+        let effects =
+            applied.map_err(|Unsupported(version)| view.unsupported(self.name, version))?;
+        Ok(MachineEffects { ops: ops(effects.writes), answer: effects.outcome.0 })
+    }
+}
+
+struct MemberSource<'v, 'a> {
+    view: &'v MachineView<'a>,
+    failure: OnceCell<MachineError>,
+}
+
+impl MemberSource<'_, '_> {
+    fn check<T: Default>(&self, read: Result<T, MachineError>) -> T {
+        read.map_err(|error| self.failure.set(error)).unwrap_or_default()
+    }
+}
+
+impl Source for MemberSource<'_, '_> {
+    fn get(&self, key: &str) -> Option<Bytes> {
+        self.check(self.view.get(key.as_bytes())).map(|kv| kv.value)
+    }
+
+    fn first(&self, prefix: &str, limit: usize) -> Vec<(String, Bytes)> {
+        self.check(self.view.first(prefix.as_bytes(), limit)).into_iter().map(entry).collect()
+    }
+
+    fn revision(&self) -> Revision {
+        self.view.revision()
+    }
+}

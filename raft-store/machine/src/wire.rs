@@ -1,0 +1,111 @@
+//! The bytes of a command in the log, and of its outcome.
+//!
+//! A command is a byte that says whether it has a request id (1) or not (0), the version that it
+//! needs and the version of its sender (32 bits each), the request id if any (128 random bits and
+//! a revision of 64), and JSON. Numbers are big-endian. An outcome is JSON or text, followed by a
+//! byte for its [`Kind`].
+
+use crate::{Error, RequestId, StateMachine};
+use bytes::{Buf, BufMut, Bytes};
+use quorate_types::Revision;
+
+/// A command with what is needed to apply it safely.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Envelope<'a> {
+    /// See [`StateMachine::since`].
+    pub(crate) since: u32,
+    /// The sender's [`StateMachine::VERSION`].
+    pub(crate) sender: u32,
+    pub(crate) id: Option<RequestId>,
+    pub(crate) json: &'a [u8],
+}
+
+impl<'a> Envelope<'a> {
+    pub(crate) fn encode<M: StateMachine>(
+        command: &M::Command,
+        id: Option<RequestId>,
+    ) -> Result<Bytes, Error> {
+        let mut bytes = Vec::with_capacity(128);
+        bytes.put_u8(u8::from(id.is_some()));
+        bytes.put_u32(since::<M>(command));
+        bytes.put_u32(M::VERSION);
+        if let Some(id) = id {
+            bytes.put_u128(id.random);
+            bytes.put_i64(id.created.0);
+        }
+        match serde_json::to_writer(&mut bytes, command) {
+            Ok(()) => Ok(bytes.into()),
+            Err(source) => Err(Error::Encode { machine: M::NAME, source }),
+        }
+    }
+
+    pub(crate) fn decode(mut bytes: &'a [u8]) -> Option<Self> {
+        let format = bytes.try_get_u8().ok()?;
+        let (since, sender) = (bytes.try_get_u32().ok()?, bytes.try_get_u32().ok()?);
+        let id = match format {
+            0 => None,
+            1 => Some(RequestId {
+                random: bytes.try_get_u128().ok()?,
+                created: Revision(bytes.try_get_i64().ok()?),
+            }),
+            _ => return None,
+        };
+        Some(Self { since, sender, id, json: bytes })
+    }
+}
+
+/// The version that a command needs.
+pub(crate) fn since<M: StateMachine>(command: &M::Command) -> u32 {
+    M::since(command).max(1)
+}
+
+/// What became of a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Response = 0,
+    Rejection = 1,
+    Panicked = 2,
+    Refused = 3,
+    Forgotten = 4,
+}
+
+/// An encoded outcome.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Outcome(pub(crate) Bytes);
+
+impl Outcome {
+    pub(crate) fn new(kind: Kind, body: impl Into<Vec<u8>>) -> Self {
+        let mut bytes = body.into();
+        bytes.push(kind as u8);
+        Self(bytes.into())
+    }
+
+    pub(crate) fn kind(&self) -> Kind {
+        match self.0.last() {
+            Some(0) => Kind::Response,
+            Some(1) => Kind::Rejection,
+            Some(2) => Kind::Panicked,
+            Some(3) => Kind::Refused,
+            _ => Kind::Forgotten,
+        }
+    }
+
+    pub(crate) fn body(&self) -> &[u8] {
+        self.0.split_last().map_or(&[], |(_, body)| body)
+    }
+
+    pub(crate) fn decode<M: StateMachine>(
+        &self,
+    ) -> Result<Result<M::Response, M::Rejection>, Error> {
+        let (machine, body) = (M::NAME, self.body());
+        let text = || String::from_utf8_lossy(body).into_owned();
+        let answer = match self.kind() {
+            Kind::Response => serde_json::from_slice(body).map(Ok),
+            Kind::Rejection => serde_json::from_slice(body).map(Err),
+            Kind::Panicked => return Err(Error::Panicked { machine, message: text() }),
+            Kind::Refused => return Err(Error::Refused { machine, reason: text() }),
+            Kind::Forgotten => return Err(Error::Forgotten { machine }),
+        };
+        answer.map_err(|source| Error::Answer { machine, source })
+    }
+}

@@ -1,0 +1,139 @@
+//! Members in this process, each with the machines of a release.
+
+use quorate_machine::{Client, Error, Machines, StateMachine};
+use quorate_member::{Member, MemberOptions, Timing};
+use quorate_seams::{Seams, SystemClock, Task, timeout, unused_loopback};
+use quorate_store::{RangeRequest, Store};
+use quorate_types::{ClusterId, MemberId};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tempfile::TempDir;
+
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(crate) struct Cluster {
+    pub(crate) dir: TempDir,
+    /// Those of the founders, and of one more.
+    pub(crate) addresses: Vec<SocketAddr>,
+    running: BTreeMap<usize, Running>,
+}
+
+struct Running {
+    member: Member,
+    machines: Machines,
+    task: Option<Task<()>>,
+}
+
+pub(crate) fn id(at: usize) -> MemberId {
+    MemberId(u64::try_from(at).unwrap() + 1)
+}
+
+impl Cluster {
+    /// One member for each release; all have published.
+    pub(crate) async fn start(releases: &[&Machines]) -> Self {
+        let (dir, addresses) = (TempDir::new().unwrap(), unused_loopback(releases.len() + 1));
+        let mut cluster = Self { dir, addresses: addresses.unwrap(), running: BTreeMap::new() };
+        for (at, machines) in releases.iter().enumerate() {
+            cluster.launch(at, machines).await;
+        }
+        for at in 0..releases.len() {
+            cluster.publish(at).await.unwrap();
+        }
+        cluster
+    }
+
+    /// Starts or restarts a member, without publishing.
+    pub(crate) async fn launch(&mut self, at: usize, machines: &Machines) {
+        self.stop(at).await;
+        let millis = Duration::from_millis;
+        let timing =
+            Timing { heartbeat: millis(50), election_min: millis(600), election_max: millis(1200) };
+        let options = MemberOptions::new(ClusterId(7), id(at), self.dir.path(), self.addresses[at]);
+        let mut options = options.timing(timing).snapshots(50, 20);
+        options.data_dir.push(at.to_string());
+        options.log.segment_bytes = 1 << 20;
+        let founders = &self.addresses[..self.addresses.len() - 1];
+        let peers = founders.iter().enumerate().map(|(at, addr)| (id(at), addr.to_string()));
+        let options =
+            if at < founders.len() { options.peers(peers.collect()) } else { options.join() };
+        let member = Member::start(machines.install(options), Seams::system()).await.unwrap();
+        self.running.insert(at, Running { member, machines: machines.clone(), task: None });
+    }
+
+    pub(crate) async fn publish(&mut self, at: usize) -> Result<(), Error> {
+        let Running { member, machines, task } = self.running.get_mut(&at).unwrap();
+        until(async || member.wait_ready(TIMEOUT).await.is_ok()).await;
+        *task = Some(machines.publish(member.core(), &Seams::system()).await?);
+        Ok(())
+    }
+
+    pub(crate) async fn restart(&mut self, at: usize, machines: &Machines) -> Result<(), Error> {
+        self.launch(at, machines).await;
+        self.publish(at).await
+    }
+
+    pub(crate) async fn stop(&mut self, at: usize) {
+        if let Some(Running { member, task, .. }) = self.running.remove(&at) {
+            if let Some(task) = task {
+                task.stop().await;
+            }
+            member.core().hand_over().await;
+            member.kill().await;
+        }
+    }
+
+    pub(crate) fn member(&self, at: usize) -> &Member {
+        &self.running[&at].member
+    }
+
+    pub(crate) fn client<M: StateMachine>(&self, at: usize) -> Client<M> {
+        let Running { member, machines, .. } = &self.running[&at];
+        let client =
+            machines.client(member.store(), Arc::new(member.core().clone()), &Seams::system());
+        client.unwrap().activation_timeout(TIMEOUT)
+    }
+
+    pub(crate) async fn leader(&self) -> usize {
+        let leader = || self.running.iter().find(|(_, it)| it.member.status().leading().is_some());
+        let mut found = None;
+        until(async || {
+            found = leader().map(|(at, _)| *at);
+            found.is_some()
+        })
+        .await;
+        found.unwrap()
+    }
+
+    /// The number of keys with a prefix.
+    pub(crate) async fn count(&self, prefix: &'static str) -> u64 {
+        let member = self.member(self.leader().await);
+        member.range(RangeRequest::prefix(prefix)).await.unwrap().count
+    }
+
+    /// Asserts that all running members reach the same state.
+    pub(crate) async fn agrees(&self) {
+        let members = || self.running.values().map(|running| &running.member);
+        let revision = members().map(|member| member.status().revision).max().unwrap();
+        let mut hashes = Vec::new();
+        for member in members() {
+            until(async || member.status().revision >= revision).await;
+            hashes.push(member.hash_kv(revision).await.unwrap().hash);
+        }
+        assert!(hashes.iter().all(|hash| *hash == hashes[0]), "{hashes:?}");
+    }
+}
+
+pub(crate) async fn soon<F: Future>(future: F) -> F::Output {
+    timeout(&*SystemClock::shared(), TIMEOUT, future).await.expect("in time")
+}
+
+pub(crate) async fn until(mut holds: impl AsyncFnMut() -> bool) {
+    soon(async {
+        while !holds().await {
+            SystemClock::shared().sleep(Duration::from_millis(5)).await;
+        }
+    })
+    .await;
+}
