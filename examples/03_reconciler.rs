@@ -1,6 +1,6 @@
 //! A reconciler for a custom kind, without pods, nodes or disk.
 //!
-//! Shows: a kind as a plain serde type, a reconciler that writes status, waiting for a condition.
+//! Shows: a kind derived from a struct, a reconciler that writes status, waiting for a condition.
 //! Next: `quickstart`, the whole cluster.
 
 #![allow(clippy::print_stdout, reason = "an example speaks to a person")]
@@ -10,29 +10,22 @@ use quorate::reconcile;
 use serde::{Deserialize, Serialize};
 
 /// A robot, and how many arms it should have.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, Kind)]
+#[kind(group = "example.dev", version = "v1")]
 struct Robot {
     metadata: Metadata,
     spec: RobotSpec,
     status: Option<RobotStatus>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, Schema)]
 struct RobotSpec {
     arms: u32,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, Schema)]
 struct RobotStatus {
     mounted: u32,
-}
-
-impl Kind for Robot {
-    const GROUP: &'static str = "example.dev";
-    const VERSION: &'static str = "v1";
-    const KIND: &'static str = "Robot";
-    const PLURAL: &'static str = "robots";
-    const NAMESPACED: bool = true;
 }
 
 /// Mounts one arm per pass until the robot has all of them.
@@ -50,7 +43,7 @@ impl Reconciler for Workshop {
     }
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, reconcile::Error> {
-        let Some(robot) = cx.snapshot().get::<Robot>(key) else { return Ok(Next::Done) };
+        let Some(robot) = cx.snapshot().try_get::<Robot>(key)? else { return Ok(Next::Done) };
         let mounted = robot.status.as_ref().map_or(0, |status| status.mounted);
         if mounted < robot.spec.arms {
             cx.update_status(&robot, RobotStatus { mounted: mounted + 1 }).await?;

@@ -12,32 +12,25 @@ use quorate::resources::Change;
 use quorate::serde::{Deserialize, Serialize};
 
 /// A game that is played on a server of its own.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, Kind)]
 #[serde(crate = "quorate::serde")]
+#[kind(group = "example.dev", version = "v1", column(name = "Phase", path = ".status.phase"))]
 struct Game {
     metadata: Metadata,
     spec: GameSpec,
     status: Option<GameStatus>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, Schema)]
 #[serde(crate = "quorate::serde")]
 struct GameSpec {
     image: String,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, Schema)]
 #[serde(crate = "quorate::serde")]
 struct GameStatus {
     phase: String,
-}
-
-impl Kind for Game {
-    const GROUP: &'static str = "example.dev";
-    const VERSION: &'static str = "v1";
-    const KIND: &'static str = "Game";
-    const PLURAL: &'static str = "games";
-    const NAMESPACED: bool = true;
 }
 
 /// Creates a pod for every game, and copies the pod's phase to the status of the game.
@@ -55,7 +48,7 @@ impl Reconciler for Games {
     }
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
-        let Some(game) = cx.snapshot().get::<Game>(key) else { return Ok(Next::Done) };
+        let Some(game) = cx.snapshot().try_get::<Game>(key)? else { return Ok(Next::Done) };
         if game.metadata().is_deleting() {
             return Ok(Next::Done);
         }

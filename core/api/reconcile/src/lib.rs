@@ -8,6 +8,7 @@
 //! - A [`Snapshot`] holds every object of every kind at one revision; a later snapshot is never older.
 //! - A [`Cache`] has synced. One that may not have is a [`SyncingCache`], which cannot be read until it has.
 //! - A reconciler never runs twice at the same time for one key, and always sees its own last write.
+//! - A reconciler is not called for an object of its own kind that does not fit the registered type.
 //! - Reconcilers run on the Raft leader; each of their writes carries the leader's term.
 //! - A reconciler that panics, loops or is expensive slows down itself, not the others.
 //! - Nothing polls: without changes and deadlines the runtime is idle.
@@ -40,6 +41,7 @@ mod context;
 mod error;
 mod event;
 mod event_recorder;
+mod finalizer;
 pub mod index;
 mod leading;
 mod own_writes;
@@ -49,6 +51,7 @@ mod runtime;
 mod snapshot;
 #[cfg(test)]
 mod testing;
+mod undecodable;
 mod watch;
 
 pub use cache::{Cache, CacheBuilder, Changes, Feeder, SyncingCache, Update};

@@ -4,7 +4,7 @@
 //! the last one by changing persistent maps; readers can keep a snapshot for as long as they like.
 //!
 //! Invariants: a snapshot never changes; it holds exactly what the store held at its revision,
-//! except for objects that cannot be read, which are logged; the owner and field indexes always
+//! except for damaged objects, of which it knows only the error; the owner and field indexes always
 //! agree with the objects; cloning copies a few pointers. Objects that are not used for a while are
 //! kept as in the store, and take little more memory than there; the next access decodes them.
 
@@ -13,6 +13,7 @@ mod change;
 mod existing;
 mod labels;
 mod tables;
+mod undecodable;
 mod working_set;
 
 pub use change::CacheChange;
@@ -24,7 +25,7 @@ use quorate_resources::custom::{definition_kind, extended};
 use quorate_resources::{Excerpt, Kind, Object, Registry, Typed};
 use quorate_store::KeyValue;
 use quorate_types::{GroupKind, ObjectKey, Revision, Selector, Uid};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tables::Tables;
 
@@ -46,12 +47,21 @@ pub struct Snapshot {
     listed: Option<Arc<BTreeSet<GroupKind>>>,
     /// Objects with a watch of their own that has not synced.
     unsynced: Option<Arc<BTreeSet<(GroupKind, ObjectKey)>>>,
+    /// Objects whose stored bytes cannot be read.
+    damaged: Option<Arc<BTreeMap<(GroupKind, ObjectKey), quorate_resources::Error>>>,
 }
 
 impl Snapshot {
     pub(crate) fn empty(definitions: Arc<[Definition]>, registry: Arc<Registry>) -> Self {
         let tables = Tables::new(definitions);
-        Self { revision: Revision::NONE, tables, registry, listed: None, unsynced: None }
+        Self {
+            revision: Revision::NONE,
+            tables,
+            registry,
+            listed: None,
+            unsynced: None,
+            damaged: None,
+        }
     }
 
     /// The same for a cache whose kinds are listed one by one.
@@ -173,7 +183,8 @@ impl Snapshot {
         self.tables.by(index, value).map(|entry| entry.key().clone()).collect()
     }
 
-    /// One object, decoded. `None` also if it does not fit the type, which is logged once.
+    /// One object, decoded. `None` also if it does not fit the type, which is logged once:
+    /// [`Snapshot::try_get`] tells the two apart.
     #[must_use]
     pub fn get<K: Kind>(&self, key: &ObjectKey) -> Option<Typed<K>> {
         self.tables.entry(&K::group_kind(), key)?.typed()

@@ -60,6 +60,12 @@ impl Watch {
         Self { kind: None, route: Route::Map(Arc::new(f)) }
     }
 
+    /// The kind that is watched; `None` for all.
+    #[must_use]
+    pub fn kind(&self) -> Option<&GroupKind> {
+        self.kind.as_ref()
+    }
+
     /// Whether changes of this kind are watched.
     #[must_use]
     pub fn concerns(&self, kind: &GroupKind) -> bool {
@@ -78,6 +84,16 @@ impl Watch {
             Route::Map(f) => f(snapshot, change),
         }
     }
+}
+
+/// The kinds whose objects the keys of these watches name.
+pub(crate) fn reconciled_kinds(watches: &[Watch]) -> Vec<GroupKind> {
+    let kinds = watches.iter().filter_map(|watch| match &watch.route {
+        Route::Own => watch.kind.as_ref(),
+        Route::Owned(owner) => Some(owner),
+        Route::Map(_) => None,
+    });
+    kinds.collect::<BTreeSet<_>>().into_iter().cloned().collect()
 }
 
 /// If an object has lost its owner, the former owner is reconciled as well.

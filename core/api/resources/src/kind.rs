@@ -1,6 +1,6 @@
 //! Rust types of kinds.
 
-use crate::GroupKind;
+use crate::{GroupKind, KindInfo};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
@@ -8,7 +8,8 @@ use std::fmt::Debug;
 /// A Rust type for the objects of one kind.
 ///
 /// Any serde type can be used. Its fields are the object's top-level fields (`metadata`, `spec` and so on, in
-/// camel case); fields that are not needed can be left out.
+/// camel case); fields that are not needed can be left out. `#[derive(Kind)]` of the crate `quorate` implements
+/// it with a schema, defaults, validation and columns.
 ///
 /// ```
 /// # use quorate_resources::{Kind, Metadata};
@@ -37,6 +38,14 @@ pub trait Kind: Serialize + DeserializeOwned + Clone + Debug + Send + Sync + 'st
     const PLURAL: &'static str;
     /// Whether the kind is namespaced.
     const NAMESPACED: bool;
+    /// The versions of the kind that are other Rust types. Their objects are never decoded as this one.
+    const OTHER_VERSIONS: &'static [&'static str] = &[];
+
+    /// Adds schema, defaults, validation and the like to what [`KindInfo::of`] knows from the constants.
+    #[must_use]
+    fn extend_info(info: KindInfo) -> KindInfo {
+        info
+    }
 
     /// Group and kind.
     #[must_use]

@@ -40,12 +40,16 @@ mod column;
 pub mod confusable;
 pub mod custom;
 mod decode;
+#[doc(hidden)]
+pub mod derive;
 mod error;
+mod evolution;
 #[cfg(feature = "rules")]
 pub mod expression;
 #[cfg(feature = "rules")]
 mod expression_limits;
 pub mod field;
+mod has_schema;
 mod hint;
 mod kind;
 #[cfg(feature = "kubernetes")]
@@ -74,6 +78,7 @@ pub use admission::{Admission, Admitted, Claims, Operation, PartRequest};
 pub use column::{Column, ScalePaths};
 pub use error::Error;
 pub use field::{FieldError, FieldReason};
+pub use has_schema::HasSchema;
 pub use kind::Kind;
 pub use metadata::{Metadata, OwnerReference};
 pub use object::Object;

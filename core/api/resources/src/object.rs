@@ -75,6 +75,10 @@ impl Object {
     /// # Errors
     /// [`Error::Invalid`] with the field that has another type.
     pub fn decode<K: Kind>(&self) -> Result<K, Error> {
+        if K::OTHER_VERSIONS.iter().any(|other| *other == split_api_version(&self.api_version).1) {
+            let message = format!("{:?} was not converted to {}", self.api_version, K::VERSION);
+            return Err(Error::invalid(self, vec![FieldError::invalid("apiVersion", message)]));
+        }
         decode::object(self, decode::Fields::AnyAllowed)
             .map_err(|error| Error::invalid(self, vec![error]))
     }

@@ -38,7 +38,8 @@ pub struct KindInfo {
     pub status: bool,
     /// Validates names.
     pub name_rule: fn(&str) -> Result<(), NameError>,
-    /// Sets defaults, and status fields that depend on metadata. It must be idempotent.
+    /// Sets defaults, and status fields that depend on metadata. It must be idempotent. For the kinds of
+    /// applications it also runs on every read, so that stored objects get the defaults of a new release.
     pub default: fn(&mut Object),
     /// Validates a new object, or a changed one together with the former one. `check` has accepted the object
     /// before.
@@ -55,7 +56,7 @@ pub struct KindInfo {
     pub merge_keys: MergeKeys,
     /// Categories of kinds that are listed together: `all`.
     pub categories: Vec<String>,
-    /// The columns of its table; empty for name and age.
+    /// The columns of its table; empty for name and age. The name is added if no column shows it.
     pub columns: &'static [Column],
     /// Fields for field selectors, besides name and namespace: `status.phase`.
     pub selectable: &'static [&'static str],
@@ -67,10 +68,10 @@ pub struct KindInfo {
 
 impl KindInfo {
     /// A kind with default properties: names are DNS subdomains, status is a subresource, and fields are
-    /// checked against the type.
+    /// checked against the type. A type with `#[derive(Kind)]` adds its own.
     #[must_use]
     pub fn of<K: Kind>() -> Self {
-        Self {
+        K::extend_info(Self {
             group: K::GROUP.to_owned(),
             version: K::VERSION.to_owned(),
             kind: K::KIND.to_owned(),
@@ -78,7 +79,7 @@ impl KindInfo {
             namespaced: K::NAMESPACED,
             check: check::<K>,
             ..Self::plain()
-        }
+        })
     }
 
     /// A kind without name and type.
@@ -119,7 +120,7 @@ impl KindInfo {
     }
 
     /// Adds a structural schema. It appears in the OpenAPI documents, its defaults are set, and objects that
-    /// do not match it are rejected.
+    /// do not match it are rejected. It replaces a derived schema, with its columns, renames and versions.
     #[must_use]
     pub fn with_schema(mut self, schema: Value) -> Self {
         self.custom = Some(Arc::new(CustomKind::of(&self, schema)));
@@ -141,9 +142,11 @@ impl KindInfo {
         webhook.is_some() && object.api_version != self.api_version()
     }
 
-    /// The schema, if it describes the object: it does not describe one that a webhook has yet to convert.
+    /// The schema, if it describes the object: it does not describe one that has yet to be converted.
     fn schema_of(&self, object: &Object) -> Option<&CustomKind> {
-        self.custom.as_deref().filter(|_| !self.needs_webhook(object))
+        self.custom
+            .as_deref()
+            .filter(|_| !self.needs_webhook(object) && !self.converts(&object.api_version))
     }
 
     /// Whether null can be a value, as in objects of CustomResourceDefinitions: where the schema allows it,
@@ -165,9 +168,14 @@ impl KindInfo {
             let before = (self.validate)(&old, None);
             faults.retain(|fault| !before.contains(fault));
         }
-        faults.extend(
-            self.schema_of(object).into_iter().flat_map(|custom| custom.faults(object, old)),
-        );
+        if let Some(custom) = self.schema_of(object) {
+            let mut found = custom.faults(object, old);
+            if let Some(old) = old.filter(|_| !found.is_empty() && self.evolves()) {
+                let before = custom.faults(old, None);
+                found.retain(|fault| !before.contains(fault));
+            }
+            faults.extend(found);
+        }
         faults
     }
 
@@ -187,12 +195,17 @@ impl KindInfo {
 
     /// Decodes a stored object of the kind. It may have been stored in another version than the
     /// present one; without a conversion webhook, only `apiVersion` differs between them. It has the
-    /// present defaults of the schema, as in Kubernetes, even if it was stored before they existed.
+    /// present defaults of the schema, as in Kubernetes, even if it was stored before they existed. If the kind
+    /// [evolves](KindInfo::evolves), the object has the version, the fields and the defaults of its present type.
     ///
     /// # Errors
     /// It is damaged.
     pub fn decode_stored(&self, kv: &KeyValue) -> Result<Object, Error> {
         let mut object = storage::decode_stored(kv)?;
+        if self.evolves() {
+            self.present(&mut object);
+            return Ok(object);
+        }
         let custom = self.custom.as_ref();
         if custom.is_some_and(|custom| custom.is_multiversion && custom.conversion.is_none()) {
             object.api_version = self.api_version();
@@ -203,11 +216,28 @@ impl KindInfo {
         Ok(object)
     }
 
-    /// The stored form that an object of the kind would have if it was written again, for caches that keep this
-    /// form; `None` if it is the same, or the object is damaged.
+    /// Decodes a stored object for a list. A damaged one is logged and left out, so that the others can be used.
+    ///
+    /// # Errors
+    /// It is damaged, and of a built-in kind: admission must not overlook a quota, for example.
+    pub fn decode_listed(&self, kv: &KeyValue) -> Result<Option<Object>, Error> {
+        match self.decode_stored(kv) {
+            Err(error) if !self.is_built_in() => {
+                tracing::error!(%error, "damaged object left out of a list: delete it");
+                Ok(None)
+            }
+            decoded => decoded.map(Some),
+        }
+    }
+
+    /// The result of [`KindInfo::decode_stored`] as stored bytes, for caches that keep this form; `None` if they
+    /// are the same, or the object is damaged.
     #[must_use]
     pub fn renewed(&self, kv: &KeyValue) -> Option<KeyValue> {
-        self.custom.as_ref().filter(|custom| custom.has_defaults || custom.is_multiversion)?;
+        let custom = self.custom.as_ref();
+        if !self.evolves() && !custom.is_some_and(|it| it.has_defaults || it.is_multiversion) {
+            return None;
+        }
         let value = storage::encode(&mut self.decode_stored(kv).ok()?).ok()?;
         (value != kv.value).then(|| KeyValue { value, ..kv.clone() })
     }
@@ -322,6 +352,13 @@ impl Registry {
         self.kind(&GroupKind::new(group, kind))
             .filter(|info| info.version == version)
             .ok_or_else(|| self.unknown(api_version, kind))
+    }
+
+    /// Like [`Registry::resolve`], also for the versions that a kind [converts](KindInfo::converts).
+    pub(crate) fn resolve_converted(&self, object: &Object) -> Result<&KindInfo, Error> {
+        let converting =
+            self.kind(&object.group_kind()).filter(|info| info.converts(&object.api_version));
+        converting.map_or_else(|| self.resolve(&object.api_version, &object.kind), Ok)
     }
 
     /// Finds a kind by plural, short name, singular or kind, in upper or lower case: `deploy`, `Deployment`.

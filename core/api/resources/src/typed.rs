@@ -102,15 +102,30 @@ impl<K: Kind> Api<K> {
         Typed::decode(self.objects.get(&K::group_kind(), &self.key(name)).await?)
     }
 
-    /// Reads all objects whose labels match; returns them with the revision of the read.
+    /// Reads all objects whose labels match; returns them with the revision of the read. An object that cannot
+    /// be decoded is logged and left out: use [`Api::list_each`] before you conclude that one does not exist.
     ///
     /// # Errors
     /// As for [`Objects::list`].
     pub async fn list(&self, selector: &Selector) -> Result<(Revision, Vec<Typed<K>>), Error> {
         let found =
             self.objects.list(&K::group_kind(), self.namespace.as_deref(), selector).await?;
-        let items = found.items.into_iter().map(Typed::decode).collect::<Result<_, _>>()?;
-        Ok((found.revision, items))
+        let log = |error: &Error| tracing::error!(%error, "undecodable object left out of a list");
+        let decoded = |object| Typed::decode(object).inspect_err(log).ok();
+        Ok((found.revision, found.items.into_iter().filter_map(decoded).collect()))
+    }
+
+    /// Like [`Api::list`], with an error that names the object in the place of each one that cannot be decoded.
+    ///
+    /// # Errors
+    /// As for [`Objects::list`].
+    pub async fn list_each(
+        &self,
+        selector: &Selector,
+    ) -> Result<(Revision, Vec<Result<Typed<K>, Error>>), Error> {
+        let (revision, found) =
+            self.objects.list_each(&K::group_kind(), self.namespace.as_deref(), selector).await?;
+        Ok((revision, found.into_iter().map(|object| Typed::decode(object?)).collect()))
     }
 
     /// Replaces an object; status is ignored.

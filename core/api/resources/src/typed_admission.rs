@@ -15,7 +15,8 @@ pub trait TypedAdmission<K: Kind>: Send + Sync + Debug + 'static {
     /// Name for error messages.
     fn name(&self) -> &'static str;
 
-    /// Like [`Admission::admit`], for objects of this kind only.
+    /// Like [`Admission::admit`], for objects of this kind only. A stored object that does not fit the type is
+    /// deleted without a call, and is repaired with `None` as `old`.
     ///
     /// # Errors
     /// The object is rejected.
@@ -58,7 +59,13 @@ impl<K: Kind, P: TypedAdmission<K>> Admission for ForKind<K, P> {
         if object.group_kind() != K::group_kind() {
             return Ok(Claims::default());
         }
+        let info = objects.registry().kind(&K::group_kind());
+        let undecodable = old.filter(|old| info.is_some_and(|it| it.check_decodable(old).is_err()));
+        if undecodable.is_some_and(|old| object.metadata.is_deleting() && old.body == object.body) {
+            return Ok(Claims::default());
+        }
         let mut value: K = object.decode()?;
+        let old = old.filter(|_| undecodable.is_none());
         let old = old.map(Object::decode::<K>).transpose()?;
         let before = json(&value)?;
         let claims = self.plugin.admit(objects, operation, &mut value, old.as_ref()).await?;

@@ -28,7 +28,8 @@ fn unknown(info: &KindInfo, object: &Object, faults: &mut Vec<FieldError>) {
         let path = field::child("metadata", name);
         faults.push(FieldError::unknown(path, name, metadata::FIELDS));
     }
-    if !info.status && info.custom.is_none() && object.body.contains_key("status") {
+    let is_typed = info.custom.as_ref().is_none_or(|custom| custom.is_derived);
+    if !info.status && is_typed && object.body.contains_key("status") {
         faults.push(FieldError::unknown("status", "status", &[]));
     }
 }

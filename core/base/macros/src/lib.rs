@@ -1,18 +1,20 @@
-//! The attribute `#[quorate::main]`.
+//! The attribute `#[quorate::main]`, and the derives `Kind` and `Schema`.
 //!
-//! Place: below the façade `quorate`, which re-exports it. The attribute only wraps a function;
-//! `quorate::run` does the work. It has no dependencies, because every application waits for it to compile.
+//! Place: below the façade `quorate`, which re-exports them. The macros only generate calls: `quorate::run`
+//! and `quorate-resources` do the work.
 
+mod attributes;
+mod case;
 mod fault;
+mod kind;
+mod schema;
 
 use fault::Fault;
 use proc_macro::{Delimiter, Group, Ident, Literal, Punct, Spacing, Span, TokenStream, TokenTree};
 
-/// Makes an async `main` the main function of a program that runs pods.
+/// Runs an async `main` on a tokio runtime with one thread per core. `#[tokio::main]` works as well.
 ///
-/// First the program checks whether it was started as a shim, the process that holds the processes
-/// of a pod (`quorate::maybe_shim`). If not, the function runs on a tokio runtime with one thread
-/// per core. An error that it returns is printed with its causes, and the program exits with code 1.
+/// An error that it returns is printed with its causes, and the program exits with code 1.
 ///
 /// `fn main() -> std::process::ExitCode { quorate::run(async { … }) }` is the same without a macro.
 #[proc_macro_attribute]
@@ -32,6 +34,51 @@ pub fn main(arguments: TokenStream, function: TokenStream) -> TokenStream {
         error.extend(self::tokens("fn main() {}"));
     }
     error
+}
+
+/// Makes a struct a kind, with a schema, defaults, validation and columns.
+///
+/// The struct has the fields `metadata`, `spec` and, for the status subresource, `status`. Their types derive
+/// [`Schema`](derive@Schema), whose attributes the struct may use too.
+///
+/// | `#[kind(…)]` | meaning |
+/// |---|---|
+/// | `group = "example.dev"`, `version = "v1"` | the `apiVersion`; required |
+/// | `kind = "Build"`, `plural = "builds"` | the names, if they are not those of the struct |
+/// | `cluster_scoped` | its objects are in no namespace |
+/// | `short_name = "b"`, `category = "ci"` | more names for `kubectl get`; repeatable |
+/// | `column(name = "Phase", path = ".status.phase")` | a column between name and age, with `wide` only for `-o wide`; repeatable |
+/// | `validate = Self::validate` | a `fn(&Self, Option<&Self>) -> Vec<FieldError>`, which gets the object and its former state |
+/// | `served = v1::Build` | another version, with `From` in both directions; repeatable |
+/// | `storage = v1::Build` | the same, and objects are stored in that version |
+/// | `crate = "quorate_resources"` | the path of that crate, if it is not `quorate::resources` |
+#[proc_macro_derive(Kind, attributes(kind, schema))]
+pub fn derive_kind(input: TokenStream) -> TokenStream {
+    let input = syn::parse_macro_input!(input);
+    kind::derive(&input).unwrap_or_else(syn::Error::into_compile_error).into()
+}
+
+/// Derives the OpenAPI schema of a type in a [`Kind`](derive@Kind), from its fields, its doc comments and its
+/// `#[serde(…)]` attributes. Defaults are computed once, when the kind is registered.
+///
+/// | `#[schema(…)]` on a field | meaning |
+/// |---|---|
+/// | `default = 3` | the value if it is missing, also in stored objects; `#[serde(default)]` does the same |
+/// | `renamed_from = "repo"` | its name in earlier releases, under which it stays stored and is still accepted |
+/// | `minimum`, `maximum`, `min_length`, `max_length`, `min_items`, `max_items`, `pattern` | limits of its value |
+/// | `any` | its type has no schema, for example because it is from another crate |
+///
+/// | `#[schema(…)]` on the type | meaning |
+/// |---|---|
+/// | `removed = "cache"` | a field of earlier releases, which writes drop from stored objects; repeatable |
+/// | `crate = "quorate_resources"` | the path of that crate, if it is not `quorate::resources` |
+///
+/// The schema of an enum with data allows any value, which the Rust type then checks. Attributes of the types
+/// within such an enum have no effect.
+#[proc_macro_derive(Schema, attributes(schema))]
+pub fn derive_schema(input: TokenStream) -> TokenStream {
+    let input = syn::parse_macro_input!(input);
+    schema::derive(&input).unwrap_or_else(syn::Error::into_compile_error).into()
 }
 
 /// A main function that contains the async one unchanged, and runs it.

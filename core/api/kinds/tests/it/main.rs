@@ -330,3 +330,11 @@ fn kinds_are_found_by_every_name() {
     let namespaced = |name| registry.by_name(name).unwrap().namespaced;
     assert_eq!((namespaced("nodes"), namespaced("services")), (false, true));
 }
+
+/// Otherwise every read of them would be decoded.
+#[test]
+fn built_in_kinds_do_not_evolve() {
+    for info in registry().kinds() {
+        assert!(info.is_built_in() && !info.evolves(), "{}", info.group_kind());
+    }
+}

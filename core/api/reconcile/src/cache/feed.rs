@@ -112,6 +112,7 @@ impl Feed {
 
     fn apply_event(&mut self, event: &Event) -> Option<CacheChange> {
         let (kind, key) = self.snapshot.registry().parse_storage_key(&event.kv.key)?;
+        self.snapshot.unmark_damaged(&kind, &key);
         match event.kind {
             EventKind::Put => {
                 let change = self.put(&kind, key, &event.kv);
@@ -135,7 +136,7 @@ impl Feed {
         }
     }
 
-    /// An object that cannot be read counts as gone.
+    /// Of an object that cannot be read, only the error is kept.
     fn skip(
         &mut self,
         kind: &GroupKind,
@@ -144,6 +145,7 @@ impl Feed {
         error: &quorate_resources::Error,
     ) -> Option<CacheChange> {
         tracing::error!(%kind, %key, %error, "stored object cannot be read, skipped");
+        self.snapshot.mark_damaged(kind.clone(), key.clone(), error.clone());
         self.snapshot.remove(kind, key, kv.mod_revision)
     }
 
@@ -189,6 +191,7 @@ impl Feed {
     /// Replaces the snapshot by a listing. After an error the snapshot may contain a part of the listing.
     async fn list(&mut self, request: RangeRequest) -> Result<(), Error> {
         let (old, objects) = (self.snapshot.clone(), self.objects.clone());
+        self.snapshot.forget_damaged();
         let mut pages = Pages::new(request);
         let mut page = pages.next(&objects).await?;
         self.learn(&pages).await?;

@@ -25,6 +25,28 @@ pub struct PathColumn {
 }
 
 impl PathColumn {
+    /// A column that is always shown.
+    pub(crate) fn new(name: &str, kind: &str, path: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            kind: kind.to_owned(),
+            format: String::new(),
+            description: String::new(),
+            priority: 0,
+            path: path.to_owned(),
+        }
+    }
+
+    /// The column with the object's name.
+    pub(crate) fn name() -> Self {
+        Self { format: "name".to_owned(), ..Self::new("Name", "string", ".metadata.name") }
+    }
+
+    /// The column with the object's age.
+    pub(crate) fn age() -> Self {
+        Self::new("Age", "date", ".metadata.creationTimestamp")
+    }
+
     /// The cell of an object. The number is the present in seconds since the Unix epoch.
     #[must_use]
     pub fn cell(&self, object: &Object, now: i64) -> Value {

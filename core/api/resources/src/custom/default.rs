@@ -46,7 +46,7 @@ fn of_field<'s>(schema: &'s Value, name: &str) -> Option<&'s Value> {
 }
 
 /// Calls a function for the objects in an object's fields, and in their lists.
-fn below(schema: &Value, object: &mut Fields, visit: fn(&Value, &mut Fields)) {
+pub(crate) fn below(schema: &Value, object: &mut Fields, visit: fn(&Value, &mut Fields)) {
     for (name, value) in object.iter_mut() {
         if let Some(schema) = of_field(schema, name) {
             any(schema, value, visit);

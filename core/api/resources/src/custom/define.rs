@@ -109,10 +109,14 @@ fn texts(definition: &Object, pointer: &str) -> Vec<String> {
 
 /// The schema of a version. Without one everything is allowed.
 fn schema(version: &Value, group: &str, kind: &str) -> Value {
-    let open = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
-    let schema = version.pointer("/schema/openAPIV3Schema").cloned().unwrap_or(open);
+    let schema = version.pointer("/schema/openAPIV3Schema").cloned().unwrap_or_else(open);
     let name = version.get("name").and_then(Value::as_str).unwrap_or_default();
     complete(schema, group, name, kind)
+}
+
+/// The schema that allows every object.
+pub(super) fn open() -> Value {
+    json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
 }
 
 /// Adds the fields that all objects have to a schema.
@@ -150,18 +154,10 @@ fn columns(version: &Value) -> Vec<PathColumn> {
         priority: column.get("priority").and_then(Value::as_i64).unwrap_or(0),
         path: text(column, "jsonPath"),
     };
-    let fixed = |name: &str, kind: &str, format: &str, path: &str| PathColumn {
-        name: name.to_owned(),
-        kind: kind.to_owned(),
-        format: format.to_owned(),
-        description: String::new(),
-        priority: 0,
-        path: path.to_owned(),
-    };
-    let mut columns = vec![fixed("Name", "string", "name", ".metadata.name")];
+    let mut columns = vec![PathColumn::name()];
     match own {
         Some(own) if !own.is_empty() => columns.extend(own.iter().map(column)),
-        _ => columns.push(fixed("Age", "date", "", ".metadata.creationTimestamp")),
+        _ => columns.push(PathColumn::age()),
     }
     columns
 }

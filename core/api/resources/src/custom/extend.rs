@@ -45,7 +45,8 @@ pub fn served_kind(registry: &Registry, definition: &Object) -> Option<Arc<KindI
     // This fails if the names are taken, by the definition itself or by another one.
     drop(registry.register(info));
     let known = registry.shared(&kind).ok()?;
-    (known.custom.is_some() && known.plural == plural).then_some(known)
+    (known.custom.as_ref().is_some_and(|custom| !custom.is_derived) && known.plural == plural)
+        .then_some(known)
 }
 
 fn add(

@@ -7,7 +7,7 @@
 //! Regular expressions and CEL rules are compiled when they are first needed.
 //!
 //! Objects are stored in one version. In other versions only `apiVersion` differs, unless the
-//! definition names a conversion webhook, which API servers call.
+//! definition names a conversion webhook, which API servers call, or the versions are Rust types.
 
 mod column;
 mod default;
@@ -20,10 +20,12 @@ mod schema;
 mod validate;
 
 pub use column::PathColumn;
+pub(crate) use default::below;
 pub use define::define;
 pub use extend::{CLEANUP, definition_kind, extended, served_kind};
 pub use schema::schema_faults;
 
+use crate::evolution::Conversion;
 use crate::{FieldError, KindInfo, Object};
 use patterns::Patterns;
 use serde_json::Value;
@@ -51,6 +53,10 @@ pub struct CustomKind {
     pub deprecations: BTreeMap<String, String>,
     /// Whether the schema is that of a CustomResourceDefinition, and not of a Rust type.
     pub(crate) is_defined: bool,
+    /// Whether the schema was derived from a Rust type.
+    pub(crate) is_derived: bool,
+    /// The versions that are other Rust types.
+    pub(crate) conversions: Vec<Conversion>,
     compiled: Arc<Compiled>,
 }
 
@@ -90,6 +96,28 @@ impl CustomKind {
         Self::new(schema, Vec::new())
     }
 
+    /// The schema of a kind with `#[derive(Kind)]`.
+    pub(crate) fn derived(
+        info: &KindInfo,
+        schema: Value,
+        columns: Vec<PathColumn>,
+        conversions: Vec<Conversion>,
+    ) -> Self {
+        let version = |Conversion { info: other, .. }: &Conversion| {
+            let schema = other.custom.as_ref().map_or_else(define::open, |it| it.schema.clone());
+            let schema = define::complete(schema, &info.group, &other.version, &info.kind);
+            CustomVersion { name: other.version.clone(), schema }
+        };
+        Self {
+            columns,
+            versions: conversions.iter().map(version).collect(),
+            is_multiversion: !conversions.is_empty(),
+            is_derived: true,
+            conversions,
+            ..Self::of(info, schema)
+        }
+    }
+
     fn new(schema: Value, columns: Vec<PathColumn>) -> Self {
         let (selectable, versions) = (Vec::new(), Vec::new());
         let (deprecations, has_defaults) = (BTreeMap::new(), default::are_in(&schema));
@@ -103,6 +131,8 @@ impl CustomKind {
             has_defaults,
             deprecations,
             is_defined: false,
+            is_derived: false,
+            conversions: Vec::new(),
             compiled: Arc::default(),
         }
     }

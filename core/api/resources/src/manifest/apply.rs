@@ -99,7 +99,7 @@ async fn each(
 /// The object in the namespace, unless it has one or its kind is cluster-scoped. An unknown kind is
 /// refused later.
 fn within(objects: &Objects, namespace: &str, mut object: Object) -> Object {
-    let kind = objects.registry().resolve(&object.api_version, &object.kind);
+    let kind = objects.registry().resolve_converted(&object);
     if object.metadata.namespace.is_none() && kind.is_ok_and(|kind| kind.namespaced) {
         object.metadata.namespace = Some(namespace.to_owned());
     }

@@ -22,7 +22,7 @@ impl Objects {
     /// As for [`Objects::create`] and [`Objects::update`].
     pub async fn apply(&self, object: Object) -> Result<Applied, Error> {
         let (objects, object) = self.knowing(object).await?;
-        let info = objects.registry().resolve(&object.api_version, &object.kind)?.clone();
+        let info = objects.registry().resolve_converted(&object)?.clone();
         let manifest = manifest(&info, object)?;
         for _ in 0..MAX_ATTEMPTS {
             match objects.apply_once(&info, &manifest).await {
@@ -55,6 +55,10 @@ impl Objects {
             return Ok(Applied { object, action: Action::Created });
         };
         plan::check_api_version(info, &live, None)?;
+        let live = match info.converts(&manifest.api_version) {
+            true => info.to_version(&live, &manifest.api_version)?,
+            false => live,
+        };
         let object = self.update(merged(info, manifest, &live)?).await?;
         let same = object.metadata.resource_version == live.metadata.resource_version;
         let action = if same { Action::Unchanged } else { Action::Configured };
@@ -69,7 +73,7 @@ fn manifest(info: &KindInfo, mut object: Object) -> Result<Object, Error> {
         let message = "must be set: apply needs a name, generateName works only with create";
         return Err(Error::invalid(&object, vec![FieldError::required("metadata.name", message)]));
     }
-    plan::complete(info, &mut object.clone())?;
+    plan::complete(info, &mut info.to_own_version(object.clone(), None)?)?;
     if info.status {
         object.body.remove("status");
     }

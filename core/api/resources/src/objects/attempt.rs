@@ -99,7 +99,7 @@ impl Objects {
             for change in plugin.admit_all(self, changes).await? {
                 // A later change of its object is not a conflict for the caller.
                 let planned = PlannedChange { pinned: false, ..self.form(&change).await? };
-                added.push(PreparedChange::new(planned)?);
+                added.push(self.encode(planned).await?);
             }
         }
         Ok(added)

@@ -28,3 +28,4 @@ pub use change::{
 };
 pub use handle::Objects;
 pub use page::{ObjectPage, PageRequest, StoredPage};
+pub(crate) use plan::complete;

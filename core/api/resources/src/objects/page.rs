@@ -78,10 +78,10 @@ impl Objects {
         let found = if must_count { self.store().range(read) } else { self.store().page(read) };
         let found = found.await?;
         let at = if wanted == Revision::NONE { found.revision } else { wanted };
-        let items = found.kvs.iter().map(|kv| info.decode_stored(kv));
+        let items = found.kvs.iter().filter_map(|kv| info.decode_listed(kv).transpose());
         let items = items.collect::<Result<Vec<_>, _>>()?;
         let last = found.kvs.last().filter(|_| found.more);
-        let count = u64::try_from(items.len()).unwrap_or(u64::MAX);
+        let count = u64::try_from(found.kvs.len()).unwrap_or(u64::MAX);
         let remaining = last.map_or(0, |_| left.unwrap_or(found.count).saturating_sub(count));
         let next = last.map(|kv| position::after(&kv.key, at, remaining));
         Ok(ObjectPage { revision: at, items, next, remaining })

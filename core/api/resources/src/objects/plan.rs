@@ -73,6 +73,7 @@ pub(super) fn create(
     if info.status {
         object.body.remove("status");
     }
+    let mut object = info.to_own_version(object, None)?;
     complete(info, &mut object)?;
     let operation = Some(Operation::Create);
     Ok(PlannedChange { info, operation, old: None, next: object, pinned: true, generated })
@@ -109,10 +110,20 @@ pub(super) fn update<'i>(
     if new.managed_fields.is_empty() {
         new.managed_fields.clone_from(&before.managed_fields);
     }
+    if object.api_version != old.api_version {
+        object = info.to_own_version(object, Some(&old))?;
+    }
     if info.status {
         set_status(&mut object.body, old.body.get("status"));
     }
-    complete(info, &mut object)?;
+    if info.evolves() && object.body == old.body && info.check_decodable(&old).is_err() {
+        // Labels and finalizers can be changed, so that the object can be deleted.
+        object.api_version.clone_from(&old.api_version);
+        drop_transient(&mut object);
+    } else {
+        object = info.to_own_version(object, None)?;
+        complete(info, &mut object)?;
+    }
     let operation = Some(Operation::Update);
     Ok(PlannedChange { info, operation, old: Some(old), next: object, pinned, generated: false })
 }
@@ -126,6 +137,10 @@ pub(super) fn status<'i>(
     let pinned = given_old || object.metadata.resource_version.is_some();
     same_version(object, &old)?;
     check_api_version(info, object, Some(&old))?;
+    let is_other = object.api_version != old.api_version && info.converts(&object.api_version);
+    let converted =
+        is_other.then(|| info.to_own_version(object.clone(), Some(&old))).transpose()?;
+    let object = converted.as_ref().unwrap_or(object);
     let mut next = Object::clone(&old);
     if !object.metadata.managed_fields.is_empty() {
         next.metadata.managed_fields.clone_from(&object.metadata.managed_fields);
@@ -136,6 +151,7 @@ pub(super) fn status<'i>(
         let message = format!("objects of kind {} have no status", info.kind);
         return Err(Error::invalid(object, vec![FieldError::invalid("status", message)]));
     }
+    let mut next = info.to_own_version(next, None)?;
     complete_status(info, &mut next)?;
     Ok(PlannedChange { info, operation: None, old: Some(old), next, pinned, generated: false })
 }
@@ -183,7 +199,7 @@ pub(super) fn check_api_version(
 
 /// Converts an object from a user to its stored form: removes nulls and fields that are not stored, and sets
 /// defaults. Fails for unknown fields and wrong types.
-pub(super) fn complete(info: &KindInfo, object: &mut Object) -> Result<(), Error> {
+pub(crate) fn complete(info: &KindInfo, object: &mut Object) -> Result<(), Error> {
     complete_head(info, object);
     // First, because decoding a recursive type, such as a schema, takes much stack for each level.
     nesting::check(object)?;
@@ -201,6 +217,10 @@ fn complete_head(info: &KindInfo, object: &mut Object) {
     if !info.needs_webhook(object) {
         object.api_version = info.api_version();
     }
+    drop_transient(object);
+}
+
+fn drop_transient(object: &mut Object) {
     for name in metadata::TRANSIENT_FIELDS {
         object.metadata.other.remove(*name);
     }
@@ -296,7 +316,12 @@ fn desired<'o>(
 fn faults(step: &PlannedChange<'_>) -> Vec<FieldError> {
     let old = step.old.as_deref();
     let mut faults = validate::common(step.info, &step.next);
-    faults.extend(step.info.faults(&step.next, old));
+    match old.filter(|old| step.info.check_decodable(old).is_err()) {
+        None => faults.extend(step.info.faults(&step.next, old)),
+        // The kind's rules rely on its type.
+        Some(undecodable) if undecodable.body == step.next.body => {}
+        Some(_) => faults.extend(step.info.faults(&step.next, None)),
+    }
     if let Some(old) = old.filter(|old| old.metadata.is_deleting()) {
         let before = &old.metadata.finalizers;
         let added = step.next.metadata.finalizers.iter().filter(|name| !before.contains(name));

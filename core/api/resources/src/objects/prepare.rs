@@ -2,7 +2,7 @@
 //! that are stored.
 
 use super::plan::{self, Effect, Generated, PlannedChange};
-use super::{Change, Objects, remove};
+use super::{Change, DeleteOptions, Objects, Propagation, remove};
 use crate::custom::definition_kind;
 use crate::{
     Claims, Error, KindInfo, Object, ObjectKey, Operation, PartRequest, Revision, storage,
@@ -10,7 +10,7 @@ use crate::{
 };
 use bytes::Bytes;
 use futures::future::try_join_all;
-use quorate_store::Op;
+use quorate_store::{KeyValue, Op};
 use quorate_types::Uid;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,11 +36,19 @@ pub(super) struct PreparedGroup<'i> {
 }
 
 impl<'i> PreparedChange<'i> {
-    /// Validates the change, and encodes what it writes.
-    pub(super) fn new(mut planned: PlannedChange<'i>) -> Result<Self, Error> {
-        let effect = plan::finish(&mut planned)?;
+    /// Validates the change, and encodes what it writes. `stored` is what it replaces, if its kind evolves.
+    fn new(mut planned: PlannedChange<'i>, stored: Option<&KeyValue>) -> Result<Self, Error> {
+        let mut effect = plan::finish(&mut planned)?;
         let key = Bytes::from(planned.info.storage_key(&planned.next.key()));
         let write = match effect {
+            Effect::Put if planned.info.evolves() => {
+                let replaced = stored.and_then(|kv| storage::decode_stored(kv).ok());
+                let value = storage::encode(&mut planned.info.to_stored(&planned.next, replaced)?)?;
+                if stored.is_some_and(|kv| kv.value == value) {
+                    effect = Effect::Keep;
+                }
+                (effect == Effect::Put).then(|| Op::put(key.clone(), value))
+            }
             Effect::Put => Some(Op::put(key.clone(), storage::encode(&mut planned.next)?)),
             Effect::Remove => Some(Op::delete(key.clone())),
             Effect::Keep => None,
@@ -81,10 +89,27 @@ impl Objects {
         for change in &mut planned {
             self.admit(change, &mut claims).await?;
         }
-        let changes =
-            planned.into_iter().map(PreparedChange::new).collect::<Result<Vec<_>, _>>()?;
+        let mut changes = Vec::with_capacity(planned.len());
+        for change in planned {
+            changes.push(self.encode(change).await?);
+        }
         distinct(changes.iter())?;
         Ok(PreparedGroup { place, changes, claims })
+    }
+
+    /// Validates and encodes a change. If its kind evolves, the stored object may have fields of other releases,
+    /// which have to be kept.
+    pub(super) async fn encode<'i>(
+        &self,
+        planned: PlannedChange<'i>,
+    ) -> Result<PreparedChange<'i>, Error> {
+        let stored = match planned.old.as_deref() {
+            Some(old) if planned.info.evolves() && *old != planned.next => {
+                Box::pin(self.find_version(planned.info, old)).await?
+            }
+            _ => None,
+        };
+        PreparedChange::new(planned, stored.as_ref())
     }
 
     /// Runs admission for a request to a subresource.
@@ -117,9 +142,18 @@ impl Objects {
             }
             Change::Delete { kind, key, options, old } => {
                 let info = self.registry().require(kind)?;
-                let (old, given) = self.old(info, key, old.as_ref()).await?;
-                let now = self.seams().clock.wall();
-                let mut planned = remove::delete(info, options, old, given, now)?;
+                let now = || self.seams().clock.wall();
+                let mut planned = match self.old(info, key, old.as_ref()).await {
+                    Ok((old, given)) => remove::delete(info, options, old, given, now())?,
+                    Err(Error::Malformed { .. }) if !info.is_built_in() => {
+                        let old = Arc::new(Box::pin(self.find_damaged(info, key)).await?);
+                        // Without its uid, its dependents cannot be found.
+                        let propagation = Propagation::Background;
+                        let options = DeleteOptions { propagation, ..options.clone() };
+                        remove::delete(info, &options, old, false, now())?
+                    }
+                    Err(error) => return Err(error),
+                };
                 if *kind == definition_kind() {
                     self.hold(&mut planned.next).await?;
                 }

@@ -6,14 +6,15 @@ use quorate_resources::custom::PathColumn;
 use quorate_resources::{Column, KindInfo, Object};
 use serde_json::{Value, json};
 
-/// The default columns.
-const PLAIN: &[Column] = &[
-    Column { format: "name", ..Column::new("Name", |object, _| json!(object.metadata.name)) },
-    Column {
-        kind: "date",
-        ..Column::new("Created At", |object, _| json!(object.metadata.creation_timestamp))
-    },
-];
+/// The column with the object's name.
+const NAME: &Column =
+    &Column { format: "name", ..Column::new("Name", |object, _| json!(object.metadata.name)) };
+
+/// The default columns besides the name.
+const PLAIN: &[Column] = &[Column {
+    kind: "date",
+    ..Column::new("Created At", |object, _| json!(object.metadata.creation_timestamp))
+}];
 
 /// What each row contains besides its cells.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,9 +62,12 @@ pub(crate) fn table(
     })
 }
 
-/// The columns of a kind without columns in its schema.
-fn columns(info: &KindInfo) -> &'static [Column] {
-    if info.columns.is_empty() { PLAIN } else { info.columns }
+/// The columns of a kind without columns in its schema. They begin with the name, unless one of them shows it.
+fn columns(info: &KindInfo) -> impl Iterator<Item = &'static Column> {
+    let own = if info.columns.is_empty() { PLAIN } else { info.columns };
+    let is_name =
+        |column: &Column| column.format == "name" || column.name.eq_ignore_ascii_case("name");
+    (!own.iter().any(is_name)).then_some(NAME).into_iter().chain(own)
 }
 
 /// The columns of a CustomResourceDefinition.
@@ -89,14 +93,14 @@ pub(crate) fn definitions(info: &KindInfo) -> Vec<Value> {
             "description": column.description, "priority": column.priority,
         })
     };
-    columns(info).iter().map(of).collect()
+    columns(info).map(of).collect()
 }
 
 /// The row of an object.
 pub(crate) fn row(info: &KindInfo, object: &Object, style: Style) -> Value {
     let cells: Vec<Value> = match own(info) {
         Some(columns) => columns.iter().map(|it| it.cell(object, style.now)).collect(),
-        None => columns(info).iter().map(|it| (it.cell)(object, style.now)).collect(),
+        None => columns(info).map(|it| (it.cell)(object, style.now)).collect(),
     };
     let mut row = json!({ "cells": cells });
     match style.include {
@@ -113,4 +117,28 @@ pub(crate) fn partial(object: &Object, version: &str) -> Value {
         "kind": "PartialObjectMetadata", "apiVersion": format!("meta.k8s.io/{version}"),
         "metadata": object.metadata,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn own_columns_follow_the_name() {
+        const SIZE: Column = Column::new("Size", |_, _| json!(3));
+        let headings = |columns| {
+            let info = KindInfo { columns, ..KindInfo::of::<quorate_kinds::ConfigMap>() };
+            Value::from_iter(definitions(&info).iter().map(|column| column["name"].clone()))
+        };
+        assert_eq!(headings(&[SIZE]), json!(["Name", "Size"]));
+        assert_eq!(headings(const { &[SIZE, *NAME] }), json!(["Size", "Name"]));
+        assert_eq!(headings(&[]), json!(["Name", "Created At"]));
+    }
+
+    #[test]
+    fn built_in_kinds_have_only_their_own_columns() {
+        for info in quorate_kinds::registry().kinds().filter(|info| !info.columns.is_empty()) {
+            assert_eq!(columns(info).count(), info.columns.len(), "{}", info.kind);
+        }
+    }
 }

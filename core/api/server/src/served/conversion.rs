@@ -1,6 +1,6 @@
-//! Converts objects between the versions of a kind with a conversion webhook.
+//! Converts objects between the versions of a kind, with a conversion webhook or with the kind's Rust types.
 //!
-//! Without a webhook, objects are the same in all versions, and this module does nothing.
+//! Without either, objects are the same in all versions, and this module does nothing.
 
 use crate::outbound::WebhookClient;
 use crate::request::{Call, Form};
@@ -17,6 +17,11 @@ fn webhook(info: &KindInfo) -> Option<&Value> {
     info.custom.as_ref()?.conversion.as_ref()
 }
 
+/// Whether the client uses a version that is another Rust type.
+pub(crate) fn is_typed(call: &Call, info: &KindInfo) -> bool {
+    call.served_version.as_ref().is_some_and(|served| info.converts(&served.api_version()))
+}
+
 /// Converts objects to the version that the client uses, unless it wants tables or metadata only.
 pub(crate) async fn shown(
     api: &Served,
@@ -24,6 +29,12 @@ pub(crate) async fn shown(
     info: &KindInfo,
     objects: Vec<Object>,
 ) -> Result<Vec<Object>, Failure> {
+    if is_typed(call, info) && call.accepted.form == Form::Object {
+        // An object that does not fit its type is shown as it is, so that it can be corrected or deleted.
+        let version = call.api_version(info);
+        let shown = |object: Object| info.to_version(&object, &version).unwrap_or(object);
+        return Ok(objects.into_iter().map(shown).collect());
+    }
     match webhook(info).filter(|_| call.accepted.form == Form::Object) {
         Some(webhook) => convert(api, call, webhook, &call.api_version(info), objects).await,
         None => Ok(objects),
@@ -52,6 +63,10 @@ pub(crate) async fn edited(
     info: &KindInfo,
     live: &Object,
 ) -> Result<Option<Value>, Failure> {
+    if is_typed(call, info) {
+        let converted = info.to_version(live, &call.api_version(info));
+        return Ok(Some(call.shown(json!(converted.as_ref().unwrap_or(live)))));
+    }
     let Some(webhook) = webhook(info) else {
         return Ok(call.served_version.as_ref().map(|_| call.shown(json!(live))));
     };
@@ -67,6 +82,7 @@ pub(crate) async fn received(
     call: &Call,
     info: &KindInfo,
     mut value: Value,
+    live: Option<&Object>,
 ) -> Result<Value, Failure> {
     let custom = info.custom.as_ref().filter(|custom| custom.conversion.is_some());
     if let (Some(custom), Some(served_version)) = (custom, &call.served_version) {
@@ -75,17 +91,20 @@ pub(crate) async fn received(
             version.fill(&mut value);
         }
     }
-    stored(api, call, info, value).await
+    stored(api, call, info, value, live).await
 }
 
-/// Converts an object from a client to the stored version, without defaults.
+/// Converts an object from a client to the stored version, without defaults. What a version that is a Rust type
+/// cannot express is taken from `live`.
 pub(crate) async fn stored(
     api: &Served,
     call: &Call,
     info: &KindInfo,
     mut value: Value,
+    live: Option<&Object>,
 ) -> Result<Value, Failure> {
-    let (Some(webhook), Some(served_version)) = (webhook(info), &call.served_version) else {
+    let is_converted = webhook(info).is_some() || is_typed(call, info);
+    let Some(served_version) = call.served_version.as_ref().filter(|_| is_converted) else {
         return Ok(value);
     };
     let own = served_version.api_version();
@@ -98,6 +117,7 @@ pub(crate) async fn stored(
         value["kind"] = json!(info.kind);
     }
     let object = Object::from_value(value).map_err(|fault| Failure::bad(fault.to_string()))?;
+    let Some(webhook) = webhook(info) else { return Ok(json!(info.to_own_version(object, live)?)) };
     let objects = convert(api, call, webhook, &info.api_version(), vec![object]).await?;
     Ok(objects.first().map_or(Value::Null, |object| json!(object)))
 }

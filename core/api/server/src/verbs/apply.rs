@@ -68,7 +68,11 @@ async fn config(
     if !target.info.keeps_nulls() {
         drop_nulls(&mut value);
     }
-    let value = conversion::stored(api, call, target.info, value).await?;
+    let live = match conversion::is_typed(call, target.info) {
+        true => find(api, target, key).await?,
+        false => None,
+    };
+    let value = conversion::stored(api, call, target.info, value, live.as_ref()).await?;
     let Incoming { object, warnings } = incoming::object(api, call, target, value)?;
     let mut object = object;
     if let Some(custom) = &target.info.custom {
@@ -83,6 +87,13 @@ async fn config(
         return Err(Failure::bad(fault.to_string()));
     }
     Ok((json!(object), warnings))
+}
+
+async fn find(api: &Served, target: &Target<'_>, key: &ObjectKey) -> Result<Option<Object>, Error> {
+    match api.objects(false).get(&target.info.group_kind(), key).await {
+        Err(Error::NotFound { .. }) => Ok(None),
+        found => found.map(Some),
+    }
 }
 
 async fn once(

@@ -1,7 +1,7 @@
 //! Changes objects: reads, edits, and writes them if they are unchanged since.
 
 use super::incoming::Incoming;
-use super::{approval, ephemeral, incoming, namespace, render};
+use super::{approval, ephemeral, incoming, namespace, render, undecodable};
 use crate::access::may_write;
 use crate::request::{Call, Target};
 use crate::response::{Failure, Reply, reply};
@@ -9,6 +9,7 @@ use crate::served::{Served, conversion};
 use quorate_resources::ownership::{ManagedFields, Manager, write};
 use quorate_resources::{Change, Error, KindInfo, Object, ObjectKey, timestamp};
 use serde_json::{Value, json};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 /// How often a change is attempted when others change the object at the same time.
@@ -51,8 +52,13 @@ pub(super) async fn edit(
         let before = json!(live);
         let shown = conversion::edited(api, call, target.info, &live).await?;
         let changed = change(shown.as_ref().unwrap_or(&before))?;
-        let changed = conversion::received(api, call, target.info, changed).await?;
-        let incoming = incoming::object(api, call, target, changed)?;
+        let incoming = match undecodable::with_metadata(target.info, &live, &changed) {
+            Some(object) => Incoming { object, warnings: Vec::new() },
+            None => {
+                let sent = conversion::received(api, call, target.info, changed, Some(&live));
+                incoming::object(api, call, target, sent.await?)?
+            }
+        };
         let own = live.metadata.resource_version;
         let given = incoming.object.metadata.resource_version;
         let pinned = given.is_some() && given != own;
@@ -150,7 +156,8 @@ pub(super) fn owned(
     manager: &Manager,
 ) -> Vec<ManagedFields> {
     let mut after = after.clone();
-    info.fill(&mut after);
+    // The function that sets the defaults relies on the kind's type. The write reports what does not fit it.
+    drop(catch_unwind(AssertUnwindSafe(|| info.fill(&mut after))));
     let schema = api.schemas().of(&info.group_kind());
     write(entries, before, &json!(after), schema, manager)
 }

@@ -142,8 +142,8 @@ pub(super) fn selected(
     cpu_pool: &CpuPool,
 ) -> Result<Vec<(Object, usize)>, Error> {
     let read = |kv: &KeyValue| {
-        let object = info.decode_stored(kv)?;
-        Ok(selection.matches(&object).then_some((object, kv.value.len())))
+        let object = info.decode_listed(kv)?.filter(|object| selection.matches(object));
+        Ok(object.map(|object| (object, kv.value.len())))
     };
     cpu_pool.run_in_place(length(stored), || {
         stored.iter().filter_map(|kv| read(kv).transpose()).collect()

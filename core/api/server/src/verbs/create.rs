@@ -14,7 +14,7 @@ pub(super) async fn create(
     target: &Target<'_>,
 ) -> Result<Reply, Failure> {
     let dry_run = call.dry_run()?;
-    let sent = conversion::received(api, call, target.info, call.object()?).await?;
+    let sent = conversion::received(api, call, target.info, call.object()?, None).await?;
     let mut incoming = incoming::object(api, call, target, sent)?;
     incoming.object.metadata.managed_fields.clear();
     // Accepts the manifest of an existing object: `kubectl get -o yaml | kubectl create -f -`.

@@ -27,6 +27,7 @@ pub(super) fn object(
         served_version.to_stored(&mut value);
     }
     identify(info, &mut value)?;
+    info.rename_fields(&mut value);
     let warnings = known_fields(api, call, info, &mut value)?;
     let bytes = least_bytes(&value);
     let mut object =

@@ -2,7 +2,7 @@
 
 use super::chunks::{ChunkReader, OBJECT_BYTES, cost, following, newest, selected};
 use super::token::Token;
-use super::{render, streaming_list};
+use super::{render, streaming_list, undecodable};
 use crate::flow_control::CpuPool;
 use crate::request::{Call, Selection, Target};
 use crate::response::{Failure, Reply, reply};
@@ -28,7 +28,7 @@ pub(super) async fn get(
     }
     let (objects, kind) = (api.objects(false), target.info.group_kind());
     let _room = call.flow.reserve(OBJECT_BYTES).await;
-    if call.wants_as_stored(target.info) {
+    if call.wants_as_stored(target.info) && !target.info.evolves() {
         let stored = objects.get_stored(&kind, key).await?;
         let mut text = Vec::new();
         write_stored(&stored, &mut text)?;
@@ -36,7 +36,8 @@ pub(super) async fn get(
         return Ok(reply::written(200, text, call.accepted.encoding));
     }
     let object = objects.get(&kind, key).await?;
-    render::answer(api, call, target.info, object, 200).await
+    let warnings = undecodable::warnings(target.info, std::slice::from_ref(&object));
+    Ok(reply::warn(render::answer(api, call, target.info, object, 200).await?, &warnings))
 }
 
 /// The `resourceVersion` parameter.
@@ -164,10 +165,11 @@ pub(super) async fn list(api: &Served, call: &Call, target: &Target<'_>) -> Resu
         }
         metadata["continue"] = json!(token.to_text());
     }
+    let warnings = undecodable::warnings(target.info, &page.items);
     let items = conversion::shown(api, call, target.info, page.items).await?;
     let _permit = call.flow.cpu_pool.acquire().await;
     let render = || render::list(api, call, target.info, &items, &metadata);
-    call.flow.cpu_pool.run_in_place(page.bytes, render)
+    Ok(reply::warn(call.flow.cpu_pool.run_in_place(page.bytes, render)?, &warnings))
 }
 
 fn prefix(target: &Target<'_>) -> String {

@@ -19,6 +19,7 @@ mod scale;
 mod streaming_list;
 mod token;
 mod token_request;
+mod undecodable;
 mod watch;
 
 pub(crate) use review::{REVIEWS, Review, review};

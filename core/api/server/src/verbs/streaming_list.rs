@@ -4,7 +4,7 @@
 //! Invariants: all objects are of one revision; an error after the start of the response aborts it.
 
 use super::chunks::{ChunkReader, cost, length, selected};
-use super::render;
+use super::{render, undecodable};
 use crate::flow_control::Reservation;
 use crate::request::{Call, Selection, Target};
 use crate::response::gzip::to_pack;
@@ -26,6 +26,8 @@ struct Reader {
     chunks: ChunkReader,
     /// Whether an item was written, so that the next one needs a comma.
     begun: bool,
+    /// Warnings about the first objects; `None` once the response has begun.
+    warnings: Option<Vec<String>>,
 }
 
 impl Reader {
@@ -34,7 +36,7 @@ impl Reader {
         let memory = self.call.flow.reserve(self.chunks.expected()).await;
         let stored = self.chunks.next(usize::MAX, &self.call.flow.cpu_pool).await?;
         self.call.flow.throttle(cost(&stored)).await;
-        let mut text = match self.call.wants_as_stored(&self.info) {
+        let mut text = match self.call.wants_as_stored(&self.info) && !self.info.evolves() {
             true => {
                 let cpu_pool = self.call.flow.cpu_pool.clone();
                 let _permit = cpu_pool.acquire().await;
@@ -67,7 +69,10 @@ impl Reader {
         let permit = cpu_pool.acquire().await;
         let found = selected(&self.info, &self.selection, stored, cpu_pool)?;
         drop(permit);
-        let objects = found.into_iter().map(|(object, _)| object).collect();
+        let objects: Vec<_> = found.into_iter().map(|(object, _)| object).collect();
+        if let Some(warnings) = &mut self.warnings {
+            *warnings = undecodable::warnings(&self.info, &objects);
+        }
         let objects = conversion::shown(&self.api, &self.call, &self.info, objects).await?;
         let _permit = cpu_pool.acquire().await;
         let render = || render::items(&self.api, &self.call, &self.info, &objects);
@@ -107,14 +112,17 @@ pub(super) async fn list(
     let chunks = ChunkReader::new(api, target, &selection, request);
     let info = api.registry().shared(&target.info.group_kind())?;
     let call = Call { body: Bytes::new(), ..call.clone() };
-    let mut reader = Reader { api: api.clone(), call, info, selection, chunks, begun: false };
+    let (api, warnings) = (api.clone(), Some(Vec::new()));
+    let mut reader = Reader { api, call, info, selection, chunks, begun: false, warnings };
     let (first, memory) = reader.read().await?;
+    let warnings = reader.warnings.take().unwrap_or_default();
     let head = render::head(&reader.call, &reader.info, reader.chunks.revision());
     let first = [head.into_bytes(), first].concat();
     let encoding = reader.call.accepted.encoding;
     if reader.chunks.is_over() {
-        return Ok(reply::written(200, first, encoding));
+        return Ok(reply::warn(reply::written(200, first, encoding), &warnings));
     }
     let rest = stream::try_unfold(reader, Reader::next);
-    Ok(reply::pieces(stream::iter([Ok(to_pack(first, memory))]).chain(rest), encoding))
+    let pieces = stream::iter([Ok(to_pack(first, memory))]).chain(rest);
+    Ok(reply::warn(reply::pieces(pieces, encoding), &warnings))
 }

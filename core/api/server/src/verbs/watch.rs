@@ -204,7 +204,7 @@ impl Lines {
         let (permit, _room) = self.call.flow.reserve_with_permit(existing.expected()).await;
         let cpu_pool = self.call.flow.cpu_pool.with_permit();
         let stored = existing.next(usize::MAX, &cpu_pool).await?;
-        if self.copies() {
+        if self.copies() && !self.info.evolves() {
             let (added, info, pending) = (EventType::Added.text(), &self.info, &mut self.pending);
             let write = || {
                 stored.iter().try_for_each(|kv| {
@@ -332,6 +332,10 @@ impl Lines {
     /// Adds the line for a change, or returns the object if this client needs another format than the stored one.
     fn event(&mut self, event: &Event) -> Option<(EventType, Box<Object>)> {
         let change = self.api.watch_cache().of(event);
+        if self.info.evolves() && change.object(&self.info).is_none() {
+            // Damaged: lists leave it out, too.
+            return None;
+        }
         if self.copies()
             && let Some(line) = change.line(change.event_type(), &self.info)
         {

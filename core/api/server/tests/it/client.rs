@@ -79,8 +79,11 @@ pub(crate) struct Events {
 
 impl Events {
     pub(crate) async fn open(world: &World, query: &str) -> Self {
-        let mut client = Client::new(world).await;
-        let response = client.send("GET", &format!("{MAPS}?watch=true&{query}"), &[], "").await;
+        Self::at(world.server.address(), &format!("{MAPS}?watch=true&{query}")).await
+    }
+
+    pub(crate) async fn at(address: SocketAddr, path: &str) -> Self {
+        let response = Client::to(address).await.send("GET", path, &[], "").await;
         assert_eq!(response.status(), 200);
         Self { body: response.into_body(), rest: Vec::new(), ready: VecDeque::new() }
     }

@@ -2,6 +2,10 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
 
+// The derives refer to that crate by its path in the façade.
+extern crate self as quorate;
+use quorate_resources as resources;
+
 mod aborted_responses;
 mod access;
 mod approval;
@@ -23,6 +27,7 @@ mod stop;
 mod streams;
 mod surface;
 mod tls;
+mod upgrades;
 mod watches;
 mod webhooks;
 mod world;

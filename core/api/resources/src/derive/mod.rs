@@ -1,0 +1,8 @@
+//! What the code of `#[derive(Kind)]` and `#[derive(Schema)]` calls. It is not meant to be called by hand.
+
+mod kind;
+mod schema;
+
+pub use kind::{KindBuilder, validate};
+pub use schema::{Field, Struct, any, described, names, unless_recursive};
+pub use serde_json::Value;
