@@ -110,7 +110,8 @@ pub type Core = MemberStore;
 #[cfg(feature = "node")]
 pub mod net {
     pub use quorate_transport::{
-        Caller, ClientTls, KeepAlive, ListenError, ServerTls, Serving, Socket, Sockets, TlsError,
-        TlsOptions, TlsVersion, Url, UrlError, describe, self_signed, serve,
+        Caller, ClientTls, KeepAlive, ListenError, PeerAuthority, PlaintextFallback, ServerTls,
+        Serving, Socket, Sockets, TlsError, TlsOptions, TlsVersion, Url, UrlError, describe,
+        self_signed, serve,
     };
 }

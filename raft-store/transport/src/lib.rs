@@ -16,7 +16,10 @@ pub use client::{GrpcTransport, KeepAlive, describe};
 pub use identity::Identity;
 pub use net::{Caller, ListenError, Serving, Socket, Sockets, Url, UrlError, serve};
 pub use server::{Listener, Server};
-pub use tls::{ClientTls, ServerTls, TlsError, TlsOptions, TlsVersion, self_signed};
+pub use tls::{
+    ClientTls, PeerAuthority, PlaintextFallback, ServerTls, TlsError, TlsOptions, TlsVersion,
+    self_signed,
+};
 
 #[allow(
     missing_docs,

@@ -45,9 +45,19 @@ impl Dialer {
     }
 
     async fn connect_to(&self, url: &Url) -> io::Result<Box<dyn Bytes>> {
+        let Some(tls) = self.tls.as_ref().filter(|tls| tls.fallback.is_some()) else {
+            return self.open(url, url.is_secure()).await;
+        };
+        match self.open(url, true).await {
+            Err(_) if tls.falls_back() => self.open(url, false).await,
+            opened => opened,
+        }
+    }
+
+    async fn open(&self, url: &Url, secure: bool) -> io::Result<Box<dyn Bytes>> {
         if let Some(path) = url.path() {
             let unix = UnixStream::connect(path).await?;
-            return if url.is_secure() {
+            return if secure {
                 self.tls()?.connect("localhost", url, unix).await
             } else {
                 Ok(Box::new(unix))
@@ -56,7 +66,7 @@ impl Dialer {
         let (host, port) = url.host_and_port().ok_or(io::ErrorKind::InvalidInput)?;
         let tcp = TcpStream::connect((host, port)).await?;
         tcp.set_nodelay(true)?;
-        if url.is_secure() { self.tls()?.connect(host, url, tcp).await } else { Ok(Box::new(tcp)) }
+        if secure { self.tls()?.connect(host, url, tcp).await } else { Ok(Box::new(tcp)) }
     }
 
     fn tls(&self) -> io::Result<&ClientTls> {

@@ -1,10 +1,11 @@
 //! Bound sockets, and the connections that they accept.
 //!
 //! Invariants: a slow or silent handshake delays no other connection and ends within [`HANDSHAKE`];
-//! an address accepts unencrypted connections only if an unencrypted URL names it.
+//! an address accepts unencrypted connections only if an unencrypted URL names it, or while a
+//! [`PlaintextFallback`] allows them.
 
 use super::{Caller, Socket, Url};
-use crate::tls::ServerTls;
+use crate::tls::{PlaintextFallback, ServerTls};
 use futures::{Stream, StreamExt};
 use quorate_seams::{SharedClock, spawn_detached, timeout};
 use std::collections::BTreeMap;
@@ -233,6 +234,11 @@ impl Acceptor {
         let Some(tls) = &self.tls else { return raw.plain(self.alive.clone()) };
         if self.accepts.plain && !raw.begins_tls().await? {
             return raw.plain(self.alive.clone());
+        }
+        if let Some(fallback) = tls.fallback.clone().filter(PlaintextFallback::is_allowed)
+            && !raw.begins_tls().await?
+        {
+            return Ok(raw.plain(self.alive.clone())?.until(fallback.disabled()));
         }
         let mut caller = raw.caller();
         let (stream, common_name) = match raw {

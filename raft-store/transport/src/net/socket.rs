@@ -5,7 +5,7 @@
 
 use super::authority::AuthorityRewriter;
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, select};
 use std::collections::VecDeque;
 use std::fmt;
 use std::io;
@@ -67,6 +67,12 @@ impl Socket {
         // A change is the signal; an error means that the server was dropped.
         let ended = async move { drop(alive.changed().await) }.boxed();
         Self { stream, caller, ended, over: false, rewriting: None }
+    }
+
+    /// Also ends when this future completes.
+    pub(crate) fn until(mut self, end: impl Future<Output = ()> + Send + 'static) -> Self {
+        self.ended = select(self.ended, end.boxed()).map(drop).boxed();
+        self
     }
 
     /// Accepts any text as the `:authority`, see [`AuthorityRewriter`].

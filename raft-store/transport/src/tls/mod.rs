@@ -5,16 +5,21 @@
 //! against the trusted authorities, the revocation list and the allowed names, and refused if any of
 //! these checks fails.
 
+mod authority;
 mod ciphers;
+mod fallback;
 mod files;
 mod options;
 mod self_signed;
 mod verify;
 
+pub use authority::PeerAuthority;
+pub use fallback::PlaintextFallback;
 pub use options::{TlsError, TlsOptions, TlsVersion};
 pub use self_signed::self_signed;
 
 use crate::net::{Bytes, Url};
+use quorate_seams::sync::Mutex;
 use rustls::pki_types::ServerName;
 use rustls::{AlertDescription, CertificateError, ClientConfig, Error, ServerConfig};
 use std::fmt;
@@ -27,7 +32,10 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 /// The server side of TLS.
 #[derive(Clone)]
-pub struct ServerTls(Arc<ServerConfig>);
+pub struct ServerTls {
+    config: Arc<Mutex<Arc<ServerConfig>>>,
+    pub(crate) fallback: Option<PlaintextFallback>,
+}
 
 impl fmt::Debug for ServerTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -36,13 +44,30 @@ impl fmt::Debug for ServerTls {
 }
 
 impl ServerTls {
+    fn new(config: ServerConfig) -> Self {
+        Self { config: Arc::new(Mutex::new(Arc::new(config))), fallback: None }
+    }
+
+    /// Also accepts connections without TLS, for as long as this setting allows them.
+    #[must_use]
+    pub fn with_fallback(self, fallback: PlaintextFallback) -> Self {
+        Self { fallback: Some(fallback), ..self }
+    }
+
+    /// Uses the certificate and the authorities of another configuration for new connections, also in all clones.
+    pub fn replace(&self, other: &Self) {
+        let config = Arc::clone(&other.config.lock());
+        *self.config.lock() = config;
+    }
+
     /// Performs the handshake; returns the encrypted stream and the common name of the client's
     /// certificate.
     pub(crate) async fn accept(
         &self,
         stream: impl Bytes + 'static,
     ) -> io::Result<(Box<dyn Bytes>, Option<String>)> {
-        let stream = TlsAcceptor::from(Arc::clone(&self.0)).accept(stream).await?;
+        let config = Arc::clone(&self.config.lock());
+        let stream = TlsAcceptor::from(config).accept(stream).await?;
         let shown = stream.get_ref().1.peer_certificates().and_then(|all| all.first());
         let name = shown.map(|certificate| verify::common_name(certificate));
         Ok((Box::new(stream), name))
@@ -51,7 +76,13 @@ impl ServerTls {
 
 /// The client side of TLS.
 #[derive(Clone)]
-pub struct ClientTls(Arc<ClientConfig>);
+pub struct ClientTls {
+    config: Arc<Mutex<Arc<ClientConfig>>>,
+    /// The name that servers' certificates must have in place of their host.
+    server_name: Option<&'static str>,
+    /// If set, the scheme of a URL does not decide on TLS.
+    pub(crate) fallback: Option<PlaintextFallback>,
+}
 
 impl fmt::Debug for ClientTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -60,6 +91,28 @@ impl fmt::Debug for ClientTls {
 }
 
 impl ClientTls {
+    fn new(config: ClientConfig) -> Self {
+        Self { config: Arc::new(Mutex::new(Arc::new(config))), server_name: None, fallback: None }
+    }
+
+    /// Uses TLS for every address, also for one that was recorded before the cluster turned TLS on. If that fails, it
+    /// connects without, for as long as this setting allows it.
+    #[must_use]
+    pub fn with_fallback(self, fallback: PlaintextFallback) -> Self {
+        Self { fallback: Some(fallback), ..self }
+    }
+
+    /// Uses the certificate and the authorities of another configuration for new connections, also in all clones.
+    pub fn replace(&self, other: &Self) {
+        let config = Arc::clone(&other.config.lock());
+        *self.config.lock() = config;
+    }
+
+    /// Whether a connection may go without TLS now.
+    pub(crate) fn falls_back(&self) -> bool {
+        self.fallback.as_ref().is_some_and(PlaintextFallback::is_allowed)
+    }
+
     /// Performs the handshake with a server.
     pub(crate) async fn connect(
         &self,
@@ -67,11 +120,13 @@ impl ClientTls {
         url: &Url,
         stream: impl Bytes + 'static,
     ) -> io::Result<Box<dyn Bytes>> {
-        let name = ServerName::try_from(host.to_owned())
+        let name = ServerName::try_from(self.server_name.unwrap_or(host).to_owned())
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
-        let connected = TlsConnector::from(Arc::clone(&self.0)).connect(name, stream).await;
+        let config = Arc::clone(&self.config.lock());
+        let connected = TlsConnector::from(config).connect(name, stream).await;
         match connected {
             Ok(stream) => Ok(Box::new(AlertLogger { stream: Box::new(stream), url: url.clone() })),
+            Err(error) if self.falls_back() => Err(error),
             Err(error) => {
                 tracing::warn!(to = %url, error = %words(&error), "a TLS connection was refused");
                 Err(error)

@@ -146,7 +146,7 @@ impl TlsOptions {
             // A client that resumes a session does not show its certificate again.
             server.session_storage = Arc::new(NoServerSessionStorage {});
         }
-        Ok(ServerTls(Arc::new(server)))
+        Ok(ServerTls::new(server))
     }
 
     /// The verifier for client certificates; `None` if clients need none.
@@ -192,6 +192,6 @@ impl TlsOptions {
         };
         let mut client = builder.with_client_cert_resolver(keys);
         client.alpn_protocols = vec![HTTP2.to_vec()];
-        Ok(ClientTls(Arc::new(client)))
+        Ok(ClientTls::new(client))
     }
 }

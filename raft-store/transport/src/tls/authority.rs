@@ -1,0 +1,103 @@
+//! A certificate authority that the members of a cluster hold themselves.
+//!
+//! Every holder of its key is a full member, so certificates say nothing else: all have the same name, whatever the
+//! addresses of their members are. Calls name the member that they are meant for.
+
+use super::{ClientTls, ServerTls, TlsError};
+use quorate_seams::WallTime;
+use quorate_tls::{HTTP2, client_builder, provider, roots_in_pem, server_builder};
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose,
+};
+use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
+use rustls::server::WebPkiClientVerifier;
+use std::fmt;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+/// The name in every certificate of a member.
+const PEER_NAME: &str = "peer.quorate.internal";
+
+/// The certificate and the private key of an authority, in PEM.
+#[derive(Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PeerAuthority {
+    /// The certificate.
+    pub certificate: String,
+    /// The private key.
+    pub key: String,
+}
+
+/// Leaves out the key.
+impl fmt::Debug for PeerAuthority {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PeerAuthority").finish_non_exhaustive()
+    }
+}
+
+impl PeerAuthority {
+    /// Creates an authority with a new key.
+    ///
+    /// # Errors
+    /// The system provides no random numbers.
+    pub fn generate() -> Result<Self, TlsError> {
+        let key = KeyPair::generate().map_err(failed)?;
+        let certificate = authority().self_signed(&key).map_err(failed)?.pem();
+        Ok(Self { certificate, key: key.serialize_pem() })
+    }
+
+    /// An authority that [`PeerAuthority::generate`] has created earlier.
+    #[must_use]
+    pub fn from_pem(certificate: impl Into<String>, key: impl Into<String>) -> Self {
+        Self { certificate: certificate.into(), key: key.into() }
+    }
+
+    /// Issues a certificate with a new key, and returns both sides of mutual TLS with it. They accept members of the
+    /// authorities whose certificates are in `trusted`.
+    ///
+    /// # Errors
+    /// A key or certificate cannot be read.
+    pub fn issue(
+        &self,
+        trusted: &str,
+        expires: WallTime,
+    ) -> Result<(ServerTls, ClientTls), TlsError> {
+        let issuer = Issuer::new(authority(), KeyPair::from_pem(&self.key).map_err(failed)?);
+        let mut params = CertificateParams::new([PEER_NAME.to_owned()]).map_err(failed)?;
+        // Also valid for members whose clocks have not been set yet.
+        params.not_before = SystemTime::UNIX_EPOCH.into();
+        params.not_after = (SystemTime::UNIX_EPOCH + expires.0).into();
+        params.extended_key_usages =
+            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        let key = KeyPair::generate().map_err(failed)?;
+        let chain = vec![params.signed_by(&key, &issuer).map_err(failed)?.der().clone()];
+        let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
+
+        let roots = Arc::new(roots_in_pem(trusted.as_bytes()).map_err(failed)?);
+        let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
+        let server = server_builder().map_err(failed)?;
+        let server = server.with_client_cert_verifier(clients.build().map_err(failed)?);
+        let mut server = server.with_single_cert(chain.clone(), key.clone_key()).map_err(failed)?;
+        server.alpn_protocols = vec![HTTP2.to_vec()];
+        let client = client_builder().map_err(failed)?.with_root_certificates(roots);
+        let mut client = client.with_client_auth_cert(chain, key).map_err(failed)?;
+        client.alpn_protocols = vec![HTTP2.to_vec()];
+        let client = ClientTls { server_name: Some(PEER_NAME), ..ClientTls::new(client) };
+        Ok((ServerTls::new(server), client))
+    }
+}
+
+/// The parameters are always the same, so that the key is enough to issue certificates.
+fn authority() -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, "quorate-peers");
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+    params
+}
+
+fn failed(error: impl fmt::Display) -> TlsError {
+    TlsError::Config(error.to_string())
+}
