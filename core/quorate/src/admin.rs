@@ -14,8 +14,8 @@ use std::path::{Path, PathBuf};
 /// Administers a cluster that runs in other processes through its HTTP API: members, disk space, backups and join
 /// tokens.
 ///
-/// Methods that [`Maintenance`](crate::Maintenance) also has do the same on the server that the kubeconfig names. Needs
-/// the features `server` and `worker`.
+/// Methods that [`Maintenance`](crate::Maintenance) also has do the same on the server that the kubeconfig names, or on
+/// another one in it while that is down. Needs the feature `server`.
 ///
 /// ```no_run
 /// use quorate::AdminClient;
@@ -71,6 +71,22 @@ impl AdminClient {
     /// The cluster serves its API without TLS, or the server does not answer.
     pub async fn create_join_token(&self, new: NewJoinToken) -> Result<JoinToken> {
         Ok(self.0.create_join_token(new).await?)
+    }
+
+    /// Creates a token with which one server can [`join`](crate::ClusterBuilder::join) within this time.
+    ///
+    /// # Errors
+    /// The servers of this cluster do not join with a token, or none answers.
+    pub async fn create_server_token(&self, ttl: std::time::Duration) -> Result<JoinToken> {
+        Ok(self.0.create_server_token(ttl).await?)
+    }
+
+    /// Like [`Maintenance::rotate_peer_authority`](crate::Maintenance::rotate_peer_authority).
+    ///
+    /// # Errors
+    /// As for [`Self::create_server_token`].
+    pub async fn rotate_peer_authority(&self) -> Result<()> {
+        self.perform(Request::RotatePeerAuthority).await
     }
 
     /// Lists all join tokens, without their secret parts.

@@ -7,23 +7,24 @@ mod ready;
 mod signals;
 mod streams;
 
-use crate::Error;
 use crate::addon::{Addon, RunningAddon};
 use crate::maintenance::Maintenance;
-use crate::members::{LocalMember, LocalMembers, StoreHandle};
+use crate::members::{LocalMember, LocalMembers};
 use crate::node::{self, NodeLauncher, Nodes};
-use crate::range::{Range, RangeSource};
+use crate::range::RangeSource;
+use crate::{Error, Handle};
 use form::Started;
 use futures::future::BoxFuture;
-use quorate_agent::{Agent, LogOptions};
+use quorate_agent::LogOptions;
 use quorate_control_plane::Scheduling;
 use quorate_embedded::{DirLock, FailoverStore, MemberLauncher, RunningMember};
-use quorate_network::{Proxy, ProxyOptions, ProxyStats};
+use quorate_machine::Machines;
+use quorate_network::{HeldRange, Proxy, ProxyOptions, ProxyStats};
 use quorate_reconcile::{Cache, Reconciler, RuntimeMetrics, Snapshot};
 use quorate_resources::{Admission, Objects, Registry};
 use quorate_seams::Seams;
-use quorate_store::{SharedStore, Store};
-use quorate_types::{MemberId, ObjectKey};
+use quorate_store::SharedStore;
+use quorate_types::{GroupKind, MemberId, ObjectKey};
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -32,7 +33,7 @@ use std::time::Duration;
 /// The namespace of objects that need one and name none.
 const DEFAULT_NAMESPACE: &str = "default";
 
-/// Creates the reconcilers for one member.
+/// Creates the built-in reconcilers for one member.
 pub(crate) type Reconcilers = Arc<dyn Fn() -> Vec<Arc<dyn Reconciler>> + Send + Sync>;
 
 /// The components from which a cluster is assembled.
@@ -45,6 +46,10 @@ pub(crate) struct Parts {
     pub(crate) range: Option<RangeSource>,
     pub(crate) launcher: Arc<dyn MemberLauncher>,
     pub(crate) reconcilers: Reconcilers,
+    pub(crate) own_reconcilers: Vec<Arc<dyn Reconciler>>,
+    /// Kinds that they may watch although these do not exist yet.
+    pub(crate) expected_kinds: Vec<GroupKind>,
+    pub(crate) machines: Machines,
     /// Metrics of the reconcilers beside all members of this process.
     pub(crate) controllers: RuntimeMetrics,
     pub(crate) scheduler: Option<Scheduling>,
@@ -69,18 +74,20 @@ pub(crate) struct Parts {
 /// # Ok(()) }
 /// ```
 pub struct Cluster {
-    parts: Parts,
-    range: Range,
+    pub(crate) parts: Parts,
+    range: HeldRange,
     pub(crate) endpoints: Arc<FailoverStore>,
     objects: Objects,
     cache: Arc<Cache>,
     members: LocalMembers,
-    pub(crate) handle: StoreHandle,
+    pub(crate) handle: Handle,
     pub(crate) nodes: Nodes,
     pub(crate) proxy: Option<Proxy>,
     addons: Vec<RunningAddon>,
     #[cfg(feature = "server")]
     pub(crate) server: Option<quorate_serving::RunningServer>,
+    /// Keeps the peer certificate up to date, if servers join with a token.
+    pub(crate) registration: Option<quorate_seams::Task<()>>,
     /// Declared last, so that the directory stays locked until everything else has stopped.
     _lock: Option<DirLock>,
 }
@@ -95,6 +102,12 @@ impl fmt::Debug for Cluster {
 }
 
 impl Cluster {
+    /// A handle that can be cloned and shared with the rest of the program.
+    #[must_use]
+    pub fn handle(&self) -> Handle {
+        self.handle.clone()
+    }
+
     /// The store. Requests go to any member of this process that answers.
     #[must_use]
     pub fn store(&self) -> SharedStore {
@@ -135,7 +148,7 @@ impl Cluster {
     /// ```
     #[must_use]
     pub fn maintenance(&self) -> Maintenance<'_> {
-        Maintenance { handle: &self.handle }
+        self.handle.maintenance()
     }
 
     /// The cache of all objects, which everything in this process shares.
@@ -189,7 +202,7 @@ impl Cluster {
     /// The store's current leader, as far as this process knows.
     #[must_use]
     pub fn leader(&self) -> Option<MemberId> {
-        self.endpoints.status().leader
+        self.handle.leader()
     }
 
     /// Stops a member as a crash would: without flushing data or telling the other members.
@@ -217,7 +230,7 @@ impl Cluster {
         let member = self.parts.launcher.start(id).await?;
         match self.with_control_plane(member.clone()).await {
             Ok(local) => {
-                self.endpoints.insert(id, member.store());
+                self.endpoints.insert(id, &*member);
                 members.insert(id, local);
                 Ok(())
             }
@@ -246,7 +259,7 @@ impl Cluster {
     /// No such node runs in this process.
     pub async fn kill_node(&self, name: &str) -> Result<(), Error> {
         let mut nodes = self.nodes.lock().await;
-        let number = nodes.keys().copied().find(|number| NodeLauncher::name(*number) == name);
+        let number = (0..self.parts.agents).find(|number| self.parts.nodes.name(*number) == name);
         let node = number.and_then(|number| nodes.remove(&number));
         let node = node.ok_or_else(|| no_node(name, "is not running in this process"))?;
         drop(nodes);
@@ -260,15 +273,18 @@ impl Cluster {
     /// The node is already running, was never part of this process, or cannot run.
     pub async fn restart_node(&self, name: &str) -> Result<(), Error> {
         let mut nodes = self.nodes.lock().await;
-        let number = (0..self.parts.agents).find(|number| NodeLauncher::name(*number) == name);
+        let number = (0..self.parts.agents).find(|number| self.parts.nodes.name(*number) == name);
         let number = number.ok_or_else(|| no_node(name, "is not part of this process"))?;
         if nodes.contains_key(&number) {
             return Err(no_node(name, "is already running"));
         }
-        let (range, objects) = (self.range.get(), self.objects.clone());
-        let start = self.parts.nodes.start(number, range, objects, self.cache.clone());
-        nodes.insert(number, start.await?);
+        nodes.insert(number, self.start_node(number).await?);
         Ok(())
+    }
+
+    pub(crate) async fn start_node(&self, number: u8) -> Result<Arc<quorate_agent::Agent>, Error> {
+        let (range, objects) = (self.range.get(), self.objects.clone());
+        self.parts.nodes.start(number, range, objects, self.cache.clone()).await
     }
 
     /// The directory that contains the directory of every node.
@@ -277,7 +293,7 @@ impl Cluster {
         self.parts.nodes.dir.clone()
     }
 
-    /// Reads the log of a container.
+    /// Reads the log of a container, on whichever node it runs.
     ///
     /// ```no_run
     /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
@@ -287,32 +303,17 @@ impl Cluster {
     /// ```
     ///
     /// # Errors
-    /// No node of this process runs the pod, or its log cannot be read.
+    /// As for [`Handle::logs`].
     pub async fn logs(
         &self,
         pod: &ObjectKey,
         container: &str,
         options: &LogOptions,
     ) -> Result<String, Error> {
-        let nodes = self.nodes.lock().await;
-        let mut failure = no_node("(none)", &format!("pod {pod} runs on no node of this process"));
-        for node in nodes.values() {
-            match node.logs(pod, Some(container), options.clone()).await {
-                Ok(text) => return Ok(text),
-                Err(error) => failure = Error::node(node.node_name(), &error),
-            }
-        }
-        Err(failure)
+        self.handle.logs(pod, container, options).await
     }
 
-    /// The agent in this process that runs a pod.
-    pub(crate) async fn agent_of(&self, pod: &ObjectKey) -> Result<Arc<Agent>, Error> {
-        let nodes = self.nodes.lock().await;
-        let found = nodes.values().find(|agent| agent.has_pod(pod));
-        found.cloned().ok_or_else(|| quorate_agent::Error::NoPod(pod.clone()).into())
-    }
-
-    /// The control plane for an [`Agent`] that the application itself runs in this process. Its
+    /// The control plane for an [`Agent`](quorate_agent::Agent) that the application itself runs in this process. Its
     /// pods can reach the API like those of the cluster's own nodes.
     #[must_use]
     pub fn agent_control_plane(&self) -> impl quorate_agent::ControlPlane + use<> {
@@ -339,18 +340,25 @@ impl Cluster {
     }
 
     async fn stop_in_order(self) -> Result<(), Error> {
+        let nodes = std::mem::take(&mut *self.nodes.lock().await);
+        let (mut running, mut clients) =
+            (Started { nodes, ..Started::default() }, Started::default());
+        // Nodes that are clients of the API stop before it.
+        if self.parts.launcher.peer_scheme().is_some() {
+            clients.nodes = std::mem::take(&mut running.nodes);
+        }
+        let outcome = clients.stop().await;
+        drop((self.parts.nodes, self.registration));
         #[cfg(feature = "server")]
         if let Some(server) = self.server {
             server.stop().await;
         }
         drop((self.addons, self.proxy));
-        let nodes = std::mem::take(&mut *self.nodes.lock().await);
-        let mut running = Started { nodes, ..Started::default() };
         for (id, local) in std::mem::take(&mut *self.members.lock().await) {
             running.members.insert(id, local.member);
             running.control_planes.insert(id, local.control_plane);
         }
-        running.stop().await
+        outcome.and(running.stop().await)
     }
 }
 

@@ -11,7 +11,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// An error of a cluster, or of the program around it: `?` converts the usual errors of the standard library, and
 /// [`Error::other`] any other error. Errors that concern a single object are [`crate::resources::Error`].
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum Error {
     /// The builder has an invalid setting.
@@ -62,6 +62,15 @@ pub enum Error {
         /// What prevents it: for example, the address is in use or a certificate cannot be read.
         source: Box<dyn std::error::Error + Send + Sync>,
     },
+    /// This server cannot join its cluster: it was refused, or no server answers.
+    #[error("cannot join the cluster: {0}")]
+    Join(#[source] Box<dyn std::error::Error + Send + Sync>),
+    /// A state machine of the application cannot run, or cannot carry out a request.
+    #[error(transparent)]
+    Machine(#[from] quorate_machine::Error),
+    /// A map, lock or election cannot carry out a request.
+    #[error(transparent)]
+    Coordination(#[from] quorate_coordination::Error),
     /// Something did not happen within the time limit.
     #[error("timed out after {limit:?} waiting for {what}")]
     NotInTime {
@@ -96,6 +105,13 @@ pub enum Error {
     Other(Box<dyn std::error::Error + Send + Sync>),
 }
 
+/// The message and its causes, because that is what a `main` prints that returns this error.
+impl std::fmt::Debug for Error {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&with_causes(self, "\n  caused by: "))
+    }
+}
+
 impl Error {
     /// Converts any error, or a message.
     pub fn other(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
@@ -128,8 +144,22 @@ impl From<quorate_embedded::Error> for Error {
             Embedded::Layout { path, reason } => Self::Layout { path, reason },
             Embedded::Io { path, source } => Self::Io { path, source },
             Embedded::Member { member, reason } => Self::Member { member, reason },
+            Embedded::Join(source) => Self::Join(source),
+            Embedded::Machine(error) => Self::Machine(error),
             Embedded::Store(error) => Self::Store(error),
             other => Self::other(other),
+        }
+    }
+}
+
+/// For `?` in a reconciler that uses its [`Handle`](crate::Handle).
+impl From<Error> for quorate_reconcile::Error {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Reconcile(error) => error,
+            Error::Objects(error) => error.into(),
+            Error::Store(error) => error.into(),
+            other => Self::failed(other),
         }
     }
 }
@@ -160,19 +190,3 @@ from_others!(
     serde_json::Error,
     tokio::task::JoinError,
 );
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn standard_errors_convert_with_the_question_mark() {
-        fn main(port: &str) -> Result<u16> {
-            let port = port.parse()?;
-            if port == 0 { Err("port 0 is no port")? } else { Ok(port) }
-        }
-        assert_eq!(main("80").unwrap(), 80);
-        assert_eq!(main("0").unwrap_err().to_string(), "port 0 is no port");
-        assert_eq!(main("web").unwrap_err().to_string(), "invalid digit found in string");
-    }
-}

@@ -3,7 +3,7 @@
 #![recursion_limit = "256"]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![cfg_attr(
-    not(all(feature = "process", feature = "raft", feature = "server", feature = "worker")),
+    not(all(feature = "process", feature = "raft", feature = "server")),
     allow(
         dead_code,
         reason = "what only a feature uses is checked in the build that has them all"
@@ -13,18 +13,20 @@
 //! # Parts
 //!
 //! Programs start with [`Cluster::builder`]. Each part also works without the others: [`store`] (the store's interface
-//! and an in-memory implementation), [`resources`] (objects in a store), [`reconcile`] (reconcilers without pods),
+//! and an in-memory implementation), [`coordination`] (maps, locks and elections on a store),
+//! [`resources`] (objects in a store), [`reconcile`] (reconcilers without pods),
 //! [`scheduler`] (a pure function), [`agent`] and [`executor`] (nodes), [`network`] (the service proxy).
 //!
 //! There is no global state: several clusters can run in one process. Everything that a cluster starts stops with it,
 //! except pods: they keep running, and the next start adopts them.
 
 mod addon;
-#[cfg(all(feature = "server", feature = "worker"))]
+#[cfg(feature = "server")]
 mod admin;
 mod builder;
 mod cluster;
 mod error;
+mod handle;
 mod maintenance;
 mod members;
 mod node;
@@ -41,10 +43,12 @@ mod worker;
 pub use builder::ClusterBuilder;
 pub use cluster::Cluster;
 pub use error::{Error, Result};
+pub use handle::Handle;
 pub use maintenance::{Maintenance, StoreSize};
-pub use node::{Backend, NodeContext, NodeTiming};
+pub use node::{NodeContext, NodeTiming};
+pub use quorate_agent::backend::Backend;
 pub use quorate_embedded::MemberTiming;
-pub use quorate_macros::main;
+pub use quorate_macros::{Kind, Schema, main};
 pub use run::{MainOutput, run};
 
 /// For implementations of [`Reconciler`](reconcile::Reconciler) and other async traits.
@@ -55,8 +59,10 @@ pub use serde_json::{self, json};
 
 pub use quorate_agent as agent;
 pub use quorate_controllers as controllers;
+pub use quorate_coordination as coordination;
 pub use quorate_executor as executor;
 pub use quorate_kinds as kinds;
+pub use quorate_machine as machine;
 pub use quorate_network as network;
 pub use quorate_reconcile as reconcile;
 pub use quorate_resources as resources;
@@ -73,7 +79,7 @@ pub use quorate_docker as docker;
 pub use quorate_process::{self as process, maybe_shim};
 #[cfg(feature = "simulated")]
 pub use quorate_simulated as simulated;
-#[cfg(all(feature = "server", feature = "worker"))]
+#[cfg(feature = "server")]
 pub use {
     admin::AdminClient,
     quorate_admin::{IntegrityReport, MemberHash, MemberInfo},
@@ -89,5 +95,5 @@ pub use {quorate_embedded::Peers, quorate_member as member};
 #[cfg(feature = "server")]
 pub use {
     quorate_ingress as ingress_proxy, quorate_server as server,
-    quorate_serving::{PodApi, ServeOptions, TlsFiles},
+    quorate_serving::{ApiService, PodApi, ServeOptions, TlsFiles},
 };

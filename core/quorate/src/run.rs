@@ -1,4 +1,4 @@
-//! The main function of a program: shim, async runtime, exit code.
+//! The main function of a program: async runtime and exit code.
 
 use crate::error::with_causes;
 use std::error::Error;
@@ -16,8 +16,8 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Runs a program's async main function on a tokio runtime with one thread for each core.
 /// [`#[quorate::main]`](crate::main) expands to it; otherwise call it as the first statement of `main`.
 ///
-/// If this process was started as the shim that supervises a pod's processes, it does that instead and never returns.
-/// An error is printed with its causes, and the exit code is then 1.
+/// A cluster runs on any tokio runtime. This one polls for I/O more often than tokio's default, and an error is
+/// printed with its causes; the exit code is then 1. It begins with `maybe_shim`, for the few programs that need that.
 ///
 /// ```no_run
 /// fn main() -> std::process::ExitCode {

@@ -35,6 +35,7 @@
 mod blueprint;
 mod calls;
 mod engine;
+mod engine_name;
 mod executor;
 mod feed;
 mod image;
@@ -55,6 +56,7 @@ mod stream;
 #[cfg(test)]
 mod tests;
 
+pub use engine_name::engine_name;
 pub use executor::DockerExecutor;
 pub use options::DockerOptions;
 pub use quorate_executor::PullPolicy;

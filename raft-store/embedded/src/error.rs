@@ -20,6 +20,15 @@ pub enum Error {
     /// A member cannot run, or refuses a change.
     #[error("member {:x}: {reason}", member.0)]
     Member { member: MemberId, reason: String },
+    /// This server cannot join its cluster.
+    #[error("cannot join the cluster: {0}")]
+    Join(#[source] Box<dyn std::error::Error + Send + Sync>),
+    /// The cluster does not admit another server.
+    #[error("{reason}")]
+    Refused { reason: String },
+    /// A state machine of the application cannot run.
+    #[error(transparent)]
+    Machine(#[from] quorate_machine::Error),
     /// The store does not answer.
     #[error(transparent)]
     Store(#[from] quorate_store::Error),

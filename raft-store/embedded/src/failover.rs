@@ -4,14 +4,17 @@
 //! Invariant: a write is only retried on the next member if the previous one has certainly not carried it out. If the
 //! outcome is unknown, the caller gets the error.
 
+use crate::RunningMember;
 use async_trait::async_trait;
+use bytes::Bytes;
+use quorate_machine::Proposer;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, Seams, Task, spawn};
 use quorate_store::{
     Certainty, Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, SharedStore,
     Status, Store, Txn, TxnResponse, WatchRequest, WatchStream,
 };
-use quorate_types::{LeaseId, MemberId, Revision};
+use quorate_types::{LeaseId, MemberId, Revision, Term};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
@@ -35,6 +38,7 @@ pub struct FailoverStore {
 #[derive(Debug, Default)]
 struct Members {
     stores: BTreeMap<MemberId, SharedStore>,
+    proposers: BTreeMap<MemberId, Arc<dyn Proposer>>,
     preferred: Option<MemberId>,
 }
 
@@ -50,10 +54,15 @@ impl FailoverStore {
         })
     }
 
-    /// Adds a member, or replaces its store.
-    pub fn insert(&self, id: MemberId, store: SharedStore) {
+    /// Adds a member, or replaces it.
+    pub fn insert(&self, id: MemberId, member: &dyn RunningMember) {
+        self.insert_store(id, member.store(), member.proposer());
+    }
+
+    fn insert_store(&self, id: MemberId, store: SharedStore, proposer: Option<Arc<dyn Proposer>>) {
         let mut members = self.members.lock();
         members.stores.insert(id, store);
+        members.proposers.extend(proposer.map(|proposer| (id, proposer)));
         if members.preferred.is_none() {
             self.prefer(&mut members, id);
         }
@@ -63,6 +72,7 @@ impl FailoverStore {
     pub fn remove(&self, id: MemberId) {
         let mut members = self.members.lock();
         members.stores.remove(&id);
+        members.proposers.remove(&id);
         if members.preferred == Some(id) {
             members.preferred = None;
             if let Some(next) = members.stores.keys().next().copied() {
@@ -74,6 +84,34 @@ impl FailoverStore {
     /// The status of each member in this process.
     pub fn statuses(&self) -> Vec<Status> {
         self.members.lock().stores.values().map(|store| store.status()).collect()
+    }
+
+    /// Runs a future while a member of this process leads, again for every term, until the task is dropped.
+    pub fn while_leading<F, Fut>(self: &Arc<Self>, work: F) -> Task<()>
+    where
+        F: Fn(Term) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = ()> + Send,
+    {
+        let (store, mut status) = (Arc::clone(self), self.status.subscribe());
+        spawn(async move {
+            let leads = |status: &Status| status.leader.is_some_and(|id| store.contains(id));
+            while let Ok(term) = status.wait_for(leads).await.map(|status| status.term) {
+                let once = async {
+                    work(term).await;
+                    std::future::pending::<()>().await;
+                };
+                tokio::select! {
+                    biased;
+                    _ = status.wait_for(|status| !leads(status) || status.term != term) => {}
+                    () = once => {}
+                }
+            }
+        })
+    }
+
+    /// Whether this member runs in this process.
+    pub fn contains(&self, id: MemberId) -> bool {
+        self.members.lock().stores.contains_key(&id)
     }
 
     /// Sends requests to this member from now on, and forwards its status.
@@ -117,10 +155,18 @@ impl FailoverStore {
         F: Fn(SharedStore) -> Fut,
         Fut: Future<Output = Result<T, Error>>,
     {
+        self.ask_member(|_, store| request(store)).await
+    }
+
+    async fn ask_member<T, F, Fut>(&self, request: F) -> Result<T, Error>
+    where
+        F: Fn(MemberId, SharedStore) -> Fut,
+        Fut: Future<Output = Result<T, Error>>,
+    {
         let give_up = self.seams.clock.now() + self.retry_timeout;
         loop {
             let error = match self.current() {
-                Some((id, store)) => match request(store).await {
+                Some((id, store)) => match request(id, store).await {
                     Err(error) if may_move_on(&error) => {
                         self.leave(id);
                         error
@@ -164,6 +210,21 @@ impl FailoverStore {
 
 fn may_move_on(error: &Error) -> bool {
     error.is_transient() && error.certainty() == Certainty::DefinitelyNot
+}
+
+#[async_trait]
+impl Proposer for FailoverStore {
+    async fn propose(&self, machine: &str, command: Bytes) -> Result<(Revision, Bytes), Error> {
+        self.ask_member(|id, _| {
+            let (proposer, command) =
+                (self.members.lock().proposers.get(&id).cloned(), command.clone());
+            async move {
+                let stopped = || Error::unavailable("the member has stopped");
+                proposer.ok_or_else(stopped)?.propose(machine, command).await
+            }
+        })
+        .await
+    }
 }
 
 #[async_trait]
@@ -234,7 +295,7 @@ mod tests {
     fn over(stores: [&Arc<MemoryStore>; 2]) -> Arc<FailoverStore> {
         let endpoints = FailoverStore::new(Seams::system(), Duration::from_secs(5));
         for (id, store) in (1..).zip(stores) {
-            endpoints.insert(MemberId(id), store.clone());
+            endpoints.insert_store(MemberId(id), store.clone(), None);
         }
         endpoints
     }

@@ -2,6 +2,7 @@
 
 use crate::Error;
 use async_trait::async_trait;
+use quorate_machine::Proposer;
 use quorate_seams::Clock;
 use quorate_store::SharedStore;
 use quorate_types::MemberId;
@@ -35,6 +36,16 @@ pub trait MemberLauncher: Send + Sync + fmt::Debug {
     fn peer_scheme(&self) -> Option<&'static str> {
         None
     }
+    /// The name of this process's member and the host at which others reach it; `None` if all members share this
+    /// process.
+    fn name_and_host(&self) -> Option<(String, String)> {
+        None
+    }
+    /// What admits other servers, if they join with a token. It exists once [`Self::settle`] has returned.
+    #[cfg(feature = "raft")]
+    fn server(&self) -> Option<crate::Server> {
+        None
+    }
 }
 
 /// The running members of this process.
@@ -48,6 +59,14 @@ pub trait RunningMember: Send + Sync + fmt::Debug {
     /// The same for control plane and maintenance, whose writes a full store still accepts.
     fn reserve(&self) -> SharedStore {
         self.store()
+    }
+    /// What carries out commands of the application's state machines.
+    fn proposer(&self) -> Option<Arc<dyn Proposer>> {
+        #[cfg(feature = "raft")]
+        if let Some(member) = self.durable() {
+            return Some(Arc::new(member.core().clone()));
+        }
+        None
     }
     /// Whether it rejects writes that would make the store grow.
     fn is_full(&self) -> bool {

@@ -4,6 +4,8 @@
 //! <data>/cluster.json      format version, cluster id, number of members, loopback range
 //! <data>/members/<id>/     raft log and state of a member
 //! <data>/member/           the same, of the only one in a process that has peers elsewhere; no cluster.json
+//! <data>/former-cluster.json   the cluster.json of a cluster that began in one process, and has grown
+//! <data>/server.json       name, id and peer authority of a server that others can join
 //! <data>/nodes/<name>/     journal, logs and runtime files of a node
 //! ```
 //!
@@ -13,6 +15,7 @@ use crate::Error;
 use quorate_seams::disk::{self, Open};
 use quorate_seams::{Clock, Seams, timeout};
 use quorate_types::{ClusterId, MemberId};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs::{File, TryLockError};
@@ -20,7 +23,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-const FORMAT: u32 = 1;
+pub(crate) const FORMAT: u32 = 1;
 /// How long a member that this process has dropped may take to stop, and how often this is checked.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -40,7 +43,7 @@ pub struct Identity {
     formed: bool,
 }
 
-/// What `cluster.json` has in every format.
+/// What `cluster.json` and `server.json` have in every format.
 #[derive(Deserialize)]
 struct FormatHeader {
     format: u32,
@@ -98,14 +101,24 @@ impl Layout {
         self.root.join("members").join(id.to_string())
     }
 
-    /// The directory of this process's member if the others have processes of their own.
-    pub(crate) fn own_member(&self, seams: &Seams) -> Result<PathBuf, Error> {
-        let path = self.file();
-        if seams.disk.exists(&path) {
-            let reason = "is for a cluster in a single process: choose another directory";
-            return Err(Error::Layout { path, reason: reason.to_owned() });
-        }
-        Ok(self.only_member())
+    /// The file that replaces [`Self::file`] when a cluster of one process gets servers elsewhere.
+    pub(crate) fn former_file(&self) -> PathBuf {
+        self.root.join("former-cluster.json")
+    }
+
+    /// The file that identifies a server which others can join.
+    pub(crate) fn server_file(&self) -> PathBuf {
+        self.root.join("server.json")
+    }
+
+    pub(crate) fn root(&self) -> &Path {
+        &self.root
+    }
+
+    /// What the cluster was if it began in one process, and now has a member that can have peers elsewhere.
+    pub fn former(&self, seams: &Seams) -> Result<Option<Identity>, Error> {
+        let path = self.former_file();
+        seams.disk.exists(&path).then(|| read_json(seams, &path)).transpose()
     }
 
     /// The directory of a member whose peers are in other processes.
@@ -132,6 +145,12 @@ impl Layout {
         Ok(())
     }
 
+    /// Fails if the directory contains a cluster in any form, so that no backup can be restored into it.
+    pub(crate) fn check_empty(&self, seams: &Seams) -> Result<(), Error> {
+        let paths = [self.file(), self.former_file(), self.server_file(), self.only_member()];
+        if paths.iter().any(|path| seams.disk.exists(path)) { Err(self.in_use()) } else { Ok(()) }
+    }
+
     /// The error for a backup that cannot be restored into this directory.
     pub(crate) fn in_use(&self) -> Error {
         let reason = "contains a cluster: restore the backup into a directory that is not used yet";
@@ -144,18 +163,8 @@ impl Layout {
         if !seams.disk.exists(&path) {
             return self.check_unused(seams).map(|()| None);
         }
-        let bytes = disk::read(&*seams.disk, &path).map_err(|source| io(&path, source))?;
+        let identity: Identity = read_json(seams, &path)?;
         let refuse = |reason: String| Error::Layout { path: path.clone(), reason };
-        let foreign = |error: serde_json::Error| {
-            refuse(format!("not written by this program ({error}): choose another directory"))
-        };
-        let FormatHeader { format: found } = serde_json::from_slice(&bytes).map_err(foreign)?;
-        if found != FORMAT {
-            return Err(refuse(format!(
-                "has format {found}, but this program reads format {FORMAT}: use the version that wrote it"
-            )));
-        }
-        let identity: Identity = serde_json::from_slice(&bytes).map_err(foreign)?;
         if identity.members != members {
             let found = identity.members;
             return Err(refuse(format!(
@@ -174,11 +183,7 @@ impl Layout {
 
     /// Replaces `cluster.json`.
     pub fn write(&self, seams: &Seams, identity: &Identity) -> Result<(), Error> {
-        let path = self.file();
-        seams.disk.create_dir_all(&self.root).map_err(|source| io(&self.root, source))?;
-        let text = serde_json::to_vec_pretty(identity)
-            .map_err(|error| Error::Layout { path: path.clone(), reason: error.to_string() })?;
-        disk::replace(&*seams.disk, &path, &text).map_err(|source| io(&path, source))
+        write_json(seams, &self.file(), identity)
     }
 
     /// Creates the directory if necessary, and checks that this user can write to it.
@@ -198,6 +203,11 @@ impl Layout {
 
     /// Fails if a directory without `cluster.json` contains members: they would belong to another cluster.
     fn check_unused(&self, seams: &Seams) -> Result<(), Error> {
+        if [self.server_file(), self.former_file()].iter().any(|file| seams.disk.exists(file)) {
+            let reason = "belongs to a server that can have peers on other machines: start it with `advertise` \
+                          or `peers`, as before";
+            return Err(Error::Layout { path: self.root.clone(), reason: reason.to_owned() });
+        }
         for (name, what) in [("members", "members"), ("member", "a member of a larger cluster")] {
             let path = self.root.join(name);
             if seams.disk.exists(&path) {
@@ -209,6 +219,30 @@ impl Layout {
         }
         Ok(())
     }
+}
+
+/// Reads one of the files that identify a directory.
+pub(crate) fn read_json<T: DeserializeOwned>(seams: &Seams, path: &Path) -> Result<T, Error> {
+    let bytes = disk::read(&*seams.disk, path).map_err(|source| io(path, source))?;
+    let refuse = |reason: String| Error::Layout { path: path.to_owned(), reason };
+    let foreign = |error: serde_json::Error| {
+        refuse(format!("not written by this program ({error}): choose another directory"))
+    };
+    let FormatHeader { format: found } = serde_json::from_slice(&bytes).map_err(foreign)?;
+    if found != FORMAT {
+        return Err(refuse(format!(
+            "has format {found}, but this program reads format {FORMAT}: use the version that wrote it"
+        )));
+    }
+    serde_json::from_slice(&bytes).map_err(foreign)
+}
+
+/// Replaces such a file durably.
+pub(crate) fn write_json(seams: &Seams, path: &Path, value: &impl Serialize) -> Result<(), Error> {
+    let dir = path.parent().unwrap_or(path);
+    seams.disk.create_dir_all(dir).map_err(|source| io(dir, source))?;
+    let text = serde_json::to_vec_pretty(value).map_err(|error| io(path, error.into()))?;
+    disk::replace(&*seams.disk, path, &text).map_err(|source| io(path, source))
 }
 
 /// Whether no member uses this directory. Waits for one that was dropped and is still stopping.
@@ -238,7 +272,7 @@ pub(crate) fn unusable(dir: &Path, source: &std::io::Error) -> Error {
     Error::Layout { path: dir.to_owned(), reason }
 }
 
-fn io(path: &Path, source: std::io::Error) -> Error {
+pub(crate) fn io(path: &Path, source: std::io::Error) -> Error {
     Error::Io { path: path.to_owned(), source }
 }
 

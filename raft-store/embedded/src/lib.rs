@@ -26,6 +26,8 @@ pub use lock::DirLock;
 pub use memory::MemoryLauncher;
 #[cfg(feature = "raft")]
 pub use raft::{
-    EncryptingLauncher, LocalLauncher, Membership, PeerLauncher, Peers, raft_member, write_metrics,
+    AdvertisedAddress, EncryptingLauncher, JoinClient, LocalLauncher, Membership, PeerLauncher,
+    Peers, SERVER_TOKEN_PREFIX, SERVERS_KEY, Server, ServerLauncher, ServerSettings, ServerUrls,
+    raft_member, write_metrics,
 };
 pub use settings::{MemberSettings, MemberTiming, StoreLimits};

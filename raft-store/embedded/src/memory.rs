@@ -3,6 +3,7 @@
 use crate::Error;
 use crate::launcher::{MemberLauncher, RunningMember};
 use async_trait::async_trait;
+use quorate_machine::{Machines, Proposer};
 use quorate_seams::{SharedClock, Task, spawn};
 use quorate_store::{AutoCompaction, MemoryStore, SharedStore, auto_compact};
 use quorate_types::MemberId;
@@ -15,12 +16,13 @@ pub struct MemoryLauncher {
     store: Arc<MemoryStore>,
     clock: SharedClock,
     kept: AutoCompaction,
+    machines: Machines,
 }
 
 impl MemoryLauncher {
     /// An empty store that keeps this much history.
-    pub fn new(clock: SharedClock, kept: AutoCompaction) -> Self {
-        Self { store: MemoryStore::new(clock.clone()), clock, kept }
+    pub fn new(clock: SharedClock, kept: AutoCompaction, machines: Machines) -> Self {
+        Self { store: MemoryStore::new(clock.clone()), clock, kept, machines }
     }
 }
 
@@ -33,13 +35,15 @@ impl MemberLauncher for MemoryLauncher {
     async fn start(&self, _: MemberId) -> Result<Arc<dyn RunningMember>, Error> {
         let (store, clock, kept) = (self.store.clone(), self.clock.clone(), self.kept);
         let compactor = spawn(async move { auto_compact(&*store, &clock, kept).await });
-        Ok(Arc::new(MemoryMember { store: self.store.clone(), _compactor: compactor }))
+        let proposer = self.machines.in_memory(self.store.clone()).await?;
+        Ok(Arc::new(MemoryMember { store: self.store.clone(), proposer, _compactor: compactor }))
     }
 }
 
 #[derive(Debug)]
 struct MemoryMember {
     store: Arc<MemoryStore>,
+    proposer: Arc<dyn Proposer>,
     _compactor: Task<()>,
 }
 
@@ -47,6 +51,10 @@ struct MemoryMember {
 impl RunningMember for MemoryMember {
     fn store(&self) -> SharedStore {
         self.store.clone()
+    }
+
+    fn proposer(&self) -> Option<Arc<dyn Proposer>> {
+        Some(Arc::clone(&self.proposer))
     }
 
     async fn ready(&self, _: Duration) -> Result<(), Error> {

@@ -1,6 +1,7 @@
 //! Settings that all members of a cluster share.
 
 use crate::Layout;
+use quorate_machine::Machines;
 use quorate_seams::Seams;
 use quorate_store::AutoCompaction;
 use quorate_types::limits::DEFAULT_QUOTA_BYTES;
@@ -16,12 +17,19 @@ pub struct MemberSettings {
     pub(crate) timing: MemberTiming,
     pub(crate) limits: StoreLimits,
     pub(crate) seams: Seams,
+    pub(crate) machines: Machines,
 }
 
 impl MemberSettings {
     /// Settings of the members in this data directory.
     pub fn new(layout: Layout, timing: MemberTiming, limits: StoreLimits, seams: Seams) -> Self {
-        Self { layout, timing, limits, seams }
+        Self { layout, timing, limits, seams, machines: Machines::default() }
+    }
+
+    /// Sets the state machines of the application.
+    #[must_use]
+    pub fn machines(self, machines: Machines) -> Self {
+        Self { machines, ..self }
     }
 }
 

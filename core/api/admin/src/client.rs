@@ -54,7 +54,7 @@ impl Connection {
 }
 
 fn options(config: &Kubeconfig) -> Result<ClientOptions, OptionsError> {
-    let mut options = ClientOptions::new([config.server()])?;
+    let mut options = ClientOptions::new(config.servers())?;
     if let Some(authority) = config.trusted() {
         options = options.trust(Trust::Authority(authority.to_owned()));
     }
@@ -70,7 +70,7 @@ fn options(config: &Kubeconfig) -> Result<ClientOptions, OptionsError> {
 }
 
 /// The reason for which a server has rejected a request.
-fn refusal(body: &[u8]) -> Error {
+pub(crate) fn refusal(body: &[u8]) -> Error {
     let status: Value = serde_json::from_slice(body).unwrap_or_default();
     let message = status.get("message").and_then(Value::as_str);
     Error::other(message.unwrap_or("the server refused the request without a reason").to_owned())

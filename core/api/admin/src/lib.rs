@@ -14,12 +14,14 @@
 
 mod client;
 mod error;
+mod join;
 mod request;
 mod responses;
 mod server;
 
 pub use client::Connection;
 pub use error::Error;
+pub use join::JoinTarget;
 pub use request::Request;
 pub use responses::{Compacted, IntegrityReport, MemberHash, MemberInfo, MemberSize, StoreStatus};
 pub use server::{Maintainer, MaintenancePaths};

@@ -34,6 +34,12 @@ pub enum Request<'a> {
     Defragment,
     /// Compares the data of all members.
     Verify,
+    /// Admits another server. The request contains its token, and needs no other credentials.
+    Join(&'a Value),
+    /// Creates a token with which one server can join within this time.
+    CreateServerToken(Duration),
+    /// Replaces the authority of the peer certificates, and revokes the tokens of servers.
+    RotatePeerAuthority,
 }
 
 impl<'a> Request<'a> {
@@ -53,6 +59,11 @@ impl<'a> Request<'a> {
             }
             Self::RemoveMember(name) => change("remove-member", json!({ "name": name })),
             Self::MoveLeader(name) => change("move-leader", json!({ "name": name })),
+            Self::Join(request) => change("join", request.clone()),
+            Self::CreateServerToken(ttl) => {
+                change("server-tokens", json!({ "seconds": ttl.as_secs() }))
+            }
+            Self::RotatePeerAuthority => change("rotate-peer-authority", Value::Null),
             Self::Compact => change("compact", Value::Null),
             Self::Defragment => post("defragment", Value::Null, WHOLE_STORE_TIMEOUT),
             Self::Verify => post("verify", Value::Null, WHOLE_STORE_TIMEOUT),
@@ -74,6 +85,12 @@ impl<'a> Request<'a> {
             ("POST", "replace-member") => Self::ReplaceMember(name, address?),
             ("POST", "remove-member") => Self::RemoveMember(name),
             ("POST", "move-leader") => Self::MoveLeader(name),
+            ("POST", "join") => Self::Join(body),
+            ("POST", "server-tokens") => {
+                let seconds = body["seconds"].as_u64().ok_or("seconds: must be set")?;
+                Self::CreateServerToken(Duration::from_secs(seconds))
+            }
+            ("POST", "rotate-peer-authority") => Self::RotatePeerAuthority,
             ("POST", "compact") => Self::Compact,
             ("POST", "defragment") => Self::Defragment,
             ("POST", "verify") => Self::Verify,

@@ -1,6 +1,7 @@
 //! Sends requests to one of several servers, with failover.
 
 use crate::connection::{self, Connection, Sender, Sent};
+use crate::server::Server;
 use crate::{Call, ClientIdentity, ClientOptions, OptionsError, Trust};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Collected, Full};
@@ -56,6 +57,8 @@ struct Shared {
 /// The current server, and the connections to it.
 #[derive(Default)]
 struct State {
+    /// The configured servers, then those that were learned.
+    servers: Vec<Server>,
     at: usize,
     /// Increases with each failover: a request that failed on the former server must not cause another one.
     generation: u64,
@@ -74,7 +77,7 @@ struct PooledConnection {
 
 /// One request's share of a connection.
 struct Slot {
-    server: usize,
+    server: Server,
     generation: u64,
     sender: Sender,
     guard: ConnectionGuard,
@@ -111,8 +114,29 @@ impl Channel {
             identity.apply(tls);
         }
         let tls = tls.map(Arc::new);
-        let state = Mutex::default();
+        let state = Mutex::new(State { servers: options.servers.clone(), ..State::default() });
         Ok(Self { shared: Arc::new(Shared { options, tls, clock, state }) })
+    }
+
+    /// Sets further servers of the same cluster, which are tried after the configured ones. They replace those of an
+    /// earlier call. The current server stays in use.
+    ///
+    /// # Errors
+    /// A URL is invalid.
+    pub async fn set_further_servers<S: AsRef<str>>(&self, urls: &[S]) -> Result<(), OptionsError> {
+        let further = urls.iter().map(|url| Server::parse(url.as_ref()));
+        let further = further.collect::<Result<Vec<_>, _>>()?;
+        let mut state = self.shared.state.lock().await;
+        let (current, mut servers) =
+            (state.servers[state.at].clone(), self.shared.options.servers.clone());
+        for server in further.into_iter().chain([current.clone()]) {
+            if !servers.contains(&server) {
+                servers.push(server);
+            }
+        }
+        state.at = servers.iter().position(|server| *server == current).unwrap_or_default();
+        state.servers = servers;
+        Ok(())
     }
 
     pub(crate) fn clock(&self) -> &SharedClock {
@@ -179,12 +203,12 @@ impl Channel {
     /// Sends a request; returns as soon as the response starts.
     pub(crate) async fn send(&self, call: &Call) -> Result<Answer, Unanswered> {
         let mut outcome = self.once(call).await;
-        for _ in 1..self.shared.options.servers.len() {
+        for tried in 1.. {
             let elsewhere = match &outcome {
                 Ok(answer) => is_unavailable(answer) && call.reads(),
                 Err(lost) => !lost.sent || call.reads(),
             };
-            if !elsewhere {
+            if !elsewhere || tried >= self.shared.state.lock().await.servers.len() {
                 break;
             }
             outcome = self.once(call).await;
@@ -193,11 +217,10 @@ impl Channel {
     }
 
     async fn once(&self, call: &Call) -> Result<Answer, Unanswered> {
-        let Slot { server: at, generation, mut sender, guard } = self.checkout().await?;
+        let Slot { server, generation, mut sender, guard } = self.checkout().await?;
         let options = &self.shared.options;
-        let server = &options.servers[at];
         let sent = Sent { name: &options.name, token: options.token.as_ref() };
-        let asked = connection::send(&mut sender, server, call, &sent);
+        let asked = connection::send(&mut sender, &server, call, &sent);
         let lost = |reason: String, sent| Unanswered { server: server.to_string(), reason, sent };
         let outcome = match timeout(&*self.shared.clock, call.timeout, asked).await {
             Some(Ok(response)) => Ok(Answer { response, guard }),
@@ -206,7 +229,7 @@ impl Channel {
             None => Err(lost(format!("no response within {:?}", call.timeout), true)),
         };
         if outcome.as_ref().map_or(true, is_unavailable) {
-            self.fail_over(at, generation).await;
+            self.fail_over(generation).await;
         }
         outcome
     }
@@ -218,8 +241,8 @@ impl Channel {
         if let Some(slot) = state.pooled(identity) {
             return Ok(slot);
         }
-        let server = &self.shared.options.servers[state.at];
-        let opened = connection::open(server, self.shared.tls.clone());
+        let server = state.servers[state.at].clone();
+        let opened = connection::open(&server, self.shared.tls.clone());
         let reason = match timeout(&*self.shared.clock, CONNECT_TIMEOUT, opened).await {
             Some(Ok(connection)) => return Ok(state.insert(connection, identity)),
             Some(Err(error)) => error.to_string(),
@@ -227,30 +250,30 @@ impl Channel {
         };
         let failed = Unanswered { server: server.to_string(), reason, sent: false };
         tracing::debug!(error = %failed, "trying the next server");
-        state.next(self.shared.options.servers.len());
+        state.next();
         Err(failed)
     }
 
     /// Fails over to the next server, unless another request has already done so.
-    async fn fail_over(&self, at: usize, generation: u64) {
+    async fn fail_over(&self, generation: u64) {
         let mut state = self.shared.state.lock().await;
-        if (state.at, state.generation) == (at, generation) {
-            let server = &self.shared.options.servers[at];
+        if state.generation == generation {
+            let server = &state.servers[state.at];
             tracing::debug!(%server, "failing over to the next server");
-            state.next(self.shared.options.servers.len());
+            state.next();
         }
     }
 
     async fn name(&self) -> String {
-        let at = self.shared.state.lock().await.at;
-        self.shared.options.servers[at].to_string()
+        let state = self.shared.state.lock().await;
+        state.servers[state.at].to_string()
     }
 }
 
 impl State {
     /// Switches to the next server. Requests in progress on the current one end.
-    fn next(&mut self, servers: usize) {
-        self.at = (self.at + 1) % servers;
+    fn next(&mut self) {
+        self.at = (self.at + 1) % self.servers.len();
         self.generation += 1;
         self.pool.clear();
     }
@@ -267,7 +290,7 @@ impl State {
         };
         let open = self.pool.iter().find(has_room)?;
         Some(Slot {
-            server: self.at,
+            server: self.servers[self.at].clone(),
             generation: self.generation,
             sender: Sender::Http2(open.sender.clone()),
             guard: ConnectionGuard { _load: Some(Arc::clone(&open.load)), _runs: None },
@@ -289,7 +312,7 @@ impl State {
                 guard
             }
         };
-        Slot { server: self.at, generation: self.generation, sender, guard }
+        Slot { server: self.servers[self.at].clone(), generation: self.generation, sender, guard }
     }
 }
 

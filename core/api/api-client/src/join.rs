@@ -2,6 +2,7 @@
 
 use crate::{Fingerprint, Trust};
 use std::fmt;
+use std::io;
 use std::str::FromStr;
 use thiserror::Error;
 
@@ -40,6 +41,12 @@ impl JoinToken {
         &self.secret
     }
 
+    /// The fingerprint of the cluster's authority.
+    #[must_use]
+    pub fn authority(&self) -> Fingerprint {
+        self.authority
+    }
+
     /// Trusts the servers of the cluster, and no others.
     #[must_use]
     pub fn trust(&self) -> Trust {
@@ -58,7 +65,11 @@ impl FromStr for JoinToken {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let fail = |reason| JoinTokenError { reason };
-        let (secret, authority) = text.trim().split_once('.').ok_or(fail("there is no dot"))?;
+        let (secret, authority) = text
+            .trim_start_matches('\u{feff}')
+            .trim()
+            .split_once('.')
+            .ok_or(fail("there is no dot"))?;
         if secret.is_empty() {
             return Err(fail("there is no secret before the dot"));
         }
@@ -66,9 +77,60 @@ impl FromStr for JoinToken {
     }
 }
 
+/// The servers and the token in the environment: `QUORATE_URL`, with URLs separated by commas, and `QUORATE_TOKEN` or
+/// `QUORATE_TOKEN_FILE`. `None` if none of them is set.
+///
+/// # Errors
+/// Only one of the two is set, or the token is invalid or cannot be read.
+pub fn join_from_env() -> io::Result<Option<(Vec<String>, JoinToken)>> {
+    join_from(|name| std::env::var(name).ok())
+}
+
+fn join_from(
+    lookup: impl Fn(&str) -> Option<String>,
+) -> io::Result<Option<(Vec<String>, JoinToken)>> {
+    let variable = |name| lookup(name).filter(|value| !value.trim().is_empty());
+    let failed =
+        |name: &str, error: &dyn fmt::Display| io::Error::other(format!("{name}: {error}"));
+    let token = match (variable("QUORATE_TOKEN"), variable("QUORATE_TOKEN_FILE")) {
+        (None, Some(file)) => {
+            Some(std::fs::read_to_string(&file).map_err(|error| failed(&file, &error))?)
+        }
+        (token, _) => token,
+    };
+    match (variable("QUORATE_URL"), token) {
+        (None, None) => Ok(None),
+        (None, Some(_)) => Err(failed("QUORATE_URL", &"must be set if there is a token")),
+        (Some(_), None) => Err(failed("QUORATE_TOKEN", &"must be set if QUORATE_URL is")),
+        (Some(urls), Some(token)) => {
+            let token = token.parse().map_err(|error| failed("QUORATE_TOKEN", &error))?;
+            Ok(Some((urls.split(',').map(|url| url.trim().to_owned()).collect(), token)))
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_environment_has_both_servers_and_a_token_or_neither() {
+        let token = JoinToken::new("s3cret", Fingerprint::of(b"authority"));
+        let read = |url: &str, token: &str| {
+            let all = [("QUORATE_URL", url), ("QUORATE_TOKEN", token)];
+            let lookup = |name: &str| Some(all.iter().find(|it| it.0 == name)?.1.to_owned());
+            join_from(lookup).map_err(|error| error.to_string())
+        };
+        assert_eq!(read("", " "), Ok(None));
+        let urls = vec!["https://a".to_owned(), "https://b".to_owned()];
+        assert_eq!(
+            read("https://a, https://b", &format!("\u{feff}{token}\r\n")),
+            Ok(Some((urls, token)))
+        );
+        assert!(read("https://a", "").unwrap_err().starts_with("QUORATE_TOKEN: must be set"));
+        assert!(read("", "a.b").unwrap_err().starts_with("QUORATE_URL: must be set"));
+        assert!(read("https://a", "a").unwrap_err().contains("no dot"));
+    }
 
     #[test]
     fn a_token_reads_as_it_is_written_and_its_secret_is_not_shown() {

@@ -44,7 +44,7 @@ pub use channel::{Channel, Unanswered};
 pub use client::Client;
 pub use download::Download;
 pub use identity::ClientIdentity;
-pub use join::{JoinToken, JoinTokenError};
+pub use join::{JoinToken, JoinTokenError, join_from_env};
 pub use options::{ClientOptions, OptionsError};
 pub use reflector::{Reflected, Reflector};
 pub use selection::Selection;

@@ -4,6 +4,7 @@ use crate::{Error, EventBuilder, EventType, Snapshot};
 use quorate_resources::{Change, Committed, Kind, Object, Objects, Typed, timestamp};
 use quorate_seams::{SharedClock, WallTime};
 use serde::Serialize;
+use std::any::Any;
 use std::sync::Arc;
 
 /// The snapshot that a reconciler reads, and the objects that it writes to.
@@ -21,6 +22,7 @@ pub struct Context {
     reporter: &'static str,
     snapshot: Snapshot,
     objects: Objects,
+    extension: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 impl Context {
@@ -31,7 +33,19 @@ impl Context {
         if !Arc::ptr_eq(objects.registry(), snapshot.registry()) {
             objects = objects.with_registry(Arc::clone(snapshot.registry()));
         }
-        Self { reporter, snapshot, objects }
+        Self { reporter, snapshot, objects, extension: None }
+    }
+
+    /// The same context with a value of the program that runs the reconciler, such as the handle of its cluster.
+    #[must_use]
+    pub fn with_extension(self, value: Arc<dyn Any + Send + Sync>) -> Self {
+        Self { extension: Some(value), ..self }
+    }
+
+    /// The value of [`Context::with_extension`], if it has this type.
+    #[must_use]
+    pub fn extension<T: Any>(&self) -> Option<&T> {
+        self.extension.as_ref()?.downcast_ref()
     }
 
     /// All objects. The snapshot contains this reconciler's own last write.

@@ -5,6 +5,7 @@
 use crate::Cause;
 use crate::keys::Keys;
 use crate::pod_api::ISSUER;
+use crate::servers::ServerAuthorizer;
 use quorate_resources::Objects;
 use quorate_server::access::{
     Access, AccountTokens, Authenticator, Certificates, JoinTokens, NodeAuthorizer, NodeSigner,
@@ -30,6 +31,7 @@ pub(crate) fn access(
     Ok(access
         .with_accounts(Arc::new(accounts))
         .with_anonymous()
+        .with_authorizer(Arc::new(ServerAuthorizer))
         .with_nodes(Arc::new(NodeAuthorizer::new(objects.clone())))
         .with_node_signer(NodeSigner::new(objects.clone(), keys.nodes.authority()?))
         .with_rbac(rbac))

@@ -1,11 +1,13 @@
 //! Binds the address and reads the certificates before a cluster starts, and serves once it runs.
 
 use crate::certificate::ServerCertificate;
-use crate::keys::{self, Keys, NodeKeys};
+use crate::keys::{Keys, NodeKeys};
 use crate::machine::AdvertiseAddress;
 use crate::options::TlsSource;
 use crate::socket::Socket;
-use crate::{Cause, Error, PodApi, RunningServer, ServeOptions, Storage, access, audit};
+use crate::{
+    ApiService, Cause, Error, PodApi, RunningServer, ServeOptions, Servers, Storage, access, audit,
+};
 use quorate_seams::Seams;
 use quorate_server::access::{Access, Rbac};
 use quorate_server::audit::Audit;
@@ -28,6 +30,8 @@ pub struct BoundServer {
     given: Option<ServerCertificate>,
     /// `None` if the keys are in the store, or not needed.
     keys: Option<Keys>,
+    /// `None` unless servers join with a token.
+    servers: Option<Servers>,
 }
 
 impl fmt::Debug for BoundServer {
@@ -65,23 +69,27 @@ impl BoundServer {
         let hosts = options.certified_hosts(socket.address());
         let keys = own_dir.map(|dir| Keys::of_directory(dir, &hosts, seams));
         let keys = keys.transpose().map_err(failed)?;
-        Ok(Self { options, dir, shared, socket, audit, given, keys })
+        Ok(Self { options, dir, shared, socket, audit, given, keys, servers: None })
+    }
+
+    /// Tells nodes and the kubeconfig about the other servers, and writes the token for further ones.
+    #[must_use]
+    pub fn with_servers(self, servers: Option<Servers>) -> Self {
+        Self { servers, ..self }
     }
 
     /// Starts to serve what `api` returns. That gets the credentials towards nodes in other processes, if there can be
-    /// any. With `nodes_join`, a server with TLS issues a join token.
+    /// any.
     pub async fn serve(
         self,
         storage: &Storage,
-        nodes_join: bool,
         api: impl FnOnce(Option<&NodeKeys>) -> Result<Api, Cause>,
     ) -> Result<RunningServer, Error> {
         let (address, audit) = (self.options.address.clone(), self.audit.clone());
-        let api = |nodes: Option<&NodeKeys>| {
-            Ok(audit.into_iter().fold(api(nodes.filter(|_| nodes_join))?, Api::with_audit))
-        };
+        let api =
+            |nodes: Option<&NodeKeys>| Ok(audit.into_iter().fold(api(nodes)?, Api::with_audit));
         let running = match self.options.tls {
-            Some(_) => self.secured(storage, nodes_join, api).await,
+            Some(_) => self.secured(storage, api).await,
             None => self.plain(storage, api).await,
         };
         running.map_err(|source| Error::Serve { address, source })
@@ -94,7 +102,7 @@ impl BoundServer {
         api: impl FnOnce(Option<&NodeKeys>) -> Result<Api, Cause>,
     ) -> Result<RunningServer, Cause> {
         let nodes = match self.shared {
-            true => Some(keys::of_nodes(&storage.objects).await?),
+            true => Some(NodeKeys::of_cluster(&storage.objects, self.dir.as_deref()).await?),
             false => None,
         };
         let at = self.socket.address();
@@ -106,8 +114,9 @@ impl BoundServer {
         let access = Access::open().only_hosts(self.options.certified_hosts(at));
         let listener = self.socket.listen()?;
         let options = self.options.limited(ServerOptions::new());
+        let service = ApiService::new(api.clone(), storage.clone(), Vec::new());
         let server = Server::on(api.with_access(access), listener, options)?;
-        RunningServer::new(server, url, pods, Vec::new())
+        RunningServer::new(server, url, pods, service, Vec::new())
             .with_kubeconfig(&kubeconfig, self.options.kubeconfig_in(self.dir.as_deref()))
     }
 
@@ -115,14 +124,16 @@ impl BoundServer {
     async fn secured(
         self,
         storage: &Storage,
-        nodes_join: bool,
         api: impl FnOnce(Option<&NodeKeys>) -> Result<Api, Cause>,
     ) -> Result<RunningServer, Cause> {
         let (objects, options, at) = (&storage.objects, &self.options, self.socket.address());
         let reserve = storage.reserve.objects(objects).await;
         let mut keys = match self.keys {
             Some(keys) => keys,
-            None => Keys::of_cluster(&reserve, &options.certified_hosts(at)).await?,
+            None => {
+                Keys::of_cluster(&reserve, self.dir.as_deref(), &options.certified_hosts(at))
+                    .await?
+            }
         };
         keys.share(&reserve).await?;
         // A new release may have further roles.
@@ -131,26 +142,36 @@ impl BoundServer {
         let api = api(Some(&keys.nodes))?;
         let key = Some(keys.pki.account_key.as_str());
         let pods = PodApi::open(storage, api.clone(), beside(at), key).await?;
-        let api = api.with_access(access);
+        let service = ApiService::new(api.clone(), storage.clone(), options.authenticators.clone());
+        let listed = self.servers.iter().map(|servers| Arc::new(servers.clone()) as _);
+        let api = listed.fold(api, Api::with_paths).with_access(access);
         let (clock, is_own) = (&objects.seams().clock, self.given.is_none());
         let own = || ServerCertificate::of(&keys.pki.server, &keys.pki.authority);
         let certificate = self.given.unwrap_or_else(own);
         let tls = certificate.tls(&keys.pki.authority)?;
-        let join_token =
-            nodes_join.then(|| certificate.join_token(&keys.nodes.secret)).transpose()?;
+        let join_token = certificate.join_token(&keys.nodes.secret)?;
 
         let (settings, mut address) = (options.clone(), AdvertiseAddress::new(at.ip()));
         let mut url = move || settings.url("https", SocketAddr::new(address.current(), at.port()));
         let (name, path) =
             (options.cluster_name.clone(), options.kubeconfig_in(self.dir.as_deref()));
-        let config_of = move |url: &str| match &certificate.authority {
-            Some(authority) => Kubeconfig::new(&name, url).authority(authority.as_str()),
-            None => Kubeconfig::new(&name, url),
+        let known = self.servers.as_ref().map(|servers| servers.urls.clone());
+        let servers = move || known.as_ref().map(|urls| urls.borrow().clone()).unwrap_or_default();
+        let others = servers.clone();
+        let config_of = move |url: &str| {
+            let config = Kubeconfig::new(&name, url);
+            let config = certificate.authority.iter().fold(config, Kubeconfig::authority);
+            others().into_iter().fold(config, |config, (name, url)| config.with_server(name, url))
         };
         let first = url();
         let kubeconfig =
             config_of(&first).user(KubeconfigUser::Certificate(keys.pki.admin.clone()));
-        let mut renewals = vec![keys.renew_admin(path.clone(), clock.clone(), url, config_of)?];
+        let servers = move || servers().into_values().collect();
+        let mut renewals =
+            vec![keys.renew_admin(path.clone(), clock.clone(), url, config_of, servers)?];
+        if let Some((servers, dir)) = self.servers.as_ref().zip(self.dir.as_deref()) {
+            renewals.push(servers.save_token(dir, join_token.authority())?);
+        }
         if is_own {
             let settings = options.clone();
             let hosts = move || settings.certified_hosts(at);
@@ -158,8 +179,8 @@ impl BoundServer {
         }
         let listening = options.limited(ServerOptions::new().tls(tls));
         let server = Server::on(api, self.socket.listen()?, listening)?;
-        RunningServer::new(server, first, pods, renewals)
-            .with_join_token(join_token, self.dir.as_deref())?
+        RunningServer::new(server, first, pods, service, renewals)
+            .with_join_token(Some(join_token), self.dir.as_deref())?
             .with_kubeconfig(&kubeconfig, path)
     }
 }

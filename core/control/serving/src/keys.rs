@@ -50,6 +50,11 @@ impl fmt::Debug for NodeKeys {
 }
 
 impl NodeKeys {
+    /// The credentials for nodes that have joined any of the servers of a cluster with several processes.
+    pub async fn of_cluster(objects: &Objects, dir: Option<&Path>) -> Result<Self, Cause> {
+        Ok(StoredKeys::open(objects, dir).await?.of_nodes())
+    }
+
     /// The secret by which nodes without a certificate recognize servers.
     pub fn secret(&self) -> &str {
         &self.secret
@@ -79,7 +84,7 @@ impl NodeKeys {
 }
 
 /// What the store keeps: certificate and keys in PEM, and the join secret.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct StoredKeys {
     authority: String,
     authority_key: String,
@@ -93,16 +98,7 @@ impl Keys {
     pub(crate) fn of_directory(dir: &Path, hosts: &[String], seams: &Seams) -> Result<Self, Cause> {
         let issued = Issued { at: seams.clock.wall(), names: hosts.to_vec() };
         let pki = Pki::open(&dir.join("pki"), hosts, issued.at)?;
-        let path = dir.join(JOIN_TOKEN);
-        let token = match std::fs::read_to_string(&path) {
-            Err(source) if source.kind() != ErrorKind::NotFound => {
-                return Err(Error::Io { path, source }.into());
-            }
-            read => read.unwrap_or_default(),
-        };
-        // Keep the secret that nodes have already joined with.
-        let secret = token.split_once('.').map(|(secret, _)| secret.to_owned());
-        let secret = secret.unwrap_or_else(|| new_secret(seams));
+        let secret = saved_secret(dir)?.unwrap_or_else(|| new_secret(seams));
         let authority = Pki::authority_in(&dir.join("pki"))?;
         let authority = [authority.certificate().to_owned(), authority.key()];
         Ok(Self { pki, nodes: NodeKeys { secret, authority }, issued, dir: Some(dir.join("pki")) })
@@ -110,9 +106,13 @@ impl Keys {
 
     /// Reads the shared keys from the store, or creates them if this server is the first, and issues a certificate for
     /// this server.
-    pub(crate) async fn of_cluster(objects: &Objects, hosts: &[String]) -> Result<Self, Cause> {
+    pub(crate) async fn of_cluster(
+        objects: &Objects,
+        dir: Option<&Path>,
+        hosts: &[String],
+    ) -> Result<Self, Cause> {
         renew_authority(objects, KEY).await?;
-        let stored = StoredKeys::read(objects).await?;
+        let stored = StoredKeys::open(objects, dir).await?;
         let now = objects.seams().clock.wall();
         let authority = Authority::from_pem(&stored.authority, &stored.authority_key)?;
         let pki = Pki {
@@ -143,13 +143,14 @@ impl Keys {
     }
 
     /// Keeps the administrator's certificate valid, and the kubeconfig up to date, until the task is dropped.
-    /// `kubeconfig` creates one without a user for a URL.
+    /// `kubeconfig` creates one without a user for a URL; `servers` are the URLs of the others in it.
     pub(crate) fn renew_admin(
         &self,
         path: Option<PathBuf>,
         clock: SharedClock,
         mut url: impl FnMut() -> String + Send + 'static,
         kubeconfig: impl Fn(&str) -> Kubeconfig + Send + 'static,
+        servers: impl Fn() -> Vec<String> + Send + 'static,
     ) -> Result<Task<()>, Cause> {
         let (authority, dir) = (self.nodes.authority()?, self.dir.clone());
         let issue = move |next: &Issued| -> Result<(), Cause> {
@@ -159,8 +160,9 @@ impl Keys {
             let config = kubeconfig(&next.names[0]).user(KubeconfigUser::Certificate(pair));
             Ok(config.write(path).map_err(|source| Error::Io { path: path.clone(), source })?)
         };
-        let issued = Issued { at: self.issued.at, names: vec![url()] };
-        Ok(issued.renew("the administrator's kubeconfig", clock, move || vec![url()], issue))
+        let mut names = move || [vec![url()], servers()].concat();
+        let issued = Issued { at: self.issued.at, names: names() };
+        Ok(issued.renew("the administrator's kubeconfig", clock, names, issue))
     }
 
     /// Registers the secret as a join token. If an administrator has revoked it, a new one is created.
@@ -174,11 +176,6 @@ impl Keys {
         }
         Ok(())
     }
-}
-
-/// The credentials for nodes that have joined any of the servers.
-pub(crate) async fn of_nodes(objects: &Objects) -> Result<NodeKeys, Cause> {
-    Ok(StoredKeys::read(objects).await?.of_nodes())
 }
 
 fn admin() -> User {
@@ -195,6 +192,15 @@ fn save(dir: Option<&Path>, name: &str, pair: &KeyPair) -> Result<(), Cause> {
     Ok(())
 }
 
+/// The secret in the file of the join token, with which nodes may already have joined.
+fn saved_secret(dir: &Path) -> Result<Option<String>, Error> {
+    let path = dir.join(JOIN_TOKEN);
+    match std::fs::read_to_string(&path) {
+        Err(source) if source.kind() != ErrorKind::NotFound => Err(Error::Io { path, source }),
+        read => Ok(read.unwrap_or_default().split_once('.').map(|(secret, _)| secret.to_owned())),
+    }
+}
+
 fn new_secret(seams: &Seams) -> String {
     format!("{:032x}", seams.random.next_u128())
 }
@@ -202,6 +208,19 @@ fn new_secret(seams: &Seams) -> String {
 impl StoredKeys {
     async fn read(objects: &Objects) -> Result<Self, Cause> {
         Ok(read_or_make(objects, KEY, Self::make).await?.0)
+    }
+
+    /// Reads the keys. A cluster that began in one process keeps those in its directory, so that its kubeconfigs, tokens
+    /// and nodes remain valid.
+    async fn open(objects: &Objects, dir: Option<&Path>) -> Result<Self, Cause> {
+        let Some(dir) = dir.filter(|dir| dir.join("pki/ca.crt").exists()) else {
+            return Self::read(objects).await;
+        };
+        let Keys { pki, nodes, .. } =
+            Keys::of_directory(dir, &["localhost".to_owned()], objects.seams())?;
+        let ([authority, authority_key], node_secret) = (nodes.authority, nodes.secret);
+        let own = Self { authority, authority_key, account_key: pki.account_key, node_secret };
+        Ok(read_or_make(objects, KEY, |_| Ok(own.clone())).await?.0)
     }
 
     /// Replaces a revoked join secret, unless another server has already done so.

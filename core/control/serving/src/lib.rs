@@ -10,6 +10,7 @@
 //! <data>/kubeconfig    the administrator's, for kubectl
 //! <data>/pki/          with TLS: authority, key of service accounts, certificates; with peers in the store
 //! <data>/join-token    with TLS: by which nodes of other processes join; its object is in the API
+//! <data>/server-token  if servers join with a token: the one for any number of them
 //! ```
 //!
 //! Invariants: a server that other machines can reach requires credentials; a cluster whose API cannot be served does
@@ -28,16 +29,23 @@ mod options;
 mod pod_api;
 mod renewal;
 mod running;
+mod servers;
+mod service;
 mod socket;
 mod storage;
 mod stored;
+mod traffic;
 
 pub use bound::BoundServer;
 pub use error::{Cause, Error};
 pub use explain::ExplainPaths;
 pub use keys::NodeKeys;
+pub use machine::{default_address, node_address};
 pub use network::NetworkPaths;
 pub use options::{ServeOptions, TlsFiles};
 pub use pod_api::{PodApi, create_account_token, serve_pods};
 pub use running::RunningServer;
+pub use servers::Servers;
+pub use service::ApiService;
 pub use storage::{Reserve, Storage};
+pub use traffic::write_traffic;

@@ -70,6 +70,23 @@ impl AdvertiseAddress {
     }
 }
 
+/// The address by which this machine reaches its default gateway; a loopback address if it has no other.
+pub fn default_address() -> IpAddr {
+    AdvertiseAddress::new(Ipv4Addr::UNSPECIFIED.into()).last()
+}
+
+/// The address for the nodes of a server that others reach at this host; `None` if only this machine does.
+pub async fn node_address(host: &str) -> Option<IpAddr> {
+    if host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback()) {
+        return None;
+    }
+    // A name may stand for a NAT, or, in a machine's own /etc/hosts, for a loopback address.
+    let own = Machine::read().addresses;
+    let found = tokio::net::lookup_host((host, 0)).await.into_iter().flatten();
+    let found = found.map(|found| found.ip()).filter(|found| own.contains(found));
+    Some(found.min_by_key(IpAddr::is_ipv6).unwrap_or_else(default_address))
+}
+
 /// The gateway of the default route.
 fn gateway(routes: &str) -> Option<Ipv4Addr> {
     routes.lines().find_map(|line| {

@@ -153,6 +153,20 @@ impl ServeOptions {
         self
     }
 
+    /// The port of the address, if it has one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn port(&self) -> Option<u16> {
+        self.address.rsplit_once(':')?.1.parse().ok()
+    }
+
+    /// Whether the API is served with TLS.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_tls(&self) -> bool {
+        self.tls.is_some()
+    }
+
     /// Adds the configured limits to the settings of a server.
     pub(crate) fn limited(&self, server: ServerOptions) -> ServerOptions {
         match self.bytes_per_second {

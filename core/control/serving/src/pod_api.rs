@@ -158,6 +158,16 @@ pub async fn serve_pods(storage: &Storage) -> Result<PodApi, Error> {
     opened.map_err(|source| Error::Serve { address: "the Service kubernetes".to_owned(), source })
 }
 
+/// Access by tokens of service accounts and by roles, which this creates if they are missing.
+pub(crate) async fn account_access(storage: &Storage) -> Result<Access, Cause> {
+    let (objects, reserve) = (&storage.objects, storage.reserve.objects(&storage.objects).await);
+    let key = Credentials::read(&reserve).await?.account_key;
+    Rbac::new(reserve).bootstrap().await?;
+    let accounts = Arc::new(AccountTokens::new(objects.clone(), key.as_bytes(), ISSUER)?);
+    let rbac = Arc::new(Rbac::new(objects.clone()).without_node_roles());
+    Ok(Access::new().with_accounts(accounts).with_anonymous().with_rbac(rbac))
+}
+
 /// Creates a token of a service account that the API for pods accepts.
 pub async fn create_account_token(
     objects: &Objects,

@@ -1,12 +1,12 @@
 //! The running API server, and the files by which clients and nodes find it.
 
 use crate::keys::JOIN_TOKEN;
-use crate::{Cause, Error, PodApi};
+use crate::{ApiService, Cause, Error, PodApi};
 use quorate_api_client::JoinToken;
 use quorate_seams::Task;
 use quorate_server::pki::write_private;
 use quorate_server::{Kubeconfig, Server};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 /// A running API server.
@@ -18,13 +18,20 @@ pub struct RunningServer {
     join_token: Option<JoinToken>,
     /// Pods have a listener of their own.
     pods: PodApi,
+    service: ApiService,
     /// The tasks that renew certificates.
     _renewals: Vec<Task<()>>,
 }
 
 impl RunningServer {
-    pub(crate) fn new(server: Server, url: String, pods: PodApi, renewals: Vec<Task<()>>) -> Self {
-        Self { server, url, kubeconfig: None, join_token: None, pods, _renewals: renewals }
+    pub(crate) fn new(
+        server: Server,
+        url: String,
+        pods: PodApi,
+        service: ApiService,
+        renewals: Vec<Task<()>>,
+    ) -> Self {
+        Self { server, url, kubeconfig: None, join_token: None, pods, service, _renewals: renewals }
     }
 
     /// Writes the kubeconfig.
@@ -58,6 +65,20 @@ impl RunningServer {
     /// The address on which it listens.
     pub fn address(&self) -> SocketAddr {
         self.server.address()
+    }
+
+    /// The URLs at which a node of this process reaches it. A certificate from elsewhere may only fit the second.
+    pub fn local_urls(&self) -> [String; 2] {
+        let mut address = self.address();
+        if address.ip().is_unspecified() {
+            address.set_ip(Ipv4Addr::LOCALHOST.into());
+        }
+        [format!("https://{address}"), self.url.clone()]
+    }
+
+    /// The same API for an application's own server.
+    pub fn service(&self) -> ApiService {
+        self.service.clone()
     }
 
     /// Its URL at the start.

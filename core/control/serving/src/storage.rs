@@ -20,7 +20,7 @@ pub trait Reserve: Debug + Send + Sync {
 }
 
 /// The objects of a running cluster.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Storage {
     pub(crate) objects: Objects,
     pub(crate) cache: Arc<Cache>,

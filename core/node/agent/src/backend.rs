@@ -11,9 +11,11 @@
 //! lists that they have in common. Without one, they exchange no packets, and never fall back to an
 //! unencrypted route.
 
+mod choice;
 mod tls;
 mod wireguard;
 
+pub use choice::Backend;
 pub use tls::Tls;
 pub use wireguard::WireGuard;
 

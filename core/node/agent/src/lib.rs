@@ -66,6 +66,8 @@ mod node_status;
 mod options;
 mod pod;
 mod pod_manager;
+#[doc(hidden)]
+pub mod pod_range;
 mod pod_spec;
 pub mod probe;
 mod state;

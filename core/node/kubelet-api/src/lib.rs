@@ -21,7 +21,7 @@ pub use pods::{Pods, RemoteNodes};
 pub use server::NodeServer;
 
 /// The annotation of a node that contains the fingerprint of its serving certificate.
-const CERTIFICATE: &str = "quorate.dev/agent-certificate";
+pub const CERTIFICATE: &str = "quorate.dev/agent-certificate";
 
 /// The protocol of upgraded connections between servers and nodes.
 const PROTOCOL: &str = "quorate-pod";

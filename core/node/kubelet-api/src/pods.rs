@@ -2,7 +2,7 @@
 //!
 //! Pods in this process are reached through its agents, all others through the nodes that run them.
 
-use crate::NodeClient;
+use crate::{NodeClient, NodeError};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
@@ -19,18 +19,18 @@ use quorate_server::{
 use quorate_types::ObjectKey;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use tokio::sync::Mutex;
 
 /// The agents in the server's process, by number.
-type LocalAgents = Arc<Mutex<BTreeMap<u8, Arc<Agent>>>>;
+type LocalAgents = Weak<Mutex<BTreeMap<u8, Arc<Agent>>>>;
 
 /// Access to all pods of the cluster, for an API server.
 #[derive(Debug)]
 pub struct Pods {
     cache: Arc<Cache>,
     local: LocalAgents,
-    remote: Option<RemoteNodes>,
+    remote: Option<Arc<RemoteNodes>>,
 }
 
 /// The nodes that have joined the cluster. They recognize servers by a certificate that the cluster's authority has
@@ -55,6 +55,14 @@ impl RemoteNodes {
             _renewal: renewal,
         }
     }
+
+    /// The client for the node that runs a pod.
+    pub async fn client_of(&self, pod: &ObjectKey) -> Result<&NodeClient, NodeError> {
+        let node = self.certified.node_of(pod)?;
+        let shares_secret = self.tokens.are_shared_by(&node).await;
+        let shares_secret = shares_secret.map_err(|error| NodeError::new(&node, error))?;
+        Ok(if shares_secret { &self.others } else { &self.certified })
+    }
 }
 
 /// The node that runs a pod.
@@ -65,7 +73,7 @@ enum Node<'a> {
 
 impl Pods {
     /// `remote` is `None` if there can be no nodes in other processes.
-    pub fn new(cache: Arc<Cache>, local: LocalAgents, remote: Option<RemoteNodes>) -> Self {
+    pub fn new(cache: Arc<Cache>, local: LocalAgents, remote: Option<Arc<RemoteNodes>>) -> Self {
         Self { cache, local, remote }
     }
 
@@ -74,14 +82,14 @@ impl Pods {
         let bound = found.and_then(|pod| pod.value.spec.as_ref()?.node_name.clone());
         let own =
             |agent: &&Arc<Agent>| agent.has_pod(pod) || bound.as_deref() == Some(agent.node_name());
-        if let Some(agent) = self.local.lock().await.values().find(own) {
+        if let Some(local) = self.local.upgrade()
+            && let Some(agent) = local.lock().await.values().find(own)
+        {
             return Ok(Node::Local(Arc::clone(agent)));
         }
         let unknown = || message(quorate_agent::Error::NoPod(pod.clone()));
         let remote = self.remote.as_ref().ok_or_else(unknown)?;
-        let node = remote.certified.node_of(pod).map_err(message)?;
-        let shares_secret = remote.tokens.are_shared_by(&node).await.map_err(message)?;
-        Ok(Node::Remote(if shares_secret { &remote.others } else { &remote.certified }))
+        Ok(Node::Remote(remote.client_of(pod).await.map_err(message)?))
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::error::{Error, failed};
 use crate::identity::Identity;
 use crate::remote::Remote;
-use crate::{duplicate, follow, network, nodes, pod_cidr, range};
+use crate::{duplicate, follow, network, nodes, pod_cidr, range, servers};
 use quorate_agent::{Agent, AgentBuilder, AgentOptions, PodAddresses};
 use quorate_api_client::{Client, ClientOptions, JoinToken};
 use quorate_kubelet_api::{Authenticator, NodeServer};
@@ -66,7 +66,7 @@ pub struct RunningNode {
 
 impl RunningNode {
     /// The node's agent.
-    pub fn agent(&self) -> &Agent {
+    pub fn agent(&self) -> &Arc<Agent> {
         &self.agent
     }
 }
@@ -75,18 +75,23 @@ impl Registration {
     /// Joins the cluster behind these URLs, or rejoins it. `heartbeat` is the interval at which the node renews its lease.
     pub async fn new<S: AsRef<str>>(
         options: JoinOptions,
-        servers: impl IntoIterator<Item = S>,
+        urls: impl IntoIterator<Item = S>,
         token: &JoinToken,
         heartbeat: Duration,
     ) -> Result<Self, Error> {
         let JoinOptions { name, dir, seams, .. } = &options;
+        if token.secret().starts_with("server-") {
+            let reason = "this token is for servers: a node needs the one in the file join-token of a server";
+            return Err(failed(name, reason));
+        }
         let registry = Arc::new(quorate_kinds::registry());
         let identity = Identity::open(name, dir, seams)?;
-        let client = ClientOptions::new(servers)
+        let client = ClientOptions::new(urls)
             .and_then(|client| client.trust(token.trust()).token(token.secret()))
             .map(|client| client.name("quorate-agent").identity(identity.shown()))
             .and_then(|client| Client::new(client, Arc::clone(&registry), seams.clock.clone()))
             .map_err(|error| failed(name, error))?;
+        servers::load(&client, dir, seams).await;
         identity.join(&client).await?;
         let pods = match options.pod_addresses {
             Some(range) => range,
@@ -102,6 +107,7 @@ impl Registration {
         })?;
         let tasks = TaskSet::new();
         tasks.spawn(identity.clone().keep(client.clone()));
+        tasks.spawn(servers::follow(client.clone(), dir.clone(), seams.clone()));
         let authenticator = Authenticator::new(identity, token.secret());
         Ok(Self { options, registry, client, pods, address, server, authenticator, tasks })
     }

@@ -1,6 +1,6 @@
 //! A node with a process of its own: an ordinary client of the HTTP API.
 //!
-//! ObjectId: around `quorate-agent`. The nodes of a cluster's own process read its store; here the same agent and service
+//! Place: around `quorate-agent`. The nodes of a cluster's own process read its store; here the same agent and service
 //! proxy use the API instead: reflectors fill their cache, and writes are requests with the node's own credentials. A
 //! node first gets a [`Registration`], and then starts with the executors that the caller has made for it.
 //!
@@ -9,6 +9,7 @@
 //! servers fail, everything on the node keeps running; nothing reads a cache before it has synced; only the cluster's
 //! servers may read logs of pods and run commands in them.
 
+mod adopt;
 mod duplicate;
 mod error;
 mod follow;
@@ -21,7 +22,9 @@ mod range;
 mod reflect;
 mod remote;
 mod retry_log;
+mod servers;
 mod sources;
 
+pub use adopt::adopt_node;
 pub use error::Error;
 pub use join::{JoinOptions, Registration, RunningNode};

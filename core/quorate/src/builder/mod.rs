@@ -4,6 +4,8 @@ mod controllers;
 mod history;
 #[cfg(feature = "server")]
 mod ingress;
+#[cfg(all(feature = "raft", feature = "server"))]
+mod join;
 mod nodes;
 mod plugins;
 mod pod_security;
@@ -20,15 +22,17 @@ use crate::Cluster;
 use crate::addon::Addon;
 use crate::node::NodeOptions;
 use crate::paths::absolute;
-use plugins::Plugins;
-use quorate_control_plane::Controllers;
+use quorate_agent::pod_range::PodNetworks;
+use quorate_control_plane::{Controllers, Plugins};
 use quorate_controllers::Metrics;
 use quorate_embedded::{MemberLauncher, MemberSettings, MemberTiming, StoreLimits};
+use quorate_machine::{Machines, StateMachine};
 use quorate_network::ProxyOptions;
 use quorate_reconcile::Reconciler;
 use quorate_resources::{Admission, Kind, KindInfo};
 use quorate_scheduler::SchedulerOptions;
 use quorate_seams::Seams;
+use quorate_types::GroupKind;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -53,6 +57,11 @@ pub struct ClusterBuilder {
     ingress: Option<Arc<dyn Addon>>,
     seams: Option<Seams>,
     peer_launcher: Option<LauncherFactory>,
+    #[cfg(all(feature = "raft", feature = "server"))]
+    join: join::JoinSettings,
+    pod_networks: Option<PodNetworks>,
+    machines: Machines,
+    expected_kinds: Vec<GroupKind>,
     history: StoreLimits,
     #[cfg(feature = "server")]
     serve: Option<crate::ServeOptions>,
@@ -60,7 +69,8 @@ pub struct ClusterBuilder {
 }
 
 /// Creates a launcher of which only one member runs in this process.
-type LauncherFactory = Arc<dyn Fn(MemberSettings) -> Arc<dyn MemberLauncher> + Send + Sync>;
+type LauncherFactory =
+    Arc<dyn Fn(MemberSettings) -> crate::Result<Arc<dyn MemberLauncher>> + Send + Sync>;
 
 impl fmt::Debug for ClusterBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -93,6 +103,11 @@ impl Default for ClusterBuilder {
             ingress: None,
             seams: None,
             peer_launcher: None,
+            #[cfg(all(feature = "raft", feature = "server"))]
+            join: join::JoinSettings::default(),
+            pod_networks: None,
+            machines: Machines::default(),
+            expected_kinds: Vec::new(),
             history: StoreLimits::default(),
             #[cfg(feature = "server")]
             serve: None,
@@ -160,7 +175,8 @@ impl ClusterBuilder {
         self
     }
 
-    /// Adds a reconciler. It runs in the process of the store's leader.
+    /// Adds a reconciler. It runs in the process of the store's leader. [`Self::start`] fails if it watches a kind that
+    /// does not exist.
     ///
     /// ```
     /// # fn example(backups: impl quorate::reconcile::Reconciler) {
@@ -170,6 +186,21 @@ impl ClusterBuilder {
     #[must_use]
     pub fn reconciler(mut self, reconciler: impl Reconciler) -> Self {
         self.reconcilers.push(Arc::new(reconciler));
+        self
+    }
+
+    /// Allows reconcilers to watch a kind that a CustomResourceDefinition will define after the start.
+    #[must_use]
+    pub fn expect_kind(mut self, kind: GroupKind) -> Self {
+        self.expected_kinds.push(kind);
+        self
+    }
+
+    /// Adds a state machine of the application, which every member runs. [`Handle::machine`](crate::Handle::machine)
+    /// returns its client.
+    #[must_use]
+    pub fn machine(mut self, machine: impl StateMachine) -> Self {
+        self.machines.add(machine);
         self
     }
 

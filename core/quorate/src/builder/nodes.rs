@@ -2,14 +2,15 @@
 
 use super::ClusterBuilder;
 use crate::node::{NodeTiming, node_settings};
-use crate::range::PodNetworks;
+use quorate_agent::pod_range::PodNetworks;
 use quorate_agent::{Capacity, NodeResources};
 use std::net::IpAddr;
 
 node_settings!(ClusterBuilder);
 
 impl ClusterBuilder {
-    /// The number of nodes in this process, at most 100; none by default.
+    /// The number of nodes in this process, at most 100; none by default. On a server with peers they need the feature
+    /// `server`, and are named after it.
     ///
     /// ```
     /// let builder = quorate::Cluster::builder().data_dir("data").agents(3).node_label("zone", "a");
@@ -44,13 +45,14 @@ impl ClusterBuilder {
 
     /// Gives every pod a network namespace with an address, ports and a host name of its own, whether it runs as
     /// processes or as a container. Pods and Services then have private addresses, such as those in `10.20.0.0/16`, in
-    /// place of loopback addresses. Off by default: pods share the machine's network.
+    /// place of loopback addresses. By default pods share the machine's network, unless other machines can join
+    /// this server: then it is as with [`Self::pod_networks_if_possible`].
     ///
     /// This requires root, or `CAP_NET_ADMIN` and `CAP_SYS_ADMIN`. Without them pods still share the machine's network,
     /// and an event of each pod says why.
     #[must_use]
     pub fn pod_networks(mut self, own: bool) -> Self {
-        self.node.pod_networks = if own { PodNetworks::Always } else { PodNetworks::Never };
+        self.pod_networks = Some(if own { PodNetworks::Always } else { PodNetworks::Never });
         self
     }
 
@@ -58,7 +60,7 @@ impl ClusterBuilder {
     /// without an event; [`Cluster::shared_network`](crate::Cluster::shared_network) returns the reason.
     #[must_use]
     pub fn pod_networks_if_possible(mut self) -> Self {
-        self.node.pod_networks = PodNetworks::IfPossible;
+        self.pod_networks = Some(PodNetworks::IfPossible);
         self
     }
 

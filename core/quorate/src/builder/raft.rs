@@ -16,11 +16,16 @@ use std::sync::Arc;
 
 /// Keys in the store that hold signing keys for certificates and tokens. They are not objects, but encrypted like
 /// Secrets.
-const CREDENTIALS: [&str; 2] = ["/quorate/mini-kube/credentials", "/quorate/pod-api/credentials"];
+const CREDENTIALS: [&str; 3] = [
+    "/quorate/mini-kube/credentials",
+    "/quorate/pod-api/credentials",
+    quorate_embedded::SERVERS_KEY,
+];
 
 impl ClusterBuilder {
     /// Runs one store member in this process, and each of the others in a process of its own; use it in place of
     /// [`Self::members`]. The first start waits for all members, later ones for a majority. Nodes join through the API.
+    /// [`Self::advertise`] needs neither this list nor certificates.
     ///
     /// ```
     /// let all = [("a", 1), ("b", 2), ("c", 3)];
@@ -29,9 +34,11 @@ impl ClusterBuilder {
     /// ```
     #[must_use]
     pub fn peers(mut self, peers: Peers) -> Self {
-        self.members = u64::try_from(peers.count()).unwrap_or(u64::MAX);
-        self.peer_launcher =
-            Some(Arc::new(move |settings| Arc::new(PeerLauncher::new(peers.clone(), settings))));
+        #[cfg(feature = "server")]
+        self.join.peers.replace(peers.clone());
+        self.peer_launcher = Some(Arc::new(move |settings| {
+            Ok(Arc::new(PeerLauncher::new(peers.clone(), settings)))
+        }));
         self
     }
 
@@ -65,6 +72,7 @@ impl ClusterBuilder {
     /// Fills the data directory from a backup that [`Maintenance::backup`](crate::Maintenance::backup) has written.
     /// Start the cluster afterwards with these same settings. It may have another number of members than the one that
     /// was backed up. If members have processes of their own ([`Self::peers`]), each of them restores the same file.
+    /// With [`Self::advertise`], one server restores it, and the others join that one.
     ///
     /// ```no_run
     /// # async fn run() -> Result<(), quorate::Error> {
@@ -81,7 +89,7 @@ impl ClusterBuilder {
     /// # Errors
     /// The directory already holds a cluster, or the file is not a backup or is damaged. After an error, the directory
     /// may hold a part of the data and can be deleted.
-    pub async fn restore(self, backup: impl Into<PathBuf> + Send) -> Result<Self, Error> {
+    pub async fn restore(mut self, backup: impl Into<PathBuf> + Send) -> Result<Self, Error> {
         self.check()?;
         let Some(dir) = &self.data_dir else {
             let reason = "must be set to restore a backup".to_owned();
@@ -89,7 +97,7 @@ impl ClusterBuilder {
         };
         let (backup, seams) = (backup.into(), self.seams.clone().unwrap_or_else(Seams::system));
         let launcher = match &self.peer_launcher {
-            Some(make) => make(self.member_settings(dir, &seams)),
+            Some(make) => make(self.member_settings(dir, &seams))?,
             None => {
                 let identity =
                     Identity::new(&seams, self.members, RangeClaim::any()?.range().octet());
@@ -106,14 +114,14 @@ impl ClusterBuilder {
     ///
     /// # Errors
     /// The member is running or has never run, or the cluster has all its members in one process.
-    pub async fn force_new_cluster(self) -> Result<Self, Error> {
+    pub async fn force_new_cluster(mut self) -> Result<Self, Error> {
         self.check()?;
         let (Some(dir), Some(make)) = (&self.data_dir, &self.peer_launcher) else {
             let reason = "requires a member that has a process of its own".to_owned();
             return Err(Error::Builder { field: "peers", reason });
         };
         let seams = self.seams.clone().unwrap_or_else(Seams::system);
-        make(self.member_settings(dir, &seams)).force_new_cluster().await?;
+        make(self.member_settings(dir, &seams))?.force_new_cluster().await?;
         Ok(self)
     }
 

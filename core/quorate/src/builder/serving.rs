@@ -1,40 +1,42 @@
 //! Serving the Kubernetes API over HTTP.
 
 use super::ClusterBuilder;
-use crate::{Cluster, Error, ServeOptions};
+use crate::serve::PendingServer;
+use crate::{Error, ServeOptions};
+use quorate_embedded::MemberLauncher;
 use quorate_seams::Seams;
 use quorate_server::{PodReach, Webhooks};
 use quorate_serving::BoundServer;
 use std::sync::Arc;
 
-/// An API server that waits for its cluster.
-pub(super) struct PendingServer {
-    /// `None` if the API is not served.
-    bound: Option<BoundServer>,
-    reach: PodReach,
-    ingresses: bool,
-}
-
-impl PendingServer {
-    pub(super) async fn serve(self, cluster: Cluster) -> Result<Cluster, Error> {
-        match self.bound {
-            Some(server) => cluster.serve(server, self.reach, self.ingresses).await,
-            None => Ok(cluster),
-        }
-    }
-}
-
 impl ClusterBuilder {
     /// Binds the address, and adds admission by webhooks and policies. That applies even if the API is not served.
-    pub(super) async fn bind_server(&mut self, seams: &Seams) -> Result<PendingServer, Error> {
+    pub(super) async fn bind_server(
+        &mut self,
+        launcher: &dyn MemberLauncher,
+        seams: &Seams,
+    ) -> Result<PendingServer, Error> {
         let (dir, shared) = (self.data_dir.clone(), self.peer_launcher.is_some());
+        if launcher.name_and_host().is_some() && self.agents > 0 {
+            // These nodes are clients of the API, with certificates.
+            if !self.serve.get_or_insert_with(|| ServeOptions::new("127.0.0.1:0").tls()).has_tls() {
+                let reason = "of a server with peers need an API with TLS: add ServeOptions::tls";
+                return Err(Error::Builder { field: "agents", reason: reason.to_owned() });
+            }
+        }
         let bound = match self.serve.take() {
             Some(options) => Some(BoundServer::bind(options, dir, shared, seams).await?),
             None => None,
         };
         let reach = PodReach::default();
         self.admission.push(Arc::new(Webhooks::new(reach.clone())));
-        Ok(PendingServer { bound, reach, ingresses: self.ingress.is_some() })
+        Ok(PendingServer {
+            bound,
+            reach,
+            ingresses: self.ingress.is_some(),
+            #[cfg(feature = "raft")]
+            joined: self.join.target.take().map(|(_, token)| token),
+        })
     }
 
     /// Serves the Kubernetes API over HTTP, for `kubectl` and every other client: `get`, `apply`, `logs`, `exec`,

@@ -44,7 +44,11 @@ impl ClusterBuilder {
         if self.agents > 0 {
             self.node.check().await?;
         }
-        let scheduler = self.plugins.clone().extend(self.scheduler.clone())?;
+        let scheduler = self.plugins.clone().extend(self.scheduler.clone()).map_err(|field| {
+            let reason = "needs the scheduler, which is switched off: leave out `bare()`, or add \
+                          `scheduler(Some(…))` after it";
+            Error::Builder { field, reason: reason.to_owned() }
+        })?;
         let lock = self.data_dir.as_deref().map(DirLock::take).transpose()?;
         let seams = self.seams.clone().unwrap_or_else(Seams::system);
         let registry = Arc::new(self.registry()?);
@@ -56,7 +60,8 @@ impl ClusterBuilder {
         #[cfg(feature = "raft")]
         let launcher = self.encrypted(launcher, &seams).await?;
         #[cfg(feature = "server")]
-        let server = self.bind_server(&seams).await?;
+        let server = self.bind_server(&*launcher, &seams).await?;
+        self.node.pod_networks = self.pod_networks.unwrap_or_default();
         let executors = self.node.factories(self.agents, self.data_dir.as_deref());
         let tolerations = DefaultTolerationSeconds::new(self.node_lifecycle());
         self.admission.insert(0, Arc::new(tolerations));
@@ -68,12 +73,21 @@ impl ClusterBuilder {
             range: Some(range),
             launcher,
             reconcilers,
+            own_reconcilers: self.reconcilers,
+            expected_kinds: self.expected_kinds,
+            machines: self.machines,
             controllers: RuntimeMetrics::default(),
             scheduler,
             admission: self.admission,
             proxy: self.proxy,
             addons,
-            nodes: NodeLauncher { options: self.node, executors, dir: nodes_dir },
+            nodes: NodeLauncher {
+                options: self.node,
+                executors,
+                dir: nodes_dir,
+                #[cfg(feature = "server")]
+                clients: None,
+            },
             agents: self.agents,
             // As an etcd client does: five seconds and two elections.
             retry_timeout: Duration::from_secs(5) + 4 * self.member_timing.election,
@@ -84,16 +98,13 @@ impl ClusterBuilder {
         Ok(cluster)
     }
 
-    pub(super) fn check(&self) -> Result<(), Error> {
+    pub(super) fn check(&mut self) -> Result<(), Error> {
+        #[cfg(all(feature = "raft", feature = "server"))]
+        self.resolve_join()?;
+        self.machines.check()?;
         let fail = |field, reason: &str| Err(Error::Builder { field, reason: reason.to_owned() });
-        if !matches!(self.members, 1 | 3 | 5) {
-            let (field, reason) = match self.peer_launcher {
-                None => ("members", "must be 1, 3 or 5, so that a majority is always possible"),
-                Some(_) => {
-                    ("peers", "must be 1, 3 or 5 to form a cluster: join if it exists already")
-                }
-            };
-            return fail(field, reason);
+        if !matches!(self.members, 1 | 3 | 5) && self.peer_launcher.is_none() {
+            return fail("members", "must be 1, 3 or 5, so that a majority is always possible");
         }
         if self.data_dir.is_none() && self.members > 1 {
             return fail("members", "more than one member requires a data_dir");
@@ -104,10 +115,10 @@ impl ClusterBuilder {
         if self.data_dir.is_none() && self.agents > 0 {
             return fail("agents", "require a data_dir for their journals and logs");
         }
-        if self.agents > 0 && self.peer_launcher.is_some() {
+        if self.agents > 0 && self.peer_launcher.is_some() && !cfg!(feature = "server") {
             return fail(
                 "agents",
-                "must have processes of their own if the members do: see Worker",
+                "require the feature \"server\" of the quorate crate if there are peers",
             );
         }
         if self.agents > 100 {
@@ -140,9 +151,8 @@ impl ClusterBuilder {
         addons.collect()
     }
 
-    /// Each member gets built-in controllers of its own; the application's reconcilers are shared.
+    /// Each member gets built-in controllers of its own.
     fn reconcilers(&self, addons: Vec<Arc<dyn Addon>>) -> Reconcilers {
-        let own = self.reconcilers.clone();
         let mut options = ControllerOptions::default().node(self.node_lifecycle());
         if let Some(metrics) = &self.metrics {
             options = options.metrics(metrics.clone());
@@ -156,7 +166,6 @@ impl ClusterBuilder {
                 all.push(Arc::new(quorate_network::policy::PolicyReporter));
             }
             all.extend(addons.iter().flat_map(|addon| addon.reconcilers(timing)));
-            all.extend(own.iter().cloned());
             all
         })
     }
@@ -168,12 +177,16 @@ impl ClusterBuilder {
     ) -> Result<(RangeSource, Arc<dyn MemberLauncher>), Error> {
         match (&self.data_dir, &self.peer_launcher) {
             (None, _) => {
-                let launcher = MemoryLauncher::new(seams.clock.clone(), self.history.kept);
+                let launcher = MemoryLauncher::new(
+                    seams.clock.clone(),
+                    self.history.kept,
+                    self.machines.clone(),
+                );
                 Ok((RangeSource::Process, Arc::new(launcher)))
             }
             (Some(dir), Some(make)) => {
-                let range = RangeSource::Agreement(Layout::new(dir).only_member());
-                Ok((range, make(self.member_settings(dir, seams))))
+                let range = RangeSource::Agreement(Layout::new(dir));
+                Ok((range, make(self.member_settings(dir, seams))?))
             }
             #[cfg(feature = "raft")]
             (Some(dir), None) => self.on_disk(dir, seams).await,
@@ -187,6 +200,7 @@ impl ClusterBuilder {
 
     pub(super) fn member_settings(&self, dir: &Path, seams: &Seams) -> MemberSettings {
         MemberSettings::new(Layout::new(dir), self.member_timing, self.history, seams.clone())
+            .machines(self.machines.clone())
     }
 }
 
@@ -258,7 +272,7 @@ mod tests {
             let launcher = Broken { starts, stopped: Log::default() };
             let made = launcher.clone();
             let mut builder = Cluster::builder().data_dir(dir.path());
-            builder.peer_launcher = Some(Arc::new(move |_| Arc::new(made.clone())));
+            builder.peer_launcher = Some(Arc::new(move |_| Ok(Arc::new(made.clone()))));
             let error = builder.start().await.unwrap_err().to_string();
             assert_eq!(error, "member 2: is broken");
             let stopped = launcher.stopped.lock().clone();

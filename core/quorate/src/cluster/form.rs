@@ -1,12 +1,15 @@
 //! Starts all parts of a cluster, or none: if one cannot start, the others are stopped in order.
 
 use super::{Cluster, DEFAULT_NAMESPACE, Parts};
-use crate::Error;
+use crate::handle::Shared;
 use crate::members::{LocalMember, LocalMembers, StoreHandle};
-use crate::range::{AddressUsers, Range, RangeSource};
+use crate::node::Nodes;
+use crate::range::RangeSource;
+use crate::{Error, Handle};
 use futures::future::{join_all, try_join_all};
+use quorate_agent::pod_range::AddressUsers;
 use quorate_agent::{Agent, StopMode};
-use quorate_control_plane::ControlPlane;
+use quorate_control_plane::{ControlPlane, unknown_watch, with_extension};
 use quorate_embedded::{FailoverStore, Members, RunningMember};
 use quorate_kinds as kinds;
 use quorate_network::{LoopbackRange, NodeAddresses, Proxy, ServiceAddresses};
@@ -18,7 +21,6 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Mutex;
 
 /// How long a member may take to find a leader and catch up with it.
 pub(super) const MEMBER_READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -75,17 +77,16 @@ impl Cluster {
         try_join_all(started.members.values().map(|member| member.ready(MEMBER_READY_TIMEOUT)))
             .await?;
         for (id, member) in &started.members {
-            endpoints.insert(*id, member.store());
+            endpoints.insert(*id, &**member);
         }
         let store: SharedStore = endpoints.clone();
         let source = parts.range.take().unwrap_or(RangeSource::Process);
-        let mut range = Range::of(source, &store).await?;
-        let objects = parts.objects(store, range.get());
-        for namespace in NAMESPACES {
-            ensure_namespace(&objects, namespace).await?;
-        }
-        range.settle(&objects).await?;
+        let prepare = |range| with_namespaces(parts.objects(store.clone(), range));
+        let (range, objects) = source.settle(&store, &parts.seams, prepare).await?;
+        // The nodes of a server with peers are clients of the API: they start after it, with proxies of their own.
+        let clients = parts.agents > 0 && launcher.peer_scheme().is_some();
         let users = match (parts.agents, &parts.proxy) {
+            _ if clients || parts.nodes.options.are_elsewhere => AddressUsers::Others,
             (0, None) => AddressUsers::Others,
             (0, Some(_)) => AddressUsers::Services,
             _ => AddressUsers::Nodes,
@@ -93,24 +94,37 @@ impl Cluster {
         let nodes = &mut parts.nodes.options;
         nodes.settle_networks(range.get(), &objects, users, &started.members).await?;
         let cache = Cache::start(objects.clone()).await?;
-        parts.populate(range.get(), &objects, &cache, started).await?;
-        let Started { members, mut control_planes, nodes } = std::mem::take(started);
-        let local = members.into_iter().filter_map(|(id, member)| {
+        let (local, nodes) = (LocalMembers::default(), Nodes::default());
+        let handle = Handle(Arc::new(Shared {
+            endpoints: endpoints.clone(),
+            store: StoreHandle::new(&local, &launcher, &objects, range.get()),
+            cache: cache.clone(),
+            machines: parts.machines.clone(),
+            nodes: Arc::downgrade(&nodes),
+            #[cfg(feature = "server")]
+            remote: std::sync::OnceLock::new(),
+        }));
+        parts.add_reconcilers(&handle)?;
+        let agents = if clients { 0 } else { parts.agents };
+        parts.populate(range.get(), &objects, &cache, agents, started).await?;
+        let Started { members, mut control_planes, nodes: agents } = std::mem::take(started);
+        *nodes.lock().await = agents;
+        local.lock().await.extend(members.into_iter().filter_map(|(id, member)| {
             Some((id, LocalMember { member, control_plane: control_planes.remove(&id)? }))
-        });
-        let local: LocalMembers = Arc::new(Mutex::new(local.collect()));
-        let handle = StoreHandle::new(&local, &parts.launcher, &objects, range.get());
+        }));
+        let addons = parts.addons.iter().filter(|_| !clients);
         let proxy = |options| {
             let proxy = Proxy::start(cache.clone(), parts.seams.clone(), options);
             proxy.with_events(cache.clone(), objects.clone())
         };
         Ok(Self {
             _lock: None,
-            proxy: parts.proxy.map(proxy),
-            addons: parts.addons.iter().filter_map(|addon| addon.start(&cache, &objects)).collect(),
+            proxy: parts.proxy.filter(|_| !clients).map(proxy),
+            addons: addons.filter_map(|addon| addon.start(&cache, &objects)).collect(),
             members: local,
             handle,
-            nodes: Arc::new(Mutex::new(nodes)),
+            nodes,
+            registration: None,
             #[cfg(feature = "server")]
             server: None,
             parts,
@@ -123,12 +137,32 @@ impl Cluster {
 }
 
 impl Parts {
+    /// Checks the application's reconcilers, and gives them the handle.
+    fn add_reconcilers(&mut self, handle: &Handle) -> Result<(), Error> {
+        let snapshot = handle.snapshot();
+        let is_known = |kind: &_| {
+            snapshot.registry().kind(kind).is_some() || self.expected_kinds.contains(kind)
+        };
+        if let Some((name, kind)) = unknown_watch(&self.own_reconcilers, is_known) {
+            let reason = format!(
+                "{name:?} watches {kind}, which is not registered: call `register` with its type, or `expect_kind` \
+                 if a CustomResourceDefinition defines it later"
+            );
+            return Err(Error::Builder { field: "reconciler", reason });
+        }
+        for reconciler in &mut self.own_reconcilers {
+            *reconciler = with_extension(reconciler.clone(), Arc::new(handle.clone()));
+        }
+        Ok(())
+    }
+
     /// Registers the objects of addons, starts the control planes, and then the nodes that run pods.
     async fn populate(
         &self,
         range: LoopbackRange,
         objects: &Objects,
         cache: &Arc<Cache>,
+        agents: u8,
         started: &mut Started,
     ) -> Result<(), Error> {
         for addon in &self.addons {
@@ -142,7 +176,7 @@ impl Parts {
         all(started.members.iter().map(beside).collect(), &mut started.control_planes).await?;
         let node =
             |number| (number, self.nodes.start(number, range, objects.clone(), cache.clone()));
-        all((0..self.agents).map(node).collect(), &mut started.nodes).await?;
+        all((0..agents).map(node).collect(), &mut started.nodes).await?;
         Ok(())
     }
 
@@ -172,7 +206,7 @@ impl Parts {
             None => Cache::start(objects.clone()).await?,
         };
         let (scheduler, metrics) = (self.scheduler.clone(), self.controllers.clone());
-        let reconcilers = (self.reconcilers)();
+        let reconcilers = [(self.reconcilers)(), self.own_reconcilers.clone()].concat();
         let is_full = move || member.is_full();
         Ok(ControlPlane::start(is_full, objects, cache, reconcilers, scheduler, metrics))
     }
@@ -194,11 +228,14 @@ async fn all<K: Ord, T, E: Into<Error>, F: Future<Output = Result<T, E>>>(
     outcome
 }
 
-async fn ensure_namespace(objects: &Objects, name: &str) -> Result<(), Error> {
-    let mut namespace = kinds::Namespace::default();
-    namespace.metadata.name = Some(name.to_owned());
-    match objects.create(Object::from_kind(&namespace)?).await {
-        Err(quorate_resources::Error::AlreadyExists { .. }) => Ok(()),
-        settled => Ok(settled.map(|_| ())?),
+async fn with_namespaces(objects: Objects) -> Result<Objects, Error> {
+    for name in NAMESPACES {
+        let mut namespace = kinds::Namespace::default();
+        namespace.metadata.name = Some(name.to_owned());
+        match objects.create(Object::from_kind(&namespace)?).await {
+            Err(error) if !error.is_already_exists() => return Err(error.into()),
+            _ => {}
+        }
     }
+    Ok(objects)
 }

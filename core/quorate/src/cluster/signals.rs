@@ -23,22 +23,31 @@ impl Cluster {
     /// # Errors
     /// As for [`Cluster::failed`], or something could not stop in order.
     pub async fn run_until_signal(self) -> Result<(), Error> {
-        self.boxed_run().await
+        self.run_until(std::future::pending::<Result<(), Error>>()).await
     }
 
-    fn boxed_run(self) -> BoxFuture<'static, Result<(), Error>> {
-        Box::pin(self.run())
-    }
-
-    async fn run(self) -> Result<(), Error> {
+    /// Like [`Cluster::run_until_signal`], beside the application's own work, such as its HTTP server. When either of
+    /// the two ends, so does the other.
+    ///
+    /// # Errors
+    /// The error of `work`, or as for [`Cluster::run_until_signal`].
+    pub async fn run_until<E: Into<Error>>(
+        self,
+        work: impl IntoFuture<Output = Result<(), E>>,
+    ) -> Result<(), Error> {
         let mut signals = Signals::listen()?;
         let failure = tokio::select! {
             _ = signals.next() => None,
-            failure = self.failed() => Some(failure),
+            failure = self.boxed_failed() => Some(failure),
+            ended = work.into_future() => ended.err().map(Into::into),
         };
         let _exit = signals.exit_on_next();
         let stopped = self.shutdown().await;
         failure.map_or(stopped, Err)
+    }
+
+    fn boxed_failed(&self) -> BoxFuture<'_, Error> {
+        Box::pin(self.failed())
     }
 
     /// Waits until the cluster can no longer work, and returns the reason: more than half of the members in this

@@ -1,4 +1,4 @@
-//! Commands, sessions and connections to pods on the nodes of this process.
+//! Commands, sessions and connections to pods.
 
 use crate::{Cluster, Error};
 use quorate_executor::{ExecSession, ExecSpec};
@@ -9,14 +9,14 @@ impl Cluster {
     /// Runs an additional command in a container.
     ///
     /// # Errors
-    /// No node of this process runs the pod, the container is not running, or its executor does not support this.
+    /// As for [`Handle::exec`](crate::Handle::exec).
     pub async fn exec(
         &self,
         pod: &ObjectKey,
         container: &str,
         exec: &ExecSpec,
     ) -> Result<ExecSession, Error> {
-        Ok(self.agent_of(pod).await?.exec(pod, container, exec).await?)
+        self.handle.exec(pod, container, exec).await
     }
 
     /// Attaches to the main process of a container: to its output and, with `stdin`, its input.
@@ -29,7 +29,7 @@ impl Cluster {
         container: &str,
         stdin: bool,
     ) -> Result<ExecSession, Error> {
-        Ok(self.agent_of(pod).await?.attach(pod, container, stdin).await?)
+        self.handle.attach(pod, container, stdin).await
     }
 
     /// Connects to a port of a pod.
@@ -37,6 +37,6 @@ impl Cluster {
     /// # Errors
     /// No node of this process runs the pod, or nothing listens on the port.
     pub async fn connect(&self, pod: &ObjectKey, port: u16) -> Result<TcpStream, Error> {
-        Ok(self.agent_of(pod).await?.connect(pod, port).await?)
+        Ok(self.handle.agent_of(pod).await?.connect(pod, port).await?)
     }
 }

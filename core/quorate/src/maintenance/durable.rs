@@ -118,7 +118,7 @@ impl Maintenance<'_> {
         self.handle.running().await
     }
 
-    pub(super) async fn any(&self) -> Result<Arc<dyn RunningMember>, Error> {
+    pub(crate) async fn any(&self) -> Result<Arc<dyn RunningMember>, Error> {
         let mut running = self.running().await;
         // One that has failed knows no leader.
         running.sort_by_key(|member| member.store().status().leader.is_none());

@@ -63,6 +63,21 @@ impl Maintenance<'_> {
         Ok(self.membership().await?.move_leader(name).await?)
     }
 
+    /// Replaces the authority of the peer certificates, and revokes all tokens of servers. The new authority takes over
+    /// once every member has seen it; nothing is interrupted. The cluster replaces it by itself once a year.
+    ///
+    /// # Errors
+    /// The servers of this cluster do not join with a token, or no leader answers.
+    pub async fn rotate_peer_authority(&self) -> Result<(), Error> {
+        Ok(self.server()?.rotate(&self.any().await?).await?)
+    }
+
+    pub(crate) fn server(&self) -> Result<quorate_embedded::Server, Error> {
+        let reason =
+            "the servers of this cluster do not join with a token: start them with `advertise`";
+        self.handle.launcher.server().ok_or_else(|| Error::other(reason))
+    }
+
     async fn membership(&self) -> Result<Membership, Error> {
         let clock = self.handle.objects.seams().clock.clone();
         Ok(Membership::new(self.any().await?, &*self.handle.launcher, clock))

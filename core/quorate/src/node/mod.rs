@@ -2,32 +2,31 @@
 
 #[cfg(feature = "server")]
 mod agent_objects;
-mod backend;
+#[cfg(feature = "server")]
+pub(crate) mod clients;
 mod context;
 #[cfg(feature = "docker")]
 mod docker;
 mod options;
 #[cfg(feature = "process")]
 mod process;
-mod timing;
 #[cfg(feature = "wasm")]
 mod wasm;
 
-pub use backend::Backend;
 pub use context::NodeContext;
 pub(crate) use context::{ExecutorFactory, executor_factory};
 pub(crate) use options::{NodeOptions, node_settings};
-pub use timing::NodeTiming;
+pub use quorate_control_plane::NodeTiming;
 
 use crate::Error;
-use crate::range::PodNetworks;
+use quorate_agent::pod_range::PodNetworks;
 use quorate_agent::{Agent, PodAddresses};
 use quorate_network::LoopbackRange;
 use quorate_reconcile::Cache;
 use quorate_resources::Objects;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use tokio::sync::Mutex;
 
 /// What all nodes of this process have in common.
@@ -35,14 +34,22 @@ pub(crate) struct NodeLauncher {
     pub(crate) options: NodeOptions,
     pub(crate) executors: Vec<ExecutorFactory>,
     pub(crate) dir: PathBuf,
+    /// Set if the nodes are clients of the API.
+    #[cfg(feature = "server")]
+    pub(crate) clients: Option<clients::Clients>,
 }
 
 /// The nodes that run in this process, by number.
 pub(crate) type Nodes = Arc<Mutex<BTreeMap<u8, Arc<Agent>>>>;
+pub(crate) type WeakNodes = Weak<Mutex<BTreeMap<u8, Arc<Agent>>>>;
 
 impl NodeLauncher {
     /// The name of the node with this number.
-    pub(crate) fn name(number: u8) -> String {
+    pub(crate) fn name(&self, number: u8) -> String {
+        #[cfg(feature = "server")]
+        if let Some(clients) = &self.clients {
+            return clients.names[usize::from(number)].clone();
+        }
         format!("node-{}", u16::from(number) + 1)
     }
 
@@ -54,11 +61,14 @@ impl NodeLauncher {
         objects: Objects,
         cache: Arc<Cache>,
     ) -> Result<Arc<Agent>, Error> {
-        let name = Self::name(number);
+        let name = self.name(number);
+        #[cfg(feature = "server")]
+        if let Some(clients) = &self.clients {
+            return Box::pin(clients.start(self, name, number, objects)).await;
+        }
         let dir = self.dir.join(&name);
         let seams = objects.seams().clone();
-        let networks = self.options.networks(range);
-        let pods = PodAddresses::new(networks.range.node_subnet(number), 24);
+        let pods = PodAddresses::new(self.options.pod_range(range).node_subnet(number), 24);
         let pods = pods.map_err(|reason| Error::Node { node: name.clone(), reason })?;
         let context = NodeContext {
             name: name.clone(),
@@ -70,12 +80,13 @@ impl NodeLauncher {
         let mut options = self.options.agent(context, &dir, &self.executors).await?;
         options.pod_addresses = pods;
         let mut agent = Agent::builder(control_plane(objects), cache, options);
-        agent = match (networks.refused, self.options.pod_networks) {
-            (_, PodNetworks::Never) => agent,
-            // Events tell pods about it only if network namespaces were requested explicitly.
-            (Some(reason), PodNetworks::Always) => agent.shared_network(reason),
-            _ => agent.pod_networks(),
-        };
+        agent =
+            match (self.options.refused_networks().map(str::to_owned), self.options.pod_networks) {
+                (_, PodNetworks::Never) => agent,
+                // Events tell pods about it only if network namespaces were requested explicitly.
+                (Some(reason), PodNetworks::Always) => agent.shared_network(reason),
+                _ => agent.pod_networks(),
+            };
         let agent = self.options.configure(&seams)?(agent).start().await;
         agent.map(Arc::new).map_err(|error| Error::node(&name, &error))
     }

@@ -1,12 +1,13 @@
 //! Settings of nodes, whether they run in the cluster's process or in one of their own.
 
+use super::NodeTiming;
 use super::context::{ExecutorFactory, NodeContext};
-use super::{Backend, NodeTiming};
 use crate::Error;
 use crate::paths::warn_of_missing;
-use crate::range::{AddressUsers, PodNetworks, PodRange};
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
+use quorate_agent::backend::Backend;
 use quorate_agent::csi::VolumeDriver;
+use quorate_agent::pod_range::{AddressUsers, PodNetworks, PodRange};
 use quorate_agent::{AgentBuilder, AgentOptions, Capacity, NodeResources};
 use quorate_embedded::Members;
 use quorate_network::ClusterRange;
@@ -16,6 +17,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+/// The cluster version from which on all members know private addresses. The first release does not start in a cluster
+/// that has them.
+const PRIVATE_SINCE: u8 = 4;
 
 /// The node settings that [`ClusterBuilder`](crate::ClusterBuilder) and [`WorkerBuilder`](crate::WorkerBuilder) have in
 /// common.
@@ -38,6 +43,8 @@ pub(crate) struct NodeOptions {
     pub(crate) backend: Backend,
     /// Whether pods get network namespaces of their own.
     pub(crate) pod_networks: PodNetworks,
+    /// Whether further nodes are expected on other machines.
+    pub(crate) are_elsewhere: bool,
     /// The address at which nodes on other machines reach this one.
     pub(crate) address: Option<IpAddr>,
     /// The resulting pod network, once it is decided.
@@ -57,8 +64,7 @@ macro_rules! node_settings {
             }
 
             /// The program that supervises process pods. By default it is `quorate-shim` if that lies beside this
-            /// program, and otherwise this program itself, whose `main` then needs [`#[quorate::main]`](crate::main) or
-            /// a call to [`maybe_shim`](crate::maybe_shim) as its first statement.
+            /// program, and otherwise this program itself, with any `main`. A shared library needs `quorate-shim`.
             #[must_use]
             pub fn shim(mut self, program: impl Into<std::path::PathBuf>) -> Self {
                 self.node.shim = Some(crate::paths::absolute(program));
@@ -146,14 +152,18 @@ impl NodeOptions {
         users: AddressUsers,
         members: &Members,
     ) -> Result<(), Error> {
-        let settled = PodRange::settle(objects, range, self.pod_networks, users, members).await?;
+        let clock = &*objects.seams().clock;
+        let asked: Vec<_> =
+            members.values().map(|member| member.all_read(PRIVATE_SINCE, clock)).collect();
+        let supported = async { join_all(asked).await.into_iter().all(|knows| knows) };
+        let settled = PodRange::settle(objects, range, self.pod_networks, users, supported).await?;
         self.networks = Some(settled);
         Ok(())
     }
 
-    /// The pod network that [`Self::settle_networks`] has chosen; `range` if it has not run.
-    pub(crate) fn networks(&self, range: ClusterRange) -> PodRange {
-        self.networks.clone().unwrap_or(PodRange { range, refused: None })
+    /// The range that [`Self::settle_networks`] has chosen; `range` if it has not run.
+    pub(crate) fn pod_range(&self, range: ClusterRange) -> ClusterRange {
+        self.networks.as_ref().map_or(range, |networks| networks.range)
     }
 
     /// Why pods share the network of their nodes although network namespaces were requested.
@@ -200,7 +210,10 @@ impl NodeOptions {
         &self,
         seams: &Seams,
     ) -> Result<impl FnOnce(AgentBuilder) -> AgentBuilder + use<>, Error> {
-        let backends = self.backend.of_node(seams)?;
+        let backends = self.backend.of_node(seams).map_err(|error| Error::Builder {
+            field: "network_backend",
+            reason: format!("cannot create a certificate: {error}"),
+        })?;
         let (resources, drivers) = (self.resources.clone(), self.drivers.clone());
         Ok(move |agent: AgentBuilder| {
             let agent = backends.into_iter().fold(agent, AgentBuilder::network_backend);

@@ -14,6 +14,7 @@ impl Maintainer for StoreHandle {
 
     fn is_transient(error: &Error) -> bool {
         matches!(error, Error::Store(error) if error.is_transient())
+            || matches!(error, Error::Machine(error) if error.is_transient())
     }
 
     async fn perform(&self, request: Request<'_>) -> Result<Value, Error> {
@@ -27,6 +28,15 @@ impl Maintainer for StoreHandle {
             Request::ReplaceMember(name, at) => maintenance.replace_member(name, at).await?,
             Request::RemoveMember(name) => maintenance.remove_member(name).await?,
             Request::MoveLeader(name) => maintenance.move_leader(name).await?,
+            Request::Join(request) => {
+                return Ok(maintenance.server()?.admit(&maintenance.any().await?, request).await?);
+            }
+            Request::CreateServerToken(ttl) => {
+                return Ok(json!(
+                    maintenance.server()?.create_token(&maintenance.any().await?, ttl).await?
+                ));
+            }
+            Request::RotatePeerAuthority => maintenance.rotate_peer_authority().await?,
             Request::Defragment => maintenance.defragment().await?,
             other => return Err(Error::other(format!("{other:?} is not supported"))),
         }

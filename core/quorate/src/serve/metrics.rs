@@ -5,16 +5,16 @@
 //! for a disk.
 
 use crate::Cluster;
-use crate::node::Nodes;
+use crate::node::WeakNodes;
 use futures::FutureExt;
 use quorate_embedded::{FailoverStore, RunningMember};
 use quorate_metrics::{Page, Type};
-use quorate_network::{Connections, Proxy, ServiceTraffic};
+use quorate_network::{Proxy, ServiceTraffic};
 use quorate_reconcile::RuntimeMetrics;
 use quorate_store::Status;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 /// Reads one value.
 type Read<T> = fn(&T) -> u64;
@@ -27,33 +27,26 @@ const MEMBERS: [(&str, Read<Status>); 4] = [
     ("quorate_revision", |status| status.revision.0.unsigned_abs()),
 ];
 
-/// Metrics of each address of a Service.
-const SERVICES: [(&str, Type, Read<Connections>); 3] = [
-    ("quorate_service_connections_total", Type::Counter, |seen| seen.forwarded),
-    ("quorate_service_refused_total", Type::Counter, |seen| seen.refused),
-    ("quorate_service_open_connections", Type::Gauge, |seen| seen.open),
-];
-
 /// Reads all values anew for each request.
 pub(super) struct ClusterMetrics {
     controllers: RuntimeMetrics,
     endpoints: Arc<FailoverStore>,
     traffic: Option<ServiceTraffic>,
-    nodes: Nodes,
+    nodes: WeakNodes,
     /// The only member in this process, if there is just one.
-    only_member: Option<Arc<dyn RunningMember>>,
+    only_member: Option<Weak<dyn RunningMember>>,
 }
 
 impl ClusterMetrics {
     pub(super) fn of(cluster: &Cluster) -> Self {
         // Nothing else holds the lock: members are only started and stopped once the API is served.
-        let mut running = cluster.handle.running().now_or_never().unwrap_or_default();
+        let mut running = cluster.handle.0.store.running().now_or_never().unwrap_or_default();
         Self {
             controllers: cluster.controller_metrics(),
             endpoints: cluster.endpoints.clone(),
             traffic: cluster.proxy.as_ref().map(Proxy::traffic),
-            nodes: cluster.nodes.clone(),
-            only_member: running.pop().filter(|_| running.is_empty()),
+            nodes: Arc::downgrade(&cluster.nodes),
+            only_member: running.pop().filter(|_| running.is_empty()).as_ref().map(Arc::downgrade),
         }
     }
 
@@ -66,7 +59,8 @@ impl ClusterMetrics {
             "Calls of executors, volume drivers and network backends that panicked.",
         );
         // The lock is held while a node starts. Its metrics are left out until then.
-        let Ok(nodes) = self.nodes.try_lock() else { return };
+        let nodes = self.nodes.upgrade().unwrap_or_default();
+        let Ok(nodes) = nodes.try_lock() else { return };
         for agent in nodes.values() {
             for ((of, call), count) in agent.panics() {
                 page.value(
@@ -95,21 +89,10 @@ impl fmt::Display for ClusterMetrics {
             page.value(name, &[("member", &leader.to_string())], 1);
         }
         #[cfg(feature = "raft")]
-        if let Some(member) = &self.only_member {
-            quorate_embedded::write_metrics(&**member, &mut page);
+        if let Some(member) = self.only_member.as_ref().and_then(Weak::upgrade) {
+            quorate_embedded::write_metrics(&*member, &mut page);
         }
-        let traffic = self.traffic.as_ref().map(ServiceTraffic::read).unwrap_or_default();
-        for (name, kind, read) in SERVICES {
-            page.head(name, kind, "");
-            for (address, seen) in &traffic {
-                page.value(name, &[("address", &address.to_string())], read(seen));
-            }
-        }
-        if let Some(traffic) = &self.traffic {
-            let name = "quorate_service_turned_away_total";
-            page.head(name, Type::Counter, "Connections closed because there were too many.");
-            page.value(name, &[], traffic.turned_away());
-        }
+        quorate_serving::write_traffic(self.traffic.as_ref(), &mut page);
         self.panics(&mut page);
         write!(f, "{}{}", self.controllers, page.into_text())
     }

@@ -1,6 +1,8 @@
 //! Connects `quorate-serving` to the parts of a cluster: its nodes, scheduler, metrics and maintenance.
 
 #[cfg(feature = "raft")]
+mod join;
+#[cfg(feature = "raft")]
 mod maintenance;
 mod metrics;
 
@@ -8,19 +10,80 @@ use crate::members::StoreHandle;
 use crate::{Cluster, Error};
 use async_trait::async_trait;
 use metrics::ClusterMetrics;
+use quorate_api_client::JoinToken;
 use quorate_kubelet_api::{NodeClient, Pods, RemoteNodes};
 use quorate_server::access::JoinTokens;
 use quorate_server::{Api, PodReach};
 use quorate_serving::{
-    BoundServer, Cause, ExplainPaths, NetworkPaths, NodeKeys, PodApi, Reserve, RunningServer,
-    Storage,
+    ApiService, BoundServer, Cause, ExplainPaths, NetworkPaths, NodeKeys, PodApi, Reserve,
+    RunningServer, Storage,
 };
 use quorate_store::SharedStore;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
+/// An API server that waits for its cluster.
+pub(crate) struct PendingServer {
+    /// `None` if the API is not served.
+    pub(crate) bound: Option<BoundServer>,
+    /// The route to webhooks that run in pods.
+    pub(crate) reach: PodReach,
+    pub(crate) ingresses: bool,
+    /// The token that this server was given to join with.
+    #[cfg(feature = "raft")]
+    pub(crate) joined: Option<JoinToken>,
+}
+
+impl PendingServer {
+    /// Finishes the start. If that fails, the cluster is stopped, because the caller gets no handle to it.
+    pub(crate) async fn serve(self, mut cluster: Cluster) -> Result<Cluster, Error> {
+        let Err(error) = self.start(&mut cluster).await else { return Ok(cluster) };
+        if let Err(error) = cluster.shutdown().await {
+            tracing::warn!(%error, "cluster did not shut down cleanly");
+        }
+        Err(error)
+    }
+
+    async fn start(self, cluster: &mut Cluster) -> Result<(), Error> {
+        let Some(bound) = self.bound else {
+            if cluster.parts.launcher.peer_scheme().is_some() {
+                let keys =
+                    NodeKeys::of_cluster(cluster.objects(), cluster.parts.data_dir.as_deref())
+                        .await;
+                keys.and_then(|keys| cluster.reach_nodes(&keys)).map_err(Error::Other)?;
+            }
+            return Ok(());
+        };
+        #[cfg(feature = "raft")]
+        let bound = bound.with_servers(cluster.register().await?);
+        let storage = cluster.storage();
+        let api = |keys: Option<&NodeKeys>| {
+            keys.map(|keys| cluster.reach_nodes(keys)).transpose()?;
+            let network = NetworkPaths::new(&storage, self.ingresses);
+            Ok(cluster.api(&self.reach).with_paths(Arc::new(network)))
+        };
+        cluster.server = Some(bound.serve(&storage, api).await?);
+        #[cfg(feature = "raft")]
+        cluster.check_same_cluster(self.joined.as_ref())?;
+        cluster.start_client_nodes().await?;
+        #[cfg(feature = "raft")]
+        cluster.vote().await?;
+        Ok(())
+    }
+}
+
 impl Cluster {
+    /// The API as a `tower` service with authentication and roles, for the application's own HTTP server:
+    /// `router.fallback_service(cluster.api_service())` in axum. It does not need
+    /// [`ClusterBuilder::serve`](crate::ClusterBuilder::serve), but has its authenticators and its audit log.
+    #[must_use]
+    pub fn api_service(&self) -> ApiService {
+        let unserved =
+            || ApiService::new(self.api(&PodReach::default()), self.storage(), Vec::new());
+        self.server.as_ref().map_or_else(unserved, RunningServer::service)
+    }
+
     /// The address at which the API is served; `None` if it is not.
     #[must_use]
     pub fn api_address(&self) -> Option<SocketAddr> {
@@ -41,9 +104,8 @@ impl Cluster {
 
     /// The token with which a [`Worker`](crate::Worker) joins this cluster, if its API is served with TLS. It is also
     /// in the file `join-token` of the data directory, and does not change when the cluster restarts.
-    #[cfg(feature = "worker")]
     #[must_use]
-    pub fn join_token(&self) -> Option<&quorate_api_client::JoinToken> {
+    pub fn join_token(&self) -> Option<&JoinToken> {
         self.server.as_ref()?.join_token()
     }
 
@@ -57,56 +119,37 @@ impl Cluster {
         Ok(quorate_serving::serve_pods(&self.storage()).await?)
     }
 
-    /// Starts to serve. If that fails, the cluster is stopped, because the caller gets no handle to it. `reach` is the
-    /// route to webhooks that run in pods.
-    pub(crate) async fn serve(
-        mut self,
-        server: BoundServer,
-        reach: PodReach,
-        ingresses: bool,
-    ) -> Result<Self, Error> {
-        let storage = self.storage();
-        let api = |keys: Option<&NodeKeys>| {
-            let network = NetworkPaths::new(&storage, ingresses);
-            Ok(self.api(keys, &reach)?.with_paths(Arc::new(network)))
-        };
-        match server.serve(&storage, cfg!(feature = "worker"), api).await {
-            Ok(running) => {
-                self.server = Some(running);
-                Ok(self)
-            }
-            Err(error) => {
-                if let Err(error) = self.shutdown().await {
-                    tracing::warn!(%error, "cluster did not shut down cleanly");
-                }
-                Err(error.into())
-            }
-        }
-    }
-
     fn storage(&self) -> Storage {
-        Storage::new(self.objects().clone(), self.cache().clone(), Arc::new(self.handle.clone()))
+        Storage::new(
+            self.objects().clone(),
+            self.cache().clone(),
+            Arc::new(self.handle.0.store.clone()),
+        )
     }
 
-    fn api(&self, keys: Option<&NodeKeys>, reach: &PodReach) -> Result<Api, Cause> {
-        let remote = keys.map(|keys| self.remote_nodes(keys)).transpose()?;
-        let pods = Arc::new(Pods::new(self.cache().clone(), self.nodes.clone(), remote));
+    fn api(&self, reach: &PodReach) -> Api {
+        let (nodes, remote) = (self.handle.0.nodes.clone(), self.handle.0.remote.get().cloned());
+        let pods = Arc::new(Pods::new(self.cache().clone(), nodes, remote));
         reach.set(pods.clone());
         let api = Api::new(self.objects().clone())
             .with_metrics(Arc::new(ClusterMetrics::of(self)))
             .with_paths(Arc::new(ExplainPaths::new(self.explainer())));
         #[cfg(feature = "raft")]
-        let api =
-            api.with_paths(Arc::new(quorate_admin::MaintenancePaths::new(self.handle.clone())));
-        Ok(api.with_logs(pods.clone()).with_streams(pods))
+        let api = api.with_paths(Arc::new(quorate_admin::MaintenancePaths::new(
+            self.handle.0.store.clone(),
+        )));
+        api.with_logs(pods.clone()).with_streams(pods)
     }
 
-    fn remote_nodes(&self, keys: &NodeKeys) -> Result<RemoteNodes, Cause> {
+    /// Lets the API and all handles reach pods on nodes in other processes.
+    fn reach_nodes(&self, keys: &NodeKeys) -> Result<(), Cause> {
         let clock = &self.objects().seams().clock;
         let (identity, renewal) = keys.client_identity(clock.clone())?;
         let client = NodeClient::new(self.cache().clone(), clock.clone(), keys.secret());
         let tokens = JoinTokens::new(self.objects().clone());
-        Ok(RemoteNodes::new(client.with_certificate(identity), tokens, renewal))
+        let remote = RemoteNodes::new(client.with_certificate(identity), tokens, renewal);
+        self.handle.0.remote.get_or_init(|| Arc::new(remote));
+        Ok(())
     }
 }
 

@@ -18,6 +18,7 @@ pub struct WorkerBuilder {
     options: JoinOptions,
     pub(crate) node: NodeOptions,
     manifests: Option<PathBuf>,
+    host: Option<String>,
 }
 
 node_settings!(WorkerBuilder);
@@ -35,7 +36,7 @@ impl Worker {
     /// Returns a builder for a node. The name must be unique in the cluster, and no other node may use the directory.
     pub fn builder(name: impl Into<String>, dir: impl Into<PathBuf>) -> WorkerBuilder {
         let options = JoinOptions::new(name.into(), absolute(dir));
-        WorkerBuilder { options, node: NodeOptions::default(), manifests: None }
+        WorkerBuilder { options, node: NodeOptions::default(), manifests: None, host: None }
     }
 }
 
@@ -83,6 +84,14 @@ impl WorkerBuilder {
         self
     }
 
+    /// Like [`Self::address`], with a DNS name or an IP address. If that is none of this machine's addresses, the node
+    /// has the one towards the default gateway. Needs the feature `server`.
+    #[cfg(feature = "server")]
+    #[must_use]
+    pub fn advertise(self, host: impl Into<String>) -> Self {
+        Self { host: Some(host.into()), ..self }
+    }
+
     /// Sets the pod addresses of this node. The machine must own them, and other nodes must be able to reach them; pods
     /// then share the machine's network.
     ///
@@ -103,6 +112,17 @@ impl WorkerBuilder {
         self
     }
 
+    /// Like [`Self::join`] with `QUORATE_URL` and `QUORATE_TOKEN` or `QUORATE_TOKEN_FILE`.
+    ///
+    /// # Errors
+    /// They are not set, or as for [`Self::join`].
+    pub async fn join_from_env(self) -> Result<Worker, Error> {
+        let found = quorate_api_client::join_from_env()?;
+        let (servers, token) =
+            found.ok_or("QUORATE_URL and QUORATE_TOKEN must be set to join a cluster")?;
+        self.join(servers, &token).await
+    }
+
     /// Joins the cluster behind these URLs, or rejoins it. The first time, this waits until a server answers; later the
     /// node starts even if no server can be reached.
     ///
@@ -115,6 +135,10 @@ impl WorkerBuilder {
         token: &JoinToken,
     ) -> Result<Worker, Error> {
         self.node.check().await?;
+        #[cfg(feature = "server")]
+        if let Some(host) = &self.host {
+            self.options.address = quorate_serving::node_address(host).await;
+        }
         let (name, dir, seams) =
             (self.options.name.clone(), self.options.dir.clone(), self.options.seams.clone());
         let lock = DirLock::take(&dir)?;

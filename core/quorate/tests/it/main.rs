@@ -11,6 +11,8 @@ mod builder;
 mod clock;
 #[cfg(all(feature = "process", feature = "raft"))]
 mod drivers;
+mod error;
+mod handle;
 mod manifests;
 #[cfg(all(feature = "process", feature = "raft", feature = "server", feature = "worker"))]
 mod serve;

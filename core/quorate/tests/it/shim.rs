@@ -1,27 +1,45 @@
-//! If `main` does not call the shim, `start` fails with the remedy before it starts anything. The main function of a
-//! test program is an example.
+//! A test runs pods as any program does: without a call in `main`, and without the program `quorate-shim`.
 
 use quorate::Cluster;
+use quorate::kinds::Pod;
+use quorate::types::ObjectKey;
+use std::time::Duration;
+
+/// Succeeds if its parent, which the shim has forked, is the program in `$0`.
+const POD: &str = r#"
+apiVersion: v1
+kind: Pod
+metadata: { name: check }
+spec:
+  restartPolicy: Never
+  containers:
+    - name: main
+      image: file:///bin/sh
+      args: ["-c", 'test "/proc/$PPID/exe" -ef "$0"', "PROGRAM"]
+"#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_test_is_its_own_shim() {
+    // Programs of earlier releases make this call when their runtime has threads already.
+    quorate::maybe_shim();
+    let (dir, program) = (tempfile::tempdir().unwrap(), std::env::current_exe().unwrap());
+    let cluster = Cluster::builder().data_dir(dir.path()).agents(1).start().await.unwrap();
+    cluster.apply("pod.yaml", &POD.replace("PROGRAM", program.to_str().unwrap())).await.unwrap();
+    let key = ObjectKey::namespaced("default", "check");
+    let ended = cluster.until(Duration::from_secs(120), |objects| {
+        let phase = objects.get::<Pod>(&key)?.status.as_ref()?.phase.clone();
+        phase.filter(|phase| phase == "Succeeded" || phase == "Failed")
+    });
+    assert_eq!(ended.await.as_deref(), Some("Succeeded"));
+    cluster.shutdown().await.unwrap();
+    Cluster::builder().data_dir(dir.path()).stop_pods().await.unwrap();
+}
 
 #[tokio::test]
-async fn a_missing_or_late_call_is_an_error_with_the_remedy() {
+async fn a_program_that_is_no_shim_is_an_error_before_anything_begins() {
     let dir = tempfile::tempdir().unwrap();
-    let start = async || {
-        let cluster = Cluster::builder().data_dir(dir.path().join("data")).agents(1);
-        cluster.start().await.unwrap_err().to_string()
-    };
-    let never = start().await;
-    quorate::maybe_shim();
-    let late = start().await;
-    for (error, fault) in
-        [(never, "has not called maybe_shim()"), (late, "after threads had been started")]
-    {
-        for words in [fault, "#[quorate::main]", "quorate-shim", "first statement"] {
-            assert!(error.contains(words), "{error}");
-        }
-    }
-    assert!(!dir.path().join("data").exists(), "nothing was begun");
     let nodes = Cluster::builder().data_dir(dir.path().join("data")).agents(1);
     let error = nodes.shim("/bin/true").start().await.unwrap_err().to_string();
     assert!(error.contains("/bin/true does not become a shim"), "{error}");
+    assert!(!dir.path().join("data").exists(), "nothing was begun");
 }

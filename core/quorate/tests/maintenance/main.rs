@@ -7,7 +7,15 @@ mod backup;
 mod churn;
 mod damage;
 mod full;
+#[cfg(feature = "server")]
+mod grow;
+#[cfg(feature = "server")]
+mod join;
 mod members;
+#[cfg(feature = "server")]
+mod peer_tls;
+#[cfg(feature = "server")]
+mod servers;
 
 use quorate::store::SharedStore;
 use quorate_seams::{Random, SeededRandom, SystemClock, timeout};

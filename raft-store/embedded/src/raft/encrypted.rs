@@ -6,6 +6,7 @@
 use crate::{Error, MemberLauncher, RunningMember};
 use async_trait::async_trait;
 use quorate_encryption::{EncryptedStore, Encryption, Marker};
+use quorate_machine::Proposer;
 use quorate_member::Member;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Seams, Task, timeout};
@@ -82,6 +83,14 @@ impl MemberLauncher for EncryptingLauncher {
     fn peer_scheme(&self) -> Option<&'static str> {
         self.launcher.peer_scheme()
     }
+
+    fn name_and_host(&self) -> Option<(String, String)> {
+        self.launcher.name_and_host()
+    }
+
+    fn server(&self) -> Option<crate::Server> {
+        self.launcher.server()
+    }
 }
 
 /// A member whose store is only accessible through [`EncryptedStore`].
@@ -143,6 +152,10 @@ impl RunningMember for EncryptedMember {
 
     fn reserve(&self) -> SharedStore {
         self.sealing(self.member.reserve())
+    }
+
+    fn proposer(&self) -> Option<Arc<dyn Proposer>> {
+        self.member.proposer()
     }
 
     fn is_full(&self) -> bool {

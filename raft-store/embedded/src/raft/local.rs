@@ -1,6 +1,6 @@
 //! Members that all run in this process, and replicate over loopback addresses.
 
-use super::member::{DurableMember, raft_timing};
+use super::member::DurableMember;
 use crate::{Error, Identity, MemberLauncher, MemberSettings, RunningMember};
 use async_trait::async_trait;
 use quorate_member::{ClusterMember, MemberOptions, REVISION_BUMP, Restore, Role, restore_above};
@@ -33,6 +33,19 @@ impl LocalLauncher {
         Self { identity, addresses, settings }
     }
 
+    pub(super) async fn start_member(&self, id: MemberId) -> Result<DurableMember, Error> {
+        let unknown =
+            || Error::Member { member: id, reason: "is not part of this cluster".to_owned() };
+        let address = *self.addresses.get(&id).ok_or_else(unknown)?;
+        let peers: BTreeMap<MemberId, String> = self.peers().collect();
+        let dir = self.settings.layout.member(id);
+        let mut options =
+            MemberOptions::new(self.identity.cluster, id, dir, address).peers(peers.clone());
+        // The cluster may have moved to another address range since it was formed.
+        options.addresses = peers;
+        DurableMember::start(options, &self.settings).await
+    }
+
     fn peers(&self) -> impl Iterator<Item = (MemberId, String)> {
         self.addresses.iter().map(|(id, address)| (*id, address.to_string()))
     }
@@ -45,17 +58,7 @@ impl MemberLauncher for LocalLauncher {
     }
 
     async fn start(&self, id: MemberId) -> Result<Arc<dyn RunningMember>, Error> {
-        let MemberSettings { layout, timing, limits, seams } = &self.settings;
-        let unknown =
-            || Error::Member { member: id, reason: "is not part of this cluster".to_owned() };
-        let address = *self.addresses.get(&id).ok_or_else(unknown)?;
-        let peers: BTreeMap<MemberId, String> = self.peers().collect();
-        let mut options = MemberOptions::new(self.identity.cluster, id, layout.member(id), address)
-            .peers(peers.clone())
-            .timing(raft_timing(*timing));
-        // The cluster may have moved to another address range since it was formed.
-        options.addresses = peers;
-        Ok(Arc::new(DurableMember::start(options, *limits, seams).await?))
+        Ok(Arc::new(self.start_member(id).await?))
     }
 
     async fn restore(&self, backup: &Path) -> Result<(), Error> {

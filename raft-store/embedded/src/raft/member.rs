@@ -1,10 +1,11 @@
 //! A member that keeps its data on disk and replicates it with Raft.
 
 use crate::layout::is_released;
-use crate::{Error, MemberTiming, RunningMember, StoreLimits};
+use crate::{Error, MemberSettings, MemberTiming, RunningMember};
 use async_trait::async_trait;
 use quorate_member::{Member, MemberOptions, Retention, Timing, WhenFull};
-use quorate_seams::{Clock, Seams, Task, spawn, spawn_detached, timeout};
+use quorate_seams::sync::Mutex;
+use quorate_seams::{Clock, Task, spawn, spawn_detached, timeout};
 use quorate_store::{SharedStore, auto_compact};
 use quorate_types::MemberId;
 use std::io::ErrorKind;
@@ -61,6 +62,9 @@ fn not_started(id: MemberId, error: &quorate_member::Error) -> Error {
 #[derive(Debug)]
 pub(crate) struct DurableMember {
     pub(crate) member: Member,
+    settings: MemberSettings,
+    /// Raises the versions of state machines, once the member is ready.
+    versions: Mutex<Option<Task<()>>>,
     _compactor: Task<()>,
 }
 
@@ -68,10 +72,10 @@ impl DurableMember {
     /// Starts a member that compacts its history and recovers automatically when it is full.
     pub(crate) async fn start(
         options: MemberOptions,
-        history: StoreLimits,
-        seams: &Seams,
+        settings: &MemberSettings,
     ) -> Result<Self, Error> {
-        let id = options.id;
+        let MemberSettings { timing, limits: history, seams, machines, .. } = settings;
+        let (id, options) = (options.id, machines.install(options.timing(raft_timing(*timing))));
         // A store with a small quota keeps a shorter Raft log.
         let usual = Retention::default();
         let retention = Retention {
@@ -85,11 +89,18 @@ impl DurableMember {
         let member = Member::start(options, seams.clone()).await;
         let member = member.map_err(|error| not_started(id, &error))?;
         let (core, clock) = (member.core().clone(), seams.clock.clone());
-        let compact = async move {
-            core.ask_for_vote().await;
-            auto_compact(&core, &clock, history.kept).await;
-        };
-        Ok(Self { member, _compactor: spawn(compact) })
+        let kept = history.kept;
+        let compactor = spawn(async move { auto_compact(&core, &clock, kept).await });
+        let (settings, versions) = (settings.clone(), Mutex::default());
+        Ok(Self { member, settings, versions, _compactor: compactor })
+    }
+
+    /// Tells the other members which versions of state machines this one supports. It must be ready.
+    pub(crate) async fn publish_machines(&self) -> Result<(), Error> {
+        let MemberSettings { machines, seams, .. } = &self.settings;
+        let task = machines.publish(self.member.core(), seams).await?;
+        *self.versions.lock() = Some(task);
+        Ok(())
     }
 }
 
@@ -125,7 +136,8 @@ impl RunningMember for DurableMember {
 
     async fn ready(&self, limit: Duration) -> Result<(), Error> {
         let ready = self.member.wait_ready(limit).await;
-        ready.map(|_| ()).map_err(|error| Error::member(self.member.id(), &error))
+        ready.map_err(|error| Error::member(self.member.id(), &error))?;
+        self.publish_machines().await
     }
 
     async fn all_read(&self, version: u8, clock: &dyn Clock) -> bool {
@@ -151,10 +163,12 @@ impl RunningMember for DurableMember {
     }
 
     async fn shut_down(&self) -> Result<(), Error> {
+        drop(self.versions.lock().take());
         self.member.shutdown().await.map_err(|error| Error::member(self.member.id(), &error))
     }
 
     async fn kill(&self) {
+        drop(self.versions.lock().take());
         self.member.kill().await;
     }
 }
@@ -162,6 +176,7 @@ impl RunningMember for DurableMember {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_seams::Seams;
     use quorate_types::ClusterId;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -169,7 +184,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (seams, address) = (Seams::system(), quorate_seams::unused_loopback(1).unwrap()[0]);
         let options = MemberOptions::new(ClusterId(7), MemberId(1), dir.path().join("m"), address);
-        let member = DurableMember::start(options, StoreLimits::default(), &seams).await.unwrap();
+        let (layout, timing) = (crate::Layout::new(dir.path()), MemberTiming::default());
+        let settings = MemberSettings::new(layout, timing, Default::default(), seams.clone());
+        let member = DurableMember::start(options, &settings).await.unwrap();
         member.ready(VERSION_TIMEOUT).await.unwrap();
         assert!(member.all_read(4, &*seams.clock).await);
         assert!(!member.all_read(u8::MAX, &*seams.clock).await);

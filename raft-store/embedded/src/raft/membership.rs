@@ -1,5 +1,6 @@
 //! Membership changes, for members with processes of their own.
 
+use super::server::{Registry, Server};
 use super::{Peers, raft_member};
 use crate::{Error, MemberLauncher, RunningMember};
 use quorate_member::{ClusterMember, Member};
@@ -24,6 +25,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Membership {
     running: Arc<dyn RunningMember>,
     scheme: Option<&'static str>,
+    server: Option<Server>,
     clock: SharedClock,
 }
 
@@ -34,11 +36,12 @@ impl Membership {
         launcher: &dyn MemberLauncher,
         clock: SharedClock,
     ) -> Self {
-        Self { running, scheme: launcher.peer_scheme(), clock }
+        Self { running, scheme: launcher.peer_scheme(), server: launcher.server(), clock }
     }
 
     /// Adds a member as a learner.
     pub async fn add(&self, name: &str, address: SocketAddr) -> Result<(), Error> {
+        self.check_added_by_hand()?;
         let address = self.url(address)?;
         let id = match self.find(name).await? {
             // This is harmless to repeat; a different address is rejected.
@@ -61,12 +64,18 @@ impl Membership {
         let id = self.member(name).await?.id;
         // This comes first, because the removal may stop the only member in this process.
         self.running.reserve().txn(Txn::delete(format!("{REPLACED}{name}"))).await?;
-        let removed = raft_member(&self.running, "reduced")?.remove(id).await;
-        removed.map(drop).map_err(|error| Error::member(id, &error).named(name))
+        let member = raft_member(&self.running, "reduced")?;
+        member.remove(id).await.map_err(|error| Error::member(id, &error).named(name))?;
+        if let Some(server) = self.server.as_ref().filter(|_| id != member.id()) {
+            // Clients forget the server now, instead of at the next regular check.
+            server.sync_soon();
+        }
+        Ok(())
     }
 
     /// Replaces a member by a new one of the same name. An interrupted call can be repeated.
     pub async fn replace(&self, name: &str, address: Option<SocketAddr>) -> Result<(), Error> {
+        self.check_added_by_hand()?;
         let (lost, next, address) = self.replacement(name, address).await?;
         let replaced =
             raft_member(&self.running, "changed")?.core().replace(lost, next, address).await;
@@ -105,14 +114,23 @@ impl Membership {
 
     fn scheme(&self) -> Result<&'static str, Error> {
         self.scheme.ok_or_else(|| {
-            let reason = "the members of this cluster share one process, so their number is fixed: to \
-                          change it, restore a backup with another number of members";
+            let reason = "the members of this cluster share one process, so their number is fixed: start it \
+                          with `advertise` to let servers join, or restore a backup with another number of members";
             Error::Setting { field: "members", reason: reason.to_owned() }
         })
     }
 
     fn url(&self, address: SocketAddr) -> Result<String, Error> {
         Ok(format!("{}{address}", self.scheme()?))
+    }
+
+    /// Fails if servers join this cluster with a token: a member that is added by hand would get no certificate.
+    fn check_added_by_hand(&self) -> Result<(), Error> {
+        if self.server.is_none() {
+            return Ok(());
+        }
+        let reason = "servers join this cluster with a token: remove a lost one, and start its successor with `join`";
+        Err(Error::Refused { reason: reason.to_owned() })
     }
 
     fn members(&self) -> Vec<ClusterMember> {
@@ -125,7 +143,12 @@ impl Membership {
         // The member in this process may lag behind. Once it has answered this read, it has caught up.
         self.running.reserve().range(RangeRequest::key(format!("{REPLACED}{name}"))).await?;
         let members = raft_member(&self.running, "asked for the other members")?.members();
-        Ok(members.into_iter().find(|one| Peers::number_of(name, one.id).is_some()))
+        // Members that joined with a token, or began in one process, have ids that do not follow from their names.
+        let is_named =
+            |one: &ClusterMember| label(one) == name || Peers::number_of(name, one.id).is_some();
+        let admitted =
+            Registry::read(&self.running.reserve()).await?.and_then(|it| it.member(name));
+        Ok(members.into_iter().find(|one| is_named(one) || Some(one.id) == admitted))
     }
 
     async fn member(&self, name: &str) -> Result<ClusterMember, Error> {

@@ -1,12 +1,15 @@
 //! Members of the replicated store.
 
 mod encrypted;
+mod grow;
 mod local;
 mod member;
 mod membership;
 mod metrics;
 mod peer_launcher;
+mod peer_member;
 mod peers;
+mod server;
 
 pub use encrypted::EncryptingLauncher;
 pub use local::LocalLauncher;
@@ -15,3 +18,7 @@ pub use membership::Membership;
 pub use metrics::write_metrics;
 pub use peer_launcher::PeerLauncher;
 pub use peers::Peers;
+pub use server::{
+    AdvertisedAddress, JoinClient, SERVER_TOKEN_PREFIX, SERVERS_KEY, Server, ServerLauncher,
+    ServerSettings, ServerUrls,
+};

@@ -1,7 +1,7 @@
 //! Store members with processes of their own: this process runs one of them, and reaches the others over the network.
 
 use crate::Error;
-use quorate_member::net::{KeepAlive, TlsError, TlsOptions, Url, describe};
+use quorate_member::net::{KeepAlive, PlaintextFallback, TlsError, TlsOptions, Url, describe};
 use quorate_member::{PeerSockets, REVISION_BUMP};
 use quorate_types::{ClusterId, MemberId};
 use std::collections::BTreeMap;
@@ -24,6 +24,8 @@ pub struct Peers {
     pub(super) own: String,
     members: BTreeMap<String, SocketAddr>,
     tls: Option<TlsOptions>,
+    /// Whether the program has allowed plain text.
+    plaintext: bool,
     /// Whether the member joins an existing cluster.
     pub(super) joins: bool,
 }
@@ -32,7 +34,7 @@ impl Peers {
     /// The members with their peer addresses, and the name of the one in this process.
     #[must_use]
     pub fn new(own: impl Into<String>, members: BTreeMap<String, SocketAddr>) -> Self {
-        Self { own: own.into(), members, tls: None, joins: false }
+        Self { own: own.into(), members, tls: None, plaintext: false, joins: false }
     }
 
     /// Members authenticate each other with certificates of the trusted authority. Without TLS, anybody who can reach
@@ -40,6 +42,17 @@ impl Peers {
     #[must_use]
     pub fn tls(mut self, tls: TlsOptions) -> Self {
         self.tls = Some(tls);
+        self
+    }
+
+    /// Allows traffic between members without TLS. Without [`Self::tls`], this only says that it is intended, and
+    /// ends the warning about it.
+    ///
+    /// With [`Self::tls`], the member uses TLS where the other side has it, and plain text otherwise. To turn TLS on in
+    /// a running cluster, restart one member after the other with both, and then again without this call.
+    #[must_use]
+    pub fn plaintext(mut self) -> Self {
+        self.plaintext = true;
         self
     }
 
@@ -52,10 +65,33 @@ impl Peers {
         self
     }
 
-    /// The number of members that form a cluster. One that joins forms none.
-    #[doc(hidden)]
-    pub fn count(&self) -> usize {
-        if self.joins { 1 } else { self.members.len() }
+    /// Fails unless these members can form a new cluster. One that exists may have any number.
+    pub(super) fn check_founders(&self) -> Result<(), Error> {
+        if self.joins || matches!(self.members.len(), 1 | 3 | 5) {
+            return Ok(());
+        }
+        let reason = "must be 1, 3 or 5 to form a cluster: join if it exists already".to_owned();
+        Err(Error::Setting { field: "peers", reason })
+    }
+
+    /// Whether this member talks to members without TLS.
+    pub(super) fn allows_plaintext(&self) -> bool {
+        self.tls.is_none() || self.plaintext
+    }
+
+    /// An address beyond this machine, if traffic to it is neither encrypted nor meant to be plain.
+    fn unprotected(&self) -> Option<SocketAddr> {
+        let remote = self.members.values().find(|address| !address.ip().is_loopback());
+        remote.copied().filter(|_| self.tls.is_none() && !self.plaintext)
+    }
+
+    pub(super) fn warn_of_plaintext(&self) {
+        if let Some(address) = self.unprotected() {
+            tracing::warn!(
+                "members talk without TLS, so anybody who reaches {address} can read and change all data: use \
+                 `advertise`, which issues certificates, or `Peers::tls`; call `Peers::plaintext` if this is intended"
+            );
+        }
     }
 
     /// The id of the first member with this name.
@@ -153,6 +189,9 @@ impl Peers {
             .parse::<Url>()
             .map_err(|error| Error::Setting { field: "peers", reason: error.to_string() })?;
         let (server, client) = (tls.server().map_err(fault)?, tls.client().map_err(fault)?);
+        let fallback = PlaintextFallback::new(self.plaintext);
+        let (server, client) =
+            (server.with_fallback(fallback.clone()), client.with_fallback(fallback));
         Ok(Some(PeerSockets::new(vec![listen], Some(server), Some(client))))
     }
 }
@@ -169,6 +208,16 @@ fn hash_on(before: u64, bytes: &[u8]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn plain_text_beyond_loopback_must_be_intended() {
+        let at =
+            |address: &str| Peers::new("a", [("a".to_owned(), address.parse().unwrap())].into());
+        assert_eq!(at("10.0.0.1:2380").unprotected(), "10.0.0.1:2380".parse().ok());
+        assert_eq!(at("10.0.0.1:2380").plaintext().unprotected(), None);
+        assert_eq!(at("10.0.0.1:2380").tls(TlsOptions::default()).unprotected(), None);
+        assert_eq!(at("127.0.0.1:2380").unprotected(), None);
+    }
 
     #[test]
     fn all_members_derive_the_same_ids() {

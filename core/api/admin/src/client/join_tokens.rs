@@ -1,11 +1,13 @@
 //! Join tokens, which are stored as Secrets.
 
 use super::Connection;
+use crate::Request;
 use crate::error::{Error, Result};
-use quorate_api_client::{JoinToken, Selection};
+use quorate_api_client::{Fingerprint, JoinToken, Selection};
 use quorate_resources::{DeleteOptions, Object};
 use quorate_server::access::{JoinTokenInfo, NewJoinToken};
 use quorate_types::GroupKind;
+use std::time::Duration;
 
 /// The namespace of these Secrets.
 const NAMESPACE: &str = "kube-system";
@@ -13,8 +15,7 @@ const NAMESPACE: &str = "kube-system";
 impl Connection {
     /// Creates a join token, and deletes expired ones.
     pub async fn create_join_token(&self, new: NewJoinToken) -> Result<JoinToken> {
-        let unknown = "nodes can only join with TLS, but the kubeconfig has no authority";
-        let authority = self.authority.ok_or_else(|| Error::other(unknown))?;
+        let authority = self.authority()?;
         let now = self.seams.clock.wall().as_secs();
         for (info, secret) in self.token_secrets().await? {
             if !info.holds_at(now) {
@@ -24,6 +25,17 @@ impl Connection {
         let (secret, text) = new.make(&self.seams);
         self.client.create(&secret).await?;
         Ok(JoinToken::new(text, authority))
+    }
+
+    /// Creates a token with which one server can join within this time.
+    pub async fn create_server_token(&self, ttl: Duration) -> Result<JoinToken> {
+        let authority = self.authority()?;
+        Ok(JoinToken::new(self.send::<String>(Request::CreateServerToken(ttl)).await?, authority))
+    }
+
+    fn authority(&self) -> Result<Fingerprint> {
+        let unknown = "nodes can only join with TLS, but the kubeconfig has no authority";
+        self.authority.ok_or_else(|| Error::other(unknown))
     }
 
     /// Lists all join tokens.

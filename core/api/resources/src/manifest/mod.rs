@@ -9,12 +9,14 @@
 mod apply;
 mod encoding;
 mod error;
+mod files;
 mod parse;
 mod split;
 
 pub use apply::{apply, apply_in, create};
 pub use encoding::text;
 pub use error::{Fault, ManifestError};
+pub use files::{PathError, apply_path};
 pub use parse::{Document, parse, value};
 
 #[cfg(test)]

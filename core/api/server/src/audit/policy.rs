@@ -155,7 +155,13 @@ impl AuditPolicy {
 
 /// Whether request or response contain credentials.
 fn is_secret(action: &Action) -> bool {
-    let Target::Resource(target) = &action.target else { return false };
+    let target = match &action.target {
+        Target::Resource(target) => target,
+        // These carry tokens of servers, and keys.
+        Target::Path(path) => {
+            return ["/maintenance/join", "/maintenance/server-tokens"].contains(&&**path);
+        }
+    };
     matches!(
         (target.resource.as_str(), target.subresource.as_str()),
         ("secrets" | "tokenreviews", _) | ("serviceaccounts", "token")

@@ -5,15 +5,18 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate_resources::manifest;
 use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::path::Path;
 
-/// A kubeconfig with one server and one user.
+/// A kubeconfig with one cluster and one user.
 #[derive(Clone, Debug)]
 pub struct Kubeconfig {
     name: String,
     server: String,
+    /// URLs by the names of their servers.
+    servers: BTreeMap<String, String>,
     authority: Option<String>,
     user: KubeconfigUser,
 }
@@ -45,7 +48,13 @@ impl Kubeconfig {
     #[must_use]
     pub fn new(name: impl Into<String>, server: impl Into<String>) -> Self {
         let (name, server) = (name.into(), server.into());
-        Self { name, server, authority: None, user: KubeconfigUser::Nobody }
+        Self {
+            name,
+            server,
+            servers: BTreeMap::new(),
+            authority: None,
+            user: KubeconfigUser::Nobody,
+        }
     }
 
     /// Accepts only server certificates of this authority, given in PEM format.
@@ -53,6 +62,20 @@ impl Kubeconfig {
     pub fn authority(mut self, certificate: impl Into<String>) -> Self {
         self.authority = Some(certificate.into());
         self
+    }
+
+    /// Adds a server of the same cluster. `kubectl` talks to one server, so each gets a context of its own:
+    /// `CLUSTER@SERVER`.
+    #[must_use]
+    pub fn with_server(mut self, name: impl Into<String>, url: impl Into<String>) -> Self {
+        self.servers.insert(name.into(), url.into());
+        self
+    }
+
+    /// The URLs of all servers, beginning with [`Kubeconfig::server`].
+    pub fn servers(&self) -> impl Iterator<Item = &str> {
+        let others = self.servers.values().filter(|url| **url != self.server);
+        [&self.server].into_iter().chain(others).map(String::as_str)
     }
 
     /// Sets the credentials.
@@ -103,6 +126,16 @@ impl Kubeconfig {
         };
         let mut read = Self::new(name.as_str()?, cluster.get("server")?.as_str()?);
         read.authority = decoded(cluster, "certificate-authority-data");
+        for other in config.get("clusters")?.as_array()? {
+            let name = other["name"].as_str().and_then(|name| server_name(&read.name, name));
+            let is_same =
+                decoded(&other["cluster"], "certificate-authority-data") == read.authority;
+            if let Some((name, url)) =
+                name.zip(other["cluster"]["server"].as_str()).filter(|_| is_same)
+            {
+                read.servers.insert(name.to_owned(), url.to_owned());
+            }
+        }
         let certificate = decoded(user, "client-certificate-data");
         let key = decoded(user, "client-key-data");
         if let Some((certificate, key)) = certificate.zip(key) {
@@ -137,14 +170,27 @@ impl Kubeconfig {
             }),
         };
         let name = &self.name;
-        for (list, own) in [
-            ("clusters", json!({ "name": name, "cluster": cluster })),
-            ("users", json!({ "name": name, "user": user })),
-            ("contexts", json!({ "name": name, "context": { "cluster": name, "user": name } })),
-        ] {
-            let mut entries = vec![own];
+        let context = |of: &str| json!({ "name": of, "context": { "cluster": of, "user": name } });
+        let mut clusters = vec![json!({ "name": name, "cluster": cluster })];
+        let mut contexts = vec![context(name)];
+        for (server, url) in &self.servers {
+            let name = format!("{name}@{server}");
+            cluster["server"] = json!(url);
+            clusters.push(json!({ "name": name, "cluster": cluster }));
+            contexts.push(context(&name));
+        }
+        let users = vec![json!({ "name": name, "user": user })];
+        // Entries of servers that have left the cluster go, too.
+        let is_own = |other: &str| {
+            other == name || !self.servers.is_empty() && server_name(name, other).is_some()
+        };
+        for (list, mut entries) in
+            [("clusters", clusters), ("users", users), ("contexts", contexts)]
+        {
             if let Some(Value::Array(others)) = file.remove(list) {
-                entries.extend(others.into_iter().filter(|other| other["name"] != *name));
+                entries.extend(
+                    others.into_iter().filter(|other| !other["name"].as_str().is_some_and(is_own)),
+                );
             }
             file.insert(list.to_owned(), Value::Array(entries));
         }
@@ -181,6 +227,11 @@ fn fields(path: &Path) -> io::Result<Map<String, Value>> {
         Ok(_) => Err(io::Error::other("this file is not a kubeconfig")),
         Err(reason) => Err(io::Error::other(format!("this file is not a kubeconfig: {reason}"))),
     }
+}
+
+/// The server's part in the name of an entry for one server of a cluster.
+fn server_name<'e>(cluster: &str, entry: &'e str) -> Option<&'e str> {
+    entry.strip_prefix(cluster)?.strip_prefix('@')
 }
 
 /// The named cluster, user or context.

@@ -93,6 +93,12 @@ impl PathReply {
     }
 }
 
+impl From<PathReply> for hyper::Response<crate::ResponseBody> {
+    fn from(reply: PathReply) -> Self {
+        reply.0
+    }
+}
+
 /// Answers a request at a path that is not part of the API.
 pub(crate) async fn answer(paths: &[Arc<dyn Paths>], call: &Call) -> Result<Reply, Failure> {
     let paths = paths.iter().find(|paths| paths.contains(&call.path)).ok_or(Failure::NoSuchPath)?;

@@ -1,8 +1,8 @@
-//! The pod network between machines.
+//! The backends that a node is configured with.
 
-use crate::Error;
-use quorate_agent::backend::{HostGateway, NetworkBackend, WireGuard};
+use super::{HostGateway, NetworkBackend, WireGuard};
 use quorate_seams::Seams;
+use std::io;
 use std::mem::discriminant;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -18,8 +18,8 @@ pub enum Backend {
     HostGateway,
     /// `wireguard`: encrypted by the kernel; needs its WireGuard module.
     WireGuard,
-    /// `tls`: encrypted connections between the agents. Needs the feature `worker`.
-    #[cfg(feature = "worker")]
+    /// `tls`: encrypted connections between the agents. Needs the feature `worker` of `quorate`.
+    #[cfg(feature = "rcgen")]
     Tls,
     /// `auto`: encrypted, with WireGuard between machines that support it, and otherwise TLS between the agents.
     Auto,
@@ -29,17 +29,18 @@ pub enum Backend {
 
 impl Backend {
     /// The backends that a node can use, in order of preference.
-    pub(crate) fn of_node(&self, seams: &Seams) -> Result<Vec<Arc<dyn NetworkBackend>>, Error> {
+    #[doc(hidden)]
+    pub fn of_node(&self, seams: &Seams) -> Result<Vec<Arc<dyn NetworkBackend>>, io::Error> {
         let wireguard =
             || -> Arc<dyn NetworkBackend> { Arc::new(WireGuard::new(seams.random.clone())) };
         Ok(match self {
             Self::HostGateway => vec![Arc::new(HostGateway) as Arc<dyn NetworkBackend>],
             Self::WireGuard => vec![wireguard()],
-            #[cfg(feature = "worker")]
+            #[cfg(feature = "rcgen")]
             Self::Tls => vec![tls(seams)?],
-            #[cfg(feature = "worker")]
+            #[cfg(feature = "rcgen")]
             Self::Auto => vec![wireguard(), tls(seams)?],
-            #[cfg(not(feature = "worker"))]
+            #[cfg(not(feature = "rcgen"))]
             Self::Auto => vec![wireguard()],
             Self::Own(backend) => vec![Arc::clone(backend)],
         })
@@ -47,15 +48,12 @@ impl Backend {
 }
 
 /// Connections between agents, with a self-signed certificate generated for this one.
-#[cfg(feature = "worker")]
-fn tls(seams: &Seams) -> Result<Arc<dyn NetworkBackend>, Error> {
+#[cfg(feature = "rcgen")]
+fn tls(seams: &Seams) -> Result<Arc<dyn NetworkBackend>, io::Error> {
     let made = rcgen::generate_simple_self_signed(["quorate-agent".to_owned()]);
-    let made = made.map_err(|error| Error::Builder {
-        field: "network_backend",
-        reason: format!("cannot create a certificate: {error}"),
-    })?;
+    let made = made.map_err(io::Error::other)?;
     let (certificate, key) = (made.cert.der().to_vec(), made.signing_key.serialize_der());
-    Ok(Arc::new(quorate_agent::backend::Tls::new(certificate, key, seams.clock.clone())))
+    Ok(Arc::new(super::Tls::new(certificate, key, seams.clock.clone())))
 }
 
 /// Two backends of the application are equal only if they are the same value.
@@ -78,7 +76,7 @@ impl FromStr for Backend {
         Ok(match text.to_ascii_lowercase().as_str() {
             "host-gw" => Self::HostGateway,
             "wireguard" | "wireguard-native" => Self::WireGuard,
-            #[cfg(feature = "worker")]
+            #[cfg(feature = "rcgen")]
             "tls" => Self::Tls,
             "auto" => Self::Auto,
             _ => return Err("must be host-gw, wireguard, tls or auto".to_owned()),
@@ -99,7 +97,7 @@ mod tests {
         };
         assert_eq!(names("host-gw"), ["host-gw"]);
         assert_eq!(names("WireGuard-Native"), ["wireguard"]);
-        #[cfg(feature = "worker")]
+        #[cfg(feature = "rcgen")]
         assert_eq!((names("tls"), names("auto")), (vec!["tls"], vec!["wireguard", "tls"]));
         assert!("vxlan".parse::<Backend>().unwrap_err().contains("host-gw"));
     }

@@ -1,0 +1,144 @@
+//! Decides whether the pods and Services of a cluster have private or loopback addresses.
+
+use crate::PodAddresses;
+use quorate_kinds::Node;
+use quorate_network::{AgreedRange, ClusterRange};
+use quorate_resources::{Error, Kind, Objects, Selector};
+use quorate_seams::spawn_blocking;
+
+/// The reason why private addresses have to wait.
+const SERVERS_TOO_OLD: &str = "a server does not respond or runs a release that supports loopback addresses only: upgrade \
+                     all servers, then restart them";
+
+/// The privileges that network namespaces for pods require.
+const PRIVILEGES_MISSING: &str = "pod networks require root, or CAP_NET_ADMIN and CAP_SYS_ADMIN";
+
+/// Whether pods get network namespaces of their own.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum PodNetworks {
+    /// Pods share the network of their node.
+    #[default]
+    Never,
+    /// If this machine allows it; otherwise no event is reported.
+    IfPossible,
+    /// Explicitly requested: events report if it is impossible.
+    Always,
+}
+
+/// The parts of this process that use pod addresses, apart from the control plane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AddressUsers {
+    /// Nodes, and maybe the service proxy.
+    Nodes,
+    /// Only the service proxy.
+    Services,
+    /// Only parts of other processes, which check themselves what their machine allows.
+    Others,
+}
+
+/// The addresses of pods and Services: private ones if pods have network namespaces of their own, and otherwise the
+/// cluster's loopback addresses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PodRange {
+    /// The range.
+    pub range: ClusterRange,
+    /// Why pods share the network of their node although network namespaces were requested.
+    pub refused: Option<String>,
+}
+
+impl PodRange {
+    /// Chooses the range, and moves objects that have addresses of another one.
+    pub async fn settle(
+        objects: &Objects,
+        loopback: ClusterRange,
+        own: PodNetworks,
+        users: AddressUsers,
+        servers_support_private: impl Future<Output = bool>,
+    ) -> Result<Self, Error> {
+        let agreed = AgreedRange::read(objects.store()).await?.get();
+        let agreed = agreed.filter(|range| !range.is_loopback() && range.loopback() == loopback);
+        let mut wanted = agreed.into_iter().chain(loopback.private());
+        let mut found = match (own, users) {
+            (PodNetworks::Never, _) => Ok(loopback),
+            (_, AddressUsers::Nodes) => {
+                let ranges: Vec<ClusterRange> = wanted.collect();
+                let tried = spawn_blocking(move || possible(&ranges)).await;
+                tried.unwrap_or_else(|| Err("the check panicked, see the log".to_owned()))
+            }
+            (PodNetworks::IfPossible, AddressUsers::Services) if agreed.is_none() => Ok(loopback),
+            (PodNetworks::IfPossible, AddressUsers::Others) if agreed.is_none() => {
+                let reason_for_loopback = reason_for_loopback(objects).await?;
+                reason_for_loopback
+                    .map_or_else(|| wanted.next().ok_or_else(String::new), |it| Err(it.to_owned()))
+            }
+            _ => wanted.next().ok_or_else(String::new),
+        };
+        let begins = agreed.is_none() && found.as_ref().is_ok_and(|range| !range.is_loopback());
+        if begins && !servers_support_private.await {
+            found = Err(SERVERS_TOO_OLD.to_owned());
+        }
+        let (range, refused) = found.map_or_else(|it| (loopback, Some(it)), |range| (range, None));
+        match &refused {
+            Some(reason) if own == PodNetworks::Always => {
+                tracing::warn!(reason, "pods do not get networks of their own");
+            }
+            Some(reason) => tracing::info!(reason, "pods share the network of their nodes"),
+            None => {}
+        }
+        AgreedRange::settle_on(objects, range).await?;
+        Ok(Self { range, refused })
+    }
+}
+
+/// Why a cluster without nodes in this process keeps loopback addresses, unless private ones were explicitly requested.
+async fn reason_for_loopback(objects: &Objects) -> Result<Option<&'static str>, Error> {
+    // Nodes on this machine probably have the same privileges.
+    if !PodAddresses::may_have_networks() {
+        return Ok(Some(PRIVILEGES_MISSING));
+    }
+    let nodes = objects.list(&Node::group_kind(), None, &Selector::default()).await?;
+    Ok((!nodes.items.is_empty()).then_some("nodes with loopback addresses have already joined"))
+}
+
+/// The first range for which this machine allows network namespaces, or the reason why it allows none.
+fn possible(ranges: &[ClusterRange]) -> Result<ClusterRange, String> {
+    if !PodAddresses::may_have_networks() {
+        return Err(PRIVILEGES_MISSING.to_owned());
+    }
+    let mut refused = String::new();
+    for range in ranges {
+        let pods = PodAddresses::new(range.node_subnet(0), 24);
+        match pods.and_then(|pods| pods.try_networks()) {
+            Ok(()) => return Ok(*range),
+            Err(reason) => refused = reason,
+        }
+    }
+    Err(refused)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_seams::Seams;
+    use quorate_store::{MemoryStore, SharedStore};
+    use std::sync::Arc;
+
+    #[tokio::test]
+    async fn private_addresses_are_agreed_once_every_member_knows_them() {
+        let seams = Seams::system();
+        let store: SharedStore = MemoryStore::new(seams.clock.clone());
+        let objects = Objects::new(store.clone(), Arc::new(quorate_kinds::registry()), seams);
+        let loopback = ClusterRange::new(20);
+        let settle = async |supported| {
+            let (own, users) = (PodNetworks::Always, AddressUsers::Others);
+            PodRange::settle(&objects, loopback, own, users, async { supported }).await.unwrap()
+        };
+        let before = settle(false).await;
+        assert_eq!((before.range, before.refused.as_deref()), (loopback, Some(SERVERS_TOO_OLD)));
+        assert_eq!(AgreedRange::read(&store).await.unwrap().get(), None);
+        let after = settle(true).await;
+        assert!(!after.range.is_loopback() && after.refused.is_none(), "{after:?}");
+        assert_eq!(AgreedRange::read(&store).await.unwrap().get(), Some(after.range));
+    }
+}

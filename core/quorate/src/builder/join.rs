@@ -1,0 +1,131 @@
+//! Servers that join each other with a token.
+
+use super::ClusterBuilder;
+use crate::{Error, ServeOptions};
+use async_trait::async_trait;
+use quorate_admin::JoinTarget;
+use quorate_agent::pod_range::PodNetworks;
+use quorate_api_client::JoinToken;
+use quorate_embedded::{AdvertisedAddress, JoinClient, Peers, ServerLauncher, ServerSettings};
+use quorate_seams::Seams;
+use quorate_serving::Cause;
+use serde_json::Value;
+use std::sync::Arc;
+
+#[derive(Default)]
+pub(super) struct JoinSettings {
+    /// Whether other servers can join this one.
+    is_enabled: bool,
+    advertise: Option<String>,
+    name: Option<String>,
+    from_env: bool,
+    pub(super) target: Option<(Vec<String>, JoinToken)>,
+    pub(super) peers: Option<Peers>,
+}
+
+impl ClusterBuilder {
+    /// Makes this process a server that others can [`join`](Self::join), at the address by which the machine reaches its
+    /// default gateway. It serves the API with TLS, and its cluster issues and renews the certificates of its members.
+    /// A cluster that began in one process keeps its data, its certificates and its pods.
+    ///
+    /// Needs the features `raft` and `server`, and [`Self::data_dir`].
+    #[must_use]
+    pub fn joinable(mut self) -> Self {
+        self.join.is_enabled = true;
+        self
+    }
+
+    /// Like [`Self::joinable`], at this DNS name or IP address, which may change from one start to the next. The API
+    /// has port 6443 unless the host or [`Self::serve`] has another one. Pods use the next port, and members the one
+    /// after that.
+    ///
+    /// ```
+    /// let builder = quorate::Cluster::builder().data_dir("data").advertise("ci-2.internal").join_from_env();
+    /// ```
+    #[must_use]
+    pub fn advertise(mut self, host: impl Into<String>) -> Self {
+        self.join.advertise = Some(host.into());
+        self.joinable()
+    }
+
+    /// Like [`Self::joinable`], with this name for the server and its node. By default the name is the host that the
+    /// first start advertises.
+    #[must_use]
+    pub fn server_name(mut self, name: impl Into<String>) -> Self {
+        self.join.name = Some(name.into());
+        self.joinable()
+    }
+
+    /// At the first start, joins the cluster of the servers at these URLs, with a token from
+    /// [`Cluster::server_token`](crate::Cluster::server_token). [`Self::start`] returns once this server votes. Later
+    /// starts need neither these servers nor a valid token.
+    #[must_use]
+    pub fn join<S: Into<String>>(
+        mut self,
+        servers: impl IntoIterator<Item = S>,
+        token: &JoinToken,
+    ) -> Self {
+        self.join.target = Some((servers.into_iter().map(Into::into).collect(), token.clone()));
+        self.joinable()
+    }
+
+    /// Like [`Self::join`] with `QUORATE_URL` and `QUORATE_TOKEN` or `QUORATE_TOKEN_FILE`. Without them, as on the first
+    /// machine, it is like [`Self::joinable`].
+    #[must_use]
+    pub fn join_from_env(mut self) -> Self {
+        self.join.from_env = true;
+        self.joinable()
+    }
+
+    /// Derives the launcher and the API's options from these settings.
+    pub(super) fn resolve_join(&mut self) -> Result<(), Error> {
+        if !std::mem::take(&mut self.join.is_enabled) {
+            return Ok(());
+        }
+        let invalid = |field, reason: String| Error::Builder { field, reason };
+        if self.data_dir.is_none() {
+            return Err(invalid("advertise", "requires a data_dir".to_owned()));
+        }
+        if self.join.from_env && self.join.target.is_none() {
+            let found = quorate_api_client::join_from_env();
+            self.join.target = found.map_err(|error| invalid("join", error.to_string()))?;
+        }
+        let port = self.serve.as_ref().and_then(ServeOptions::port);
+        let host = self.join.advertise.clone();
+        let host = host.unwrap_or_else(|| quorate_serving::default_address().to_string());
+        let address =
+            AdvertisedAddress::parse(&host, port.unwrap_or(AdvertisedAddress::DEFAULT_PORT))?;
+        let api = self.serve.take().unwrap_or_else(|| address.api_socket().into());
+        self.serve = Some(api.tls().host(address.host()));
+        self.node.are_elsewhere = !address.is_loopback();
+        if self.node.are_elsewhere {
+            self.pod_networks.get_or_insert(PodNetworks::IfPossible);
+        }
+        let mut server = ServerSettings::new(address);
+        (server.name, server.peers) = (self.join.name.clone(), self.join.peers.clone());
+        if let Some((urls, token)) = &self.join.target {
+            let clock = self.seams.clone().unwrap_or_else(Seams::system).clock;
+            let target = JoinTarget::new(urls, token.clone(), clock);
+            server.join =
+                Some(Arc::new(Target(target.map_err(|error| invalid("join", error.to_string()))?)));
+        }
+        self.peer_launcher = Some(Arc::new(move |settings| {
+            Ok(Arc::new(ServerLauncher::new(server.clone(), settings)?))
+        }));
+        Ok(())
+    }
+}
+
+#[derive(Debug)]
+struct Target(JoinTarget);
+
+#[async_trait]
+impl JoinClient for Target {
+    fn secret(&self) -> &str {
+        self.0.token().secret()
+    }
+
+    async fn send(&self, request: Value) -> Result<Value, Cause> {
+        Ok(self.0.send(&request).await?)
+    }
+}

@@ -1,0 +1,40 @@
+//! The steps of a server that others can join, and its tokens.
+
+use crate::{Cluster, Error};
+use quorate_api_client::JoinToken;
+use quorate_serving::Servers;
+
+impl Cluster {
+    /// The token with which any number of servers can [`join`](crate::ClusterBuilder::join), if this one is
+    /// [`joinable`](crate::ClusterBuilder::joinable). It is also in the file `server-token` of the data directory. Its
+    /// holder gets all data and keys of the cluster. [`AdminClient`](crate::AdminClient) creates tokens that expire.
+    #[must_use]
+    pub fn server_token(&self) -> Option<JoinToken> {
+        let secret = self.parts.launcher.server()?.token().borrow().clone();
+        Some(JoinToken::new(secret, self.join_token()?.authority()))
+    }
+
+    /// Enters this server among those of its cluster.
+    pub(super) async fn register(&mut self) -> Result<Option<Servers>, Error> {
+        let Some(server) = self.parts.launcher.server() else { return Ok(None) };
+        self.registration = Some(server.register(&self.maintenance().any().await?).await?);
+        Ok(Some(Servers::new(server.urls(), server.token())))
+    }
+
+    /// Fails if this server was told to join a cluster other than its own.
+    pub(super) fn check_same_cluster(&self, joined: Option<&JoinToken>) -> Result<(), Error> {
+        if joined
+            .zip(self.join_token())
+            .is_some_and(|(one, own)| one.authority() != own.authority())
+        {
+            let reason = "the data directory belongs to another cluster than the token: join with an empty directory";
+            return Err(Error::Join(reason.into()));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn vote(&self) -> Result<(), Error> {
+        let Some(server) = self.parts.launcher.server() else { return Ok(()) };
+        Ok(server.vote(&self.maintenance().any().await?).await?)
+    }
+}

@@ -1,0 +1,150 @@
+//! The request with which a server joins, and how another server answers it.
+//!
+//! Invariants: a request can be repeated; a member is added before its record is written, so a record without a member
+//! is always that of a removed server.
+
+use super::Server;
+use super::identity::Authorities;
+use super::registry::{Registry, ServerRecord, refused};
+use crate::{Error, RunningMember, raft_member};
+use quorate_member::{ClusterMember, MemberStore, MembershipError, Role};
+use quorate_store::Error as StoreError;
+use quorate_types::name::check_dns_subdomain;
+use quorate_types::{ClusterId, MemberId};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct JoinRequest {
+    pub(super) token: String,
+    pub(super) name: String,
+    /// Drawn by the new server, and the same in each of its attempts.
+    pub(super) member: MemberId,
+    pub(super) peer_url: String,
+    pub(super) api_url: String,
+    pub(super) is_loopback: bool,
+    /// The versions of the application's state machines that it supports.
+    pub(super) machines: BTreeMap<String, u32>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct JoinResponse {
+    pub(super) cluster: ClusterId,
+    pub(super) authorities: Authorities,
+}
+
+impl Server {
+    /// Answers the request of a server that joins: adds it as a learner, and returns what it needs to start.
+    pub async fn admit(
+        &self,
+        running: &Arc<dyn RunningMember>,
+        request: &Value,
+    ) -> Result<Value, Error> {
+        let request = JoinRequest::deserialize(request)
+            .or_else(|error| refused(format!("invalid request: {error}")))?;
+        let (member, store) = (raft_member(running, "joined")?, running.reserve());
+        let (core, now) = (member.core(), self.0.settings.seams.clock.wall());
+        // First without a change, so that a request which is refused does not use up its token.
+        let registry = Registry::update(&store, |it| {
+            it.clone().use_token(&request.token, request.member, now)
+        })
+        .await?;
+        self.check(&request)?;
+        quorate_machine::check_versions(&store, &request.machines).await?;
+        let abandoned = core.members().into_iter().find(|other| is_abandoned(other, &request));
+        let mut others = core.members();
+        others.retain(|other| Some(other) != abandoned.as_ref());
+        check_name(&registry, &others, &request)?;
+        if let Some(abandoned) = abandoned {
+            remove(core, abandoned.id).await?;
+        }
+        add(core, &request).await?;
+        let entered = Registry::update(&store, |registry| {
+            registry.use_token(&request.token, request.member, now)?;
+            check_name(registry, &core.members(), &request)?;
+            let url = request.api_url.clone();
+            let record = ServerRecord { member: request.member, url, trusts: 0, signs: 0 };
+            registry.servers.insert(request.name.clone(), record);
+            Ok(())
+        })
+        .await;
+        if let Err(Error::Refused { .. }) = &entered {
+            // Another server has taken the name or the token in the meantime.
+            remove(core, request.member).await?;
+        }
+        let authorities = entered?.authorities;
+        tracing::info!(name = request.name, url = request.peer_url, "a server joins");
+        Ok(json!(JoinResponse { cluster: member.cluster(), authorities }))
+    }
+
+    fn check(&self, request: &JoinRequest) -> Result<(), Error> {
+        let JoinRequest { name, api_url, .. } = request;
+        check_dns_subdomain(name).or_else(|error| refused(format!("name {name:?}: {error}")))?;
+        if self.0.credentials.lock().identity.plaintext {
+            return refused(
+                "the cluster is turning TLS on: join once all its servers run with `advertise`",
+            );
+        }
+        match request.is_loopback == self.0.address.is_loopback() {
+            true => Ok(()),
+            false => refused(format!(
+                "{api_url} and {} cannot reach each other: advertise loopback addresses on all servers, or on none",
+                self.0.address.api_url()
+            )),
+        }
+    }
+}
+
+/// Whether a member never finished joining from the address of this request, which now has a new directory.
+fn is_abandoned(other: &ClusterMember, request: &JoinRequest) -> bool {
+    other.role == Role::Learner && other.addr == request.peer_url && other.id != request.member
+}
+
+fn check_name(
+    registry: &Registry,
+    members: &[ClusterMember],
+    request: &JoinRequest,
+) -> Result<(), Error> {
+    let JoinRequest { name, member, .. } = request;
+    let has_name =
+        |other: &&ClusterMember| other.name == *name || registry.member(name) == Some(other.id);
+    match members.iter().filter(|other| other.id != *member).find(has_name) {
+        Some(other) => refused(format!(
+            "the name {name:?} belongs to the server at {}: choose another name, or remove that member if its \
+             machine is lost",
+            other.addr
+        )),
+        None => Ok(()),
+    }
+}
+
+async fn add(core: &MemberStore, request: &JoinRequest) -> Result<(), Error> {
+    let (id, url) = (request.member, request.peer_url.clone());
+    let added = match core.members().into_iter().find(|other| other.id == id) {
+        None => core.add_joining(id, url).await,
+        // An earlier attempt, maybe from another address.
+        Some(other) if other.role == Role::Learner => core.relocate(id, url).await,
+        Some(_) => {
+            return refused("a voter has the id of this server: join with an empty data directory");
+        }
+    };
+    added.map(drop).map_err(changed)
+}
+
+async fn remove(core: &MemberStore, id: MemberId) -> Result<(), Error> {
+    match core.remove(id).await {
+        Ok(_) | Err(MembershipError::NotFound { .. }) => Ok(()),
+        Err(error) => Err(changed(error)),
+    }
+}
+
+/// The new server repeats its request after errors of the store, and gives up after all others.
+fn changed(error: MembershipError) -> Error {
+    match error {
+        MembershipError::Store(error) => error.into(),
+        MembershipError::InProgress => StoreError::unavailable(error.to_string()).into(),
+        other => Error::Refused { reason: other.to_string() },
+    }
+}

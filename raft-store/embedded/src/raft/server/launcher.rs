@@ -1,0 +1,308 @@
+//! Starts the member of a server: of the first one, of one that joins, or of one that has run before in any form.
+
+use super::admission::{JoinRequest, JoinResponse};
+use super::identity::{Credentials, ServerIdentity};
+use super::{AdvertisedAddress, Inner, Server};
+use crate::raft::grow;
+use crate::raft::peer_member::PeerMember;
+use crate::{Error, MemberLauncher, MemberSettings, Peers, RunningMember};
+use async_trait::async_trait;
+use quorate_member::{
+    ClusterMember, MemberOptions, REVISION_BUMP, Restore, Role, force_new_cluster, owner,
+    restore_above,
+};
+use quorate_seams::sync::Mutex;
+use quorate_seams::timeout;
+use quorate_types::name::check_dns_subdomain;
+use quorate_types::{ClusterId, MemberId};
+use serde_json::{Value, json};
+use std::fmt;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::sync::{Notify, watch};
+
+/// How long a server that was admitted waits for the leader's first call.
+const CONTACT_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The way to a server of the cluster that this one joins.
+#[async_trait]
+pub trait JoinClient: Send + Sync + fmt::Debug {
+    /// The secret of the token.
+    fn secret(&self) -> &str;
+    /// Sends a request for [`Server::admit`], and returns its answer.
+    async fn send(&self, request: Value)
+    -> Result<Value, Box<dyn std::error::Error + Send + Sync>>;
+}
+
+/// How a server is configured.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ServerSettings {
+    /// Where other machines reach it.
+    pub address: AdvertisedAddress,
+    /// Its name; by default the one that it had, or one that follows from the address.
+    pub name: Option<String>,
+    /// The cluster that it joins at its first start.
+    pub join: Option<Arc<dyn JoinClient>>,
+    /// The peers that it had so far, while its cluster changes over.
+    pub peers: Option<Peers>,
+}
+
+impl ServerSettings {
+    /// The first server of a cluster, or one that has run before.
+    #[must_use]
+    pub fn new(address: AdvertisedAddress) -> Self {
+        Self { address, name: None, join: None, peers: None }
+    }
+}
+
+/// A launcher of which this process runs one member, which other servers can join.
+#[derive(Debug)]
+pub struct ServerLauncher {
+    own: ServerSettings,
+    settings: MemberSettings,
+    server: OnceLock<Server>,
+}
+
+impl ServerLauncher {
+    /// Checks the settings. Nothing is read or written yet.
+    pub fn new(mut own: ServerSettings, settings: MemberSettings) -> Result<Self, Error> {
+        if let Some(peers) = &own.peers {
+            if !peers.allows_plaintext() {
+                let reason = "cannot have certificates of their own beside those that `advertise` issues: to change \
+                              over, first restart each server with `Peers::plaintext` added";
+                return Err(Error::Setting { field: "peers", reason: reason.to_owned() });
+            }
+            own.name.get_or_insert_with(|| peers.own.clone());
+            // The others know it by this port.
+            if let port @ 1.. = peers.address()?.port() {
+                own.address.peer_port = port;
+            }
+        }
+        if let Some(name) = &own.name {
+            let invalid =
+                |error| Error::Setting { field: "name", reason: format!("{name:?}: {error}") };
+            check_dns_subdomain(name).map_err(invalid)?;
+        }
+        Ok(Self { own, settings, server: OnceLock::new() })
+    }
+
+    fn unusable<T>(&self, reason: impl Into<String>) -> Result<T, Error> {
+        Err(Error::Layout { path: self.settings.layout.root().into(), reason: reason.into() })
+    }
+
+    /// The cluster and the id of the member in the directory, if one has run there.
+    fn owner(&self) -> Result<Option<(ClusterId, MemberId)>, Error> {
+        let found = owner(&self.settings.seams.disk, &self.settings.layout.only_member());
+        found.or_else(|error| self.unusable(error.to_string()))
+    }
+
+    fn name(&self) -> String {
+        self.own.name.clone().unwrap_or_else(|| self.own.address.default_name())
+    }
+
+    fn random_ids(&self) -> (ClusterId, MemberId) {
+        let random = &self.settings.seams.random;
+        (ClusterId(random.next_u64()), MemberId(random.next_u64().max(2)))
+    }
+
+    /// The identity in the directory, or a new one. A server that joins has none with a cluster yet.
+    fn identity(&self) -> Result<ServerIdentity, Error> {
+        let owner = self.owner()?;
+        if let Some(mut identity) = ServerIdentity::read(&self.settings)? {
+            if identity.cluster.is_none() {
+                // It was refused, maybe because of its name.
+                identity.name = self.name();
+            } else if self.own.name.as_ref().is_some_and(|name| *name != identity.name) {
+                return self.unusable(format!(
+                    "belongs to the server {:?}: keep that name",
+                    identity.name
+                ));
+            } else if identity.formed && owner.is_none() {
+                return self.unusable(
+                    "has no data of its member any more: mount its disk, or remove the member and join with an \
+                     empty directory",
+                );
+            }
+            return Ok(identity);
+        }
+        let (cluster, member) = owner.unwrap_or_else(|| self.random_ids());
+        let mut identity = ServerIdentity::new(self.name(), member);
+        if owner.is_some() || self.own.join.is_none() {
+            identity.cluster = Some(cluster);
+            identity.plaintext = owner.is_some() && self.own.peers.is_some();
+            identity.authorities.add(self.settings.seams.clock.wall())?;
+        }
+        Ok(identity)
+    }
+
+    /// Asks a server to admit this one.
+    async fn join(&self, identity: &mut ServerIdentity) -> Result<(), Error> {
+        let Some(client) = &self.own.join else {
+            return self.unusable(
+                "belongs to a server that has begun to join a cluster: join again, or empty it",
+            );
+        };
+        // If the answer is lost, the next start asks for the same member.
+        identity.write(&self.settings)?;
+        let address = &self.own.address;
+        let request = JoinRequest {
+            token: client.secret().to_owned(),
+            name: identity.name.clone(),
+            member: identity.member,
+            peer_url: address.peer_url(),
+            api_url: address.api_url(),
+            is_loopback: address.is_loopback(),
+            machines: self.settings.machines.versions(),
+        };
+        let answer = client.send(json!(request)).await.map_err(Error::Join)?;
+        let answer: JoinResponse =
+            serde_json::from_value(answer).map_err(|error| Error::Join(error.into()))?;
+        (identity.cluster, identity.authorities) = (Some(answer.cluster), answer.authorities);
+        identity.joined = true;
+        identity.write(&self.settings)
+    }
+
+    fn options(&self, cluster: ClusterId, id: MemberId) -> MemberOptions {
+        let (dir, listen) = (self.settings.layout.only_member(), self.own.address.peer_socket());
+        MemberOptions::new(cluster, id, dir, listen)
+    }
+
+    /// Fails if no leader calls a member that has just been admitted.
+    async fn check_reached(&self, member: &PeerMember) -> Result<(), Error> {
+        let mut status = member.store().status_watch();
+        let called = async { status.wait_for(|status| status.leader.is_some()).await.is_ok() };
+        if timeout(&*self.settings.seams.clock, CONTACT_TIMEOUT, called).await == Some(true) {
+            return Ok(());
+        }
+        let reason = format!(
+            "this server was admitted, but the others do not reach it at {}: check that they resolve the name, \
+             and that no firewall blocks the port",
+            self.own.address.peer_url()
+        );
+        Err(Error::Join(reason.into()))
+    }
+
+    /// Makes a directory that had no `server.json` that of a server, unless this would cut it off from its peers.
+    fn check_changeover(
+        &self,
+        member: &PeerMember,
+        identity: &ServerIdentity,
+    ) -> Result<(), Error> {
+        if member.member.member.members().len() > 1 && !identity.plaintext {
+            return self.unusable(
+                "belongs to a cluster that was formed with `peers`: keep that call beside `advertise` until all \
+                 servers have changed over",
+            );
+        }
+        identity.write(&self.settings)
+    }
+}
+
+#[async_trait]
+impl MemberLauncher for ServerLauncher {
+    async fn settle(&self) -> Result<(), Error> {
+        grow::convert(&self.settings, self.own.join.is_some()).await?;
+        self.settings.layout.prepare(&self.settings.seams)?;
+        let mut identity = self.identity()?;
+        // Until its member has been ready, a server asks again: its address may have been wrong.
+        if identity.cluster.is_none()
+            || identity.joined && !identity.formed && self.own.join.is_some()
+        {
+            self.join(&mut identity).await?;
+        }
+        let server = Server(Arc::new(Inner {
+            name: identity.name.clone(),
+            address: self.own.address.clone(),
+            settings: self.settings.clone(),
+            credentials: Mutex::new(Credentials::issue(
+                identity,
+                self.settings.seams.clock.wall(),
+            )?),
+            urls: watch::Sender::default(),
+            token: watch::Sender::default(),
+            wake: Notify::new(),
+        }));
+        // This is called once.
+        let _ = self.server.set(server);
+        Ok(())
+    }
+
+    fn ids(&self) -> Vec<MemberId> {
+        self.server
+            .get()
+            .map(|server| server.0.credentials.lock().identity.member)
+            .into_iter()
+            .collect()
+    }
+
+    async fn start(&self, id: MemberId) -> Result<Arc<dyn RunningMember>, Error> {
+        let unknown =
+            || Error::Member { member: id, reason: "is not part of this process".to_owned() };
+        let (server, address) = (self.server.get().ok_or_else(unknown)?, &self.own.address);
+        let listen = format!("https://{}", address.peer_socket()).parse().map_err(|_| unknown())?;
+        let (identity, sockets) = {
+            let credentials = server.0.credentials.lock();
+            (credentials.identity.clone(), credentials.sockets(listen))
+        };
+        let mut options = self.options(identity.cluster.ok_or_else(unknown)?, id);
+        options = if identity.joined {
+            options.join()
+        } else {
+            options.peers([(id, address.peer_url())].into())
+        };
+        options.sockets = Some(sockets);
+        if let Some(peers) = self.own.peers.as_ref().filter(|_| identity.plaintext) {
+            options.addresses = peers.urls(id);
+        }
+        let is_saved = self.settings.seams.disk.exists(&self.settings.layout.server_file());
+        let mut member =
+            PeerMember::start(&identity.name, Some(address.peer_url()), options, &self.settings)
+                .await?;
+        member.client_urls = vec![address.api_url()];
+        let checked = match (is_saved, identity.joined && !identity.formed) {
+            (false, _) => self.check_changeover(&member, &identity),
+            (true, true) => self.check_reached(&member).await,
+            (true, false) => Ok(()),
+        };
+        if checked.is_err() {
+            member.kill().await;
+        }
+        checked.map(|()| Arc::new(member) as _)
+    }
+
+    async fn restore(&self, backup: &Path) -> Result<(), Error> {
+        let MemberSettings { layout, seams, .. } = &self.settings;
+        layout.check_empty(seams)?;
+        if self.own.join.is_some() {
+            let reason = "must not be set to restore a backup: restore one server, and let the others join it";
+            return Err(Error::Setting { field: "join", reason: reason.to_owned() });
+        }
+        let (cluster, id) = self.random_ids();
+        let alone = ClusterMember::new(id, self.own.address.peer_url(), Role::Voter);
+        let to = Restore::new(cluster, id, vec![alone]);
+        let restored =
+            restore_above(backup, REVISION_BUMP, layout.only_member(), to, seams.clone()).await;
+        restored.map_err(|error| Error::member(id, &error))
+    }
+
+    async fn force_new_cluster(&self) -> Result<(), Error> {
+        let Some((cluster, id)) = self.owner()? else { return self.unusable("contains no member") };
+        let (url, seams) = (self.own.address.peer_url(), self.settings.seams.clone());
+        let forced = force_new_cluster(self.options(cluster, id), url, seams).await;
+        forced.map_err(|error| Error::member(id, &error))
+    }
+
+    fn peer_scheme(&self) -> Option<&'static str> {
+        Some("https://")
+    }
+
+    fn name_and_host(&self) -> Option<(String, String)> {
+        Some((self.server.get()?.0.name.clone(), self.own.address.host().to_owned()))
+    }
+
+    fn server(&self) -> Option<Server> {
+        self.server.get().cloned()
+    }
+}
