@@ -15,7 +15,7 @@ pub(crate) use admin::{Admin, MemberCommand, StoreCommand, TokenCommand};
 pub(crate) use agent::Agent;
 pub(crate) use common::Common;
 pub(crate) use dev::Dev;
-pub(crate) use server::Server;
+pub(crate) use server::{Join, Server};
 
 use clap::builder::BoolishValueParser;
 use clap::error::ErrorKind;
@@ -35,8 +35,8 @@ pub(crate) enum Command {
     Dev(Dev),
     /// Run one of the servers of a cluster, with TLS and RBAC.
     #[command(after_help = "\
-A cluster has 1, 3 or 5 servers, and clients can use any of them. The first start waits for all
-servers; after that, a majority is enough.")]
+The first server needs only --data-dir; the others add --join and its token. Run 1, 3 or 5 of them:
+the cluster works while a majority does, and clients can use any.")]
     Server(Server),
     /// Run a node, which joins a cluster and runs its pods.
     #[command(after_help = "\
@@ -79,7 +79,7 @@ file on each.")]
     /// Make a server the only one of its cluster after the majority is lost.
     #[command(after_help = "\
 The options are those of 'mini-kube server', which must not be running. Never start the lost
-servers again with their old data directories: add new ones with 'mini-kube member add'.")]
+servers again with their old data directories: let new ones join.")]
     ForceNewCluster(Server),
     /// Print the script with which a shell completes commands and options.
     Completions {
@@ -127,7 +127,9 @@ impl Command {
             }
             Self::Server(server)
             | Self::ForceNewCluster(server)
-            | Self::Restore { target: RestoreTarget::Server(server), .. } => server.check(),
+            | Self::Restore { target: RestoreTarget::Server(server), .. } => {
+                server.resolve(matches)
+            }
             Self::Agent(agent) => agent.resolve(matches),
             Self::Token(admin) => admin.resolve(matches),
             Self::Member(admin) => admin.resolve(matches),
@@ -150,6 +152,8 @@ fn extend_option(option: Arg) -> Arg {
     let Some(long) = option.get_long() else { return option };
     let variable = format!("MINI_KUBE_{}", long.to_uppercase().replace('-', "_"));
     let option = match option.get_action().takes_values() {
+        // An optional value must not swallow the next option.
+        true if option.get_num_args().is_some_and(|count| count.min_values() == 0) => option,
         true => option.allow_hyphen_values(true),
         false => option.value_parser(BoolishValueParser::new()),
     };

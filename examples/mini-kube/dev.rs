@@ -38,7 +38,6 @@ pub(crate) fn builder(dev: &Dev) -> Result<ClusterBuilder> {
         api = api.tls();
     }
     let mut builder = dev.common.builder()?.members(dev.members).agents(dev.agents()).serve(api);
-    builder = builder.network_backend(dev.node.network_backend.clone());
     builder = match dev.simulated_nodes {
         // Simulated nodes use the defaults of Kubernetes: with shorter intervals, thousands of
         // nodes would send thousands of heartbeats per second.
@@ -48,16 +47,7 @@ pub(crate) fn builder(dev: &Dev) -> Result<ClusterBuilder> {
     if let Some(address) = dev.node_address {
         builder = builder.node_address(address);
     }
-    if let Some(images) = &dev.node.images {
-        builder = builder.images(images);
-    }
-    for dir in &dev.node.host_paths {
-        builder = builder.host_path(dir);
-    }
-    if let Some(socket) = &dev.node.docker {
-        builder = builder.docker(socket);
-    }
-    Ok(builder)
+    Ok(dev.node.configure(builder))
 }
 
 /// Short intervals, so that a lost node is noticed within seconds. With TLS, nodes in other

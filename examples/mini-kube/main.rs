@@ -62,8 +62,8 @@ async fn run(command: Command) -> Result<String> {
         Command::Restore { file, target } => restore(&file, &target).await,
         Command::ForceNewCluster(options) => {
             server::builder(&options)?.force_new_cluster().await?;
-            let next = "start it, and add others with 'mini-kube member add'";
-            Ok(format!("{} is now the only member: {next}\n", options.name))
+            let next = "start it, and let others join";
+            Ok(format!("{} is now the only member: {next}\n", options.name()))
         }
         Command::Completions { shell } => {
             let mut script = Vec::new();

@@ -23,6 +23,10 @@ pub(crate) async fn member(options: &Admin<MemberCommand>) -> Result<String> {
             admin.remove_member(name).await?;
             format!("member {name} removed: stop its server\n")
         }
+        MemberCommand::RotateCa => {
+            admin.rotate_peer_authority().await?;
+            "the new authority takes over once every server has seen it\n".to_owned()
+        }
         MemberCommand::MoveLeader { name } => {
             admin.move_leader(name).await?;
             format!("member {name} is the leader\n")

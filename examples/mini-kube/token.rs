@@ -20,6 +20,9 @@ pub(crate) async fn run(token: &Admin<TokenCommand>) -> Result<String> {
             }
             format!("{}\n", admin.create_join_token(new).await?)
         }
+        TokenCommand::CreateServer { ttl } => {
+            format!("{}\n", admin.create_server_token(*ttl).await?)
+        }
         TokenCommand::List => table(&admin.join_tokens().await?),
         TokenCommand::Delete { id } => {
             if !admin.delete_join_token(id).await? {

@@ -37,6 +37,12 @@ pub(crate) enum TokenCommand {
         #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
         description: String,
     },
+    /// Create a token with which one server can join, and print it.
+    CreateServer {
+        /// How long the token is valid.
+        #[arg(long, value_name = "TIME", value_parser = ttl, default_value = "24h")]
+        ttl: Duration,
+    },
     /// List the tokens, without their secrets.
     List,
     /// Delete the token with an ID from 'mini-kube token list'.
@@ -47,20 +53,22 @@ pub(crate) enum TokenCommand {
 pub(crate) enum MemberCommand {
     /// List the servers, and which one is the leader.
     List,
-    /// Add a server; then start it with --join.
+    /// Add a server to fixed --peers; then start it with --join.
     Add {
         #[arg(value_name = "NAME=ADDRESS:PORT", value_parser = peer)]
         member: (String, SocketAddr),
     },
     /// Remove a server permanently; then stop it.
     Remove { name: String },
-    /// Replace a server whose data is lost; then start it with --join and no data.
+    /// Replace one of fixed --peers whose data is lost; then start it with --join and no data.
     Replace {
         #[arg(value_name = "NAME[=ADDRESS:PORT]", value_parser = name_or_peer)]
         member: (String, Option<SocketAddr>),
     },
     /// Make another server the leader, with the kubeconfig of the current one.
     MoveLeader { name: String },
+    /// Replace the authority of the peer certificates, and revoke all tokens of servers.
+    RotateCa,
 }
 
 #[derive(Debug, PartialEq, Eq, Subcommand)]

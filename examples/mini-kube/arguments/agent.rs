@@ -2,11 +2,11 @@
 
 use super::precedence;
 use clap::{ArgMatches, Args};
-use quorate::Backend;
 use quorate::agent::PodAddresses;
 use quorate::client::JoinToken;
+use quorate::{Backend, ClusterBuilder};
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 #[derive(Debug, PartialEq, Eq, Args)]
 pub(crate) struct Agent {
@@ -70,11 +70,35 @@ impl Agent {
     }
 
     pub(super) fn resolve(&mut self, matches: &ArgMatches) -> Result<(), String> {
-        let from_file = precedence(matches, "token_file") > precedence(matches, "token");
-        if let Some(file) = self.token_file.as_ref().filter(|_| from_file) {
-            let failed = |error| format!("--token-file {}: {error}", file.display());
-            self.token = Some(std::fs::read_to_string(file).map_err(failed)?);
-        }
+        read_token(&mut self.token, self.token_file.as_deref(), matches)?;
         self.token().map(drop)
+    }
+}
+
+/// Replaces the value of `--token` by the content of `--token-file`, if that takes precedence.
+pub(super) fn read_token(
+    token: &mut Option<String>,
+    file: Option<&Path>,
+    matches: &ArgMatches,
+) -> Result<(), String> {
+    let from_file = precedence(matches, "token_file") > precedence(matches, "token");
+    if let Some(file) = file.filter(|_| from_file) {
+        let failed = |error| format!("--token-file {}: {error}", file.display());
+        *token = Some(std::fs::read_to_string(file).map_err(failed)?);
+    }
+    Ok(())
+}
+
+impl Node {
+    /// Applies these options to the nodes of a cluster's own process.
+    pub(crate) fn configure(&self, mut builder: ClusterBuilder) -> ClusterBuilder {
+        if let Some(images) = &self.images {
+            builder = builder.images(images);
+        }
+        if let Some(socket) = &self.docker {
+            builder = builder.docker(socket);
+        }
+        let builder = self.host_paths.iter().fold(builder, ClusterBuilder::host_path);
+        builder.network_backend(self.network_backend.clone())
     }
 }

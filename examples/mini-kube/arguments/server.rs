@@ -1,60 +1,133 @@
 //! Arguments of `mini-kube server`.
 
+use super::agent::{Node, read_token};
 use super::{Common, Invalid};
-use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use clap::{ArgMatches, Args};
+use quorate::client::JoinToken;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
+/// The heading of the options for servers that are given all their peers.
+const FIXED: &str = "Fixed peers, in place of a token";
+
 #[derive(Debug, PartialEq, Eq, Args)]
 pub(crate) struct Server {
-    /// Name of this server, as in --peers.
+    /// Join the cluster of these servers, separated by commas. With --peers it has no value, and
+    /// follows 'mini-kube member add' or 'replace'.
+    #[arg(long, value_name = "URL", num_args = 0..=1, default_missing_value = "true", value_parser = join)]
+    pub(crate) join: Option<Join>,
+    /// File with the token for --join: server-token in the data directory of a server.
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// The token itself, in place of --token-file.
+    #[arg(long)]
+    token: Option<String>,
+    /// DNS name or address at which other machines reach this one (default: its address towards the
+    /// default gateway).
+    #[arg(long, value_name = "HOST[:PORT]")]
+    pub(crate) advertise: Option<String>,
+    /// Name of this server and its node (default: the first advertised host). Without --advertise
+    /// or a token, it is the name in --peers.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
-    pub(crate) name: String,
-    /// Address of the API.
-    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:6443")]
-    pub(crate) listen: SocketAddr,
+    pub(crate) name: Option<String>,
+    /// Address of the API (default: port 6443 of all addresses; with fixed peers, of 127.0.0.1).
+    #[arg(long, value_name = "ADDRESS:PORT")]
+    pub(crate) listen: Option<SocketAddr>,
+    /// Run no pods on this server, like one with fixed peers.
+    #[arg(long)]
+    pub(crate) disable_agent: bool,
     /// Peer addresses of all servers, the same list on each (default: only this server).
-    #[arg(long, value_name = "NAME=ADDRESS:PORT,...", value_parser = peers)]
-    peers: Option<BTreeMap<String, SocketAddr>>,
+    #[arg(long, value_name = "NAME=ADDRESS:PORT,...", value_parser = peers, requires = "name", help_heading = FIXED)]
+    pub(crate) peers: Option<BTreeMap<String, SocketAddr>>,
     /// CA certificate with which servers verify each other, in PEM format.
-    #[arg(long, value_name = "FILE", requires_all = ["peer_cert", "peer_key"])]
+    #[arg(long, value_name = "FILE", requires_all = ["peer_cert", "peer_key"], help_heading = FIXED)]
     pub(crate) peer_ca: Option<PathBuf>,
     /// Certificate of this server for its peers; required beyond loopback addresses.
-    #[arg(long, value_name = "FILE", requires_all = ["peer_ca", "peer_key"])]
+    #[arg(long, value_name = "FILE", requires_all = ["peer_ca", "peer_key"], help_heading = FIXED)]
     pub(crate) peer_cert: Option<PathBuf>,
     /// Private key of --peer-cert.
-    #[arg(long, value_name = "FILE", requires_all = ["peer_ca", "peer_cert"])]
+    #[arg(long, value_name = "FILE", requires_all = ["peer_ca", "peer_cert"], help_heading = FIXED)]
     pub(crate) peer_key: Option<PathBuf>,
-    /// Join an existing cluster, after 'mini-kube member add' or 'replace'.
-    #[arg(long)]
-    pub(crate) join: bool,
+    /// Allow traffic without TLS between servers: with --peer-cert or --advertise, while a running
+    /// cluster turns TLS on.
+    #[arg(long, help_heading = FIXED)]
+    pub(crate) peer_plaintext: bool,
+    #[command(flatten, next_help_heading = None)]
+    pub(crate) node: Node,
     #[command(flatten)]
     pub(crate) common: Common,
 }
 
+/// The value of `--join`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Join {
+    /// Whether the member was added by hand.
+    Added(bool),
+    /// The servers that admit it.
+    Servers(Vec<String>),
+}
+
 impl Server {
+    /// Whether servers join with a token, and have no list of peers.
+    pub(crate) fn is_joinable(&self) -> bool {
+        self.name.is_none()
+            || self.advertise.is_some()
+            || matches!(self.join, Some(Join::Servers(_)))
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        self.name.as_deref().unwrap_or("this server")
+    }
+
+    pub(crate) fn token(&self) -> Result<JoinToken, String> {
+        let token = self.token.as_ref().ok_or("--join URL needs --token or --token-file")?;
+        token.parse().map_err(|error| format!("--token: {error}"))
+    }
+
     pub(crate) fn peers(&self) -> BTreeMap<String, SocketAddr> {
         // Without other servers, any free port will do.
-        let alone = || [(self.name.clone(), (Ipv4Addr::LOCALHOST, 0).into())].into();
+        let alone = || [(self.name().to_owned(), (Ipv4Addr::LOCALHOST, 0).into())].into();
         self.peers.clone().unwrap_or_else(alone)
     }
 
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(super) fn resolve(&mut self, matches: &ArgMatches) -> Result<(), String> {
+        match &self.join {
+            Some(Join::Servers(_)) => {
+                read_token(&mut self.token, self.token_file.as_deref(), matches)?;
+                self.token()?;
+            }
+            Some(Join::Added(true)) if self.peers.is_none() && self.is_joinable() => {
+                return Err("--join needs the URL of a server".to_owned());
+            }
+            _ => {}
+        }
         let peers = self.peers();
-        if !peers.contains_key(&self.name) {
-            return Err(format!("--peers must include this server, {}", self.name));
+        if !peers.contains_key(self.name()) {
+            return Err(format!("--peers must include this server, {}", self.name()));
         }
         let remote = peers.iter().find(|(_, address)| !address.ip().is_loopback());
-        match remote.filter(|_| self.peer_ca.is_none()) {
+        match remote.filter(|_| self.peer_ca.is_none() && !self.peer_plaintext) {
             Some((name, address)) => Err(format!(
                 "--peers {name}={address} is not a loopback address: servers then need --peer-ca, \
-                 --peer-cert and --peer-key to authenticate each other"
+                 --peer-cert and --peer-key to authenticate each other; with --join URL in place of \
+                 --peers they need none"
             )),
             None => self.common.check(),
         }
     }
+}
+
+fn join(text: &str) -> Result<Join, Invalid> {
+    Ok(match text.to_ascii_lowercase().as_str() {
+        "true" | "t" | "yes" | "y" | "on" | "1" => Join::Added(true),
+        "false" | "f" | "no" | "n" | "off" | "0" => Join::Added(false),
+        _ if text.starts_with("https://") => {
+            Join::Servers(text.split(',').map(str::to_owned).collect())
+        }
+        _ => return Err("expected a URL that starts with https://".into()),
+    })
 }
 
 fn peers(text: &str) -> Result<BTreeMap<String, SocketAddr>, Invalid> {

@@ -86,7 +86,7 @@ fn peers_and_servers_are_comma_separated() {
     let server =
         parse!(Server, "server --data-dir /d --name b --listen 127.0.0.1:0 --peers {PEERS}");
     assert_eq!(server.peers()["b"], "127.0.0.2:2380".parse().unwrap());
-    assert_eq!((server.peers().len(), server.listen.port()), (3, 0));
+    assert_eq!((server.peers().len(), server.listen.unwrap().port()), (3, 0));
     assert_eq!(parse!(Server, "server --data-dir /d --name a").peers().len(), 1);
     let line = format!("agent --server https://a:1,https://b:1 --token {} --name n", token("s"));
     let agent = parse!(Agent, "{line}");
@@ -118,7 +118,7 @@ fn member_store_and_restore_take_positional_arguments() {
     let Command::Restore { file, target: RestoreTarget::Server(server) } = restore else {
         panic!()
     };
-    assert_eq!((file, server.join), ("/b".into(), true));
+    assert_eq!((file, server.join), ("/b".into(), Some(Join::Added(true))));
 }
 
 /// The text of a page, or of all pages below a directory.
@@ -146,7 +146,7 @@ fn documented_commands_parse() {
         let command = command.replace("$peers", PEERS).replace(['…', '"', '\''], "");
         let more = match command.split(' ').next() {
             Some("token" | "member" | "store") => "--kubeconfig k".to_owned(),
-            Some("agent") => format!("--token {}", token("s")),
+            Some("agent" | "server") => format!("--token {}", token("s")),
             _ => String::new(),
         };
         let Err(error) = parse(&format!("{command} {more}")) else { continue };
@@ -181,7 +181,10 @@ fn errors_name_their_cause() {
         ("token delete --data-dir /d", "<ID>"),
         ("token list --data-dir /d --ttl 1h", "--ttl"),
         ("token create --data-dir /d --ttl 0s", "'0s' for '--ttl"),
-        ("server --data-dir /d", "--name"),
+        ("server --data-dir /d --peers a=127.0.0.1:1", "--name"),
+        ("server --data-dir /d --join https://a", "--token"),
+        ("server --join --data-dir /d", "URL of a server"),
+        ("server --data-dir /d --join a:6443", "https://"),
         ("server --data-dir /d --name a --peers b=127.0.0.1:1", "this server, a"),
         ("server --data-dir /d --name a --peers a", "'a' for '--peers"),
         ("server --data-dir /d --name a --peers a=10.0.0.1:1", "--peer-ca"),

@@ -68,7 +68,18 @@ impl MiniKube {
         if images.is_dir() {
             command.arg("--images").arg(images);
         }
-        let mut process = change(&mut command).stdout(Stdio::piped()).spawn().unwrap();
+        Self::spawn(change(&mut command), dir, kubectl)
+    }
+
+    /// Starts `mini-kube server` with the data directory `data` in `dir`.
+    pub(crate) fn server(dir: &Path, kubectl: &Path, data: &str, options: &str) -> Self {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
+        command.args(["server", "--data-dir"]).arg(dir.join(data));
+        Self::spawn(command.args(options.split_whitespace()), dir, kubectl)
+    }
+
+    fn spawn(command: &mut Command, dir: &Path, kubectl: &Path) -> Self {
+        let mut process = command.stdout(Stdio::piped()).spawn().unwrap();
         let lines = BufReader::new(process.stdout.take().unwrap()).lines();
         let kubeconfig = lines
             .map_while(Result::ok)

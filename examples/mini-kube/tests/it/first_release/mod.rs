@@ -4,7 +4,7 @@
 //! `record` has made `cluster.tar.gz` with the program of commit `c816afe`. The keys in it are for
 //! this test only. Its CA and its token expire at the end of 2036; run `record` again by then.
 
-use super::harness::{MiniKube, succeeded};
+use super::harness::{MiniKube, mini_kube, own_network, succeeded};
 use super::processes::pause;
 use quorate_test_support::installed;
 use serde_json::Value;
@@ -67,14 +67,43 @@ fn until_restarted(kube: &MiniKube) {
     }
 }
 
-#[test]
-fn a_data_directory_of_the_first_release_still_works() {
-    let Some(kubectl) = installed("kubectl") else { return };
+fn unpacked() -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     let mut tar = Command::new("tar");
     tar.args(["--no-same-owner", "-xzf", ARCHIVE, "-C"]).arg(dir.path());
     succeeded("tar", &tar.output().unwrap());
+    dir
+}
 
+#[test]
+fn a_cluster_of_the_first_release_grows_to_three_servers() {
+    let Some(kubectl) = installed("kubectl") else { return };
+    own_network();
+    let (dir, hosts) = (unpacked(), quorate_seams::unused_loopback(9).unwrap());
+    let at = dir.path().display();
+    let server = |data, number: usize, join: &str| {
+        let options = format!("--shared-network --advertise {} {join}", hosts[3 * number]);
+        MiniKube::server(dir.path(), &kubectl, data, &options)
+    };
+    let first = server("data", 0, "");
+    let join = format!("--join https://{}", hosts[0]);
+    let second = server("b", 1, &format!("{join} --token-file {at}/data/server-token"));
+    let token = succeeded("token", &mini_kube(&format!("token create-server --data-dir {at}/b")));
+    let third = server("c", 2, &format!("{join} --token {token}"));
+    first.stop();
+
+    assert_objects_are_kept(&third);
+    let token = fs::read_to_string(dir.path().join("token")).unwrap();
+    second.ok(&format!("config set-credentials reader --token {token}"), "");
+    second.ok("get configmap settings -n shop --user reader", "");
+    let context = format!("mini-kube@{}", hosts[3].to_string().replace(':', "-"));
+    third.ok(&format!("create configmap grown --context {context}"), "");
+}
+
+#[test]
+fn a_data_directory_of_the_first_release_still_works() {
+    let Some(kubectl) = installed("kubectl") else { return };
+    let dir = unpacked();
     let kube = start(dir.path(), &kubectl);
     until_restarted(&kube);
     assert_objects_are_kept(&kube);
