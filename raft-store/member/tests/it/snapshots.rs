@@ -61,8 +61,10 @@ async fn a_member_that_was_away_gets_only_the_files_that_it_lacks() {
     let learner = start(joining(root.path(), &addresses)).await;
     leader.add_learner(MemberId(2), addresses[1].to_string()).await.unwrap();
     same([&leader, &learner], revision).await;
+    // The leader counts a snapshot once the answer to it has arrived.
+    eventually("a snapshot", async || leader.metrics().await.unwrap().snapshots.sent >= 1).await;
     let first = leader.metrics().await.unwrap().snapshots;
-    assert!(first.sent >= 1 && first.sent_bytes > 10_000_000, "{first:?}");
+    assert!(first.sent_bytes > 10_000_000, "{first:?}");
 
     let (mut learner, mut received) = (learner, SnapshotTraffic::default());
     // As long as the leader's log has the missing entries, they are sent instead of a snapshot.
