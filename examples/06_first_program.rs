@@ -9,7 +9,7 @@ use quorate::ServeOptions;
 use quorate::kinds::Deployment;
 use quorate::prelude::*;
 
-#[quorate::main]
+#[tokio::main]
 async fn main() -> quorate::Result<()> {
     let cluster = Cluster::builder()
         .data_dir("data") // the store, logs and volumes
@@ -27,5 +27,9 @@ async fn main() -> quorate::Result<()> {
     });
     println!("{} pods are ready", ready.await.unwrap_or(0));
     println!("try: KUBECONFIG=data/kubeconfig kubectl get pods");
-    cluster.run_until_signal().await
+    cluster.run_until_signal().await?;
+
+    // Pods outlive the program unless it stops them.
+    Cluster::builder().data_dir("data").stop_pods().await?;
+    Ok(())
 }

@@ -106,7 +106,7 @@ fn launch(
     errors: File,
 ) -> Result<(), Error> {
     let status = Command::new(program)
-        .arg0("quorate-shim")
+        .arg0(MARKER)
         .arg(MARKER)
         .arg(dir)
         .stdin(Stdio::from(OwnedFd::from(listener)))

@@ -8,7 +8,7 @@ use crate::options::ProcessOptions;
 use crate::pod::Pod;
 use crate::procfs::Process;
 use crate::shim::{can_mount, can_sandbox, has_landlock};
-use crate::{image, service, session, usage};
+use crate::{image, service, session, usage, work_dir};
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use quorate_executor::{
@@ -69,8 +69,8 @@ impl ProcessExecutor {
     ///
     /// # Errors
     /// [`Error::Io`] if the directory cannot be made private to this user. [`Error::Unreachable`]
-    /// if the shim cannot be started: its program is missing, or it is the running program and has
-    /// not called [`crate::maybe_shim`] in time. Only
+    /// if the shim cannot be started: its program is missing, or it is the running program, and that
+    /// has file capabilities or has loaded this crate as a shared library. Only
     /// [`ShimCommand::check`](crate::ShimCommand::check) verifies that the program really becomes a
     /// shim.
     pub fn new(options: ProcessOptions, seams: Seams) -> Result<Arc<Self>, Error> {
@@ -179,7 +179,8 @@ impl Executor for ProcessExecutor {
 
     async fn create_with(&self, spec: &TaskSpec, extras: &TaskExtras) -> Result<(), Error> {
         let entry = image::resolve(&spec.image, &Pull::default(), &self.shared).await?;
-        let launch = Launch::resolve(spec, extras, entry.as_deref(), &self.shared.features)?;
+        let mut launch = Launch::resolve(spec, extras, entry.as_deref(), &self.shared.features)?;
+        work_dir::provide(&mut launch, spec)?;
         if let Some(log) = &extras.termination_log {
             make_room(log, &spec.mounts);
         }

@@ -18,7 +18,7 @@ pub(crate) struct Launch {
     /// Program and arguments; never empty.
     pub(crate) argv: Vec<String>,
     pub(crate) env: Vec<(String, String)>,
-    /// `/` by default, as in most container images.
+    /// The one that the task asks for, or that of [`crate::work_dir`], or else `/`.
     pub(crate) cwd: PathBuf,
     pub(crate) log: PathBuf,
     /// Input and terminal. Records of earlier releases lack this field and all that follow.

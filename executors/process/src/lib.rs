@@ -28,18 +28,18 @@
 //!   file and its exit record is durable.
 //! - When the shim dies, the reapers kill its tasks, so none keeps running unnoticed.
 //!
-//! The shim is the program `quorate-shim` in the application's directory, or the application
-//! itself. In the second case, the application has to call [`maybe_shim`] first in `main`:
+//! The shim is the program `quorate-shim` if that is in the application's directory, and otherwise
+//! the application itself. It takes over before `main`, so any `main` will do, also that of a test:
 //!
 //! ```no_run
 //! use quorate_process::{ProcessExecutor, ProcessOptions};
 //! use quorate_seams::Seams;
 //!
-//! fn main() -> Result<(), Box<dyn std::error::Error>> {
-//!     quorate_process::maybe_shim();
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let options = ProcessOptions::new("/run/my-app/node-1");
 //!     let executor = ProcessExecutor::new(options, Seams::system())?;
-//!     // Hand `executor` to the agent, inside a tokio runtime.
+//!     // Hand `executor` to the agent.
 //!     drop(executor);
 //!     Ok(())
 //! }
@@ -63,6 +63,7 @@ mod probe;
 mod procfs;
 mod records;
 mod scm_rights;
+mod self_exec;
 mod service;
 mod session;
 mod shim;
@@ -70,6 +71,7 @@ mod terminal;
 pub mod testing;
 mod usage;
 mod wire;
+mod work_dir;
 
 pub use executor::ProcessExecutor;
 pub use options::{ProcessOptions, ShimCommand};

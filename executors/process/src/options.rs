@@ -73,9 +73,9 @@ impl ProcessOptions {
 /// The program that becomes the shim.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ShimCommand {
-    /// The running program. Its `main` has to call [`crate::maybe_shim`] first.
+    /// The running program, which becomes a shim before its `main` would begin.
     SelfExec,
-    /// Another program such as `quorate-shim`, for applications that do not control their `main`.
+    /// Another program such as `quorate-shim`, for a shared library, which has no program of its own.
     Program(PathBuf),
 }
 
@@ -88,11 +88,10 @@ impl ShimCommand {
         beside.ok().filter(|path| is_executable(path)).map_or(Self::SelfExec, Self::Program)
     }
 
-    /// The path to execute. The link in `/proc` refers to the running program even after an upgrade
-    /// has replaced its file.
+    /// The path to execute.
     pub(crate) fn program(&self) -> PathBuf {
         match self {
-            Self::SelfExec => PathBuf::from("/proc/self/exe"),
+            Self::SelfExec => PathBuf::from(crate::self_exec::PROGRAM),
             Self::Program(path) => path.clone(),
         }
     }

@@ -1,13 +1,13 @@
 //! Checks whether a program can become a shim, before any pod depends on it.
 //!
-//! For the running program, it is known whether its `main` has called [`crate::maybe_shim`] in
-//! time; if not, it is never executed again. Any other program is executed with an invalid
-//! directory, and has to reject it as a shim does.
+//! The program is executed with an invalid directory, and has to reject it as a shim does. The
+//! running program is executed only if [`crate::self_exec`] finds no obstacle.
 
 use crate::convert::unreachable;
 use crate::launch::is_executable;
 use crate::options::ShimCommand;
-use crate::shim::{Call, MARKER, REFUSAL, USERNS_PROBE, call, is_unprivileged};
+use crate::self_exec;
+use crate::shim::{MARKER, REFUSAL, REFUSAL_PROBE, USERNS_PROBE, is_unprivileged};
 use quorate_executor::Error;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{MemfdFlags, memfd_create};
@@ -21,21 +21,17 @@ use std::sync::OnceLock;
 
 /// Timeout for the program's response.
 const RESPONSE_TIMEOUT: Timespec = Timespec { tv_sec: 10, tv_nsec: 0 };
-/// A path that cannot be a shim's directory.
-const INVALID_DIR: &str = "/dev/null";
 
 impl ShimCommand {
     /// Checks whether this program can hold pods, by running it once. Blocks until it has
     /// responded.
     ///
     /// # Errors
-    /// [`Error::Unreachable`], which says what to do: the running program has not called
-    /// [`crate::maybe_shim`] as the first statement of `main`, or another program does not become a
-    /// shim.
+    /// [`Error::Unreachable`], which says why the program does not become a shim, and what to do.
     pub fn check(&self) -> Result<(), Error> {
         self.is_ready()?;
         let program = self.program();
-        let answer = ask(&program, INVALID_DIR);
+        let answer = ask(&program, REFUSAL_PROBE);
         let (_, answer) = answer.map_err(|error| not_a_shim(&program, &error.to_string()))?;
         if answer.contains(REFUSAL) {
             return Ok(());
@@ -65,26 +61,19 @@ impl ShimCommand {
 
     /// The checks that do not require running the program.
     pub(crate) fn is_ready(&self) -> Result<(), Error> {
-        let fault = match (self, call()) {
-            (Self::Program(path), _) if is_executable(path) => return Ok(()),
-            (Self::Program(path), _) => {
-                let path = path.display();
-                return Err(unreachable(format!(
-                    "the shim program {path} is not an executable file; install it"
-                )));
-            }
-            (Self::SelfExec, Call::InTime) => return Ok(()),
-            // A re-executed program also gets here if it did not become a shim.
-            (Self::SelfExec, Call::Never) => "its main has not called maybe_shim()",
-            (Self::SelfExec, Call::TooLate) => {
-                "its main called maybe_shim() after threads had been started, as within #[tokio::main]"
-            }
-        };
-        Err(unreachable(format!(
-            "the running program cannot hold pods: {fault}. Put #[quorate::main] on main, or call \
-             maybe_shim() as the first statement of a main that is not async; or install the program \
-             {MARKER} beside this one, or name it as the shim"
-        )))
+        match self {
+            Self::Program(path) if is_executable(path) => Ok(()),
+            Self::Program(path) => Err(unreachable(format!(
+                "the shim program {} is not an executable file; install it",
+                path.display()
+            ))),
+            Self::SelfExec => self_exec::check().map_err(|obstacle| {
+                unreachable(format!(
+                    "the running program cannot hold pods: {obstacle}. Install the program {MARKER} \
+                     beside it, or name that as the shim"
+                ))
+            }),
+        }
     }
 }
 
@@ -133,8 +122,7 @@ fn not_a_shim(program: &Path, said: &str) -> Error {
         _ => program.to_owned(),
     };
     unreachable(format!(
-        "{} does not become a shim ({said}): its main must call maybe_shim() first, as that of the program \
-         {MARKER} does",
+        "{} does not become a shim ({said}): use the program {MARKER} as the shim",
         program.display()
     ))
 }

@@ -1,8 +1,8 @@
 //! Finds out why an item cannot be the main function of a program, and says what to change.
 
 /// The error for `#[quorate::main(…)]`.
-pub(crate) const ARGUMENTS: &str = "#[quorate::main] takes no arguments: for a runtime of your own, write \
-     `fn main()` with `quorate::maybe_shim();` as its first statement";
+pub(crate) const ARGUMENTS: &str =
+    "#[quorate::main] takes no arguments: to configure the runtime, use #[tokio::main(…)]";
 
 /// A compiler error, and the index of the token that it is about.
 #[derive(Debug, PartialEq, Eq)]
@@ -22,8 +22,8 @@ pub(crate) fn find(tokens: &[String]) -> Option<Fault> {
         return fault(keyword, "#[quorate::main] needs an async function: write `async fn main()`");
     }
     if !is(keyword + 1, "main") {
-        let message = "#[quorate::main] belongs on the function `main`, because a program that holds pods must \
-             begin with it; elsewhere use `quorate::run`";
+        let message =
+            "#[quorate::main] belongs on the function `main`; elsewhere use `quorate::run`";
         return fault(keyword + 1, message);
     }
     if !is(keyword + 2, "()") {

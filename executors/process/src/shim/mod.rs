@@ -3,15 +3,16 @@
 //! It runs in its own process, which `ensure` starts, and takes over before any runtime or thread
 //! exists. It is single-threaded, and blocks in `poll` until there is something to do.
 //!
-//! Modules: `setup` turns the process into a shim, `server` is its main loop, `task` the state of a
-//! task, `conn` the connections, and `pump` copies output to the log. `reaper` and `exec` run in
-//! forked processes. `sandbox` is the network that a pod's tasks share. `mount_ns`, `userns`,
-//! `landlock_rules`, `confine` and `seccomp` restrict what a task sees and does. `explain`
-//! describes why a program does not start, `sweep` replaces dead reapers, `watchdog` is the timer of
-//! a deadline, and `sys` contains the unsafe system calls.
+//! Modules: `entry` takes over before `main`, `setup` turns the process into a shim, `server` is
+//! its main loop, `task` the state of a task, `conn` the connections, and `pump` copies output to
+//! the log. `reaper` and `exec` run in forked processes. `sandbox` is the network that a pod's
+//! tasks share. `mount_ns`, `userns`, `landlock_rules`, `confine` and `seccomp` restrict what a
+//! task sees and does. `explain` describes why a program does not start, `sweep` replaces dead
+//! reapers, `watchdog` is the timer of a deadline, and `sys` contains the unsafe system calls.
 
 mod confine;
 mod conn;
+mod entry;
 mod exec;
 mod explain;
 mod landlock_rules;
@@ -29,20 +30,24 @@ mod userns;
 mod watchdog;
 
 pub(crate) use confine::check as check_security;
+pub use entry::maybe_shim;
+pub(crate) use entry::{constructor_address, has_markers, was_called_in_time};
 pub(crate) use landlock_rules::is_possible as has_landlock;
 pub(crate) use mount_ns::is_possible as can_mount;
 pub(crate) use sandbox::is_possible as can_sandbox;
 pub(crate) use userns::is_unprivileged;
 
-use std::path::Path;
-use std::sync::OnceLock;
-
-/// First argument of a process that should become a shim. The second one is the runtime directory.
+/// Name and first argument of a process that should become a shim. The second argument is the
+/// runtime directory.
 pub(crate) const MARKER: &str = "quorate-shim";
 
 /// Takes the place of the runtime directory if the process should only check whether its user can
 /// have mounts without privileges. The process fails if not.
 pub(crate) const USERNS_PROBE: &str = "rehearse-view";
+
+/// Takes the place of the runtime directory to find out whether a program becomes a shim: one that
+/// does answers with [`REFUSAL`].
+pub(crate) const REFUSAL_PROBE: &str = "/dev/null";
 
 /// Paths that stay writable if the root is read-only. As in a container, they are not part of the
 /// root file system.
@@ -54,36 +59,3 @@ pub(crate) const REFUSAL: &str = "cannot become a shim for ";
 
 /// The file that controls how likely the kernel is to kill this process when memory runs out.
 const OOM_SCORE: &str = "/proc/self/oom_score_adj";
-
-/// Whether the process was single-threaded when [`maybe_shim`] was first called.
-static WAS_SINGLE_THREADED: OnceLock<bool> = OnceLock::new();
-
-/// Turns this process into a shim and never returns, if it was started for that purpose; otherwise
-/// returns immediately. Call it as the first statement of `main`, before starting threads or
-/// runtimes and parsing arguments: the shim forks, which is only safe in a single-threaded process.
-pub fn maybe_shim() {
-    WAS_SINGLE_THREADED.get_or_init(sys::is_single_threaded);
-    let mut args = std::env::args_os().skip(1);
-    if args.next().is_none_or(|marker| marker != MARKER) {
-        return;
-    }
-    let Some(dir) = args.next() else { return };
-    std::process::exit(setup::run(Path::new(&dir)));
-}
-
-/// Whether this program has called [`maybe_shim`], and can therefore be executed again as a shim.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Call {
-    Never,
-    /// It was called after threads had been started.
-    TooLate,
-    InTime,
-}
-
-pub(crate) fn call() -> Call {
-    match WAS_SINGLE_THREADED.get() {
-        None => Call::Never,
-        Some(false) => Call::TooLate,
-        Some(true) => Call::InTime,
-    }
-}

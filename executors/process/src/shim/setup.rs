@@ -8,9 +8,12 @@ use super::server::Server;
 use super::{OOM_SCORE, REFUSAL, USERNS_PROBE, mount_ns, sys};
 use crate::records::Records;
 use quorate_types::Uid;
-use rustix::io::fcntl_dupfd_cloexec;
-use rustix::process::{chdir, getpid, set_child_subreaper, setsid};
-use rustix::stdio::{dup2_stdin, dup2_stdout, stdin, stdout};
+use rustix::io::{fcntl_dupfd_cloexec, fcntl_getfd};
+use rustix::net::sockopt::socket_acceptconn;
+use rustix::process::{
+    chdir, getegid, geteuid, getgid, getpid, getuid, set_child_subreaper, setsid,
+};
+use rustix::stdio::{dup2_stdin, dup2_stdout, stderr, stdin, stdout};
 use std::fs::OpenOptions;
 use std::io::{self, Write};
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -33,10 +36,8 @@ pub(super) struct Inherited {
 /// Runs a shim in the background. Returns the exit code of the foreground process, for which the
 /// agent waits.
 pub(super) fn run(dir: &Path) -> i32 {
-    if !sys::is_single_threaded() {
-        complain(
-            "maybe_shim() must be the first statement of main: this process has threads already",
-        );
+    if let Some(reason) = unfit() {
+        complain(reason);
         return 2;
     }
     if dir == Path::new(USERNS_PROBE) {
@@ -53,6 +54,28 @@ pub(super) fn run(dir: &Path) -> i32 {
     }
 }
 
+/// Why this process must not become a shim, if there is a reason.
+fn unfit() -> Option<&'static str> {
+    if is_set_id() {
+        return Some(
+            "a set-user-ID or set-group-ID shim would let any user run programs as its owner",
+        );
+    }
+    let threads = "it has threads before the shim can begin, started by a shared library, by the \
+                   allocator or before maybe_shim()";
+    (!sys::is_single_threaded()).then_some(threads)
+}
+
+/// Whether this process acts as another user or group than its caller.
+pub(super) fn is_set_id() -> bool {
+    getuid() != geteuid() || getgid() != getegid()
+}
+
+/// Whether standard input is a listening socket, as the agent passes it.
+pub(super) fn has_listener() -> bool {
+    socket_acceptconn(stdin()) == Ok(true)
+}
+
 /// Writes a line to the shim's error file.
 pub(super) fn complain(text: &str) {
     // If writing to the error file fails, the error cannot be reported.
@@ -60,9 +83,11 @@ pub(super) fn complain(text: &str) {
 }
 
 fn background(dir: &Path) -> io::Result<()> {
-    if !rustix::net::sockopt::socket_acceptconn(stdin())? {
+    if !has_listener() {
         return Err(io::Error::other("standard input is not a listening socket"));
     }
+    // Rust's runtime has not made sure of these. If one were closed, a file would get its number.
+    fcntl_getfd(stdout()).and(fcntl_getfd(stderr()))?;
     let records = records(dir)?;
     if sys::fork()?.is_some() {
         return Ok(());

@@ -22,6 +22,13 @@ pub(super) fn is_single_threaded() -> bool {
     std::fs::read_dir("/proc/self/task").is_ok_and(|tasks| tasks.count() == 1)
 }
 
+/// Whether executing its program has given this process privileges that its caller lacks: through
+/// set-user-ID, file capabilities or a security module.
+pub(super) fn has_gained_privileges() -> bool {
+    // SAFETY: takes no pointer, and reads what the kernel has passed to the process.
+    unsafe { libc::getauxval(libc::AT_SECURE) != 0 }
+}
+
 /// Forks this process. Returns `None` in the child, and the child's process ID in the parent.
 pub(super) fn fork() -> io::Result<Option<Pid>> {
     // SAFETY: the process is single-threaded (module invariant), so no lock can be held by a thread

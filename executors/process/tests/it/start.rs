@@ -2,8 +2,7 @@
 
 use crate::support::{Node, lines, open, open_with, pod, processes, until};
 use quorate_executor::{Error, Executor, ExitCause, Mount, Observed, Seccomp, TaskExtras};
-use quorate_process::{ProcessExecutor, ProcessOptions, ShimCommand, testing};
-use quorate_seams::Seams;
+use quorate_process::{ShimCommand, testing};
 use quorate_test_support::{Need, require};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -276,16 +275,6 @@ async fn a_runtime_directory_may_have_a_path_longer_than_any_socket_address() {
     assert_eq!(node.run_out(&spec).await.code, Some(4));
     node.executor.remove(&spec.id).await.unwrap();
     node.executor.remove_pod(&spec.id.pod).await.unwrap();
-}
-
-#[test]
-fn a_program_without_maybe_shim_gets_an_error_with_a_remedy() {
-    let dir = tempfile::tempdir().unwrap();
-    let options = ProcessOptions::new(dir.path().join("run"));
-    let error = ProcessExecutor::new(options, Seams::system()).unwrap_err().to_string();
-    for words in ["has not called maybe_shim()", "#[quorate::main]", "the program quorate-shim"] {
-        assert!(error.contains(words), "{error}");
-    }
 }
 
 #[test]

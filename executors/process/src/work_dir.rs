@@ -1,0 +1,55 @@
+//! The working directory of a task that names none: one of its own, in the pod's directory.
+//!
+//! A container starts in its image's root. The root of a process is the host's, which a program that
+//! serves, scans or cleans its working directory must not get by default.
+//!
+//! The directory is empty at first, is shared by all runs of the task, and goes with the pod.
+
+use crate::launch::Launch;
+use quorate_executor::{Error, Mount, TaskSpec};
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, lchown};
+use std::path::{Path, PathBuf};
+
+/// Where a task sees the directory if it cannot reach it at its own path.
+const MOUNT_POINT: &str = "/.quorate/work";
+
+/// Creates a task's own working directory and makes it start there, unless it has asked for another.
+pub(crate) fn provide(launch: &mut Launch, spec: &TaskSpec) -> Result<(), Error> {
+    // A command such as `bin/server` cannot be meant to lie in an empty directory.
+    let is_relative = |command: &String| command.contains('/') && !command.starts_with('/');
+    if spec.working_dir.is_some() || launch.argv.first().is_some_and(is_relative) {
+        return Ok(());
+    }
+    let own = rustix::process::geteuid().as_raw();
+    let other_user = launch.security.user.filter(|user| *user != own);
+    let dir = spec.pod_dir.join("work").join(&spec.id.name);
+    let failed = |error| Error::io(format!("creating working directory {}", dir.display()), error);
+    let dir = make(&dir, other_user, launch.security.group).map_err(failed)?;
+    // Other users cannot enter the node's directory.
+    if other_user.is_some() || launch.mounts.iter().any(|mount| hides(mount, &dir)) {
+        let read_only = launch.security.read_only_root;
+        launch.mounts.push(Mount { host_path: dir, task_path: MOUNT_POINT.into(), read_only });
+        launch.cwd = MOUNT_POINT.into();
+    } else {
+        launch.cwd = dir;
+    }
+    Ok(())
+}
+
+/// Creates the directory if it is missing, and returns its canonical path.
+fn make(dir: &Path, user: Option<u32>, group: Option<u32>) -> io::Result<PathBuf> {
+    dir.parent().map_or(Ok(()), fs::create_dir_all)?;
+    DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+    if user.is_some() {
+        lchown(dir, user, group)?;
+    }
+    dir.canonicalize()
+}
+
+/// Whether a mount puts other files in place of a directory of the host.
+fn hides(mount: &Mount, dir: &Path) -> bool {
+    mount.host_path != mount.task_path
+        && mount.task_path.canonicalize().is_ok_and(|covered| dir.starts_with(covered))
+}
