@@ -5,6 +5,7 @@ use crate::attempt::Attempt;
 use crate::consensus::Consensus;
 use crate::membership::ClusterMember;
 use crate::proposal_queue::Answer;
+use crate::span;
 use crate::state_machine::SnapshotData;
 use crate::task_bundle::stream_with_tasks;
 use crate::transport::{Inbound, Method};
@@ -97,14 +98,18 @@ impl Inbound for Consensus {
         &self,
         frames: BoxStream<'static, Result<Bytes, String>>,
     ) -> Result<Bytes, String> {
-        let inner = &self.inner;
-        let received =
-            inner.snapshots.receiver.receive(frames, &inner.incarnation).await.map_err(text)?;
-        let snapshot =
-            Snapshot { meta: received.meta, snapshot: SnapshotData::Received(received.copy) };
-        let raft = &self.inner.node.raft;
-        let reply = raft.install_full_snapshot(received.vote, snapshot).await.map_err(text)?;
-        Ok(wire::encode_vote(&reply.vote))
+        let span = span::install_snapshot(self.inner.node.id());
+        let installed = async {
+            let inner = &self.inner;
+            let received =
+                inner.snapshots.receiver.receive(frames, &inner.incarnation).await.map_err(text)?;
+            let snapshot =
+                Snapshot { meta: received.meta, snapshot: SnapshotData::Received(received.copy) };
+            let raft = &self.inner.node.raft;
+            let reply = raft.install_full_snapshot(received.vote, snapshot).await.map_err(text)?;
+            Ok(wire::encode_vote(&reply.vote))
+        };
+        span::end(span, installed.await)
     }
 }
 

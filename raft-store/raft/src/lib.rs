@@ -62,6 +62,7 @@ mod scratch;
 mod shared_request;
 mod snapshot;
 mod sole_leader;
+mod span;
 mod state_handle;
 mod state_machine;
 mod task_bundle;

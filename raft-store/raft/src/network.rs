@@ -9,6 +9,7 @@ use crate::outages::Outages;
 use crate::quorum_acks::{QuorumAcks, SequenceNumber};
 use crate::rollback::{LogProgress, RollbackDetector};
 use crate::snapshot::{OutgoingSnapshot, Snapshots};
+use crate::span;
 use crate::state_machine::SnapshotData;
 use crate::transport::{CallError, Lane, Method, Peer, Transport};
 use crate::types::{LogId, Node, Snapshot, TypeConfig, Vote};
@@ -337,16 +338,20 @@ impl RaftNetworkV2<TypeConfig> for Link {
             let reason = NetworkError::from_string("only the live state is ever sent");
             return Err(StreamingError::Network(reason));
         };
-        let copied = self.network.snapshots.copy(state, vote, self.incarnation()).await;
-        let outgoing = copied.map_err(|error| Unreachable::new(&error))?;
-        let reply = tokio::select! {
-            biased;
-            reply = self.send_snapshot(outgoing) => self.noted(Lane::Snapshot, reply)?,
-            closed = cancel => return Err(StreamingError::Closed(closed)),
+        let span = span::send_snapshot(MemberId(self.target));
+        let sent = async {
+            let copied = self.network.snapshots.copy(state, vote, self.incarnation()).await;
+            let outgoing = copied.map_err(|error| Unreachable::new(&error))?;
+            let reply = tokio::select! {
+                biased;
+                reply = self.send_snapshot(outgoing) => self.noted(Lane::Snapshot, reply)?,
+                closed = cancel => return Err(StreamingError::Closed(closed)),
+            };
+            let vote = wire::decode_vote(reply).map_err(|error| wire_error(&error))?;
+            self.network.snapshots.traffic.sent();
+            Ok(SnapshotResponse::new(vote))
         };
-        let vote = wire::decode_vote(reply).map_err(|error| wire_error(&error))?;
-        self.network.snapshots.traffic.sent();
-        Ok(SnapshotResponse::new(vote))
+        span::end(span, sent.await)
     }
 
     async fn transfer_leader(

@@ -9,6 +9,7 @@ use crate::consensus::{Consensus, Inner};
 use crate::leader_client::{LeaderClient, LeaderRequest};
 use crate::linearizer::Linearizer;
 use crate::proposal_queue::Answer;
+use crate::span;
 use crate::transport::{CallError, Lane, Method, Peer};
 use crate::wire::Reply;
 use bytes::Bytes;
@@ -35,19 +36,24 @@ impl Consensus {
 
     async fn propose_by_any(&self, command: Bytes) -> Outcome {
         let Inner { node, leadership, leader, proposals, .. } = &*self.inner;
+        // Never entered: other tasks do the work, and this future stays small and quick to poll.
+        let span = span::propose(node.id(), command.len());
         let deadline = node.deadline();
         if leadership.is_leading() {
             // The same as `propose_anywhere`, with less work.
             match proposals.propose(command.clone(), deadline).await {
-                Attempt::Done(answer) => return answer.outcome,
+                Attempt::Done(answer) => return span::end(span, answer.outcome),
                 Attempt::Unknown(_) if bug("raft-repeats-what-may-have-happened") => {}
-                Attempt::Unknown(reason) => return Err(leader.unknown(reason, deadline)),
+                Attempt::Unknown(reason) => {
+                    return span::end(span, Err(leader.unknown(reason, deadline)));
+                }
                 // Another member leads by now, or none does.
                 Attempt::Refused(_) => {}
             }
         }
         // Boxed, so that the future of most proposals stays small.
-        Box::pin(self.propose_anywhere(command, deadline)).await
+        let outcome = Box::pin(self.propose_anywhere(command, deadline)).await;
+        span::end(span, outcome)
     }
 
     async fn propose_anywhere(&self, command: Bytes, deadline: Monotonic) -> Outcome {

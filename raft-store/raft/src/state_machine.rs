@@ -7,6 +7,7 @@
 
 use crate::applier::{Applier, Fault};
 use crate::scratch::{Scratch, ScratchDir};
+use crate::span;
 use crate::state_handle::StateHandle;
 use crate::types::{LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, log_id};
 use crate::wire::decode_membership;
@@ -181,6 +182,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Flush {
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         // Entries applied during the flush may or may not be durable after it: both are fine.
         let applied = self.state.applied();
+        let span = span::build_snapshot(applied.index.map(|index| index.0));
         let state = self.state.clone();
         let flush = move || {
             if bug("raft-purges-what-is-not-durable") {
@@ -189,9 +191,8 @@ impl RaftSnapshotBuilder<TypeConfig> for Flush {
             state.flush()
         };
         let flushed = spawn_blocking(flush).await;
-        flushed
-            .ok_or_else(|| io::Error::other("flushing the state panicked"))?
-            .map_err(io::Error::other)?;
+        let flushed = flushed.ok_or_else(|| io::Error::other("flushing the state panicked"));
+        span::end(span, flushed.and_then(|flushed| flushed.map_err(io::Error::other)))?;
         self.durable.notify_one();
         let snapshot = SnapshotData::Live(self.state.clone());
         Ok(Snapshot { meta: snapshot_meta(&applied)?, snapshot })

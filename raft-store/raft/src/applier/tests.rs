@@ -21,6 +21,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 struct FaultyDb {
     db: MemoryDb,
     broken: Arc<AtomicBool>,
+    panics: Arc<AtomicBool>,
     /// While it is set, writes block until the test releases them.
     is_behind: Arc<AtomicBool>,
     go_on: Option<Mutex<Receiver<()>>>,
@@ -28,6 +29,7 @@ struct FaultyDb {
 
 impl StateDb for FaultyDb {
     fn write(&self, batch: &db::Batch) -> Result<(), Error> {
+        assert!(!self.panics.load(Ordering::Relaxed), "a bug in the database");
         if self.broken.swap(false, Ordering::Relaxed) {
             return Err(Error::Database { operation: "write", reason: "the disk broke".into() });
         }
@@ -166,26 +168,13 @@ async fn a_batch_computed_on_a_failed_one_is_never_written() {
     assert_eq!((applier.state.revision(), *applier.applied.borrow()), (Revision(1), None));
 }
 
-/// An application's state machine with a bug.
-#[derive(Debug)]
-struct PanickingMachine;
-
-impl Machine for PanickingMachine {
-    fn name(&self) -> &str {
-        "mistaken"
-    }
-
-    fn apply(&self, _: &MachineView<'_>, _: Bytes) -> Result<MachineEffects, MachineError> {
-        panic!("division by zero")
-    }
-}
-
 #[tokio::test]
 async fn a_panic_leaves_a_reason() {
-    let machines = Machines::default().with(Arc::new(PanickingMachine));
-    let mut applier = applier(MemoryDb::new(), Options { machines, ..Options::default() });
-    let command = Command::Custom { machine: "mistaken".to_owned(), body: Bytes::new() };
-    let applied = AssertUnwindSafe(applier.apply_batch(batch(1, &command, 0))).catch_unwind();
+    let db = FaultyDb::default();
+    let panics = Arc::clone(&db.panics);
+    let mut applier = applier(db, Options::default());
+    panics.store(true, Ordering::Relaxed);
+    let applied = AssertUnwindSafe(applier.apply_batch(batch(1, &put(), 0))).catch_unwind();
     assert!(applied.await.is_err());
     let reason = applier.fault().get().cloned();
     assert_eq!(reason.as_deref(), Some("applying committed entries panicked"));

@@ -23,6 +23,7 @@ use crate::incarnation::LogIncarnation;
 use crate::leader_client::LeaderRequest;
 use crate::linearizer::Linearizer;
 use crate::raft_node::RaftNode;
+use crate::span;
 use crate::transport::Method;
 use crate::types::{LogId, TypeConfig};
 use bytes::Bytes;
@@ -243,6 +244,15 @@ impl Consensus {
     /// reported as [`MembershipError::NotFound`], and a successful promotion as
     /// [`MembershipError::NotLearner`].
     pub async fn change_members(
+        &self,
+        change: MembershipChange,
+    ) -> Result<Vec<ClusterMember>, MembershipError> {
+        let span = span::change_members(self.inner.node.id(), &change);
+        let changed = self.request_change(change).await;
+        span::end(span, changed)
+    }
+
+    async fn request_change(
         &self,
         change: MembershipChange,
     ) -> Result<Vec<ClusterMember>, MembershipError> {

@@ -4,6 +4,7 @@
 //! lock.
 
 mod runs;
+mod span;
 
 use super::metrics::Counters;
 use super::pace::Pace;
@@ -16,7 +17,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use quorate_resources::Objects;
 use quorate_seams::bug;
-use quorate_types::ObjectKey;
+use quorate_types::{GroupKind, ObjectKey};
 use runs::Runs;
 use std::convert::Infallible;
 use std::future::poll_fn;
@@ -64,6 +65,7 @@ impl Driver {
     /// counts as created.
     pub(super) async fn run(self, mut changes: Changes, mut existing: mpsc::Receiver<Update>) {
         let watches = self.reconciler.watches();
+        let kinds: Arc<[GroupKind]> = crate::watch::reconciled_kinds(&watches).into();
         let mut queue = WorkQueue::default();
         while let Some(update) = existing.recv().await {
             changes.skip_to(&update.snapshot);
@@ -71,7 +73,7 @@ impl Driver {
         }
         let (mut runs, mut pace) = (Runs::new(), Pace::default());
         loop {
-            self.hand_out(&mut queue, &mut runs);
+            self.hand_out(&mut queue, &mut runs, &kinds);
             let due = self.until_due(&queue, runs.len());
             tokio::select! {
                 biased;
@@ -94,12 +96,17 @@ impl Driver {
     }
 
     /// Starts calls for ready keys until all workers are busy.
-    fn hand_out(&self, queue: &mut WorkQueue<ObjectKey>, runs: &mut Runs<Finished>) {
+    fn hand_out(
+        &self,
+        queue: &mut WorkQueue<ObjectKey>,
+        runs: &mut Runs<Finished>,
+        kinds: &Arc<[GroupKind]>,
+    ) {
         let now = self.objects.seams().clock.now();
         while runs.len() < self.workers
             && let Some(key) = queue.pop(now)
         {
-            runs.push(self.pass(key));
+            runs.push(self.pass(key, Arc::clone(kinds)));
         }
         self.counters.depth.store(queue.depth(), Ordering::Relaxed);
     }
@@ -114,11 +121,12 @@ impl Driver {
     }
 
     /// Reconciles one key, with a snapshot that contains everything this reconciler has written.
-    fn pass(&self, key: ObjectKey) -> BoxFuture<'static, Finished> {
+    fn pass(&self, key: ObjectKey, kinds: Arc<[GroupKind]>) -> BoxFuture<'static, Finished> {
         let (reconciler, cache) = (Arc::clone(&self.reconciler), Arc::clone(&self.cache));
         let (objects, writes) = (self.objects.clone(), Arc::clone(&self.writes));
         let (counters, clock) = (Arc::clone(&self.counters), self.objects.seams().clock.clone());
-        let span = tracing::debug_span!("reconcile", reconciler = reconciler.name(), %key);
+        let span = span::reconcile(reconciler.name(), &key);
+        let own_span = span.clone();
         async move {
             let _working = counters.begin();
             let begun = clock.now();
@@ -130,6 +138,7 @@ impl Driver {
                         false => cache.wait_for(writes.revision().await?).await,
                     };
                     let cx = Context::new(reconciler.name(), snapshot, objects);
+                    cx.require_decodable(&kinds, &key).await?;
                     reconciler.reconcile(&cx, &key).await
                 };
                 // A panic must not affect other keys.
@@ -147,6 +156,7 @@ impl Driver {
                 Err(Error::failed("the reconciler panicked"))
             });
             counters.end(&result, clock.now() - begun);
+            span::record_outcome(&own_span, &result);
             Finished { key, result, spent }
         }
         .instrument(span)

@@ -2,6 +2,7 @@
 //! handler.
 
 mod dispatch;
+mod span;
 mod stages;
 
 use crate::access::{Access, User};

@@ -9,7 +9,7 @@
 //!
 //! Invariant: no byte of the body is read before the request is authorized.
 
-use super::Api;
+use super::{Api, span};
 use crate::access::{self, Action, Caller, Credentials, User};
 use crate::audit::Trail;
 use crate::flow_control::{Client, CpuPool, Flow, LARGE_BYTES, LargeBodyPermit};
@@ -26,7 +26,6 @@ use hyper::{Method, Request, Response, Version};
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
-use tracing::field::{Empty, debug};
 use tracing::{Instrument, Span};
 
 /// How long the body of a request may take to arrive.
@@ -63,8 +62,7 @@ impl Api {
         let begun = self.clock().now();
         let accepts_gzip = gzip::wanted(request.method(), request.headers());
         let (parts, body) = request.into_parts();
-        let span =
-            tracing::debug_span!("request", method = %parts.method, user = Empty, labels = Empty);
+        let span = span::request(&parts.method, self.from);
         let audit = self.inner.providers.audit.as_ref();
         let mut trail = audit.map(|audit| audit.receive(&parts, self.from));
         let mut accounting = Accounting::default();
@@ -89,6 +87,7 @@ impl Api {
             reply.extensions_mut().insert(client);
             reply::fair(&mut reply);
         }
+        span::record_status(&span, reply.status());
         let took = self.clock().now() - begun;
         let long_running = in_flight.filter(|_| labels.is_long_running());
         self.inner.metrics.end(labels, reply.status().as_u16(), took);
@@ -110,6 +109,7 @@ impl Api {
     ) -> Result<Reply, Failure> {
         self.inner.access.check_host(&parts)?;
         let caller = self.authenticate(&parts).await?;
+        span::record_user(span, &caller.user);
         let head = Head::parse(&parts)?;
         let served = &self.current().await?;
         let route = route(&head.path, served.registry());
@@ -117,8 +117,7 @@ impl Api {
         let labels = metrics::labels(&head, &action, route.is_served());
         let flow = self.flow_control().flow(parts.extensions.get(), &caller.user.name);
 
-        // Not the path, which may contain secrets if it leads to a pod.
-        span.record("user", caller.user.name.as_str()).record("labels", debug(&labels));
+        span::record_action(span, &action, &route);
         *accounting = Accounting {
             labels: labels.clone(),
             in_flight: Some(self.inner.metrics.begin(&labels)),

@@ -1,9 +1,9 @@
 //! Looks for nodes for the next pods in the queue.
 
 use super::binding::{Batch, Binding, bind};
-use super::permits;
 use super::state::SchedulerState;
 use super::status::{self, PendingStatus, UNSCHEDULABLE};
+use super::{permits, span};
 use crate::Nomination;
 use crate::entry::PodEntry;
 use crate::framework::PodView;
@@ -54,10 +54,14 @@ impl SchedulerState {
     ) {
         let Some(first) = pods.first().cloned() else { return };
         pods.iter().for_each(|pod| self.cluster.withdraw(&pod.info.key));
-        let Attempt { reserved, waiting } = match &first.gang {
+        batch.round.get_or_insert_with(span::schedule);
+        let span = span::place(batch, &first, pods.len());
+        let attempt = span.in_scope(|| match &first.gang {
             Some(_) => self.place_gang(lane, pods),
             None => self.place(lane, pods),
-        };
+        });
+        span::record_attempt(&span, &attempt);
+        let Attempt { reserved, waiting } = attempt;
         if std::mem::take(&mut self.cluster.displaced) {
             self.freed();
         }

@@ -1,6 +1,6 @@
 //! The writes of one round, and their results.
 
-use super::status;
+use super::{span, status};
 use crate::entry::PodEntry;
 use crate::framework::CycleState;
 use crate::signature::Signature;
@@ -13,6 +13,7 @@ use quorate_types::ObjectKey;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tracing::{Instrument, Span};
 
 /// The condition of a pod that is being evicted.
 const DISRUPTION_TARGET: &str = "DisruptionTarget";
@@ -52,6 +53,8 @@ pub(super) struct Batch {
     pub(super) others: Vec<Change>,
     /// Deletions of preempted pods. They are written after the statuses that announce them.
     evictions: BTreeMap<ObjectKey, Change>,
+    /// The span of the round, if it has tried to place pods.
+    pub(super) round: Option<Span>,
 }
 
 /// The result for each binding.
@@ -96,8 +99,11 @@ impl Batch {
 
     /// Commits everything in as few transactions as possible.
     pub(super) async fn write(mut self, objects: Objects) -> Written {
-        let results = objects.commit_each(self.groups()).await;
-        self.written(results)
+        let span = span::bind(&self);
+        let results = objects.commit_each(self.groups()).instrument(span.clone()).await;
+        let written = self.written(results);
+        span::record_written(&span, &written);
+        written
     }
 
     /// Groups of changes; each group is committed completely or not at all.

@@ -14,6 +14,7 @@ mod follow;
 mod gang;
 mod permits;
 mod settle;
+mod span;
 mod state;
 mod status;
 

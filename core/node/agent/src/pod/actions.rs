@@ -17,6 +17,7 @@ use quorate_reconcile::EventType;
 use quorate_resources::DeleteOptions;
 use quorate_types::{GroupKind, ObjectKey};
 use std::net::Ipv4Addr;
+use tracing::Instrument;
 
 /// The outcome of a decision's actions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,12 +36,13 @@ impl PodWorker {
         let mut progress = Progress::None;
         for action in actions {
             let released = action == Action::Release;
+            let span = self.action_span(&action);
             let done = match action {
                 Action::Start(task) => self.start(task),
                 Action::Stop(task, how) => self.stop(task, how).await,
                 Action::Remove(task) => self.remove(task).await,
-                Action::Free => self.free().await,
-                Action::Release => self.release().await,
+                Action::Free => self.free().instrument(span).await,
+                Action::Release => self.release().instrument(span).await,
             };
             if let Err(error) = done {
                 let pod = &self.history.record.name;
@@ -64,7 +66,8 @@ impl PodWorker {
         let post_start = self.desired.hooks(&task.name).and_then(|hooks| hooks.post_start.clone());
         let target = pod.spec.as_ref().and_then(|spec| target(spec, &task.name));
         let target = target.and_then(|name| self.history.record.task(name));
-        self.operations.start(ContainerStart {
+        let span = self.start_span(&task);
+        let start = ContainerStart {
             node: self.node.clone(),
             managers: self.managers.clone(),
             volumes: self.volumes.clone(),
@@ -76,7 +79,8 @@ impl PodWorker {
             task,
             post_start,
             target,
-        });
+        };
+        self.operations.start(start, span);
         Ok(())
     }
 
@@ -106,10 +110,11 @@ impl PodWorker {
 
     async fn stop(&mut self, task: TaskId, how: Stop) -> Result<(), BoxError> {
         let how = self.within_its_grace(&task.name, how);
+        let span = self.stop_span(&task, how);
         if let Some(stop) = self.graceful_stop(&task, how) {
-            self.operations.stop(stop);
+            self.operations.stop(stop, span);
         } else if let Some(executor) = &self.executor {
-            executor.stop(&task, how).await?;
+            executor.stop(&task, how).instrument(span).await?;
         }
         if matches!(how, Stop::Graceful { .. }) {
             self.record_stop(&task.name);
@@ -190,6 +195,8 @@ impl PodWorker {
         self.managers.volumes.remove_volumes(&self.history.record.uid).await?;
         self.managers.network.addresses.lock().note_end(&self.history.record.uid);
         self.history.note_freed();
+        // The object of an evicted pod may stay for any time.
+        self.stopping.take_if(|_| self.desired.deleting.is_none());
         Ok(())
     }
 

@@ -43,6 +43,7 @@ mod probe_manager;
 mod pull;
 mod resources;
 mod security;
+mod span;
 mod start;
 mod status_reporter;
 mod termination;

@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use quorate_executor::TaskId;
 use tokio::sync::watch;
+use tracing::{Instrument, Span};
 
 /// An operation that has finished.
 #[derive(Debug)]
@@ -37,13 +38,14 @@ impl Operations {
     }
 
     /// Starts a container.
-    pub(super) fn start(&mut self, start: ContainerStart) {
-        self.starts.push(Box::pin(start.run()));
+    pub(super) fn start(&mut self, start: ContainerStart, span: Span) {
+        self.starts.push(Box::pin(start.run(span)));
     }
 
     /// Runs a container's `preStop` hook, then stops the container.
-    pub(super) fn stop(&mut self, stop: GracefulStop) {
-        self.stops.push(Box::pin(async move { (stop.target.task.clone(), stop.run().await) }));
+    pub(super) fn stop(&mut self, stop: GracefulStop, span: Span) {
+        let stop = async move { (stop.target.task.clone(), stop.run().await) };
+        self.stops.push(Box::pin(stop.instrument(span)));
     }
 
     /// Waits for the next operation to finish; forever if there is none. Cancel-safe.

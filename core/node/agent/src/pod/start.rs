@@ -16,6 +16,7 @@ use super::ports::warn_if_port_taken;
 use super::pull::pull;
 use super::resources::{cpu_request, limits_in, oom_score};
 use super::security::security;
+use super::span;
 use crate::context::NodeContext;
 use crate::env::CachedSources;
 use crate::env::resolve;
@@ -32,6 +33,7 @@ use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tokio::sync::watch;
+use tracing::{Instrument, Span};
 
 /// The waiting reason of a container whose `postStart` hook has failed.
 pub(super) const POST_START_FAILED: &str = "PostStartHookError";
@@ -72,9 +74,10 @@ pub(super) struct ContainerStart {
 }
 
 impl ContainerStart {
-    pub(super) async fn run(mut self) -> (TaskId, StartOutcome) {
+    pub(super) async fn run(mut self, span: Span) -> (TaskId, StartOutcome) {
         let task = self.task.clone();
-        let outcome = self.steps().await.unwrap_or_else(|outcome| outcome);
+        let outcome = self.steps().instrument(span.clone()).await.unwrap_or_else(|outcome| outcome);
+        span::record_start(&span, &outcome);
         (task, outcome)
     }
 
@@ -84,10 +87,11 @@ impl ContainerStart {
                 true => StartOutcome::Cancelled,
                 false => StartOutcome::failed("CreateContainerConfigError", error),
             })?;
+        let pulled = self.executor.pull(&spec.image, &pull).instrument(span::pull(&spec.image));
         tokio::select! {
             biased;
             () = cancelled(&mut self.cancel) => return Err(StartOutcome::Cancelled),
-            prepared = self.executor.pull(&spec.image, &pull) => prepared.map_err(not_pulled)?,
+            prepared = pulled => prepared.map_err(not_pulled)?,
         }
         remove_former_run(&self.node, &self.task).await;
         extras.sandbox = self.connect(extras.host_name.as_deref()).await?;
@@ -163,7 +167,8 @@ impl ContainerStart {
             pod_dir: self.node.pod_dir(&self.task.pod),
         };
         let pull = pull(spec, container, &sources);
-        self.volumes.sync(&self.pod, self.pod_ip, self.cancel.clone()).await?;
+        let cancel = self.cancel.clone();
+        self.volumes.sync(&self.pod, self.pod_ip, cancel).instrument(span::volumes()).await?;
         task.mounts = self.volumes.mounts(&self.pod, container, &task.env).await?;
         let mut extras = TaskExtras::default();
         extras.cpu_request_milli = Some(cpu_request(container));

@@ -29,6 +29,7 @@ use quorate_seams::{Monotonic, bug, timeout};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use tracing::Span;
 
 /// How long a deletion waits until the pod's last status is written.
 const LAST_STATUS: Duration = Duration::from_secs(2);
@@ -81,6 +82,8 @@ pub(crate) struct PodWorker {
     messages: TerminationMessages,
     reporter: StatusReporter,
     pub(super) retry: RetryBackoff,
+    /// The span of the pod's termination, while that lasts.
+    pub(super) stopping: Option<Span>,
 }
 
 impl PodWorker {
@@ -115,6 +118,7 @@ impl PodWorker {
             desired: DesiredPod::default(),
             operations: Operations::default(),
             retry: RetryBackoff::default(),
+            stopping: None,
             node,
             managers,
             executor,
