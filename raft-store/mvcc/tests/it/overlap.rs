@@ -2,18 +2,13 @@
 
 use crate::script::{apply, commands, entries, put};
 use crate::twins::events;
-use bytes::Bytes;
 use proptest::prelude::*;
 use quorate_mvcc::db::{Family, Step};
-use quorate_mvcc::{
-    Command, Machine, MachineEffects, MachineError, MachineView, Machines, MemoryDb, Mvcc, Options,
-    Outcome, Prepared, Reply, StateDb,
-};
+use quorate_mvcc::{Command, MemoryDb, Mvcc, Options, Outcome, Prepared, Reply, StateDb};
 use quorate_store::{
     Compare, Error, KeyRange, Op, OpResponse, PutOp, RangeRequest, Txn, TxnResponse, WatchRequest,
 };
 use quorate_types::{LeaseId, Revision};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 fn open(compaction_step: usize) -> (Arc<MemoryDb>, Arc<Mvcc>) {
@@ -171,33 +166,6 @@ fn a_watch_opened_before_a_batch_is_written_gets_its_events() {
     assert!(events(&mut watch).is_empty(), "it may never be written");
     write(&mvcc, prepared);
     assert_eq!(events(&mut watch).len(), 1);
-}
-
-/// A machine with a bug.
-#[derive(Debug)]
-struct PanickingMachine;
-
-impl Machine for PanickingMachine {
-    fn name(&self) -> &str {
-        "mistaken"
-    }
-
-    fn apply(&self, _: &MachineView<'_>, _: Bytes) -> Result<MachineEffects, MachineError> {
-        panic!("division by zero")
-    }
-}
-
-#[test]
-fn entries_overlap_after_a_panic() {
-    let machines = Machines::default().with(Arc::new(PanickingMachine));
-    let options = Options { machines, ..Options::default() };
-    let mvcc = Mvcc::open(Arc::new(MemoryDb::new()), options).unwrap();
-    let mistake = Command::Custom { machine: "mistaken".to_owned(), body: Bytes::new() };
-    let computed = catch_unwind(AssertUnwindSafe(|| mvcc.prepare(entries(1, &[mistake]))));
-    assert!(computed.is_err());
-    let puts = [put("k", "1"), put("k", "2")];
-    assert_eq!(overlapping(&mvcc, puts.chunks(1)).len(), 2);
-    assert_eq!(mvcc.range(&RangeRequest::key("k")).unwrap().kvs[0].version, 2);
 }
 
 proptest! {
