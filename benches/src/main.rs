@@ -19,6 +19,8 @@ mod exec;
 mod figure;
 #[cfg(feature = "cluster")]
 mod idle;
+#[cfg(feature = "api")]
+mod join;
 #[cfg(feature = "cluster")]
 mod net;
 #[cfg(feature = "cluster")]
@@ -70,6 +72,9 @@ enum Bench {
     /// The API server of mini-kube.
     #[cfg(feature = "api")]
     Api(api::Options),
+    /// Servers that join a cluster with a token.
+    #[cfg(feature = "api")]
+    Join,
     /// Services, DNS and Ingresses between pods with networks of their own.
     #[cfg(feature = "cluster")]
     Net(net::Options),
@@ -122,6 +127,8 @@ fn run(bench: Option<Bench>) -> Outcome<()> {
         Some(Bench::Scale(options)) => runtime.block_on(scale::run(options)),
         #[cfg(feature = "api")]
         Some(Bench::Api(options)) => runtime.block_on(api::run(options)),
+        #[cfg(feature = "api")]
+        Some(Bench::Join) => runtime.block_on(join::run()),
         #[cfg(feature = "cluster")]
         Some(Bench::Net(options)) => runtime.block_on(net::run(options)),
         #[cfg(feature = "cluster")]
