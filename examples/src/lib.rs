@@ -5,6 +5,8 @@
 mod manual {
     #[doc = include_str!("../../README.md")]
     mod readme {}
+    #[doc = include_str!("../../docs/extending/coordination.md")]
+    mod coordination {}
     #[doc = include_str!("../../docs/extending/testing-a-controller.md")]
     mod testing_a_controller {}
     #[doc = include_str!("../../docs/extending/writing-a-kind.md")]
@@ -13,6 +15,10 @@ mod manual {
     mod writing_a_reconciler {}
     #[doc = include_str!("../../docs/extending/writing-a-scheduler-plugin.md")]
     mod writing_a_scheduler_plugin {}
+    #[doc = include_str!("../../docs/extending/writing-a-state-machine.md")]
+    mod writing_a_state_machine {}
+    #[doc = include_str!("../../docs/getting-started/ci-runner.md")]
+    mod ci_runner {}
     #[doc = include_str!("../../docs/getting-started/first-program.md")]
     mod first_program {}
     #[doc = include_str!("../../docs/getting-started/main-function.md")]
@@ -25,6 +31,8 @@ mod manual {
     mod node_networking {}
     #[doc = include_str!("../../docs/operations/scale.md")]
     mod scale {}
+    #[doc = include_str!("../../docs/operations/servers.md")]
+    mod servers {}
     #[doc = include_str!("../../docs/operations/several-clusters-on-a-machine.md")]
     mod several_clusters_on_a_machine {}
     #[doc = include_str!("../../docs/workloads/images.md")]
