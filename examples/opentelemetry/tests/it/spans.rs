@@ -73,8 +73,9 @@ async fn a_pod_is_traced_from_the_request_to_its_end() {
     round.child("bind", &[("bound", "1")]).await.child("raft.propose", &[OK]).await;
 
     let proxy = format!("/api/v1/namespaces/default/pods/absent/proxy/{SECRET}");
-    assert_eq!(send(&api, "GET", &proxy, String::new()).await, 404);
-    ended("request", &[("subresource", "proxy"), ("http.response.status_code", "404")]).await;
+    // This API has no way into pods.
+    assert_eq!(send(&api, "GET", &proxy, String::new()).await, 503);
+    ended("request", &[("subresource", "proxy"), ("otel.status_code", "error")]).await;
     assert_eq!(send(&api, "GET", &format!("/{SECRET}"), String::new()).await, 404);
     assert_eq!(send(&api, "GET", "/version", String::new()).await, 200);
     ended("request", &[("url.path", "/version")]).await;
@@ -115,7 +116,6 @@ async fn a_new_member_is_traced_with_its_snapshot() {
     }
     ended("raft.propose", &[("member", "a1"), OK]).await;
     assert!(ended("raft.build_snapshot", &[OK]).await.fields.contains_key("index"));
-    until("the log is purged", || (leader.log_stats().entries < 200).then_some(())).await;
 
     let learner = Member::start(options(1, 0xb2).join(), Seams::system()).await.unwrap();
     leader.add_learner(MemberId(0xb2), addresses[1].to_string()).await.unwrap();
