@@ -12,4 +12,5 @@ mod manual;
 mod neighbours;
 mod readme;
 mod readoption;
+mod released;
 mod signals;
