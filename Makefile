@@ -121,6 +121,8 @@ faults: prepare
 
 # FROM has a default of its own here: the latest release.
 OLDER = $(if $(filter file,$(origin FROM)),$(shell tail -n 1 .ci/releases),$(FROM))
+# The first release knows cluster version 3, all later ones 4.
+upgrade: export QUORATE_OLDER_VERSION = $(if $(filter c816afe%,$(OLDER)),3,4)
 upgrade: prepare-tests
 	@older="$$(.ci/older $(OLDER))" && \
 	  QUORATE_OLDER="$$older" $(CARGO) test --package quorate-member --package quorate-workspace --test it -- --nocapture upgrade::

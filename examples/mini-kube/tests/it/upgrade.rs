@@ -33,6 +33,11 @@ fn older_release() -> Release {
     }
 }
 
+/// The cluster version of the older release.
+fn older_version() -> String {
+    std::env::var("QUORATE_OLDER_VERSION").unwrap_or_else(|_| "3".to_owned())
+}
+
 /// The state of clients that write to all servers.
 #[derive(Default)]
 struct Writes {
@@ -81,7 +86,7 @@ fn servers_and_a_node_are_upgraded_one_at_a_time_and_its_pod_runs_on() {
     world.servers[0].switch_to(&newer);
     world.kubectl(0, "create service clusterip early --tcp=80", "");
     let address = world.kubectl(0, "get service early -o jsonpath={.spec.clusterIP}", "");
-    assert!(address.starts_with("127."), "{address}");
+    assert!(address.starts_with("127.") || older_version() != "3", "{address}");
     world.servers[0].switch_to(&older);
 
     let at = world.root.path().display();
@@ -117,7 +122,8 @@ fn servers_and_a_node_are_upgraded_one_at_a_time_and_its_pod_runs_on() {
 
     // The node has joined with the token that all nodes shared. It goes on working for the new
     // servers, and gets its own certificate as soon as it is upgraded.
-    assert!(older.cluster_version.is_some() || !world.root.path().join("edge/node.pem").exists());
+    let has_certificates = older.cluster_version.is_some() || older_version() != "3";
+    assert!(has_certificates || !world.root.path().join("edge/node.pem").exists());
     world.kubectl(2, "apply -f -", &KEEPER.replace("keeper", "later"));
     world.kubectl(2, "wait pod/later --for=condition=Ready --timeout=60s", "");
     assert_eq!(world.kubectl(2, "exec later -- /bin/echo reached", ""), "reached\n");

@@ -2,7 +2,7 @@
 //! downgrade is possible until all of them are upgraded.
 //!
 //! An ordinary run uses this program, restricted to the formats of the first release.
-//! `make upgrade FROM=c816afe` builds and uses the real one.
+//! `make upgrade FROM=c816afe` builds and uses the real one, or a later release.
 
 use crate::cluster::eventually;
 use crate::process::Tuning;
@@ -17,6 +17,11 @@ fn older() -> Tuning {
             Tuning { environment: vec![held], ..Tuning::default() }
         }
     }
+}
+
+/// The cluster version of the older release.
+fn older_version() -> String {
+    std::env::var("QUORATE_OLDER_VERSION").unwrap_or_else(|_| "3".to_owned())
 }
 
 /// Number of writes that must be acknowledged between two steps.
@@ -46,7 +51,7 @@ async fn members_are_upgraded_one_at_a_time_and_may_go_back_until_all_are() {
     // While it is down, nobody knows with which release it will return.
     exchange(&trial, third, &older).await;
     for at in [first, second] {
-        assert_eq!(trial.member(at).must("version").await, "3");
+        assert_eq!(trial.member(at).must("version").await, older_version());
     }
     exchange(&trial, third, &newer).await;
     for at in [first, second, third] {
@@ -60,6 +65,11 @@ async fn members_are_upgraded_one_at_a_time_and_may_go_back_until_all_are() {
         match at == first {
             true => trial.member(at).stop().await,
             false => trial.member(at).kill().await,
+        }
+        if older_version() == "4" {
+            // The version has not risen, so the way back stays open.
+            trial.start(at, &older).must("ready").await;
+            continue;
         }
         let refused = trial.start(at, &older);
         eventually("the older release ends", async || refused.ended().await.is_some()).await;
