@@ -53,7 +53,9 @@ pub(crate) async fn store(options: &Admin<StoreCommand>) -> Result<String> {
 }
 
 fn members(members: &[MemberInfo]) -> String {
-    let mut table = format!("{:<18}{:<14}{:<26}{}\n", "ID", "NAME", "ADDRESS", "ROLE");
+    let names = members.iter().map(|member| member.name.len() + 2).fold(14, usize::max);
+    let addresses = members.iter().map(|member| member.address.len() + 2).fold(26, usize::max);
+    let mut table = format!("{:<18}{:<names$}{:<addresses$}ROLE\n", "ID", "NAME", "ADDRESS");
     for member in members {
         let role = match (member.leads, member.votes) {
             (true, _) => "leader",
@@ -62,7 +64,11 @@ fn members(members: &[MemberInfo]) -> String {
         };
         let name = if member.name.is_empty() { "-" } else { &member.name };
         // Writing to a string does not fail.
-        let _ = writeln!(table, "{:<18x}{name:<14}{:<26}{role}", member.id.0, member.address);
+        let _ = writeln!(
+            table,
+            "{:<18x}{name:<names$}{:<addresses$}{role}",
+            member.id.0, member.address
+        );
     }
     table
 }

@@ -129,7 +129,8 @@ async fn with_encryption_a_backup_has_no_token_of_servers() {
     .unwrap();
     let a = server(dir.path(), "a").encryption_config(&file).start().await.unwrap();
     let b = || joining(server(dir.path(), "b"), &a);
-    assert!(refusal(b()).await.contains("encrypted values"));
+    // Until it has joined, it may change its name.
+    assert!(refusal(b().server_name("mistyped")).await.contains("encrypted values"));
     let b = b().encryption_config(&file).start().await.unwrap();
     assert_eq!(members(&a).await, ["a", "b"]);
     let stored = b.maintenance().backup_to(Vec::new()).await.unwrap().0;

@@ -66,6 +66,8 @@ impl Server {
             check_name(registry, &core.members(), &request)?;
             let url = request.api_url.clone();
             let record = ServerRecord { member: request.member, url, trusts: 0, signs: 0 };
+            // An earlier attempt may have had another name.
+            registry.servers.retain(|_, other| other.member != request.member);
             registry.servers.insert(request.name.clone(), record);
             Ok(())
         })

@@ -111,8 +111,7 @@ impl ServerLauncher {
     fn identity(&self) -> Result<ServerIdentity, Error> {
         let owner = self.owner()?;
         if let Some(mut identity) = ServerIdentity::read(&self.settings)? {
-            if identity.cluster.is_none() {
-                // It was refused, maybe because of its name.
+            if self.has_to_ask(&identity) {
                 identity.name = self.name();
             } else if self.own.name.as_ref().is_some_and(|name| *name != identity.name) {
                 return self.unusable(format!(
@@ -135,6 +134,11 @@ impl ServerLauncher {
             identity.authorities.add(self.settings.seams.clock.wall())?;
         }
         Ok(identity)
+    }
+
+    /// Until its member has been ready, a server that joins asks again: its name or address may have been wrong.
+    fn has_to_ask(&self, identity: &ServerIdentity) -> bool {
+        identity.cluster.is_none() || identity.joined && !identity.formed && self.own.join.is_some()
     }
 
     /// Asks a server to admit this one.
@@ -206,10 +210,7 @@ impl MemberLauncher for ServerLauncher {
         grow::convert(&self.settings, self.own.join.is_some()).await?;
         self.settings.layout.prepare(&self.settings.seams)?;
         let mut identity = self.identity()?;
-        // Until its member has been ready, a server asks again: its address may have been wrong.
-        if identity.cluster.is_none()
-            || identity.joined && !identity.formed && self.own.join.is_some()
-        {
+        if self.has_to_ask(&identity) {
             self.join(&mut identity).await?;
         }
         let server = Server(Arc::new(Inner {
