@@ -3,7 +3,7 @@
 //! [`Snapshot::objects_by`](crate::Snapshot::objects_by).
 
 use crate::snapshot::{Definition, Values};
-use quorate_resources::{Excerpt, Object};
+use quorate_resources::{Excerpt, Object, pod};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ pub const JOB: &str = "quorate/job";
 pub const HOST_PORT: &str = "quorate/host-port";
 /// Pods and replica sets without a controller, by [`label_key`] of each of their labels.
 pub const ORPHAN: &str = "quorate/orphan";
-/// Pods by [`claim_key`] of each persistent volume claim that they name.
+/// Pods by [`claim_key`] of each persistent volume claim that they use.
 pub const CLAIM: &str = "quorate/claim";
 /// Persistent volumes by [`claim_key`] of the claim that they are bound to or reserved for; all others by
 /// [`class_key`] of their storage class.
@@ -53,7 +53,11 @@ pub(crate) const STANDARD: [Definition; 9] = [
 /// The fields that these indexes read, besides metadata.
 const INDEXED_FIELDS: Excerpt = {
     const PORTS: Excerpt = Excerpt::Fields(&[("ports", Excerpt::Whole)]);
-    const CLAIM: Excerpt = Excerpt::Fields(&[("persistentVolumeClaim", Excerpt::Whole)]);
+    const CLAIM: Excerpt = Excerpt::Fields(&[
+        ("name", Excerpt::Whole),
+        ("persistentVolumeClaim", Excerpt::Whole),
+        ("ephemeral", Excerpt::Whole),
+    ]);
     const SPEC: Excerpt = Excerpt::Fields(&[
         ("nodeName", Excerpt::Whole),
         ("containers", PORTS),
@@ -180,13 +184,11 @@ fn job(object: &Object) -> Option<String> {
 }
 
 fn claims(object: &Object) -> Vec<String> {
-    let volumes = is_pod(object).then(|| object.pointer("/spec/volumes")?.as_array()).flatten();
-    let names = volumes
-        .into_iter()
-        .flatten()
-        .filter_map(|volume| volume.pointer("/persistentVolumeClaim/claimName")?.as_str());
+    if !is_pod(object) {
+        return Vec::new();
+    }
     let namespace = object.metadata.namespace.as_deref().unwrap_or_default();
-    names.map(|name| claim_key(namespace, name)).collect()
+    pod::claims(object).map(|name| claim_key(namespace, &name)).collect()
 }
 
 fn class(object: &Object) -> String {
@@ -276,7 +278,10 @@ mod tests {
                 "nodeName": "n1",
                 "containers": [{ "name": "main" }],
                 "initContainers": [{ "name": "first", "ports": [{ "hostPort": 80 }] }],
-                "volumes": [{ "name": "b", "persistentVolumeClaim": { "claimName": "data" } }],
+                "volumes": [
+                    { "name": "b", "persistentVolumeClaim": { "claimName": "data" } },
+                    { "name": "c", "ephemeral": {} },
+                ],
             } });
         let here = json!([{ "matchFields": [{ "key": "metadata.name", "values": ["n1"] }] }]);
         let volume = json!({ "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {},

@@ -46,6 +46,13 @@ pub fn limits(spec: &Value, counts: impl Fn(&str) -> bool) -> Amounts<'_> {
     total
 }
 
+/// Whether a resource is an extended one, such as `example.com/gpu`: its name has a domain other
+/// than that of Kubernetes.
+#[must_use]
+pub fn is_extended_resource(name: &str) -> bool {
+    name.contains('/') && !name.contains("kubernetes.io/")
+}
+
 /// What the containers need that run at the same time: all except init containers that end, or one
 /// of these together with the sidecars that were started before it, whichever is more.
 fn at_once<'p>(spec: &'p Value, list: &str, counts: &impl Fn(&str) -> bool) -> Amounts<'p> {
@@ -108,7 +115,10 @@ fn add<'p>(total: &mut Amounts<'p>, more: impl IntoIterator<Item = (&'p str, Qua
     }
 }
 
-fn raise<'p>(total: &mut Amounts<'p>, least: impl IntoIterator<Item = (&'p str, Quantity)>) {
+pub(super) fn raise<'p>(
+    total: &mut Amounts<'p>,
+    least: impl IntoIterator<Item = (&'p str, Quantity)>,
+) {
     for (name, amount) in least {
         let known = total.entry(name).or_insert(amount);
         *known = (*known).max(amount);

@@ -6,8 +6,12 @@
 //! that reach too far ([`security`]). Pure.
 
 mod amounts;
+mod claims;
 mod references;
+mod resize;
 pub mod security;
 
-pub use amounts::{Amounts, limits, requests};
+pub use amounts::{Amounts, is_extended_resource, limits, requests};
+pub use claims::{claims, ephemeral_claim, ephemeral_claims};
 pub use references::references;
+pub use resize::{PendingResize, allocated_spec, is_resized, pending_resize, reserved};

@@ -1,5 +1,6 @@
 //! The objects in its namespace that a pod needs on its node.
 
+use super::ephemeral_claims;
 use crate::{GroupKind, Object, ObjectKey};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -9,7 +10,9 @@ use std::collections::BTreeSet;
 #[must_use]
 pub fn references(pod: &Object) -> BTreeSet<(GroupKind, ObjectKey)> {
     let Some(spec) = pod.body.get("spec") else { return BTreeSet::new() };
+    let ephemeral: Vec<String> = ephemeral_claims(pod).map(|(name, _)| name).collect();
     let mut names = BTreeSet::new();
+    names.extend(ephemeral.iter().map(|name| ("PersistentVolumeClaim", name.as_str())));
     collect(spec, &mut names);
     let secrets = spec.get("imagePullSecrets").and_then(Value::as_array).into_iter().flatten();
     names.extend(secrets.filter_map(|secret| Some(("Secret", name(secret)?))));
@@ -61,6 +64,7 @@ mod tests {
                     { "name": "c", "projected": { "sources": [{ "secret": { "name": "more" } }] } },
                     { "name": "d", "emptyDir": {} },
                     { "name": "e", "persistentVolumeClaim": { "claimName": "data" } },
+                    { "name": "f", "ephemeral": { "volumeClaimTemplate": {} } },
                 ],
                 "initContainers": [{ "name": "i", "envFrom": [{ "secretRef": { "name": "env" } }] }],
                 "containers": [{ "name": "m", "env": [
@@ -78,6 +82,7 @@ mod tests {
                 "ConfigMap shop/files",
                 "ConfigMap shop/one",
                 "PersistentVolumeClaim shop/data",
+                "PersistentVolumeClaim shop/web-f",
                 "Secret shop/env",
                 "Secret shop/keys",
                 "Secret shop/more",

@@ -49,8 +49,8 @@ const CAPABILITIES: &[&str] = &[
     "SYS_CHROOT",
 ];
 
-/// The sysctls that affect only the pod.
-const SYSCTLS: &[&str] = &[
+/// The sysctls that affect only the pod. The baseline level allows them, and so does every node.
+pub const SAFE_SYSCTLS: &[&str] = &[
     "kernel.shm_rmid_forced",
     "net.ipv4.ip_local_port_range",
     "net.ipv4.ip_local_reserved_ports",
@@ -307,7 +307,7 @@ pub(super) fn is_unconfined(kind: &str) -> bool {
 fn sysctls(pod: &PodView<'_>) -> Option<Violation> {
     let set = pod.context["sysctls"].as_array().into_iter().flatten();
     let names = set.filter_map(|sysctl| sysctl["name"].as_str());
-    let names: Vec<&str> = names.filter(|name| !SYSCTLS.contains(name)).collect();
+    let names: Vec<&str> = names.filter(|name| !SAFE_SYSCTLS.contains(name)).collect();
     if names.is_empty() { None } else { violation("forbidden sysctls", names.join(", ")) }
 }
 

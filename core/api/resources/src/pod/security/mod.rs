@@ -28,6 +28,7 @@ mod restricted;
 mod view;
 mod words;
 
+pub use baseline::SAFE_SYSCTLS;
 pub use by_default::EnforcedByDefault;
 pub use policy::{Level, Policy, Standard, Version, invalid_labels};
 pub use view::PodView;

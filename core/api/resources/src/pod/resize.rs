@@ -1,0 +1,129 @@
+//! Pods that are resized in place. Their `spec` has the desired resources, and their status those
+//! that the node has allocated.
+
+use super::amounts::{Amounts, raise, requests};
+use crate::Object;
+use serde_json::Value;
+use std::borrow::Cow;
+
+/// The lists of containers that can be resized, each with the list of their statuses.
+const LISTS: [(&str, &str); 2] =
+    [("containers", "containerStatuses"), ("initContainers", "initContainerStatuses")];
+
+/// Why a node has not allocated the desired resources: the reason of the condition
+/// `PodResizePending`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum PendingResize {
+    /// Other pods have them. The node tries again.
+    Deferred,
+    /// The node can never provide them.
+    Infeasible,
+}
+
+/// Whether an update of a pod changes the resources of a container.
+#[must_use]
+pub fn is_resized(old: &Object, new: &Object) -> bool {
+    fn resources(pod: &Object) -> impl Iterator<Item = &Value> {
+        let containers = LISTS.iter().flat_map(|(list, _)| items(&part(pod, "spec")[*list]));
+        containers.map(|container| &container["resources"])
+    }
+    !resources(old).eq(resources(new))
+}
+
+/// Whether a resize of the pod is pending. One that was requested after the node's last verdict
+/// counts as deferred.
+#[must_use]
+pub fn pending_resize(pod: &Object) -> Option<PendingResize> {
+    let mut conditions = items(&part(pod, "status")["conditions"]);
+    let pending = conditions.find(|condition| condition["type"] == "PodResizePending")?;
+    let observed = pending["observedGeneration"].as_i64();
+    let is_current = observed.is_none() || observed == pod.metadata.generation;
+    Some(match pending["reason"] == "Infeasible" && is_current {
+        true => PendingResize::Infeasible,
+        false => PendingResize::Deferred,
+    })
+}
+
+/// The `spec` of a pod, with the requests that its node has allocated in place of the desired ones.
+#[must_use]
+pub fn allocated_spec(pod: &Object) -> Cow<'_, Value> {
+    let (desired, status) = (part(pod, "spec"), part(pod, "status"));
+    let mut spec = Cow::Borrowed(desired);
+    for (list, statuses) in LISTS {
+        for (at, container) in items(&desired[list]).enumerate() {
+            let reported = items(&status[statuses]).find(|it| it["name"] == container["name"]);
+            // Nodes that cannot resize report neither field.
+            let reported = reported
+                .filter(|it| it["resources"].is_object() || it["allocatedResources"].is_object());
+            if let Some(allocated) = reported.map(|it| &it["allocatedResources"])
+                && *allocated != container["resources"]["requests"]
+                && let Some(container) = spec.to_mut()[list][at].as_object_mut()
+            {
+                let resources = [("requests", allocated.clone())].into_iter().collect();
+                container.insert("resources".to_owned(), resources);
+            }
+        }
+    }
+    spec
+}
+
+/// What a scheduler reserves for a pod, of the resources that `counts` accepts: its requests, unless
+/// a resize is pending. A deferred one needs the larger of the desired and the allocated amounts, an
+/// infeasible one only the latter.
+#[must_use]
+pub fn reserved(pod: &Object, counts: impl Fn(&str) -> bool) -> Amounts<'_> {
+    let mut total = requests(part(pod, "spec"), &counts);
+    let Some(pending) = pending_resize(pod) else { return total };
+    let spec = allocated_spec(pod);
+    // Only these can be resized.
+    let resizable = ["cpu", "memory"];
+    if pending == PendingResize::Infeasible {
+        total.retain(|name, _| !resizable.contains(name));
+    }
+    let allocated = requests(&spec, &counts);
+    let allocated = resizable.into_iter().filter_map(|name| Some((name, *allocated.get(name)?)));
+    raise(&mut total, allocated);
+    total
+}
+
+fn part<'p>(pod: &'p Object, name: &str) -> &'p Value {
+    pod.body.get(name).unwrap_or(&Value::Null)
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_pending_resize_reserves_what_the_pod_has_and_what_it_may_get() {
+        let pending = |reason: &str, generation: i64| json!([{ "type": "PodResizePending", "reason": reason, "observedGeneration": generation }]);
+        for (conditions, expected) in [
+            (json!([]), (8, 1)),
+            (pending("Deferred", 3), (8, 4)),
+            (pending("Infeasible", 3), (2, 4)),
+            (pending("Infeasible", 2), (8, 4)),
+        ] {
+            let resources = json!({ "requests": { "cpu": "8", "memory": "1" } });
+            let status =
+                json!({ "name": "a", "allocatedResources": { "cpu": "2", "memory": "4" } });
+            let pod = Object::from_value(json!({
+                "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "p", "generation": 3 },
+                "spec": { "containers": [{ "name": "a", "resources": resources }] },
+                "status": { "conditions": conditions, "containerStatuses": [status] },
+            }));
+            let pod = pod.unwrap();
+            let amounts = reserved(&pod, |_| true);
+            assert_eq!(
+                (amounts["cpu"].units(), amounts["memory"].units()),
+                expected,
+                "{conditions}"
+            );
+        }
+    }
+}
