@@ -1,8 +1,8 @@
 //! The trait [`Executor`].
 
 use crate::{
-    Error, Event, ExecSession, ExecSpec, Found, Observed, Pull, Started, Stop, TaskExtras, TaskId,
-    TaskSpec, Usage,
+    Error, Event, ExecSession, ExecSpec, Found, Observed, Pull, Resources, Started, Stop,
+    TaskExtras, TaskId, TaskSpec, Usage,
 };
 use async_trait::async_trait;
 use futures::stream::BoxStream;
@@ -56,6 +56,17 @@ pub struct Capabilities {
     /// [`Executor::start_until`] and [`Executor::extend_deadline`] work: a task is killed at its
     /// deadline even if the agent is dead or paused then. Pods need this for automatic failover.
     pub deadlines: bool,
+    /// Tasks share their PID and IPC namespaces at least as widely as [`TaskExtras::pid_namespace`]
+    /// and [`TaskExtras::ipc_namespace`] say.
+    pub namespaces: bool,
+    /// [`TaskExtras::sysctls`] are set. One that the executor cannot set for the pod alone is an
+    /// error.
+    pub sysctls: bool,
+    /// [`TaskExtras::mount_propagation`] is followed. A mode that the executor cannot provide is an
+    /// error.
+    pub mount_propagation: bool,
+    /// [`Executor::resize`] works.
+    pub resize: bool,
 }
 
 /// Whether an executor's backend can be used.
@@ -234,6 +245,22 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
     /// backend cannot be used.
     async fn attach(&self, task: &TaskId, _stdin: bool) -> Result<ExecSession, Error> {
         Err(unsupported(self.kind(), "attaching to", task))
+    }
+
+    /// Changes the limits of a running task, and its weight to that of
+    /// [`TaskExtras::cpu_request_milli`]. A limit that is `None` stays as it is. Optional:
+    /// [`Capabilities::resize`].
+    ///
+    /// # Errors
+    /// [`Error::Unsupported`] without that capability; otherwise the task is not running, the
+    /// kernel rejects a limit, or the backend cannot be used.
+    async fn resize(
+        &self,
+        task: &TaskId,
+        _limits: Resources,
+        _extras: &TaskExtras,
+    ) -> Result<(), Error> {
+        Err(unsupported(self.kind(), "resizing", task))
     }
 
     /// The resource usage of a running task. Optional: [`Capabilities::usage`].

@@ -1,6 +1,7 @@
 //! Properties of a task for which [`TaskSpec`](crate::TaskSpec) has no field.
 
-use crate::TaskId;
+use crate::{MountPropagation, NamespaceMode, Sysctl, TaskId};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// Accompanies a [`TaskSpec`](crate::TaskSpec) in
@@ -28,6 +29,17 @@ pub struct TaskExtras {
     /// [`signal_number`](crate::signal_number)). `None` for the signal that its image specifies, or
     /// SIGTERM if there is none.
     pub stop_signal: Option<i32>,
+    /// Whose processes the task sees; see [`namespaces`](crate::Capabilities::namespaces). Unless
+    /// this is [`NamespaceMode::Task`], it takes precedence over `target`.
+    pub pid_namespace: NamespaceMode,
+    /// With whom the task shares System V IPC objects, message queues and `/dev/shm`.
+    pub ipc_namespace: NamespaceMode,
+    /// Kernel parameters of its namespaces, the same for all tasks of a pod; see
+    /// [`sysctls`](crate::Capabilities::sysctls).
+    pub sysctls: Vec<Sysctl>,
+    /// The mounts that are not private, by their paths in the task; see
+    /// [`mount_propagation`](crate::Capabilities::mount_propagation).
+    pub mount_propagation: BTreeMap<PathBuf, MountPropagation>,
 }
 
 impl TaskExtras {

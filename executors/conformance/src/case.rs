@@ -48,6 +48,12 @@ pub enum Need {
     Sandboxes,
     /// [`Capabilities::deadlines`].
     Deadlines,
+    /// [`Capabilities::namespaces`].
+    Namespaces,
+    /// [`Capabilities::sysctls`].
+    Sysctls,
+    /// [`Capabilities::resize`].
+    Resize,
 }
 
 impl Need {
@@ -68,6 +74,9 @@ impl Need {
             Self::Usage => capabilities.usage,
             Self::Sandboxes => capabilities.sandboxes,
             Self::Deadlines => capabilities.deadlines,
+            Self::Namespaces => capabilities.namespaces,
+            Self::Sysctls => capabilities.sysctls,
+            Self::Resize => capabilities.resize,
             Self::Files => subject.shares_files,
             Self::Processes => subject.shares_processes,
             Self::Network => subject.shares_network,

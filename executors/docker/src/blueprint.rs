@@ -3,7 +3,9 @@
 use crate::engine::{Bind, ContainerConfig, Resources};
 use crate::names;
 use crate::options::DockerOptions;
-use quorate_executor::{Error, Seccomp, Security, TaskExtras, TaskSpec};
+use quorate_executor::{
+    Error, Mount, NamespaceMode, Seccomp, Security, SysctlNamespace, TaskExtras, TaskSpec,
+};
 
 /// Minimum limits that engines accept: 1 ms of CPU time per period, and 6 MiB.
 const MIN_CPU_QUOTA_US: i64 = 1000;
@@ -18,10 +20,19 @@ pub(crate) fn of(
 ) -> Result<ContainerConfig, Error> {
     spec.check()?;
     check_mounts(spec)?;
-    let network = match extras.sandbox {
-        true => format!("container:{}", names::sandbox(&spec.id.pod)),
-        false => options.network.clone(),
+    let sandbox = || format!("container:{}", names::sandbox(&spec.id.pod));
+    let network = if extras.sandbox { sandbox() } else { options.network.clone() };
+    spec.check_sysctls(&extras.sysctls, |namespace| match namespace {
+        SysctlNamespace::Network => extras.sandbox,
+        _ => extras.ipc_namespace != NamespaceMode::Node,
+    })?;
+    let shared = |mode| match mode {
+        NamespaceMode::Node => Some("host".to_owned()),
+        NamespaceMode::Pod => Some(sandbox()),
+        _ => None,
     };
+    let target = extras.target.as_ref().map(|task| format!("container:{}", names::container(task)));
+    let processes = shared(extras.pid_namespace).or(target);
     Ok(ContainerConfig {
         image: spec.image.clone(),
         entrypoint: spec.command.clone(),
@@ -29,19 +40,18 @@ pub(crate) fn of(
         env: spec.env.iter().map(|(name, value)| format!("{name}={value}")).collect(),
         working_dir: spec.working_dir.as_ref().map(|dir| dir.to_string_lossy().into_owned()),
         labels: names::labels(spec, &options.node),
-        binds: spec.mounts.iter().map(bind).collect(),
+        binds: spec.mounts.iter().map(|mount| bind(mount, extras)).collect(),
         console: spec.console,
-        resources: resources(spec, extras, options),
+        resources: resources(spec.resources, extras, options),
         stop_signal: extras.stop_signal,
         // A container that shares another one's network also shares its host name.
         host_name: extras.host_name.clone().filter(|_| !network.starts_with("container:")),
         network,
-        processes: extras
-            .target
-            .as_ref()
-            .map(|task| format!("container:{}", names::container(task))),
         // If the container shares another one's processes, that one already has an init process.
-        init: options.init && extras.target.is_none(),
+        init: options.init && processes.is_none(),
+        processes,
+        ipc: shared(extras.ipc_namespace),
+        sysctls: extras.sysctls.clone(),
         log_driver: options.log_driver.clone(),
         user: user(&spec.security),
         security: spec.security.clone(),
@@ -49,8 +59,13 @@ pub(crate) fn of(
     })
 }
 
-fn resources(spec: &TaskSpec, extras: &TaskExtras, options: &DockerOptions) -> Resources {
-    let limits = spec.resources.effective();
+/// What a task with these limits may use.
+pub(crate) fn resources(
+    limits: quorate_executor::Resources,
+    extras: &TaskExtras,
+    options: &DockerOptions,
+) -> Resources {
+    let limits = limits.effective();
     let quota = |milli: u64| signed(milli.saturating_mul(100)).max(MIN_CPU_QUOTA_US);
     Resources {
         memory_bytes: limits.memory_bytes.map(|bytes| signed(bytes).max(MIN_MEMORY_BYTES)),
@@ -89,11 +104,12 @@ fn seccomp(spec: &TaskSpec) -> Result<Option<String>, Error> {
     }
 }
 
-fn bind(mount: &quorate_executor::Mount) -> Bind {
+fn bind(mount: &Mount, extras: &TaskExtras) -> Bind {
     Bind {
         source: mount.host_path.clone(),
         target: mount.task_path.clone(),
         read_only: mount.read_only,
+        propagation: extras.mount_propagation.get(&mount.task_path).copied(),
     }
 }
 
@@ -117,7 +133,6 @@ fn check_mounts(spec: &TaskSpec) -> Result<(), Error> {
 mod tests {
     use super::*;
     use crate::tests::support::spec;
-    use quorate_executor::Mount;
 
     #[test]
     fn a_specification_becomes_a_container() {
@@ -162,7 +177,7 @@ mod tests {
             let mut spec = spec("web");
             (spec.resources.cpu_milli, spec.resources.memory_bytes) = (Some(cpu), Some(memory));
             let options = DockerOptions::new("node-1", "/tmp");
-            let resources = resources(&spec, &TaskExtras::default(), &options);
+            let resources = resources(spec.resources, &TaskExtras::default(), &options);
             (resources.cpu_quota_us, resources.memory_bytes)
         };
         assert_eq!(limits(0, 0), (None, None), "a limit of zero is none");

@@ -15,8 +15,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, iter};
 use quorate_executor::{
-    Capabilities, Error, Event, ExecSession, ExecSpec, Executor, Found, Health, Observed, Pull,
-    Started, Stop, TaskExtras, TaskId, TaskSpec, Usage,
+    Capabilities, Error, Event, ExecSession, ExecSpec, Executor, Found, Health, NamespaceMode,
+    Observed, Pull, Resources, Started, Stop, TaskExtras, TaskId, TaskSpec, Usage,
 };
 use quorate_seams::{Seams, spawn_detached};
 use quorate_types::Uid;
@@ -232,6 +232,10 @@ impl Executor for DockerExecutor {
         capabilities.exec = true;
         capabilities.attach = true;
         capabilities.usage = true;
+        capabilities.namespaces = true;
+        capabilities.sysctls = true;
+        capabilities.mount_propagation = true;
+        capabilities.resize = true;
         capabilities.sandboxes = self.sees_networks;
         capabilities.limits_cpu = self.enforced.cpu;
         capabilities.limits_memory = self.enforced.memory;
@@ -266,6 +270,12 @@ impl Executor for DockerExecutor {
         self.shared.check_user(spec).await?;
         if let (None, Some(group)) = (spec.security.user, spec.security.group) {
             blueprint.user = Some(self.shared.user_in_group(spec, group).await?);
+        }
+        if [extras.pid_namespace, extras.ipc_namespace].contains(&NamespaceMode::Pod) {
+            let sandbox = self.shared.sandbox(&spec.id.pod, extras.host_name.as_deref()).await?;
+            blueprint
+                .ipc
+                .take_if(|_| extras.ipc_namespace == NamespaceMode::Pod && !sandbox.shares_ipc);
         }
         self.shared.create(&spec.id, &blueprint).await
     }
@@ -361,6 +371,24 @@ impl Executor for DockerExecutor {
         let attached =
             attached.map_err(|fault| unreachable(&format!("attaching to {task}"), &fault))?;
         Ok(session::attached(attached, calls.clone(), task.to_string()))
+    }
+
+    async fn resize(
+        &self,
+        task: &TaskId,
+        limits: Resources,
+        extras: &TaskExtras,
+    ) -> Result<(), Error> {
+        self.shared.running(task).await?;
+        let resources = blueprint::resources(limits, extras, &self.shared.options);
+        let calls = &self.shared.calls;
+        match calls.ask(calls.engine.update(&names::container(task), &resources)).await {
+            Ok(()) => Ok(()),
+            Err(EngineError::Refused(reason) | EngineError::Failed(reason)) => {
+                Err(Error::Invalid { task: task.clone(), field: "resources", reason })
+            }
+            Err(fault) => Err(unreachable(&format!("resizing task {task}"), &fault)),
+        }
     }
 
     async fn usage(&self, task: &TaskId) -> Result<Usage, Error> {

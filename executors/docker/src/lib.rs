@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! agent ── DockerExecutor ── trait Engine ── bollard ── unix socket ── dockerd ── container …
-//!             │                               └─ one more for each pod with a network of its own
+//!             │                               └─ one more for each pod whose tasks share namespaces
 //!             └─ journal directory: which signals were sent, when a grace ends
 //! ```
 //!

@@ -2,7 +2,7 @@
 //! generated here so that no registry is needed. Pure.
 
 /// The image's name on the engine.
-pub(crate) const IMAGE: &str = "quorate-pause:1";
+pub(crate) const IMAGE: &str = "quorate-pause:2";
 /// The path of the program in the image.
 pub(crate) const PROGRAM: &str = "/pause";
 
@@ -12,12 +12,16 @@ const BLOCK: usize = 512;
 const BASE: u64 = 0x40_0000;
 const HEADERS: u16 = 64 + 56;
 
-/// The ELF machine type, and instructions that wait for signals in a loop.
+/// The ELF machine type, and instructions that wait for signals in a loop. They ignore SIGCHLD
+/// first, so that the kernel reaps the orphans of a pod that shares its PID namespace.
 #[cfg(target_arch = "aarch64")]
 const WAIT: (u16, &[u8]) = (
     183,
-    // x0 to x4 = 0; x8 = ppoll; svc 0; repeat
     &[
+        // x0 = SIG_IGN; push 0, 0, 0, x0; x0 = SIGCHLD; x1 = sp; x2 = 0; x3 = 8; x8 = rt_sigaction; svc 0
+        0x20, 0x00, 0x80, 0xd2, 0xff, 0x7f, 0xbf, 0xa9, 0xe0, 0x7f, 0xbf, 0xa9, 0x20, 0x02, 0x80,
+        0xd2, 0xe1, 0x03, 0x00, 0x91, 0x02, 0x00, 0x80, 0xd2, 0x03, 0x01, 0x80, 0xd2, 0xc8, 0x10,
+        0x80, 0xd2, 0x01, 0x00, 0x00, 0xd4, // x0 to x4 = 0; x8 = ppoll; svc 0; repeat
         0x00, 0x00, 0x80, 0xd2, 0x01, 0x00, 0x80, 0xd2, 0x02, 0x00, 0x80, 0xd2, 0x03, 0x00, 0x80,
         0xd2, 0x04, 0x00, 0x80, 0xd2, 0x28, 0x09, 0x80, 0xd2, 0x01, 0x00, 0x00, 0xd4, 0xf9, 0xff,
         0xff, 0x17,
@@ -26,8 +30,13 @@ const WAIT: (u16, &[u8]) = (
 #[cfg(not(target_arch = "aarch64"))]
 const WAIT: (u16, &[u8]) = (
     62,
-    // mov eax, pause; syscall; repeat
-    &[0xb8, 0x22, 0x00, 0x00, 0x00, 0x0f, 0x05, 0xeb, 0xf7],
+    &[
+        // push 0, 0, 0, SIG_IGN; rsi = rsp; edi = SIGCHLD; edx = 0; r10d = 8; eax = rt_sigaction; syscall
+        0x6a, 0x00, 0x6a, 0x00, 0x6a, 0x00, 0x6a, 0x01, 0x48, 0x89, 0xe6, 0xbf, 0x11, 0x00, 0x00,
+        0x00, 0x31, 0xd2, 0x41, 0xba, 0x08, 0x00, 0x00, 0x00, 0xb8, 0x0d, 0x00, 0x00, 0x00, 0x0f,
+        0x05, // eax = pause; syscall; repeat
+        0xb8, 0x22, 0x00, 0x00, 0x00, 0x0f, 0x05, 0xeb, 0xf7,
+    ],
 );
 
 /// The root file system as a tar archive.
@@ -83,7 +92,7 @@ mod tests {
     use std::process::Command;
 
     #[test]
-    fn the_archive_holds_a_program_that_waits() {
+    fn the_archive_holds_a_program_that_reaps_children_and_waits() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("rootfs.tar"), rootfs()).unwrap();
         let unpacked = Command::new("tar").args(["-xf", "rootfs.tar"]).current_dir(&dir).status();
@@ -94,7 +103,14 @@ mod tests {
         let call = format!("/proc/{}/syscall", waiting.id());
         let waits =
             || std::fs::read_to_string(&call).is_ok_and(|call| !call.starts_with("running"));
-        while !waits() {
+        let status = format!("/proc/{}/status", waiting.id());
+        let reaps = || {
+            let status = std::fs::read_to_string(&status).unwrap();
+            let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap();
+            // The bit of SIGCHLD.
+            u64::from_str_radix(ignored.trim(), 16).unwrap() & (1 << 16) != 0
+        };
+        while !(reaps() && waits()) {
             assert_eq!(waiting.try_wait().unwrap(), None);
             std::thread::yield_now();
         }

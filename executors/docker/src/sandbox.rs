@@ -1,11 +1,12 @@
-//! Sandboxes: an additional container for each pod that has its own network. It holds the network
-//! namespace and the host name, and does nothing else. The containers of the pod's tasks join it.
+//! Sandboxes: an additional container for each pod that has its own network, or whose tasks share
+//! their IPC or PID namespace. It holds these namespaces and the host name, and does nothing else.
+//! The containers of the pod's tasks join it.
 //!
 //! Invariant: a marker file exists for as long as the container may exist. Without it, removing a
 //! pod needs no call to the engine.
 
 use crate::calls::unreachable;
-use crate::engine::{Container, ContainerConfig, EngineError, EngineResult, Phase};
+use crate::engine::{Container, ContainerConfig, EngineError, EngineResult, Phase, SHAREABLE};
 use crate::executor::Shared;
 use crate::start::{POLL_INTERVAL, REMOVAL_POLLS};
 use crate::{names, pause};
@@ -17,6 +18,13 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
+/// A running sandbox.
+pub(crate) struct Sandbox {
+    pid: u32,
+    /// Whether tasks can join its IPC namespace. Those of earlier releases do not allow that.
+    pub(crate) shares_ipc: bool,
+}
+
 impl Shared {
     /// The network namespace of a pod's sandbox, which is created and started if necessary.
     pub(crate) async fn open_sandbox(
@@ -24,18 +32,27 @@ impl Shared {
         pod: &Uid,
         host_name: Option<&str>,
     ) -> Result<OwnedFd, Error> {
+        let (name, Sandbox { pid, .. }) =
+            (names::sandbox(pod), self.sandbox(pod, host_name).await?);
+        let network = File::open(format!("/proc/{pid}/ns/net"));
+        network.map(OwnedFd::from).map_err(|error| {
+            Error::io(format!("opening the network namespace of sandbox {name}"), error)
+        })
+    }
+
+    /// A pod's sandbox, which is created and started if necessary.
+    pub(crate) async fn sandbox(
+        &self,
+        pod: &Uid,
+        host_name: Option<&str>,
+    ) -> Result<Sandbox, Error> {
         let name = names::sandbox(pod);
         let _turn = self.turns.take(&name).await;
         let note = self.sandbox_note(pod);
         File::create(&note)
             .map_err(|error| Error::io(format!("writing {}", note.display()), error))?;
         let running = self.run_sandbox(&name, pod, host_name).await;
-        let pid =
-            running.map_err(|fault| unreachable(&format!("starting sandbox {name}"), &fault))?;
-        let network = File::open(format!("/proc/{pid}/ns/net"));
-        network.map(OwnedFd::from).map_err(|error| {
-            Error::io(format!("opening the network namespace of sandbox {name}"), error)
-        })
+        running.map_err(|fault| unreachable(&format!("starting sandbox {name}"), &fault))
     }
 
     async fn run_sandbox(
@@ -43,11 +60,13 @@ impl Shared {
         name: &str,
         pod: &Uid,
         host_name: Option<&str>,
-    ) -> EngineResult<u32> {
+    ) -> EngineResult<Sandbox> {
         let engine = &self.calls.engine;
         for _ in 0..REMOVAL_POLLS {
             match self.calls.ask(engine.inspect(name)).await? {
-                Some(Container { phase: Phase::Running, pid: Some(pid), .. }) => return Ok(pid),
+                Some(Container { phase: Phase::Running, pid: Some(pid), shares_ipc, .. }) => {
+                    return Ok(Sandbox { pid, shares_ipc });
+                }
                 Some(Container { phase: Phase::Created | Phase::Exited, .. }) => {
                     self.calls.ask(engine.start(name)).await?;
                 }
@@ -121,6 +140,7 @@ fn blueprint(node: &str, pod: &Uid, host_name: Option<&str>) -> ContainerConfig 
         image: pause::IMAGE.to_owned(),
         labels: names::sandbox_labels(pod, node),
         network: "none".to_owned(),
+        ipc: Some(SHAREABLE.to_owned()),
         log_driver: "none".to_owned(),
         host_name: host_name.map(str::to_owned),
         user: Some("65535:65535".to_owned()),

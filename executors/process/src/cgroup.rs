@@ -8,9 +8,11 @@
 //! is mounted. A task only gets groups for the limits that it has, because moving a process into a
 //! group can take milliseconds.
 
+use crate::procfs::descendants;
 use quorate_executor::{Resources, TaskId};
 use quorate_types::Uid;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,6 +21,9 @@ use std::path::{Path, PathBuf};
 const PERIOD_US: u64 = 100_000;
 /// The smallest quota that the kernel accepts.
 const MIN_QUOTA_US: u64 = 1_000;
+
+/// How often to look for processes that a task has forked while it was being moved into a group.
+const MAX_MOVE_PASSES: usize = 16;
 
 /// An available controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -277,6 +282,42 @@ impl Group {
             match fs::write(&file, value) {
                 Err(error) if *lenient && error.kind() == io::ErrorKind::InvalidInput => {}
                 written => written.map_err(named(&file))?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives a running task this group: changes it if it is among its `groups`, and otherwise moves
+    /// the descendants of its reaper into it.
+    pub(crate) fn resize(self, groups: &mut Vec<Self>, reaper: i32) -> io::Result<()> {
+        // In version 1, the limit of memory can never exceed that of memory and swap together. One of
+        // the two orders suits a higher limit, and the other a lower one.
+        for Setting { file, value, .. } in self.settings.iter().rev() {
+            let _ = fs::write(self.dir.join(file), value);
+        }
+        self.make()?;
+        if let Some(known) = groups.iter_mut().find(|known| known.dir == self.dir) {
+            *known = Self { memory: self.memory.or(known.memory.take()), ..self };
+            return Ok(());
+        }
+        self.take_descendants(reaper)?;
+        groups.push(self);
+        Ok(())
+    }
+
+    fn take_descendants(&self, root: i32) -> io::Result<()> {
+        let mut moved = BTreeSet::new();
+        for _ in 0..MAX_MOVE_PASSES {
+            let before = moved.len();
+            for process in descendants(root, &[]).iter().filter(|it| moved.insert(it.pid)) {
+                match fs::write(self.dir.join("cgroup.procs"), process.pid.to_string()) {
+                    // The process has exited meanwhile.
+                    Err(error) if error.raw_os_error() == Some(libc::ESRCH) => {}
+                    written => written?,
+                }
+            }
+            if moved.len() == before {
+                break;
             }
         }
         Ok(())

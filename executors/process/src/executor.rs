@@ -3,7 +3,7 @@
 use crate::cgroup::Controllers;
 use crate::convert::idle;
 use crate::feed::Feed;
-use crate::launch::{HostFeatures, Launch};
+use crate::launch::{HostFeatures, Launch, shares};
 use crate::options::ProcessOptions;
 use crate::pod::Pod;
 use crate::procfs::Process;
@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use quorate_executor::{
     Capabilities, Error, Event, ExecSession, ExecSpec, Executor, Found, Health, Mount, Observed,
-    Pull, Started, Stop, TaskExtras, TaskId, TaskSpec, Usage, is_plain_name,
+    Pull, Resources, Started, Stop, TaskExtras, TaskId, TaskSpec, Usage, is_plain_name,
 };
 use quorate_images::Images;
 use quorate_seams::sync::Mutex;
@@ -148,9 +148,14 @@ impl Executor for ProcessExecutor {
         capabilities.attach = true;
         capabilities.usage = true;
         capabilities.deadlines = true;
+        capabilities.resize = true;
+        // Processes share both with their node anyway.
+        capabilities.namespaces = true;
+        capabilities.mount_propagation = true;
         let HostFeatures { privileged, user_namespaces, sandboxes, controllers, .. } =
             &self.shared.features;
         capabilities.sandboxes = *sandboxes;
+        capabilities.sysctls = *sandboxes;
         capabilities.mounts = *privileged || *user_namespaces;
         // Every pod has such files. They alone are no reason to put all tasks into user namespaces.
         capabilities.file_mounts = *privileged;
@@ -181,6 +186,9 @@ impl Executor for ProcessExecutor {
         let entry = image::resolve(&spec.image, &Pull::default(), &self.shared).await?;
         let mut launch = Launch::resolve(spec, extras, entry.as_deref(), &self.shared.features)?;
         work_dir::provide(&mut launch, spec)?;
+        if let Some(entry) = entry.filter(|_| spec.command.is_empty()) {
+            image::keep_visible(&mut launch, &entry);
+        }
         if let Some(log) = &extras.termination_log {
             make_room(log, &spec.mounts);
         }
@@ -275,6 +283,17 @@ impl Executor for ProcessExecutor {
     async fn attach(&self, task: &TaskId, stdin: bool) -> Result<ExecSession, Error> {
         let pod = self.pod_of(task).ok_or_else(|| Error::Absent(task.clone()))?;
         session::attach(&pod, task, stdin).await
+    }
+
+    async fn resize(
+        &self,
+        task: &TaskId,
+        limits: Resources,
+        extras: &TaskExtras,
+    ) -> Result<(), Error> {
+        let pod = self.pod_of(task).ok_or_else(|| Error::Absent(task.clone()))?;
+        let groups = self.shared.features.controllers.groups(task, limits, shares(extras));
+        pod.resize(task, groups).await
     }
 
     async fn usage(&self, task: &TaskId) -> Result<Usage, Error> {

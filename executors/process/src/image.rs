@@ -6,8 +6,9 @@
 //! command is an absolute path.
 
 use crate::executor::Shared;
-use crate::launch::is_executable;
-use quorate_executor::{Error, Pull, is_plain_name};
+use crate::launch::{Launch, is_executable};
+use crate::work_dir::hides;
+use quorate_executor::{Error, Mount, Pull, is_plain_name};
 use quorate_images::{Digest, ImageOptions, Platform, Reference};
 use quorate_seams::spawn_blocking;
 use std::path::{Path, PathBuf};
@@ -15,6 +16,9 @@ use std::path::{Path, PathBuf};
 /// The directory of fetched programs. It lies beside the pods' directories, under a name that no
 /// pod has.
 const FETCHED: &str = ".images";
+
+/// Where a task sees its program if one of its mounts covers the program's own path.
+const MOUNT_POINT: &str = "/.quorate/image";
 
 /// The sources from which programs are fetched.
 pub(crate) fn sources(options: &crate::ProcessOptions) -> ImageOptions {
@@ -45,6 +49,22 @@ pub(crate) async fn resolve(
         Some((_, digest)) => whole(image, path, digest).await.map(Some),
         None => Ok(Some(path)),
     }
+}
+
+/// Makes a task execute its program at another path if a mount hides it, as a volume at `/tmp` does
+/// with an image directory below `/tmp`.
+pub(crate) fn keep_visible(launch: &mut Launch, program: &Path) {
+    // The program may be a link, and so may each directory above it.
+    let mut places = program.ancestors().filter_map(|path| path.canonicalize().ok());
+    if !places.any(|place| launch.mounts.iter().any(|mount| hides(mount, &place))) {
+        return;
+    }
+    // Some programs decide by their name what they do.
+    let task_path = Path::new(MOUNT_POINT).join(program.file_name().unwrap_or_default());
+    if let Some(command) = launch.argv.first_mut() {
+        *command = task_path.to_string_lossy().into_owned();
+    }
+    launch.mounts.push(Mount { host_path: program.to_owned(), task_path, read_only: true });
 }
 
 fn local(image: &str, images: Option<&Path>) -> Result<PathBuf, Error> {

@@ -7,7 +7,10 @@
 use crate::cgroup::{Controllers, Group};
 use crate::environment::{DEFAULT_PATH, variables};
 use crate::shim::check_security;
-use quorate_executor::{Console, Error, Mount, Seccomp, Security, TaskExtras, TaskId, TaskSpec};
+use quorate_executor::{
+    Console, Error, Mount, MountPropagation, NamespaceMode, Seccomp, Security, Sysctl,
+    SysctlNamespace, TaskExtras, TaskId, TaskSpec,
+};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
@@ -49,12 +52,19 @@ pub(crate) struct Launch {
     /// The signal that asks the task to stop, if it is not SIGTERM.
     #[serde(default)]
     pub(crate) stop_signal: Option<i32>,
+    /// Kernel parameters of the pod's namespaces.
+    #[serde(default)]
+    pub(crate) sysctls: Vec<Sysctl>,
+    /// The paths in the task of those mounts that receive later mounts of the host.
+    #[serde(default)]
+    pub(crate) downstream: Vec<PathBuf>,
 }
 
 /// How a task's mount namespace differs from the host's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct MountNamespace {
     pub(crate) mounts: Vec<Mount>,
+    pub(crate) downstream: Vec<PathBuf>,
     pub(crate) read_only_root: bool,
 }
 
@@ -94,8 +104,10 @@ impl Launch {
         spec.check()?;
         let mut security = Box::new(security(spec, features)?);
         let user = security.user.unwrap_or_else(|| rustix::process::geteuid().as_raw());
-        // Joining a group takes time, so containers without a CPU request do not get one.
-        let shares = extras.cpu_shares().filter(|_| extras.cpu_request_milli != Some(0));
+        spec.check_sysctls(&extras.sysctls, |namespace| match namespace {
+            SysctlNamespace::Network => extras.sandbox,
+            _ => features.sandboxes && extras.ipc_namespace != NamespaceMode::Node,
+        })?;
         let own_mounts = features.has_mount_namespace(spec);
         let writable = if own_mounts { None } else { landlock_paths(&spec.mounts, &mut security) };
         check_mounts(spec, own_mounts, writable.is_some())?;
@@ -109,13 +121,20 @@ impl Launch {
             mounts: spec.mounts.clone(),
             security,
             writable,
-            groups: features.controllers.groups(&spec.id, spec.resources, shares),
+            groups: features.controllers.groups(&spec.id, spec.resources, shares(extras)),
             // The sandbox already has the host name.
             host_name: extras.host_name.clone().filter(|_| own_mounts && !extras.sandbox),
             sandbox: extras.sandbox,
             oom_score: extras.oom_score,
             stop_signal: extras.stop_signal,
+            sysctls: extras.sysctls.clone(),
+            downstream: downstream(extras)?,
         })
+    }
+
+    /// Whether the task is in an IPC namespace of its pod. Pods have one only to set its parameters.
+    pub(crate) fn has_own_ipc(&self) -> bool {
+        self.sysctls.iter().any(|sysctl| sysctl.namespace() == Some(SysctlNamespace::Ipc))
     }
 
     /// The task's mount namespace; `None` if it is the host's.
@@ -125,7 +144,11 @@ impl Launch {
         }
         let read_only_root = self.security.read_only_root;
         let needed = read_only_root || self.mounts.iter().any(is_moved);
-        needed.then(|| MountNamespace { mounts: self.mounts.clone(), read_only_root })
+        needed.then(|| MountNamespace {
+            mounts: self.mounts.clone(),
+            downstream: self.downstream.clone(),
+            read_only_root,
+        })
     }
 
     /// The search path for commands without a slash: the task's own `PATH`.
@@ -133,6 +156,25 @@ impl Launch {
         let path = self.env.iter().rev().find(|(name, _)| name == "PATH");
         path.map_or(DEFAULT_PATH, |(_, value)| value.as_str())
     }
+}
+
+/// The weight of a task's CPU group. Joining a group takes time, so containers without a CPU request
+/// do not get one.
+pub(crate) fn shares(extras: &TaskExtras) -> Option<u64> {
+    extras.cpu_shares().filter(|_| extras.cpu_request_milli != Some(0))
+}
+
+/// The mounts that follow the host. None may lead back to it: what the shim mounts to build the
+/// task's view would appear there, too.
+fn downstream(extras: &TaskExtras) -> Result<Vec<PathBuf>, Error> {
+    let path = |(path, mode): (&PathBuf, &MountPropagation)| match mode {
+        MountPropagation::HostToTask => Ok(path.clone()),
+        _ => Err(unsupported(format!(
+            "bidirectional mount propagation at {}; run the pod as a container",
+            path.display()
+        ))),
+    };
+    extras.mount_propagation.iter().map(path).collect()
 }
 
 /// The files to which a command may refer, in order: the command itself if it contains a slash,

@@ -4,6 +4,7 @@
 //! Each request uses its own connection. A request without a response therefore needs no clean-up,
 //! and all requests can be repeated.
 
+use crate::cgroup::Group;
 use crate::convert::{idle, unexpected, unreachable};
 use crate::ensure::{Ensured, ensure, in_dir};
 use crate::executor::{KIND, Shared};
@@ -52,7 +53,7 @@ impl Pod {
     /// Creates a task, and starts a shim if there is none.
     pub(crate) async fn create(&self, launch: crate::launch::Launch) -> Result<(), Error> {
         let task = launch.id.clone();
-        match self.ask_started(Op::Create(launch)).await? {
+        match self.ask_started(Op::Create(Box::new(launch))).await? {
             Reply::Done => Ok(()),
             reply => Err(unexpected(reply, &task)),
         }
@@ -105,6 +106,20 @@ impl Pod {
             }
             Ok(other) => Err(unexpected(other, &self.about())),
             Err(CallError::Broken(reason)) => Err(unreachable(reason)),
+        }
+    }
+
+    pub(crate) async fn resize(&self, task: &TaskId, groups: Vec<Group>) -> Result<(), Error> {
+        match self.ask(Op::Resize { task: task.clone(), groups }).await {
+            Ok(Reply::Done) => Ok(()),
+            Ok(Reply::State(_)) => Err(Error::does_not_run(task)),
+            Ok(Reply::Refused(Refusal::Version { .. } | Refusal::Malformed(_))) => {
+                let what = "resizing a pod that an earlier release has started".to_owned();
+                Err(Error::Unsupported { executor: KIND, what })
+            }
+            Ok(other) => Err(unexpected(other, task)),
+            Err(CallError::Broken(reason)) => Err(unreachable(reason)),
+            Err(CallError::NoShim) => Err(idle(self.observe(task).await, task)),
         }
     }
 

@@ -85,6 +85,11 @@ impl Records {
         // An interrupted removal may have left these files.
         record::remove(&self.path(&launch.id, "run"))?;
         record::remove(&self.path(&launch.id, "exit"))?;
+        self.update(launch)
+    }
+
+    /// Records a change of a task that exists.
+    pub(crate) fn update(&self, launch: &Launch) -> io::Result<()> {
         let dir = Some(self.dir.clone());
         let file = TaskFile { boot: boot()?, dir, launch: launch.clone() };
         record::write(&self.path(&launch.id, "task"), &file)
@@ -210,6 +215,8 @@ mod tests {
             sandbox: false,
             oom_score: None,
             stop_signal: None,
+            sysctls: Vec::new(),
+            downstream: Vec::new(),
         };
         let records = Records::new(dir.path().into(), pod);
         (dir, records, launch)

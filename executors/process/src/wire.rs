@@ -5,6 +5,7 @@
 //! protocol, and a shim rejects newer versions. A newer agent keeps using old versions for as long
 //! as old shims may exist.
 
+use crate::cgroup::Group;
 use crate::launch::Launch;
 use quorate_executor::{ExitRecord, Started, Stop, TaskId};
 use serde::de::DeserializeOwned;
@@ -13,8 +14,8 @@ use std::io;
 use std::time::Duration;
 
 /// Version of the protocol. Version 2 has added `exec` and `attach`, version 3 sandboxes, version 4
-/// deadlines.
-pub(crate) const VERSION: u32 = 4;
+/// deadlines, version 5 resizing and sysctls.
+pub(crate) const VERSION: u32 = 5;
 
 /// Maximum length of a frame in bytes. The kernel accepts at most 6 MiB of arguments and
 /// environment.
@@ -33,7 +34,9 @@ impl Request {
     /// A request with the oldest version that supports the operation, so that shims of earlier
     /// releases accept it.
     pub(crate) fn new(op: Op) -> Self {
-        let v = match op {
+        let v = match &op {
+            Op::Resize { .. } => 5,
+            Op::Create(launch) if !launch.sysctls.is_empty() => 5,
             Op::StartUntil { .. } | Op::ExtendDeadline(_) => 4,
             Op::Sandbox { .. } => 3,
             Op::Exec { .. } | Op::Attach { .. } => 2,
@@ -51,7 +54,7 @@ pub(crate) enum Op {
     Sandbox {
         host_name: Option<String>,
     },
-    Create(Launch),
+    Create(Box<Launch>),
     Start(TaskId),
     /// Starts a task that is killed at this time of `CLOCK_BOOTTIME`.
     StartUntil {
@@ -60,6 +63,11 @@ pub(crate) enum Op {
     },
     /// Postpones the deadlines of all running tasks.
     ExtendDeadline(Duration),
+    /// Changes the control groups of a running task, and adds those that it lacks.
+    Resize {
+        task: TaskId,
+        groups: Vec<Group>,
+    },
     Observe(TaskId),
     Stop {
         task: TaskId,

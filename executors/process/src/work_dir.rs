@@ -48,8 +48,8 @@ fn make(dir: &Path, user: Option<u32>, group: Option<u32>) -> io::Result<PathBuf
     dir.canonicalize()
 }
 
-/// Whether a mount puts other files in place of a directory of the host.
-fn hides(mount: &Mount, dir: &Path) -> bool {
+/// Whether a mount puts other files in place of a path of the host.
+pub(crate) fn hides(mount: &Mount, path: &Path) -> bool {
     mount.host_path != mount.task_path
-        && mount.task_path.canonicalize().is_ok_and(|covered| dir.starts_with(covered))
+        && mount.task_path.canonicalize().is_ok_and(|covered| path.starts_with(covered))
 }

@@ -5,7 +5,7 @@ use futures::sink::{SinkExt, drain};
 use futures::stream::{BoxStream, StreamExt};
 use quorate_executor::{
     Capabilities, Error, Event, ExecEvent, ExecSession, ExecSpec, Executor, ExitCause, ExitRecord,
-    Found, Health, Observed, Started, Stop, TaskExtras, TaskId, TaskSpec, Usage,
+    Found, Health, Observed, Resources, Started, Stop, TaskExtras, TaskId, TaskSpec, Usage,
 };
 use quorate_seams::SystemClock;
 use quorate_types::Uid;
@@ -52,6 +52,8 @@ pub struct State {
     pub has_deadlines: bool,
     /// The deadlines of tasks, which only the test enforces.
     pub deadlines: BTreeMap<TaskId, Duration>,
+    /// The executor lacks the capability `resize`.
+    pub cannot_resize: bool,
 }
 
 #[derive(Debug)]
@@ -120,6 +122,8 @@ impl Executor for FakeExecutor {
         capabilities.names = true;
         capabilities.exec = true;
         capabilities.usage = true;
+        capabilities.sysctls = true;
+        capabilities.resize = !self.state().cannot_resize;
         capabilities.deadlines = self.state().has_deadlines;
         capabilities
     }
@@ -222,6 +226,18 @@ impl Executor for FakeExecutor {
         };
         let input = drain().sink_map_err(|never: Infallible| match never {});
         Ok(ExecSession::new(Box::pin(input), events))
+    }
+
+    async fn resize(
+        &self,
+        task: &TaskId,
+        limits: Resources,
+        extras: &TaskExtras,
+    ) -> Result<(), Error> {
+        let mut state = self.reach()?;
+        state.specs.get_mut(task).ok_or_else(|| Error::Absent(task.clone()))?.resources = limits;
+        state.extras.entry(task.clone()).or_default().cpu_request_milli = extras.cpu_request_milli;
+        Ok(())
     }
 
     async fn usage(&self, task: &TaskId) -> Result<Usage, Error> {

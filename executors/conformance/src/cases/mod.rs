@@ -18,8 +18,10 @@ mod launch;
 mod lifecycle;
 mod limits;
 mod mounts;
+mod namespaces;
 mod network;
 mod recovery;
+mod resize;
 mod security;
 mod stop;
 mod streams;
@@ -46,6 +48,8 @@ pub fn all() -> Vec<Case> {
         attach::CASES,
         network::CASES,
         deadlines::CASES,
+        namespaces::CASES,
+        resize::CASES,
     ]
     .concat()
 }

@@ -118,6 +118,7 @@ impl Executor for Faulty {
         capabilities.survives_agent = true;
         // These calls are not passed on.
         capabilities.deadlines = false;
+        capabilities.resize = false;
         capabilities
     }
 

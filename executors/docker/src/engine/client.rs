@@ -1,9 +1,9 @@
 //! The client for an engine behind a Unix socket. The only file that calls bollard.
 
-use super::convert::{body, container, fault, happening, message, usage};
+use super::convert::{body, container, fault, happening, message, update, usage};
 use super::{
     Container, ContainerConfig, ContainerEvent, Enforced, Engine, EngineError, EngineResult, Image,
-    Message, Session, Terminal,
+    Message, Resources, Session, Terminal,
 };
 use crate::image::{name_and_tag, registry};
 use async_trait::async_trait;
@@ -213,6 +213,10 @@ impl Engine for Client {
             }
             started => started,
         }
+    }
+
+    async fn update(&self, name: &str, resources: &Resources) -> EngineResult<()> {
+        self.docker().await?.update_container(name, update(resources)).await.map_err(fault)
     }
 
     async fn inspect(&self, name: &str) -> EngineResult<Option<Container>> {

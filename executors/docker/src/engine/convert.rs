@@ -3,18 +3,19 @@
 
 use super::{
     Bind, CPU_PERIOD_US, Container, ContainerConfig, ContainerEvent, EngineError, EngineResult,
-    Message, Phase,
+    Message, Phase, Resources, SHAREABLE,
 };
 use bollard::container::LogOutput;
 use bollard::errors::Error;
 use bollard::models::{
     ContainerCreateBody, ContainerInspectResponse, ContainerStateStatusEnum,
-    ContainerStatsResponse, EventMessage, HealthConfig, HostConfig, HostConfigLogConfig, Mount,
-    MountType, RestartPolicy, RestartPolicyNameEnum,
+    ContainerStatsResponse, ContainerUpdateBody, EventMessage, HealthConfig, HostConfig,
+    HostConfigLogConfig, Mount, MountBindOptions, MountBindOptionsPropagationEnum, MountType,
+    RestartPolicy, RestartPolicyNameEnum,
 };
 use bytes::Bytes;
 use jiff::Timestamp;
-use quorate_executor::Usage;
+use quorate_executor::{MountPropagation, Usage};
 use std::collections::HashMap;
 use std::path::PathBuf;
 
@@ -72,6 +73,7 @@ fn host_config(blueprint: &ContainerConfig) -> HostConfig {
         security.no_new_privileges.then(|| "no-new-privileges".to_owned()),
         blueprint.seccomp.as_ref().map(|profile| format!("seccomp={profile}")),
     ];
+    let sysctls = blueprint.sysctls.iter().map(|it| (it.name.clone(), it.value.clone()));
     HostConfig {
         memory: resources.memory_bytes,
         // No swap in addition to the memory limit.
@@ -84,6 +86,8 @@ fn host_config(blueprint: &ContainerConfig) -> HostConfig {
         pids_limit: resources.pids,
         network_mode: Some(blueprint.network.clone()),
         pid_mode: blueprint.processes.clone(),
+        ipc_mode: blueprint.ipc.clone(),
+        sysctls: Some(sysctls.collect()),
         init: Some(blueprint.init),
         log_config: Some(log),
         restart_policy: Some(RestartPolicy { name: never, maximum_retry_count: None }),
@@ -99,12 +103,31 @@ fn host_config(blueprint: &ContainerConfig) -> HostConfig {
     }
 }
 
+pub(super) fn update(resources: &Resources) -> ContainerUpdateBody {
+    ContainerUpdateBody {
+        memory: resources.memory_bytes,
+        memory_swap: resources.memory_bytes,
+        cpu_period: resources.cpu_quota_us.map(|_| CPU_PERIOD_US),
+        cpu_quota: resources.cpu_quota_us,
+        cpu_shares: resources.cpu_shares,
+        ..ContainerUpdateBody::default()
+    }
+}
+
 fn mount(bind: &Bind) -> Mount {
+    let options = |propagation| MountBindOptions {
+        propagation: Some(match propagation {
+            MountPropagation::Bidirectional => MountBindOptionsPropagationEnum::RSHARED,
+            _ => MountBindOptionsPropagationEnum::RSLAVE,
+        }),
+        ..MountBindOptions::default()
+    };
     Mount {
         typ: Some(MountType::BIND),
         source: Some(bind.source.to_string_lossy().into_owned()),
         target: Some(bind.target.to_string_lossy().into_owned()),
         read_only: Some(bind.read_only),
+        bind_options: bind.propagation.map(options),
         ..Mount::default()
     }
 }
@@ -113,7 +136,8 @@ pub(super) fn container(found: ContainerInspectResponse) -> EngineResult<Contain
     let state = found.state.unwrap_or_default();
     let config = found.config.unwrap_or_default();
     let labels = config.labels.unwrap_or_default();
-    let memory = found.host_config.and_then(|host| host.memory).filter(|bytes| *bytes > 0);
+    let host = found.host_config.unwrap_or_default();
+    let memory = host.memory.filter(|bytes| *bytes > 0);
     let layer = found.graph_driver.and_then(|mut driver| driver.data.remove("UpperDir"));
     let code = state.exit_code.unwrap_or_default();
     let Some(status) = state.status else {
@@ -133,6 +157,7 @@ pub(super) fn container(found: ContainerInspectResponse) -> EngineResult<Contain
         stop_signal: config.stop_signal.filter(|signal| !signal.is_empty()),
         layer: layer.map(PathBuf::from),
         memory_bytes: memory.and_then(|bytes| u64::try_from(bytes).ok()),
+        shares_ipc: host.ipc_mode.as_deref() == Some(SHAREABLE),
         created_ms: millis(found.created.as_deref()),
         started_ms: millis(state.started_at.as_deref()),
         finished_ms: millis(state.finished_at.as_deref()),

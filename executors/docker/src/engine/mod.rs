@@ -15,7 +15,9 @@ pub(crate) use convert::stamp_millis;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use quorate_executor::{Console, ExecInput, Login, Security, TerminalSize, Usage};
+use quorate_executor::{
+    Console, ExecInput, Login, MountPropagation, Security, Sysctl, TerminalSize, Usage,
+};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
@@ -46,6 +48,9 @@ pub(crate) type EngineResult<T> = Result<T, EngineError>;
 /// The period of the CPU quota; the kernel's default.
 pub(crate) const CPU_PERIOD_US: i64 = 100_000;
 
+/// The mode of an IPC namespace that other containers may join.
+pub(crate) const SHAREABLE: &str = "shareable";
+
 /// A container to be created.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ContainerConfig {
@@ -63,9 +68,12 @@ pub(crate) struct ContainerConfig {
     /// The signal that stops it; `None` for the one that its image specifies.
     pub(crate) stop_signal: Option<i32>,
     pub(crate) network: String,
-    /// The container whose processes it shares, as `container:NAME`; `None` for its own PID
-    /// namespace.
+    /// The container whose processes it shares, as `container:NAME`, or `host`; `None` for its own
+    /// PID namespace.
     pub(crate) processes: Option<String>,
+    /// The same for its IPC namespace, or [`SHAREABLE`].
+    pub(crate) ipc: Option<String>,
+    pub(crate) sysctls: Vec<Sysctl>,
     pub(crate) init: bool,
     pub(crate) log_driver: String,
     /// The user in the engine's format; `None` for the image's.
@@ -95,6 +103,7 @@ pub(crate) struct Bind {
     pub(crate) source: PathBuf,
     pub(crate) target: PathBuf,
     pub(crate) read_only: bool,
+    pub(crate) propagation: Option<MountPropagation>,
 }
 
 /// An image as the engine describes it.
@@ -123,6 +132,8 @@ pub(crate) struct Container {
     pub(crate) layer: Option<PathBuf>,
     /// Its memory limit, if it has one.
     pub(crate) memory_bytes: Option<u64>,
+    /// Whether other containers may join its IPC namespace.
+    pub(crate) shares_ipc: bool,
     /// Wall times in milliseconds since the Unix epoch; zero if unset.
     pub(crate) created_ms: i64,
     pub(crate) started_ms: i64,
@@ -211,6 +222,8 @@ pub(crate) trait Engine: Send + Sync + fmt::Debug + 'static {
     async fn create(&self, name: &str, blueprint: &ContainerConfig) -> EngineResult<()>;
     /// Starts a container. A running one stays as it is, and one that has exited starts again.
     async fn start(&self, name: &str) -> EngineResult<()>;
+    /// Changes the CPU and the memory that a container may use. What is `None` stays as it is.
+    async fn update(&self, name: &str, resources: &Resources) -> EngineResult<()>;
     /// Describes a container; `None` if there is no such container.
     async fn inspect(&self, name: &str) -> EngineResult<Option<Container>>;
     /// Sends a signal to a container's main process.

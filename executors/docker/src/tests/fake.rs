@@ -2,7 +2,7 @@
 
 use crate::engine::{
     Container, ContainerConfig, ContainerEvent, Enforced, Engine, EngineError, EngineResult, Image,
-    Message, Phase, Session, Terminal,
+    Message, Phase, Resources, SHAREABLE, Session, Terminal,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -32,6 +32,8 @@ pub(crate) enum Injection {
 #[derive(Debug, Default)]
 pub(crate) struct EngineState {
     pub(crate) containers: BTreeMap<String, Container>,
+    /// What each container was created from.
+    pub(crate) blueprints: BTreeMap<String, ContainerConfig>,
     pub(crate) images: BTreeSet<String>,
     /// The user that images specify.
     pub(crate) user: String,
@@ -141,8 +143,16 @@ impl EngineState {
         }
         let (id, labels) = (format!("id-of-{name}"), blueprint.labels.clone());
         let stop_signal = blueprint.stop_signal.map(|signal| signal.to_string());
-        let container =
-            Container { id, labels, stop_signal, created_ms: 50, ..Container::default() };
+        let shares_ipc = blueprint.ipc.as_deref() == Some(SHAREABLE);
+        self.blueprints.insert(name.to_owned(), blueprint.clone());
+        let container = Container {
+            id,
+            labels,
+            stop_signal,
+            shares_ipc,
+            created_ms: 50,
+            ..Container::default()
+        };
         self.containers.insert(name.to_owned(), container);
         self.tell(name);
         Ok(())
@@ -243,6 +253,10 @@ impl Engine for FakeEngine {
         let answer = self.act("start", name, |world| world.start(name)).await;
         tokio::task::yield_now().await;
         answer
+    }
+
+    async fn update(&self, name: &str, _resources: &Resources) -> EngineResult<()> {
+        self.act("update", name, |world| world.container(name).map(drop)).await
     }
 
     async fn inspect(&self, name: &str) -> EngineResult<Option<Container>> {

@@ -4,7 +4,7 @@ use super::fake::Injection;
 use super::support::Node;
 use crate::engine::{EngineError, Phase};
 use crate::{blueprint, names};
-use quorate_executor::{Executor, TaskExtras};
+use quorate_executor::{Executor, NamespaceMode, TaskExtras};
 
 #[tokio::test]
 async fn a_sandbox_survives_failures_until_its_pod_is_removed() {
@@ -45,4 +45,25 @@ async fn tasks_share_the_sandboxs_network_and_host_name() {
     let joined = blueprint::of(&node.spec, &extras, &options).unwrap();
     assert_eq!(joined.network, format!("container:{}", names::sandbox(&node.spec.id.pod)));
     assert_eq!(joined.host_name, None, "engines refuse another one");
+}
+
+#[tokio::test]
+async fn a_sandbox_holds_the_namespaces_that_the_tasks_of_a_pod_share() {
+    let node = Node::new().await;
+    let sandbox = names::sandbox(&node.spec.id.pod);
+    let modes = async |attempt, pid, ipc| {
+        let (mut spec, mut extras) = (node.spec.clone(), TaskExtras::default());
+        (spec.id.attempt, extras.pid_namespace, extras.ipc_namespace) = (attempt, pid, ipc);
+        node.executor.create_with(&spec, &extras).await.unwrap();
+        let made = node.engine.world().blueprints[&names::container(&spec.id)].clone();
+        (made.processes, made.ipc)
+    };
+    let (host, pod) = (Some("host".to_owned()), Some(format!("container:{sandbox}")));
+    assert_eq!(modes(0, NamespaceMode::Task, NamespaceMode::Task).await, (None, None));
+    assert_eq!(modes(1, NamespaceMode::Node, NamespaceMode::Node).await, (host.clone(), host));
+    assert!(!node.engine.world().containers.contains_key(&sandbox), "none was needed");
+    assert_eq!(modes(2, NamespaceMode::Pod, NamespaceMode::Pod).await, (pod.clone(), pod));
+    // Earlier releases have created sandboxes whose IPC namespace nobody can join.
+    node.engine.world().containers.get_mut(&sandbox).unwrap().shares_ipc = false;
+    assert_eq!(modes(3, NamespaceMode::Task, NamespaceMode::Pod).await, (None, None));
 }

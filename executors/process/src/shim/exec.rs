@@ -8,6 +8,7 @@ use crate::cgroup::Group;
 use crate::context::Context;
 use crate::exec_request::ExecRequest;
 use crate::launch::{Launch, MountNamespace, candidates};
+use quorate_executor::Sysctl;
 use rustix::fs::{Mode, OFlags, fchown, open};
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{
@@ -55,8 +56,10 @@ pub(super) struct Program {
     mount_namespace: Option<MountNamespace>,
     /// The task's own host name; `None` if it uses the machine's.
     host_name: Option<String>,
-    /// The sandbox that the task shares with its pod's other tasks, if it has one.
-    sandbox: Option<Sandbox>,
+    /// The namespaces that the task shares with its pod's other tasks.
+    sandboxes: Vec<Sandbox>,
+    /// The kernel parameters of these namespaces.
+    sysctls: Vec<Sysctl>,
     /// The files through which the process joins its control groups.
     cgroup_procs: Arc<[File]>,
     confinement: Confinement,
@@ -128,6 +131,7 @@ impl Program {
         if sandbox.is_none() && launch.sandbox {
             return Err(io::Error::other("the pod's network was lost with an earlier shim"));
         }
+        let ipc = inherited.ipc.clone().filter(|_| launch.has_own_ipc());
         // No task gets a lower score than the agent.
         let own = inherited.oom_score.as_deref().and_then(|own| own.trim().parse::<i32>().ok());
         let score = |score: u16| own.map_or(i32::from(score), |own| own.max(i32::from(score)));
@@ -144,7 +148,8 @@ impl Program {
             tty: launch.console.tty,
             mount_namespace: launch.mount_namespace(),
             host_name: launch.host_name.clone(),
-            sandbox,
+            sandboxes: sandbox.into_iter().chain(ipc).collect(),
+            sysctls: launch.sysctls.clone(),
             cgroup_procs: launch.groups.iter().map(procs).collect::<Result<_, _>>()?,
             confinement: Confinement::of(&launch.security)
                 .map_err(io::Error::other)?
@@ -166,7 +171,8 @@ impl Program {
             tty: request.tty,
             mount_namespace: None,
             host_name: None,
-            sandbox: None,
+            sandboxes: Vec::new(),
+            sysctls: Vec::new(),
             cgroup_procs: Arc::clone(&self.cgroup_procs),
             confinement: self.confinement.clone(),
         })
@@ -174,15 +180,19 @@ impl Program {
 
     /// The descriptors that the process needs besides its streams.
     pub(super) fn descriptors(&self) -> impl Iterator<Item = RawFd> {
-        let sandbox = self.sandbox.iter().flat_map(Sandbox::descriptors);
+        let sandbox = self.sandboxes.iter().flat_map(Sandbox::descriptors);
         self.cgroup_procs.iter().map(AsRawFd::as_raw_fd).chain(sandbox)
     }
 
     /// Gives this process, and everything that it forks, the program's namespaces. The error says why
     /// that failed.
     pub(super) fn enter_namespaces(&self) -> io::Result<()> {
-        if let Some(sandbox) = &self.sandbox {
-            sandbox.enter().context("entering the pod's network")?;
+        for sandbox in &self.sandboxes {
+            sandbox.enter().context("entering the pod's namespaces")?;
+        }
+        for sysctl in &self.sysctls {
+            let step = format!("setting sysctl {} to {:?}", sysctl.name, sysctl.value);
+            std::fs::write(sysctl.path(), &sysctl.value).context(step)?;
         }
         let unprivileged = self.mount_namespace.is_some() && userns::is_unprivileged();
         if unprivileged {
@@ -191,12 +201,13 @@ impl Program {
         if let Some(name) = &self.host_name {
             sys::take_name(name).context("setting the host name")?;
         }
-        let Some(MountNamespace { mounts, read_only_root }) = &self.mount_namespace else {
+        let Some(MountNamespace { mounts, downstream, read_only_root }) = &self.mount_namespace
+        else {
             return Ok(());
         };
         // The user of the program needs access to the directories of its mounts.
         umask(Mode::from_raw_mode(UMASK));
-        mount_ns::enter(mounts, *read_only_root)?;
+        mount_ns::enter(mounts, downstream, *read_only_root)?;
         if unprivileged {
             userns::give_up_capabilities().context("dropping capabilities")?;
         }

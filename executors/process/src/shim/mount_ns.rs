@@ -54,25 +54,33 @@ pub(super) fn rehearse() -> io::Result<()> {
     sys::take_name("rehearsal").context("setting a host name in it")?;
     // This mount requires all steps that any namespace requires.
     let (host_path, task_path) = ("/dev/null".into(), "/.quorate/null".into());
-    enter(&[Mount { host_path, task_path, read_only: true }], true)?;
+    enter(&[Mount { host_path, task_path, read_only: true }], &[], true)?;
     userns::give_up_capabilities().context("dropping capabilities")
 }
 
-/// Gives this process and its children a mount namespace. The error says which step failed.
-pub(super) fn enter(mounts: &[Mount], read_only_root: bool) -> io::Result<()> {
+/// Gives this process and its children a mount namespace. The mounts at the paths in `downstream`
+/// receive later mounts of the host. The error says which step failed.
+pub(super) fn enter(
+    mounts: &[Mount],
+    downstream: &[PathBuf],
+    read_only_root: bool,
+) -> io::Result<()> {
     sys::unshare_mounts().context("creating a mount namespace")?;
     let own_root = read_only_root || mounts.iter().any(|mount| lies_at_root(&mount.task_path));
     // Replacing the root requires private mounts. If the root stays, later mounts of the host
     // become visible, and the host can unmount its file systems.
-    let kind =
+    let usual =
         if own_root { MountPropagationFlags::PRIVATE } else { MountPropagationFlags::DOWNSTREAM };
-    mount_change("/", kind | MountPropagationFlags::REC)
-        .context("changing the mount propagation")?;
-    // All mounts are cloned before any of them covers another one.
+    // All mounts are cloned before any of them covers another one. A clone keeps the propagation
+    // that its original had then.
     let mut given = Vec::new();
-    for mount in mounts {
-        let step = format!("mount {}", mount.host_path.display());
-        given.push((mount, clone(&mount.host_path, mount.read_only).context(step)?));
+    for (kind, follows) in [(MountPropagationFlags::DOWNSTREAM, true), (usual, false)] {
+        mount_change("/", kind | MountPropagationFlags::REC)
+            .context("changing the mount propagation")?;
+        for mount in mounts.iter().filter(|it| downstream.contains(&it.task_path) == follows) {
+            let step = format!("mount {}", mount.host_path.display());
+            given.push((mount, clone(&mount.host_path, mount.read_only).context(step)?));
+        }
     }
     // Mounts that contain others come first.
     given.sort_by_key(|(mount, _)| mount.task_path.components().count());

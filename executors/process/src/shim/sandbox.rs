@@ -1,4 +1,5 @@
-//! The sandbox of a pod: a network and a host name that all its tasks share.
+//! The sandbox of a pod: a network and a host name that all its tasks share. A pod that sets
+//! parameters of an IPC namespace has a second one, with only that.
 //!
 //! The shim creates the namespaces on request, but does not enter them. A reaper enters them before
 //! it forks its task. The agent connects the network to others.
@@ -13,27 +14,34 @@ use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
 use std::sync::Arc;
 
-/// The namespaces of the current process.
-const PRESENT: [&str; 2] = ["/proc/self/ns/net", "/proc/self/ns/uts"];
-
-/// The network namespace, and the UTS namespace with the host name.
+/// Namespaces: that of the network and the UTS namespace with the host name, or that for IPC.
 #[derive(Clone, Debug)]
-pub(super) struct Sandbox(Arc<[File; 2]>);
+pub(super) struct Sandbox(Arc<[File]>);
 
 impl Sandbox {
     /// Creates new namespaces. This process does not enter them.
     pub(super) fn make(host_name: Option<&str>) -> io::Result<Self> {
-        let outside = Self::present()?;
-        sys::unshare_host()?;
-        let named = host_name.map_or(Ok(()), sys::set_name);
-        let made = named.and_then(|()| Self::present());
+        Self::unshared(&["net", "uts"], || {
+            sys::unshare_host().and_then(|()| host_name.map_or(Ok(()), sys::set_name))
+        })
+    }
+
+    /// The same for an IPC namespace.
+    pub(super) fn make_ipc() -> io::Result<Self> {
+        Self::unshared(&["ipc"], sys::unshare_ipc)
+    }
+
+    fn unshared(kinds: &[&str], unshare: impl FnOnce() -> io::Result<()>) -> io::Result<Self> {
+        let outside = Self::present(kinds)?;
+        let made = unshare().and_then(|()| Self::present(kinds));
         outside.enter()?;
         made
     }
 
-    fn present() -> io::Result<Self> {
-        let [network, name] = PRESENT.map(File::open);
-        Ok(Self(Arc::new([network?, name?])))
+    /// The namespaces of the current process.
+    fn present(kinds: &[&str]) -> io::Result<Self> {
+        let files = kinds.iter().map(|kind| File::open(format!("/proc/self/ns/{kind}")));
+        files.collect::<io::Result<_>>().map(Self)
     }
 
     /// Moves this process, and everything that it forks, into the namespaces.

@@ -7,6 +7,7 @@ use super::setup::{Inherited, complain};
 use super::task::{Active, Message, Task};
 use super::watchdog::Watchdog;
 use super::{sweep, task};
+use crate::cgroup::Group;
 use crate::launch::Launch;
 use crate::records::{Records, Run, Stored};
 use crate::wire::{Op, Refusal, Reply, Request, State, VERSION};
@@ -202,10 +203,11 @@ impl Server {
     /// Performs an operation. Without a reply now, one follows later.
     fn perform(&mut self, conn: ConnId, op: Op) -> Option<Reply> {
         Some(match op {
-            Op::Create(launch) => self.create(launch),
+            Op::Create(launch) => self.create(*launch),
             Op::Start(task) => return self.start(conn, &task, None),
             Op::StartUntil { task, deadline } => return self.start(conn, &task, Some(deadline)),
             Op::ExtendDeadline(deadline) => self.extend_deadline(deadline),
+            Op::Resize { task, groups } => self.resize(&task, groups),
             Op::Observe(task) => {
                 Reply::State(self.tasks.get(&task).map_or(State::Absent, Task::state))
             }
@@ -252,6 +254,14 @@ impl Server {
             }
             Some(Task::Created(launch)) => Launch::clone(launch),
         };
+        if launch.has_own_ipc() && self.inherited.ipc.is_none() {
+            match Sandbox::make_ipc() {
+                Ok(ipc) => self.inherited.ipc = Some(ipc),
+                Err(error) => {
+                    return Some(refused_io("creating the pod's IPC namespace".to_owned(), &error));
+                }
+            }
+        }
         // This is recorded before the start, so the record says that the task may have run.
         let run = Run { started_ms: self.now_ms(), process: None };
         if let Err(error) = self.records.run(id, run) {
@@ -269,6 +279,18 @@ impl Server {
                 self.exited(id, task::start_failed(reason.clone(), self.now_ms()));
                 Some(Reply::Refused(Refusal::Start { command, reason }))
             }
+        }
+    }
+
+    fn resize(&mut self, id: &TaskId, groups: Vec<Group>) -> Reply {
+        let active = match self.tasks.get_mut(id) {
+            None => return Reply::Refused(Refusal::Absent),
+            Some(Task::Active(active)) if !active.orphaned => active,
+            Some(task) => return Reply::State(task.state()),
+        };
+        match active.resize(groups).and_then(|launch| self.records.update(launch)) {
+            Ok(()) => Reply::Done,
+            Err(error) => refused_io(format!("resizing task {id}"), &error),
         }
     }
 

@@ -31,6 +31,8 @@ pub(super) struct Inherited {
     pub(super) oom_score: Option<String>,
     /// The pod's sandbox, once it has been requested.
     pub(super) sandbox: Option<Sandbox>,
+    /// The pod's IPC namespace, once a task has needed one.
+    pub(super) ipc: Option<Sandbox>,
 }
 
 /// Runs a shim in the background. Returns the exit code of the foreground process, for which the
@@ -118,7 +120,7 @@ fn serve(records: Records) -> io::Result<()> {
     chdir("/")?;
     sys::ignore_signals();
     set_child_subreaper(Some(getpid()))?;
-    let inherited = Inherited { lock, oom_score: protect(), sandbox: None };
+    let inherited = Inherited { lock, oom_score: protect(), sandbox: None, ipc: None };
     Server::new(records, listener, inherited)?.run()
 }
 

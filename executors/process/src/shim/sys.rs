@@ -57,6 +57,12 @@ pub(super) fn unshare_host() -> io::Result<()> {
     Ok(unsafe { unshare_unsafe(UnshareFlags::NEWNET | UnshareFlags::NEWUTS) }?)
 }
 
+/// Gives this thread an empty IPC namespace.
+pub(super) fn unshare_ipc() -> io::Result<()> {
+    // SAFETY: descriptors stay shared, and no code uses IPC objects.
+    Ok(unsafe { unshare_unsafe(UnshareFlags::NEWIPC) }?)
+}
+
 /// Gives this process and its children their own host name.
 pub(super) fn take_name(name: &str) -> io::Result<()> {
     // SAFETY: no code relies on the machine's name.

@@ -156,6 +156,14 @@ impl Active {
         self.failure = Some(reason);
     }
 
+    /// Changes the task's control groups. Returns the task as it is now.
+    pub(super) fn resize(&mut self, groups: Vec<Group>) -> io::Result<&Launch> {
+        for group in groups {
+            group.resize(&mut self.launch.groups, self.reaper.as_raw_nonzero().get())?;
+        }
+        Ok(&self.launch)
+    }
+
     /// Begins to stop the task. If there are several deadlines, the earliest counts.
     pub(super) fn stop(&mut self, how: Stop, now: Monotonic) {
         match how {

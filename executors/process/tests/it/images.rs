@@ -1,8 +1,10 @@
 //! Programs that the node fetches.
 
 use crate::support::{Node, lines, open_with, pod};
-use quorate_executor::{Error, Executor, Pull, PullPolicy};
+use quorate_executor::{Error, Executor, Mount, Pull, PullPolicy};
 use quorate_images::{BlobDir, Digest};
+use quorate_test_support::{Need, require};
+use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 
 #[tokio::test]
@@ -26,4 +28,21 @@ async fn a_program_that_the_cluster_keeps_is_fetched_once_and_runs() {
     let missing = format!("blob://{}", Digest::of(b"none"));
     let refused = node.executor.prepare(&missing).await.unwrap_err();
     assert!(matches!(refused, Error::Artifact { .. }), "{refused}");
+}
+
+#[tokio::test]
+async fn a_program_runs_although_a_volume_covers_the_image_directory() {
+    let node = Node::new();
+    let can_mount = node.executor.capabilities().mounts;
+    let Some(()) = require(Need::Privilege("CAP_SYS_ADMIN"), can_mount) else { return };
+    let (images, volume) = (node.dir.path().join("images"), tempfile::tempdir().unwrap());
+    let program = images.join("list/latest");
+    std::fs::create_dir_all(images.join("list")).unwrap();
+    std::fs::write(&program, "#!/bin/sh\nls \"$1\"\n").unwrap();
+    std::fs::set_permissions(&program, PermissionsExt::from_mode(0o755)).unwrap();
+    std::fs::write(volume.path().join("of-the-volume"), "").unwrap();
+    let mut spec = node.task(&pod(), "main", &[]);
+    (spec.image, spec.args) = ("list".to_owned(), vec![images.display().to_string()]);
+    spec.mounts = vec![Mount::new(volume.path(), images)];
+    assert_eq!(node.output(&spec).await, ["stdout F of-the-volume"]);
 }

@@ -45,6 +45,7 @@ pub(crate) fn run(
         "user" => say(&format!("user {}", sys::user()))?,
         "fds" => descriptors()?,
         "read" => say(&format!("read {}", text(value)?))?,
+        "link" => say(&format!("link {}", link(value)?))?,
         "write" => write(value)?,
         "refused" => refused(value)?,
         // Resource usage and network.
@@ -153,6 +154,11 @@ fn descriptors() -> Result<(), String> {
 fn text(path: &str) -> Result<String, String> {
     let text = std::fs::read_to_string(path).map_err(|error| error.to_string())?;
     Ok(text.trim_end().to_owned())
+}
+
+fn link(path: &str) -> Result<String, String> {
+    let target = std::fs::read_link(path).map_err(|error| error.to_string())?;
+    Ok(target.display().to_string())
 }
 
 /// Parses `path:text`.
