@@ -113,6 +113,7 @@ pub fn all(options: ControllerOptions) -> Vec<Arc<dyn Reconciler>> {
         Arc::new(budget::Budgets::default()),
         Arc::new(volume::Volumes),
         Arc::new(volume::Protection),
+        Arc::new(volume::EphemeralVolumes),
         Arc::new(volume::LocalProvisioner),
         Arc::new(volume::LocalClass),
         Arc::new(event::Events::default()),

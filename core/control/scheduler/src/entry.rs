@@ -5,7 +5,7 @@ use crate::placement::Placement;
 use crate::signature::{Signature, Signer};
 use crate::state::text;
 use crate::{Gang, PodInfo};
-use quorate_resources::{Metadata, Object, timestamp};
+use quorate_resources::{Metadata, Object, pod, timestamp};
 use quorate_types::Uid;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -109,7 +109,7 @@ impl PodEntry {
     }
 
     /// Whether another version of the pod is the same to the scheduler and its plugins, because at
-    /// most its status differs.
+    /// most its status differs, and not in what it says about a resize.
     pub(crate) fn is_like(&self, object: &Object) -> bool {
         if let Some(settled) = self.settled {
             return settled == version(object);
@@ -120,6 +120,7 @@ impl PodEntry {
             && known.is_deleting() == new.is_deleting()
             && known.labels == new.labels
             && known.annotations == new.annotations
+            && pod::pending_resize(&self.info.object) == pod::pending_resize(object)
     }
 
     /// Replaces the pod by a version that [`PodEntry::is_like`] considers the same.
@@ -143,6 +144,7 @@ fn version(pod: &Object) -> Signature {
     signer.number(i64::from(metadata.is_deleting()));
     signer.texts(&metadata.labels);
     signer.texts(&metadata.annotations);
+    pod::pending_resize(pod).iter().for_each(|pending| signer.value(pending));
     signer.signature()
 }
 

@@ -63,7 +63,10 @@ impl PodInfo {
         let (known, new) = (&self.object.metadata, &object.metadata);
         let is_like = known.namespace == new.namespace
             && known.labels == new.labels
-            && demands(&self.object).eq(demands(object));
+            && demands(&self.object).eq(demands(object))
+            // The names of such claims depend on that of the pod.
+            && pod::ephemeral_claims(object).next().is_none()
+            && [&self.object, object].iter().all(|it| pod::pending_resize(it).is_none());
         is_like.then(|| Self {
             object: Arc::clone(object),
             key: new.key(),
@@ -84,11 +87,7 @@ impl PodInfo {
             controller: metadata.controller().map(|owner| owner.uid.clone()),
             priority: spec.priority.unwrap_or(0),
             preempts: spec.preemption_policy.as_deref() != Some("Never"),
-            placement: Placement::read(
-                spec,
-                metadata.namespace.as_deref().unwrap_or_default(),
-                &metadata.labels,
-            ),
+            placement: Placement::read(spec, object),
         }
     }
 
@@ -107,8 +106,7 @@ fn demands(pod: &Object) -> impl Iterator<Item = (&String, &Value)> {
 
 /// The requests of CPU and memory, and one pod.
 fn requests(pod: &Object) -> Amounts {
-    let spec = pod.body.get("spec").unwrap_or(&Value::Null);
-    let requests = pod::requests(spec, |name| matches!(name, "cpu" | "memory"));
+    let requests = pod::reserved(pod, |name| matches!(name, "cpu" | "memory"));
     let of = |name: &str| requests.get(name).copied().unwrap_or_default();
     Amounts {
         cpu_milli: narrow(of("cpu").milli()),

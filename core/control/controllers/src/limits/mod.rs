@@ -60,7 +60,10 @@ impl Admission for Limits {
         let is_claim = kind == GroupKind::new("", "PersistentVolumeClaim");
         let is_checked = match operation {
             Operation::Create => is_pod || is_claim,
-            // Claims may grow. What they have requested before stays valid.
+            // Pods may be resized, and claims may grow. What they have requested before stays valid.
+            Operation::Update if is_pod => {
+                old.is_some_and(|old| quorate_resources::pod::is_resized(old, object))
+            }
             Operation::Update => {
                 let is_resized = |old| check::requests(old) != check::requests(object);
                 is_claim && old.is_some_and(is_resized)

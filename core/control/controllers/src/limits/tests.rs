@@ -63,3 +63,20 @@ async fn a_claim_cannot_grow_beyond_the_maximum() {
     let error = objects.update(claim).await.unwrap_err().to_string();
     assert!(error.contains("maximum storage usage per PersistentVolumeClaim is 2Gi"), "{error}");
 }
+
+#[tokio::test]
+async fn a_pod_cannot_be_resized_beyond_the_maximum() {
+    let world = World::new().await;
+    world.create(range(json!([{ "type": "Container", "max": { "cpu": "1" } }]))).await;
+    let limited = |cpu: &str| {
+        let mut pod = pod("a", "web");
+        let cpu = json!({ "cpu": cpu });
+        pod.body["spec"]["containers"][0]["resources"] = json!({ "requests": cpu, "limits": cpu });
+        pod
+    };
+    for (before, after, is_allowed) in [("500m", "1", true), ("1", "2", false), ("2", "2", true)] {
+        let (old, mut pod) = (limited(before), limited(after));
+        let admitted = Limits.admit(&world.objects, Operation::Update, &mut pod, Some(&old)).await;
+        assert_eq!(admitted.is_ok(), is_allowed, "{before} to {after}");
+    }
+}

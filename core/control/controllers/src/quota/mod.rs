@@ -17,6 +17,7 @@ use async_trait::async_trait;
 use count::Bounds;
 use quorate_kinds::ResourceQuota;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
+use quorate_resources::pod::is_resized;
 use quorate_resources::{
     Admission, Admitted, Change, Claims, Kind, Object, Objects, Operation, Registry, Selector,
 };
@@ -73,13 +74,15 @@ impl Admission for Quotas {
     }
 }
 
-/// Whether a change can increase the usage. Of all updates, only those of claims and services can.
+/// Whether a change can increase the usage. Of all updates, only those of claims and services can,
+/// and resizing a pod.
 fn may_add(change: &Admitted<'_>) -> bool {
     match change.operation {
         Operation::Create => true,
-        Operation::Update => {
-            matches!(change.object.kind.as_str(), "PersistentVolumeClaim" | "Service")
-        }
+        Operation::Update => match change.object.kind.as_str() {
+            "Pod" => change.old.is_some_and(|old| is_resized(old, change.object)),
+            kind => matches!(kind, "PersistentVolumeClaim" | "Service"),
+        },
         _ => false,
     }
 }

@@ -50,6 +50,21 @@ async fn a_quota_rejects_excess_and_deletion_frees_it() {
 }
 
 #[tokio::test]
+async fn a_resize_is_charged_with_the_difference() {
+    let (world, _running) = world(json!({ "hard": { "requests.cpu": "1" } })).await;
+    let old = world.objects.create(requesting("a", "400m")).await.unwrap();
+    let resize = async |cpu: &str| {
+        let (operation, object) = (Operation::Update, &requesting("a", cpu));
+        let changes = [Admitted { operation, object, old: Some(&old) }];
+        Quotas.admit_all(&world.objects, &changes).await
+    };
+    assert_eq!(resize("1").await.unwrap().len(), 1);
+    assert!(resize("100m").await.unwrap().is_empty());
+    let error = resize("1100m").await.unwrap_err().to_string();
+    assert!(error.contains("requested: requests.cpu=700m, used: requests.cpu=400m"), "{error}");
+}
+
+#[tokio::test]
 async fn concurrent_creates_never_exceed_the_quota() {
     let (world, _running) = world(json!({ "hard": { "pods": "5" } })).await;
     let create = |index: usize| {

@@ -1,7 +1,7 @@
 //! The persistent volume controllers.
 //!
-//! [`Volumes`] binds claims to volumes, [`Protection`] keeps both while they are in use, and
-//! [`local`] provisions volumes on the nodes.
+//! [`Volumes`] binds claims to volumes, [`Protection`] keeps both while they are in use,
+//! [`local`] provisions volumes on the nodes, and [`EphemeralVolumes`] creates claims for pods.
 //!
 //! Guarantees: a claim gets the smallest free volume that satisfies it, and both get their
 //! references to each other in the same transaction. A claim whose class has `volumeBindingMode:
@@ -13,6 +13,7 @@
 mod admission;
 mod binding;
 mod class;
+mod ephemeral;
 mod fit;
 mod local;
 mod names;
@@ -24,6 +25,7 @@ mod users;
 pub use admission::{
     DefaultStorageClass, PersistentVolumeClaimResize, StorageObjectInUseProtection,
 };
+pub(crate) use ephemeral::EphemeralVolumes;
 pub(crate) use local::{LocalClass, LocalProvisioner};
 pub(crate) use protection::Protection;
 

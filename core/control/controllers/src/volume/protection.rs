@@ -26,9 +26,12 @@ impl Reconciler for Protection {
 
     fn watches(&self) -> Vec<Watch> {
         let claims = PersistentVolumeClaim::group_kind();
-        let of_pod = Watch::map(GroupKind::new("", "Pod"), |snapshot, change| {
-            if change.new.is_some() { Vec::new() } else { users::touched(snapshot, change) }
-        });
+        let of_pod =
+            Watch::map(GroupKind::new("", "Pod"), |snapshot, change| match change.new.as_deref() {
+                None => users::touched(snapshot, change),
+                Some(pod) if is_shut_down(pod) => users::claims(pod),
+                Some(_) => Vec::new(),
+            });
         vec![Watch::own(claims), Watch::own(PersistentVolume::group_kind()), of_pod]
     }
 
@@ -50,10 +53,18 @@ impl Reconciler for Protection {
     }
 }
 
-/// A pod without a node does not count: no agent starts a pod whose claim is being deleted.
+/// A pod without a node does not count: no agent starts a pod whose claim is being deleted. Nor
+/// does the claim's owner once it is shut down: its deletion may be waiting for that of the claim.
 fn is_used(snapshot: &Snapshot, object: &Object) -> bool {
     if object.metadata.namespace.is_none() {
         return object.pointer("/status/phase") == Some(&json!("Bound"));
     }
-    users::of(snapshot, object).iter().any(|pod| pods::node(pod).is_some())
+    let mut users = users::of(snapshot, object).into_iter();
+    users
+        .any(|pod| pods::node(&pod).is_some() && !(is_shut_down(&pod) && users::owns(&pod, object)))
+}
+
+/// Whether a pod's node has confirmed its deletion, so that only finalizers keep it.
+fn is_shut_down(pod: &Object) -> bool {
+    pod.metadata.is_deleting() && pod.metadata.deletion_grace_period_seconds == Some(0)
 }

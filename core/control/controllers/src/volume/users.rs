@@ -2,16 +2,9 @@
 
 use crate::objects::pods;
 use quorate_reconcile::{CacheChange, Snapshot, index};
-use quorate_resources::Object;
+use quorate_resources::{Object, pod};
 use quorate_types::ObjectKey;
-use serde_json::Value;
 use std::sync::Arc;
-
-/// The claims that a pod uses.
-fn claims(pod: &Object) -> impl Iterator<Item = &str> {
-    let volumes = pod.pointer("/spec/volumes").and_then(Value::as_array).into_iter().flatten();
-    volumes.filter_map(|volume| volume.pointer("/persistentVolumeClaim/claimName")?.as_str())
-}
 
 /// The pods that use a claim.
 pub(super) fn of(snapshot: &Snapshot, claim: &Object) -> Vec<Arc<Object>> {
@@ -25,8 +18,16 @@ pub(super) fn touched(_: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
     if old.is_some() && new.is_some() && old.and_then(pods::node) == new.and_then(pods::node) {
         return Vec::new();
     }
-    let Some((pod, namespace)) = new.or(old).zip(change.key.namespace.as_deref()) else {
-        return Vec::new();
-    };
-    claims(pod).map(|name| ObjectKey::namespaced(namespace, name)).collect()
+    new.or(old).map(claims).unwrap_or_default()
+}
+
+/// The claims that a pod uses.
+pub(super) fn claims(user: &Object) -> Vec<ObjectKey> {
+    let namespace = user.metadata.namespace.as_deref().unwrap_or_default();
+    pod::claims(user).map(|name| ObjectKey::namespaced(namespace, &*name)).collect()
+}
+
+/// Whether a claim has been created for an ephemeral volume of this pod.
+pub(super) fn owns(user: &Object, claim: &Object) -> bool {
+    claim.metadata.controller().is_some_and(|owner| Some(&owner.uid) == user.metadata.uid.as_ref())
 }

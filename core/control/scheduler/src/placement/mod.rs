@@ -12,7 +12,9 @@ pub use pod_term::PodTerm;
 pub use spread::SpreadRule;
 
 use quorate_kinds::{LabelSelector, NodeSelector, PodSpec, label_selector};
+use quorate_resources::{Object, pod};
 use quorate_types::Selector;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// The placement rules of a pod.
@@ -33,7 +35,9 @@ pub struct Placement {
 }
 
 impl Placement {
-    pub(crate) fn read(spec: &PodSpec, namespace: &str, labels: &BTreeMap<String, String>) -> Self {
+    pub(crate) fn read(spec: &PodSpec, object: &Object) -> Self {
+        let namespace = object.metadata.namespace.as_deref().unwrap_or_default();
+        let labels = &object.metadata.labels;
         let affinity = spec.affinity.clone().unwrap_or_default();
         let nodes = affinity.node_affinity.unwrap_or_default();
         let preferred = nodes.preferred_during_scheduling_ignored_during_execution;
@@ -44,8 +48,6 @@ impl Placement {
             let read = |term| PodTerm::read(&term, namespace, labels);
             terms.into_iter().flatten().map(read).collect()
         };
-        let volumes = spec.volumes.iter().flatten();
-        let claims = volumes.filter_map(|volume| volume.persistent_volume_claim.as_ref());
         let required = nodes.required_during_scheduling_ignored_during_execution;
         Self {
             nodes: required.as_ref().map(node_terms),
@@ -55,7 +57,7 @@ impl Placement {
             near: terms(near.required_during_scheduling_ignored_during_execution),
             apart: terms(apart.required_during_scheduling_ignored_during_execution),
             spread: SpreadRule::of(spec, labels),
-            claims: claims.map(|claim| claim.claim_name.clone()).collect(),
+            claims: pod::claims(object).map(Cow::into_owned).collect(),
         }
     }
 }

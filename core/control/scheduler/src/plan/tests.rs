@@ -120,7 +120,7 @@ fn described(name: &str, app: &str, mut spec: Value) -> PodInfo {
     let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
     let object: Object = serde_json::from_value(pod).unwrap();
     let typed: quorate_kinds::Pod = object.decode().unwrap();
-    let placement = Placement::read(&typed.spec.unwrap(), "d", &object.metadata.labels);
+    let placement = Placement::read(&typed.spec.unwrap(), &object);
     PodInfo { object: Arc::new(object), placement, controller: None, ..pod_of(name, 0) }
 }
 

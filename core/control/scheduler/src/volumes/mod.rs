@@ -17,7 +17,7 @@ use crate::{NodeInfo, PodInfo, Refusal};
 use free::FreeVolumes;
 use limits::Limits;
 use quorate_kinds::{PersistentVolume, PersistentVolumeClaim, StorageClass, storage_class};
-use quorate_resources::{Change, Kind, Typed};
+use quorate_resources::{Change, Kind, Typed, pod};
 use quorate_types::{ObjectKey, Uid};
 use std::collections::{BTreeMap, HashMap};
 
@@ -192,7 +192,24 @@ impl Volumes {
     }
 
     fn needs(&self, pod: &PodInfo) -> Result<Vec<ClaimRequirement<'_>>, Refusal> {
+        pod::ephemeral_claims(&pod.object).try_for_each(|(name, _)| self.check_owner(pod, name))?;
         claims(pod).map(|key| self.need(&key)).collect()
+    }
+
+    /// Checks that the claim of an ephemeral volume exists, and has been created for this pod.
+    fn check_owner(&self, pod: &PodInfo, name: String) -> Result<(), Refusal> {
+        let key = ObjectKey { name, ..pod.key.clone() };
+        let Some(claim) = self.claims.get(&key) else {
+            return Err(Refusal(format!(
+                "waiting for ephemeral volume controller to create the persistentvolumeclaim {:?}",
+                key.name
+            )));
+        };
+        let owner = claim.metadata().controller().map(|owner| &owner.uid);
+        if owner.is_some() && owner == pod.object.metadata.uid.as_ref() {
+            return Ok(());
+        }
+        Err(Refusal(format!("PVC {key} was not created for pod {} (pod is not owner)", pod.key)))
     }
 
     fn need(&self, key: &ObjectKey) -> Result<ClaimRequirement<'_>, Refusal> {

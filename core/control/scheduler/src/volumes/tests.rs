@@ -156,3 +156,22 @@ fn a_provisioner_is_told_the_node_and_the_pod_waits() {
     let again = volumes.steps(&pod(&["data"]), &nodes()[0]);
     assert!(again.provisioning && again.changes.is_empty(), "it is told once");
 }
+
+#[test]
+fn an_ephemeral_volume_needs_a_claim_that_its_pod_owns() {
+    let pod = typed::<Pod>(json!({
+        "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "p", "namespace": "d", "uid": "u" },
+        "spec": { "containers": [], "volumes": [{ "name": "scratch", "ephemeral": {} }] },
+    }));
+    let (pod, mut volumes) = (PodInfo::read(&pod).unwrap(), volumes());
+    let refusal = |volumes: &Volumes| volumes.check(&pod, &nodes()).remove(0).err().map(|it| it.0);
+    assert!(refusal(&volumes).unwrap().starts_with("waiting for ephemeral volume controller"));
+    let foreign = claim("p-scratch", "made", None);
+    let mut own = Object::clone(&foreign.object);
+    own.metadata.owner_references.push(pod.object.owner_reference());
+    volumes.put_claim(foreign);
+    let expected = "PVC d/p-scratch was not created for pod d/p (pod is not owner)";
+    assert_eq!(refusal(&volumes).as_deref(), Some(expected));
+    volumes.put_claim(Typed::decode(own).unwrap());
+    assert_eq!(refusal(&volumes), None);
+}

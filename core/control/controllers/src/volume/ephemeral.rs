@@ -1,0 +1,120 @@
+//! Creates the claims of generic ephemeral volumes.
+//!
+//! Guarantees: a pod that may still run has a claim for each such volume, made from its template.
+//! The pod is the claim's controller, so the garbage collector deletes the claim with it. A claim of
+//! the same name that belongs to something else is neither used nor changed.
+
+use super::users;
+use crate::objects::{edit, pods};
+use async_trait::async_trait;
+use quorate_kinds::{PersistentVolumeClaim, Pod};
+use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
+use quorate_resources::pod::ephemeral_claims;
+use quorate_resources::{Change, Kind, Object};
+use quorate_types::ObjectKey;
+use serde_json::{Value, json};
+
+/// The controller. Its keys are those of pods.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct EphemeralVolumes;
+
+#[async_trait]
+impl Reconciler for EphemeralVolumes {
+    fn name(&self) -> &'static str {
+        "ephemeralvolume"
+    }
+
+    fn watches(&self) -> Vec<Watch> {
+        let of_pod = Watch::map(Pod::group_kind(), |_, change| {
+            let pod = change.new.as_deref().filter(|pod| ephemeral_claims(pod).next().is_some());
+            pod.map(Object::key).into_iter().collect()
+        });
+        let of_claim = Watch::map(PersistentVolumeClaim::group_kind(), |snapshot, change| {
+            let gone = change.old.as_deref().filter(|_| change.new.is_none());
+            let users = gone.into_iter().flat_map(|claim| users::of(snapshot, claim));
+            users.map(|pod| pod.key()).collect()
+        });
+        vec![of_pod, of_claim]
+    }
+
+    async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
+        let pod = cx.snapshot().object(&Pod::group_kind(), key);
+        let Some(pod) = pod.filter(|pod| pods::is_active(pod)) else { return Ok(Next::Done) };
+        let claims = ephemeral_claims(&pod).map(|(name, template)| claim(&pod, name, template));
+        for claim in claims.collect::<Vec<_>>() {
+            let name = claim.key();
+            match cx.snapshot().object(&PersistentVolumeClaim::group_kind(), &name) {
+                Some(found) if users::owns(&pod, &found) => {}
+                // Its deletion triggers the next call.
+                Some(_) => {
+                    let reason =
+                        format!("PVC {name} was not created for pod {key} (pod is not owner)");
+                    warn(cx, &pod, &reason).await?;
+                }
+                None => {
+                    if let Err(error) = cx.commit(vec![Change::Create(claim)]).await {
+                        if !error.is_stale() {
+                            warn(cx, &pod, &format!("create PVC {name}: {error}")).await?;
+                        }
+                        return Err(error);
+                    }
+                }
+            }
+        }
+        Ok(Next::Done)
+    }
+}
+
+async fn warn(cx: &Context, pod: &Object, reason: &str) -> Result<(), Error> {
+    let event = cx.warning(pod, "FailedBinding", format!("ephemeral volume: {reason}"));
+    cx.commit(event.into_iter().collect()).await.map(drop)
+}
+
+fn claim(pod: &Object, name: String, template: &Value) -> Object {
+    let texts = |field: &str| {
+        serde_json::from_value(template["metadata"][field].clone()).unwrap_or_default()
+    };
+    let mut claim = Object::new::<PersistentVolumeClaim>(ObjectKey { name, ..pod.key() });
+    claim.metadata.labels = texts("labels");
+    claim.metadata.annotations = texts("annotations");
+    claim.metadata.owner_references = vec![pod.owner_reference()];
+    claim.body = edit::fields(json!({ "spec": template["spec"] }));
+    claim
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::garbage::GarbageCollector;
+    use crate::testing::{World, key, pod, volume_claim, with_spec};
+    use quorate_reconcile::Snapshot;
+    use std::sync::Arc;
+
+    const CLAIM: &str = "/PersistentVolumeClaim";
+
+    fn found(snapshot: &Snapshot) -> Option<Arc<Object>> {
+        snapshot.object(&PersistentVolumeClaim::group_kind(), &key("web-scratch"))
+    }
+
+    #[tokio::test]
+    async fn a_pod_gets_a_claim_of_its_own_which_is_deleted_with_it() {
+        let world = World::new().await;
+        let _running = world.start(vec![Arc::new(EphemeralVolumes), Arc::new(GarbageCollector)]);
+        let foreign = world.create(volume_claim("web-scratch", "1Gi")).await;
+        let spec = volume_claim("", "2Gi").body["spec"].clone();
+        let template = json!({ "metadata": { "labels": { "use": "scratch" } }, "spec": spec });
+        let volume = json!({ "name": "scratch", "ephemeral": { "volumeClaimTemplate": template } });
+        let pod = world.create(with_spec(pod("web", "web"), &json!({ "volumes": [volume] }))).await;
+        world.event("FailedBinding").await;
+        assert_eq!(found(&world.settled().await).unwrap().metadata, foreign.metadata);
+
+        world.delete(CLAIM, Some("shop"), "web-scratch").await;
+        let own = |snapshot: &Snapshot| found(snapshot).filter(|claim| users::owns(&pod, claim));
+        let claim = world.until("the pod has its claim", own).await;
+        assert_eq!(claim.metadata.labels["use"], "scratch");
+        assert_eq!(claim.body["spec"]["resources"]["requests"]["storage"], "2Gi");
+
+        world.delete("/Pod", Some("shop"), "web").await;
+        world.wait("the claim is gone", |snapshot| found(snapshot).is_none()).await;
+    }
+}
