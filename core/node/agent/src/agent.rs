@@ -1,5 +1,6 @@
 //! The agent's handle: starts and stops an agent, and gives access to its pods.
 
+use crate::admission::{Admission, AllowedSysctls};
 use crate::backend::NetworkBackend;
 use crate::context::NodeContext;
 use crate::csi::VolumeDriver;
@@ -80,6 +81,7 @@ pub struct AgentBuilder {
     policies: Option<SyncingCache>,
     backends: Vec<Arc<dyn NetworkBackend>>,
     drivers: Vec<Arc<dyn VolumeDriver>>,
+    sysctls: AllowedSysctls,
 }
 
 impl AgentBuilder {
@@ -153,6 +155,18 @@ impl AgentBuilder {
         Self { resources, ..self }
     }
 
+    /// Lets pods set further kernel parameters besides the safe ones: by name or, with `*` at the
+    /// end, by the beginning of their names. They have to belong to a network or IPC namespace.
+    /// Even so, a pod may use them to take memory from others.
+    #[must_use]
+    pub fn allowed_unsafe_sysctls(
+        mut self,
+        patterns: impl IntoIterator<Item = impl Into<String>>,
+    ) -> Self {
+        patterns.into_iter().for_each(|pattern| self.sysctls.add(&pattern.into()));
+        self
+    }
+
     /// Checks the options, reads the journal and starts. The control plane need not be reachable:
     /// registration is repeated until it succeeds.
     ///
@@ -197,6 +211,7 @@ impl AgentBuilder {
             volumes: VolumeManager::new(node.clone(), drivers.clone()),
             statuses: Arc::default(),
             lease: Arc::default(),
+            admission: Admission::new(node.clone(), self.sysctls),
             journal,
         });
 
@@ -227,6 +242,8 @@ impl AgentBuilder {
 
     fn check(&self) -> Result<(), Error> {
         self.options.check()?;
+        let sysctls = self.sysctls.check();
+        sysctls.map_err(|reason| Error::Option { option: "allowed_unsafe_sysctls", reason })?;
         let mut drivers = BTreeSet::new();
         if let Some(twice) = self.drivers.iter().find(|driver| !drivers.insert(driver.name())) {
             let reason = format!("{} is given twice, remove one", twice.name());
@@ -319,6 +336,7 @@ impl Agent {
             policies: None,
             backends: Vec::new(),
             drivers: Vec::new(),
+            sysctls: AllowedSysctls::default(),
         }
     }
 

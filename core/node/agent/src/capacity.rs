@@ -1,7 +1,10 @@
 //! The capacity of a node, and how much of it pods may request.
 
+use quorate_resources::Object;
+use quorate_resources::pod::is_extended_resource;
 use quorate_types::Quantity;
 use rustix::fs::statvfs;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -94,6 +97,25 @@ impl NodeResources {
 
 /// Amounts of resources by name.
 pub(crate) type Amounts = BTreeMap<String, Quantity>;
+
+/// A list of amounts in the status of a Node object.
+pub(crate) fn listed(node: &Object, list: &str) -> Amounts {
+    let list =
+        node.body.get("status").and_then(|status| status.get(list)).and_then(Value::as_object);
+    let amount = |(name, amount): (&String, &Value)| {
+        let text = amount.as_str().map_or_else(|| amount.to_string(), str::to_owned);
+        Some((name.clone(), text.parse().ok()?))
+    };
+    list.into_iter().flatten().filter_map(amount).collect()
+}
+
+/// The extended resources in the capacity of a Node object. Anybody who may write its status can add
+/// some.
+pub(crate) fn extended_resources(node: &Object) -> Amounts {
+    let mut capacity = listed(node, "capacity");
+    capacity.retain(|name, _| is_extended_resource(name));
+    capacity
+}
 
 /// The memory in bytes that this process may use.
 fn memory() -> Option<i64> {

@@ -79,7 +79,7 @@ impl EventBroadcaster {
                 regarding: &regarding,
                 part: &part,
                 kind: event.kind,
-                reason: event.reason,
+                reason: &event.reason,
                 message: event.message,
                 reporter: COMPONENT,
                 host: &node,

@@ -16,10 +16,10 @@
 //!
 //! | layer | modules |
 //! |---|---|
-//! | values and traits | `error`, `time`, `state`, `address`, `capacity`, `pod_spec`, `control_plane`, `csi`, `backend`, `guard` |
+//! | values and traits | `error`, `time`, `state`, `address`, `capacity`, `pod_spec`, `mount_table`, `control_plane`, `csi`, `backend`, `guard` |
 //! | one pod | `env`, `probe`, `hooks`, `machine`, `journal`, `status`, `status_manager` |
 //! | shared by all parts | `options`, `events`, `context`, `pod_manager` |
-//! | parts of the node | `logs`, `usage`, `images`, `volumes`, `network`, `node_status`, `eviction` |
+//! | parts of the node | `admission`, `logs`, `usage`, `images`, `volumes`, `network`, `node_status`, `eviction` |
 //! | running pods | `pod`, `supervise`, `streams`, `workloads` |
 //! | entry points | `stop_pods`, `agent` |
 //!
@@ -43,6 +43,7 @@
 //! ```
 
 mod address;
+mod admission;
 mod agent;
 pub mod backend;
 mod capacity;
@@ -61,6 +62,7 @@ mod images;
 mod journal;
 mod logs;
 pub mod machine;
+mod mount_table;
 mod network;
 mod node_status;
 mod options;

@@ -5,6 +5,10 @@ use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 /// The grace period that Kubernetes gives a pod by default.
 pub(crate) const DEFAULT_GRACE_SECONDS: u64 = 30;
 
+/// Pods of this priority and above are critical: a node neither evicts them nor rejects them for
+/// lack of resources.
+pub(crate) const CRITICAL: i32 = 2_000_000_000;
+
 /// The pod's grace period.
 pub(crate) fn grace_seconds(pod: &Pod) -> u64 {
     let given = pod.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds);

@@ -162,6 +162,9 @@ impl Nodes {
             // The write triggers the next call.
             return (Some(object::readiness(node, cx.now())), Outcome::Done);
         }
+        if let Some(change) = object::extended_resources(&node) {
+            return (Some(change), Outcome::Done);
+        }
         let lease = ObjectKey::namespaced(LEASES, key.name.as_str());
         let lease = cx.snapshot().object(&Lease::group_kind(), &lease);
         let again = until_slot(&key.name, self.heartbeat, cx.clock().now());

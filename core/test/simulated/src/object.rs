@@ -2,6 +2,7 @@
 
 use crate::addresses::Range;
 use quorate_kinds::{Lease, Node};
+use quorate_resources::pod::is_extended_resource;
 use quorate_resources::{Change, Kind, Metadata, Object, timestamp};
 use quorate_seams::WallTime;
 use quorate_types::ObjectKey;
@@ -57,7 +58,7 @@ pub(crate) fn readiness(node: Arc<Object>, now: WallTime) -> Change {
         "capacity": amounts, "allocatable": amounts, "addresses": addresses(&node),
         "nodeInfo": {
             "architecture": "amd64", "operatingSystem": "linux", "osImage": "simulated",
-            "kernelVersion": "0", "kubeletVersion": "v1.32.0", "kubeProxyVersion": "",
+            "kernelVersion": "0", "kubeletVersion": "v1.34.0", "kubeProxyVersion": "",
             "containerRuntimeVersion": "simulated://0", "machineID": "", "systemUUID": "", "bootID": "",
         },
     });
@@ -76,6 +77,26 @@ pub(crate) fn readiness(node: Arc<Object>, now: WallTime) -> Change {
     let mut object = Object::clone(&node);
     object.body.insert("status".to_owned(), status);
     Change::UpdateStatus { object, old: Some(node) }
+}
+
+/// The write that makes the extended resources in a node's capacity allocatable, and no others;
+/// `None` if they are.
+pub(crate) fn extended_resources(node: &Arc<Object>) -> Option<Change> {
+    let list = |name: &str| node.body.get("status")?.get(name)?.as_object();
+    let (capacity, allocatable) = (list("capacity")?, list("allocatable")?);
+    fn extended(list: &Map<String, Value>) -> impl Iterator<Item = (&String, &Value)> {
+        list.iter().filter(|(name, _)| is_extended_resource(name))
+    }
+    if extended(capacity).all(|(name, amount)| allocatable.get(name) == Some(amount))
+        && extended(allocatable).all(|(name, _)| capacity.contains_key(name))
+    {
+        return None;
+    }
+    let own = allocatable.iter().filter(|(name, _)| !is_extended_resource(name));
+    let all = own.chain(extended(capacity)).map(|(name, amount)| (name.clone(), amount.clone()));
+    let mut object = Object::clone(node);
+    object.body["status"]["allocatable"] = Value::Object(all.collect());
+    Some(Change::UpdateStatus { object, old: Some(Arc::clone(node)) })
 }
 
 fn addresses(node: &Object) -> Value {
@@ -123,4 +144,23 @@ pub(crate) fn renewal(
     let mut object = Object::clone(&old);
     object.body.insert("spec".to_owned(), spec);
     Change::Update { object, old: Some(old) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn extended_resources_are_allocatable_while_they_are_in_the_capacity() {
+        let mut node = node("simulated-1", 1);
+        let capacity = json!({ "cpu": "16", "example.com/dongle": "4" });
+        let allocatable = json!({ "cpu": "15", "example.com/former": "1" });
+        let status = json!({ "capacity": capacity, "allocatable": allocatable });
+        node.body.insert("status".to_owned(), status);
+        let change = extended_resources(&Arc::new(node));
+        let Some(Change::UpdateStatus { object, .. }) = change else { panic!("{change:?}") };
+        let expected = json!({ "cpu": "15", "example.com/dongle": "4" });
+        assert_eq!(object.body["status"]["allocatable"], expected);
+        assert!(extended_resources(&Arc::new(object)).is_none());
+    }
 }

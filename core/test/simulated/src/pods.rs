@@ -33,6 +33,8 @@ enum Step {
     /// Look again after this time.
     Wait(Duration),
     Start,
+    /// Report that a changed spec is in effect.
+    Update,
     /// All containers exit with this code.
     End(i32),
     Remove,
@@ -56,6 +58,10 @@ impl Pods {
             Step::Start => {
                 let place = self.place(cx.snapshot(), &pod);
                 let status = status::running(&pod, place, &now);
+                with_status(pod, status)
+            }
+            Step::Update => {
+                let status = status::updated(&pod);
                 with_status(pod, status)
             }
             Step::End(code) => {
@@ -147,6 +153,10 @@ fn step(pod: &Object, fate: impl FnOnce() -> Fate, now: i64) -> Step {
     if matches!(phase, Some("Succeeded" | "Failed")) {
         return Step::Nothing;
     }
+    let observed = pod.pointer("/status/observedGeneration").and_then(Value::as_i64);
+    if observed.is_some() && observed < pod.metadata.generation && phase == Some("Running") {
+        return Step::Update;
+    }
     match (phase, fate()) {
         (Some("Running"), Fate::Runs) | (_, Fate::Waits) => Step::Nothing,
         (Some("Running"), Fate::Ends { after, code }) => {
@@ -204,7 +214,14 @@ mod tests {
         let running = json!({ "phase": "Running", "startTime": start });
         let deleted = json!({ "deletionTimestamp": start, "deletionGracePeriodSeconds": 30 });
         let confirmed = json!({ "deletionTimestamp": start, "deletionGracePeriodSeconds": 0 });
+        let (changed, observed) =
+            (json!({ "generation": 2 }), json!({ "phase": "Running", "observedGeneration": 1 }));
         let cases = [
+            (
+                json!({ "metadata": changed, "spec": spec, "status": observed }),
+                Fate::Runs,
+                Step::Update,
+            ),
             (json!({ "spec": { "containers": [] } }), Fate::Runs, Step::Nothing),
             (json!({ "spec": spec }), Fate::Runs, Step::Start),
             (json!({ "spec": spec }), ends, Step::Start),

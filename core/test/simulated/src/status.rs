@@ -18,6 +18,7 @@ pub(crate) fn running(pod: &Object, place: PodAddresses, now: &str) -> Value {
         "phase": "Running", "startTime": now,
         "conditions": conditions(true, "", now),
         "containerStatuses": containers(pod, true, &state),
+        "observedGeneration": pod.metadata.generation.unwrap_or(1),
     });
     for (address, field, list) in
         [(place.pod, "podIP", "podIPs"), (place.host, "hostIP", "hostIPs")]
@@ -28,6 +29,15 @@ pub(crate) fn running(pod: &Object, place: PodAddresses, now: &str) -> Value {
         }
     }
     status
+}
+
+/// The status of a running pod whose spec has changed. Every resize succeeds at once.
+pub(crate) fn updated(pod: &Object) -> Value {
+    let state = json!({ "running": { "startedAt": pod.pointer("/status/startTime") } });
+    json!({
+        "containerStatuses": containers(pod, true, &state),
+        "observedGeneration": pod.metadata.generation,
+    })
 }
 
 /// The status of a pod whose containers have all exited with this code.
@@ -68,10 +78,16 @@ fn containers(pod: &Object, ready: bool, state: &Value) -> Vec<Value> {
     let status = |container: &Value| {
         let name = container["name"].as_str().unwrap_or_default();
         let image = container["image"].as_str().unwrap_or_default();
-        json!({
+        let resources = container["resources"].as_object().cloned().unwrap_or_default();
+        let mut status = json!({
             "name": name, "image": image, "imageID": image, "containerID": format!("simulated://{name}"),
             "ready": ready, "started": ready, "restartCount": 0, "state": state,
-        })
+            "resources": resources,
+        });
+        if let Some(requests) = resources.get("requests") {
+            status["allocatedResources"] = requests.clone();
+        }
+        status
     };
     containers.into_iter().flatten().map(status).collect()
 }

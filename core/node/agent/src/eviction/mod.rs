@@ -9,5 +9,4 @@ mod signals;
 pub(crate) use local_storage::LocalStorageLimits;
 pub(crate) use manager::EvictionManager;
 
-/// Pods of this priority and above are never evicted, because the cluster depends on them.
-const CRITICAL: i32 = 2_000_000_000;
+use crate::pod_spec::CRITICAL;

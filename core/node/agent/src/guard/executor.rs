@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use futures::stream::{BoxStream, StreamExt, empty};
 use quorate_executor::{
     Capabilities, Error, Event, ExecSession, ExecSpec, Executor, Found, Health, Observed, Pull,
-    SharedExecutor, Started, Stop, TaskExtras, TaskId, TaskSpec, Usage,
+    Resources, SharedExecutor, Started, Stop, TaskExtras, TaskId, TaskSpec, Usage,
 };
 use quorate_types::Uid;
 use std::collections::BTreeMap;
@@ -156,6 +156,15 @@ impl Executor for Guarded {
     async fn attach(&self, task: &TaskId, stdin: bool) -> Result<ExecSession, Error> {
         let session = self.ask("attach", self.executor.attach(task, stdin)).await?;
         Ok(self.session("attach", session))
+    }
+
+    async fn resize(
+        &self,
+        task: &TaskId,
+        limits: Resources,
+        extras: &TaskExtras,
+    ) -> Result<(), Error> {
+        self.ask("resize", self.executor.resize(task, limits, extras)).await
     }
 
     async fn usage(&self, task: &TaskId) -> Result<Usage, Error> {

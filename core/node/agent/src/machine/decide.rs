@@ -357,7 +357,7 @@ pub(super) fn keep_running(
             if is_unhealthy && policy != RestartPolicy::Never {
                 decision.history.notes.interrupt(name);
             }
-            if is_changed || is_unhealthy {
+            if decision.history.notes.is_replaced(name) || is_unhealthy {
                 ask_to_stop(decision, &task, within(grace), now);
             }
         }

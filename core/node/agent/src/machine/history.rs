@@ -24,6 +24,19 @@ pub struct ContainerRecord {
     pub level: u32,
 }
 
+impl ContainerRecord {
+    /// Whether a run has started, or has failed to.
+    pub(crate) fn has_run(&self) -> bool {
+        self.started.is_some() || self.ended.is_some() || self.last.is_some()
+    }
+
+    /// The number of restarts so far. A run that is still being prepared does not count.
+    pub(crate) fn restarts(&self) -> u32 {
+        let is_prepared = self.last.is_some() && self.started.is_none() && self.ended.is_none();
+        self.attempt.saturating_sub(u32::from(is_prepared))
+    }
+}
+
 /// A run that has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastRun {
@@ -109,6 +122,8 @@ pub type Trouble = StartFailure;
 pub(crate) struct Memory {
     /// The container must not be started before this time.
     pub(crate) not_before: Monotonic,
+    /// The whole wait between the end of the latest run and the next one.
+    back_off: Duration,
     /// Why the latest run could not be started.
     pub(crate) start_failure: Option<StartFailure>,
     /// Number of consecutive failed starts.
@@ -157,7 +172,7 @@ impl History {
             let delay = back_off.delay(container.level.saturating_sub(1));
             let passed = u64::try_from(wall_ms.saturating_sub(exit.finished_ms)).unwrap_or(0);
             let rest = delay.saturating_sub(Duration::from_millis(passed));
-            let memory = Memory { not_before: now + rest, ..Memory::default() };
+            let memory = Memory { not_before: now + rest, back_off: delay, ..Memory::default() };
             history.memory.insert(name.clone(), memory);
         }
         history
@@ -197,7 +212,11 @@ impl History {
         memory.start_failure = Some(match (before, start_failure.reason) {
             (PULL_FAILED | PULL_BACK_OFF, PULL_FAILED) => StartFailure {
                 reason: PULL_BACK_OFF,
-                message: format!("Back-off pulling image: {}", start_failure.message),
+                message: format!(
+                    "Back-off pulling image {:?}: {PULL_FAILED}: {}",
+                    self.notes.image(container),
+                    start_failure.message
+                ),
             },
             _ => start_failure,
         });
@@ -270,6 +289,11 @@ impl History {
         self.retry_failed_starts(now);
     }
 
+    /// The wait between the end of a container's latest run and the next one.
+    pub(crate) fn back_off(&self, container: &str) -> Duration {
+        self.memory.get(container).map_or(Duration::ZERO, |memory| memory.back_off)
+    }
+
     pub(super) fn not_before(&self, container: &str) -> Monotonic {
         self.memory.get(container).map_or(Monotonic::default(), |memory| memory.not_before)
     }
@@ -299,7 +323,7 @@ impl History {
         record.ended = Some(exit.clone());
         let is_replaced = self.notes.is_replaced(container);
         let wait = if is_replaced { Duration::ZERO } else { back_off.delay(level) };
-        let memory = Memory { not_before: now + wait, ..Memory::default() };
+        let memory = Memory { not_before: now + wait, back_off: wait, ..Memory::default() };
         self.memory.insert(container.to_owned(), memory);
     }
 

@@ -19,6 +19,7 @@ mod ephemeral;
 mod history;
 mod notes;
 mod plan;
+mod requirements;
 mod restarts;
 mod stop;
 
@@ -37,5 +38,6 @@ pub use history::Trouble;
 pub use history::{ContainerRecord, Eviction, History, PastRun, PodRecord, StartFailure};
 pub(crate) use notes::Notes;
 pub use plan::{ContainerPlan, PodPlan, RestartPolicy};
+pub(crate) use requirements::Requirements;
 pub(crate) use restarts::{ContainerRestartPolicies, ContainerRestartPolicy, ExitCodes};
 pub use stop::StopRequest;

@@ -1,6 +1,6 @@
 //! The part of a pod's journal entry beside its record.
 
-use super::PodRecord;
+use super::{PodRecord, Requirements};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -12,6 +12,8 @@ pub(crate) struct Notes {
     pub(super) boot: String,
     /// By container name.
     runs: BTreeMap<String, RunNotes>,
+    /// The resources that the node has granted, by container name; empty if unknown.
+    pub(crate) allocated: BTreeMap<String, Requirements>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,8 +23,10 @@ struct RunNotes {
     outdated: bool,
     /// The image of the run; empty if unknown.
     image: String,
-    /// The run has to end because its container has a new image. Another run follows, whatever the
-    /// restart policy is.
+    /// The resources with which the run is configured, if they are known.
+    resources: Option<Requirements>,
+    /// The run has to end because its container has a new image, or is resized by a restart. Another
+    /// run follows, whatever the restart policy is.
     replaced: bool,
     /// The agent has stopped the run before it had finished. Even with exit code 0 it has not
     /// succeeded.
@@ -49,7 +53,8 @@ impl Notes {
         self.runs.get(container).is_some_and(|run| run.outdated)
     }
 
-    /// Whether the latest run of a container is being replaced by a run with another image.
+    /// Whether the latest run of a container is being replaced by one with another image or other
+    /// resources.
     pub(crate) fn is_replaced(&self, container: &str) -> bool {
         self.runs.get(container).is_some_and(|run| run.replaced)
     }
@@ -74,6 +79,34 @@ impl Notes {
         !matches!(self.image(container), known if known.is_empty() || known == image)
     }
 
+    /// The resources of the latest run of a container, if they are known.
+    pub(crate) fn resources(&self, container: &str) -> Option<&Requirements> {
+        self.runs.get(container)?.resources.as_ref()
+    }
+
+    /// The resources of which the latest run of a container has not got what is allocated to it.
+    pub(crate) fn resized(&self, container: &str) -> Vec<&'static str> {
+        let known = self.resources(container).zip(self.allocated.get(container));
+        let differing = known.filter(|(actual, allocated)| actual != allocated);
+        differing.map(|(actual, allocated)| actual.changes(allocated)).unwrap_or_default()
+    }
+
+    /// Whether there is such a resource.
+    pub(crate) fn is_resized(&self, container: &str) -> bool {
+        !self.resized(container).is_empty()
+    }
+
+    /// Records that the latest run of a container has what is allocated to it.
+    pub(crate) fn note_resources(&mut self, container: &str) {
+        let allocated = self.allocated.get(container).cloned();
+        self.runs.entry(container.to_owned()).or_default().resources = allocated;
+    }
+
+    /// Records that another run has to replace the latest one of a container.
+    pub(crate) fn replace(&mut self, container: &str) {
+        self.runs.entry(container.to_owned()).or_default().replaced = true;
+    }
+
     /// Resets the notes for a new run of a container.
     pub(super) fn begin(&mut self, container: &str) {
         self.runs.remove(container);
@@ -95,7 +128,7 @@ impl Notes {
     /// marked for replacement.
     pub(super) fn compare(&mut self, container: &str, image: &str) {
         if self.has_other_image(container, image) {
-            self.runs.entry(container.to_owned()).or_default().replaced = true;
+            self.replace(container);
         } else if self.image(container) != image {
             self.note_image(container, image);
         }

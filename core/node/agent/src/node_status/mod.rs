@@ -3,6 +3,7 @@
 mod heartbeat;
 mod lease;
 mod object;
+mod resources;
 mod throttle;
 
 pub(crate) use heartbeat::Heartbeat;

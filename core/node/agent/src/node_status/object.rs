@@ -1,5 +1,6 @@
 //! The Node object. It is written only when it changes.
 
+use super::resources::NodeAmounts;
 use super::throttle::LogThrottle;
 use crate::capacity::Amounts;
 use crate::context::NodeContext;
@@ -48,6 +49,7 @@ pub(crate) struct NodeStatusManager {
     /// Whether the control plane assigns the range of pod addresses.
     assigned_addresses: bool,
     pressure: Mutex<Pressure>,
+    amounts: NodeAmounts,
     /// Whether the Node object has shown this agent's address before.
     is_registered: AtomicBool,
     duplicate_warning: Mutex<LogThrottle>,
@@ -61,7 +63,7 @@ impl NodeStatusManager {
         images: Arc<ImageManager>,
         assigned_addresses: bool,
     ) -> Self {
-        let (pressure, is_registered, duplicate_warning) = Default::default();
+        let (pressure, amounts, is_registered, duplicate_warning) = Default::default();
         Self {
             node,
             network,
@@ -69,6 +71,7 @@ impl NodeStatusManager {
             images,
             assigned_addresses,
             pressure,
+            amounts,
             is_registered,
             duplicate_warning,
         }
@@ -113,12 +116,13 @@ impl NodeStatusManager {
             .and_then(Result::ok)
             .unwrap_or_default();
         self.warn_of_duplicate(&current);
-        let status = self.status(readiness, &before);
+        let status = self.status(readiness, &current, &before);
         if status != before {
             let mut object = current;
             object.body.insert("status".to_owned(), json(&status));
             self.node.objects.update_status(object).await?;
         }
+        self.amounts.written();
         self.is_registered.store(true, Ordering::Relaxed);
         Ok(())
     }
@@ -181,6 +185,7 @@ impl NodeStatusManager {
             || backend_data_of(&object) != self.network.backends.annotations()
             || !self.drivers.are_shown(&object.metadata)
             || !self.images.are_shown(&object)
+            || !self.amounts.are_shown(&self.node, &object)
     }
 
     /// Updates the agent's labels and annotations. Those of others and the spec stay unchanged.
@@ -192,6 +197,7 @@ impl NodeStatusManager {
             .keys()
             .for_each(|key| drop(object.metadata.annotations.remove(key)));
         object.metadata.annotations.extend(self.annotations());
+        self.amounts.annotate(&self.node, &mut object);
         if object == current { Ok(current) } else { self.node.objects.update(object).await }
     }
 
@@ -221,7 +227,7 @@ impl NodeStatusManager {
             pod_cidrs: Some(vec![range]),
             ..NodeSpec::default()
         };
-        Object {
+        let mut object = Object {
             api_version: "v1".to_owned(),
             kind: "Node".to_owned(),
             metadata: Metadata {
@@ -231,20 +237,27 @@ impl NodeStatusManager {
                 ..Metadata::default()
             },
             body: Map::from_iter([("spec".to_owned(), json(&spec))]),
-        }
+        };
+        self.amounts.annotate(&self.node, &mut object);
+        object
     }
 
-    fn status(&self, readiness: Readiness, before: &NodeStatus) -> NodeStatus {
-        let quantities = |amounts: &Amounts| {
-            let quantities =
-                amounts.iter().map(|(name, amount)| (name.clone(), Quantity(amount.to_string())));
+    fn status(&self, readiness: Readiness, object: &Object, before: &NodeStatus) -> NodeStatus {
+        let [capacity, allocatable] = self.amounts.of(&self.node, object);
+        let quantities = |amounts: Amounts| {
+            let quantities = amounts.into_iter().map(|(name, amount)| {
+                // An amount keeps the spelling that it has in the capacity.
+                let given = before.capacity.as_ref().and_then(|capacity| capacity.get(&name));
+                let given = given.filter(|given| given.0.parse().ok() == Some(amount)).cloned();
+                (name, given.unwrap_or_else(|| Quantity(amount.to_string())))
+            });
             Some(quantities.collect())
         };
         let address =
             |type_: &str, address: String| NodeAddress { type_: type_.to_owned(), address };
         NodeStatus {
-            capacity: quantities(&self.node.capacity),
-            allocatable: quantities(&self.node.allocatable),
+            capacity: quantities(capacity),
+            allocatable: quantities(allocatable),
             addresses: Some(vec![
                 address("InternalIP", self.node.options.host_ip().to_string()),
                 address("Hostname", self.node.options.node_name.clone()),
@@ -289,23 +302,27 @@ impl NodeStatusManager {
     /// The conditions that the agent maintains.
     fn agent_conditions(&self, readiness: Readiness) -> Vec<AgentCondition> {
         let ready = match readiness {
-            Readiness::Ready => ("True", "AgentReady", "agent is posting ready status"),
+            Readiness::Ready => ("True", "KubeletReady", "agent is posting ready status"),
             Readiness::Stopping => {
                 ("False", "AgentStopping", "agent is stopping together with its pods")
             }
         };
         let pressure = *self.pressure.lock();
         let memory = match pressure.memory {
-            true => ("True", "NodeHasInsufficientMemory", "node has insufficient memory available"),
-            false => ("False", "NodeHasSufficientMemory", "node has sufficient memory available"),
+            true => {
+                ("True", "KubeletHasInsufficientMemory", "node has insufficient memory available")
+            }
+            false => {
+                ("False", "KubeletHasSufficientMemory", "node has sufficient memory available")
+            }
         };
         let disk = match pressure.disk {
-            true => ("True", "NodeHasDiskPressure", "node has disk pressure"),
-            false => ("False", "NodeHasNoDiskPressure", "node has no disk pressure"),
+            true => ("True", "KubeletHasDiskPressure", "node has disk pressure"),
+            false => ("False", "KubeletHasNoDiskPressure", "node has no disk pressure"),
         };
         let pids = match pressure.pids {
-            true => ("True", "NodeHasInsufficientPID", "node has insufficient PID available"),
-            false => ("False", "NodeHasSufficientPID", "node has sufficient PID available"),
+            true => ("True", "KubeletHasInsufficientPID", "node has insufficient PID available"),
+            false => ("False", "KubeletHasSufficientPID", "node has sufficient PID available"),
         };
         let new = |type_, (status, reason, message): (&'static str, &'static str, &str)| {
             AgentCondition { type_, status, reason, message: message.to_owned() }

@@ -4,7 +4,7 @@ use super::containers::{find, target};
 use super::failover::Failover;
 use super::resources::unenforced;
 use super::start::ContainerStart;
-use super::unsupported_fields::unsupported_fields;
+use super::unsupported_fields::{unforwarded_ports, unsupported_fields, unsupported_sharing};
 use super::{PodUpdate, PodWorker};
 use crate::error::BoxError;
 use crate::hooks::{GracefulStop, StopOutcome};
@@ -16,6 +16,7 @@ use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_reconcile::EventType;
 use quorate_resources::DeleteOptions;
 use quorate_types::{GroupKind, ObjectKey};
+use std::borrow::Cow;
 use std::net::Ipv4Addr;
 use tracing::Instrument;
 
@@ -59,9 +60,10 @@ impl PodWorker {
     }
 
     fn start(&mut self, task: TaskId) -> Result<(), BoxError> {
-        let pod = self.desired.pod.clone().ok_or("the pod has been deleted")?;
+        let pod = self.allocated_pod().ok_or("the pod has been deleted")?;
         let executor = self.executor.clone().ok_or("there is no executor")?;
         self.warn_unenforced(&task, &pod, executor.capabilities());
+        self.note_resources(&task);
         self.statuses.start_began(&task.name);
         let post_start = self.desired.hooks(&task.name).and_then(|hooks| hooks.post_start.clone());
         let target = pod.spec.as_ref().and_then(|spec| target(spec, &task.name));
@@ -94,8 +96,14 @@ impl PodWorker {
         if let Some(message) = unenforced(&container, capabilities) {
             self.warn(&task.name, "LimitsNotEnforced", message);
         }
-        if let Some(message) = unsupported_fields(spec, &container, capabilities) {
-            self.warn(&task.name, "FieldsWithoutEffect", message);
+        let messages = [
+            unsupported_fields(spec, &container, capabilities),
+            unsupported_sharing(spec, &container, capabilities),
+            unforwarded_ports(spec, &container, !self.pod_ip().is_loopback()),
+        ];
+        let messages: Vec<String> = messages.into_iter().flatten().collect();
+        if !messages.is_empty() {
+            self.warn(&task.name, "FieldsWithoutEffect", messages.join(". "));
         }
     }
 
@@ -156,7 +164,12 @@ impl PodWorker {
     }
 
     /// Records a warning about a container.
-    pub(super) fn warn(&self, container: &str, reason: &'static str, message: String) {
+    pub(super) fn warn(
+        &self,
+        container: &str,
+        reason: impl Into<Cow<'static, str>>,
+        message: String,
+    ) {
         let event = ContainerEvent::warning(container, reason, message);
         self.node.events.record(&self.history.record, event);
     }
@@ -166,6 +179,10 @@ impl PodWorker {
             format!("Stopping container {container}")
         } else if self.has_former_address() {
             format!("The node's pod addresses changed, container {container} will be restarted")
+        } else if self.history.notes.is_resized(container)
+            && self.history.notes.is_replaced(container)
+        {
+            format!("Container {container} resize requires restart")
         } else if self.history.notes.is_replaced(container) {
             format!("Container {container} definition changed, will be restarted")
         } else if self.probes.unhealthy().contains(container) {
@@ -176,7 +193,7 @@ impl PodWorker {
             format!("Stopping container {container}")
         };
         let (container, kind) = (container.to_owned(), EventType::Normal);
-        let event = ContainerEvent { container, kind, reason: "Killing", message };
+        let event = ContainerEvent { container, kind, reason: "Killing".into(), message };
         self.node.events.record(&self.history.record, event);
     }
 

@@ -27,7 +27,7 @@ impl PodWorker {
         let event = ContainerEvent {
             container: String::new(),
             kind: EventType::Normal,
-            reason,
+            reason: reason.into(),
             message: message.clone(),
         };
         self.node.events.record(record, event);

@@ -60,6 +60,7 @@ impl WorkerConfig {
         let entry = self.managers.journal.read(&self.record.uid).await?;
         // The journal has no entry before the first run, and none after the pod is released.
         self.journalled = entry.is_some();
+        self.admitted |= self.journalled;
         if let Some(entry) = entry {
             (self.record, self.notes) = (entry.record, entry.notes);
         }

@@ -1,5 +1,6 @@
 //! The parts of the agent that pod workers use.
 
+use crate::admission::Admission;
 use crate::journal::Journal;
 use crate::network::NetworkManager;
 use crate::node_status::NodeLease;
@@ -17,6 +18,7 @@ pub(crate) struct Managers {
     pub(crate) volumes: VolumeManager,
     pub(crate) statuses: Arc<StatusManager>,
     pub(crate) lease: Arc<NodeLease>,
+    pub(crate) admission: Admission,
     pub(crate) journal: Journal,
 }
 
@@ -24,6 +26,7 @@ impl Managers {
     /// Drops all state of a pod that is gone.
     pub(super) fn forget(&self, pod: &Uid) {
         self.pods.forget(pod);
+        self.admission.forget(pod);
         self.network.addresses.lock().free(pod);
         self.network.policies.forget(pod);
         self.statuses.remove_pod(pod);

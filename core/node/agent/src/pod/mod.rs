@@ -11,6 +11,7 @@
 //! | `ContainerStatuses` | the observed state of the containers |
 //! | `Operations` | starts and stops in progress |
 //! | `Failover` | the deadline of a pod that asks for failover |
+//! | `Resize` | changes of the resources of running containers |
 //! | `ProbeManager` | probes of running containers |
 //! | `PodVolumes` | volumes and mounts |
 //! | `VolumeUpdater` | updates of volumes whose sources have changed |
@@ -24,6 +25,7 @@
 
 mod actions;
 mod address;
+mod admit;
 mod backoff;
 mod container_statuses;
 mod containers;
@@ -31,6 +33,7 @@ mod deadline;
 mod desired;
 mod failover;
 mod former_runs;
+mod isolation;
 mod keeper;
 mod managed_files;
 mod managers;
@@ -41,6 +44,7 @@ mod ports;
 mod probe_grace;
 mod probe_manager;
 mod pull;
+mod resize;
 mod resources;
 mod security;
 mod span;

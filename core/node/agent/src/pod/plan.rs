@@ -101,6 +101,11 @@ fn acceptable(spec: &PodSpec, capabilities: Capabilities) -> Result<(), String> 
     if let Some(reason) = spec.volumes.iter().flatten().find_map(volumes::unsupported) {
         return Err(reason);
     }
+    let sysctls = spec.security_context.as_ref().and_then(|context| context.sysctls.as_ref());
+    if sysctls.is_some_and(|sysctls| !sysctls.is_empty()) && !capabilities.sysctls {
+        return Err("securityContext.sysctls: the executor cannot set them; set them on the node"
+            .to_owned());
+    }
     let mut containers = spec.init_containers.iter().flatten().chain(&spec.containers);
     containers.try_for_each(|container| enforceable(spec, container, capabilities))
 }
@@ -151,6 +156,10 @@ mod tests {
             (
                 json!({"containers": [{"name": "a"}], "securityContext": {"runAsUser": 7}}),
                 "securityContext: the executor cannot enforce it",
+            ),
+            (
+                json!({"containers": [], "securityContext": {"sysctls": [{"name": "a", "value": "1"}]}}),
+                "sysctls: the executor cannot set them",
             ),
             (
                 json!({"containers": [{"name": "a", "lifecycle": {"preStop": {}}}]}),

@@ -54,9 +54,6 @@ fn check(
     pod: &PodSecurityContext,
     own: &SecurityContext,
 ) -> Result<(), (&'static str, &'static str)> {
-    if pod.sysctls.as_ref().is_some_and(|sysctls| !sysctls.is_empty()) {
-        return Err(("sysctls", "are not supported, set them on the node"));
-    }
     if own.proc_mount.as_deref().is_some_and(|mount| mount != "Default") {
         return Err(("procMount", "is not supported, leave it out"));
     }
@@ -116,7 +113,6 @@ mod tests {
             |name: &str| json!({"seccompProfile": {"type": "Localhost", "localhostProfile": name}});
         for (pod, own, field) in [
             (json!({"runAsUser": -1}), json!({}), "runAsUser"),
-            (json!({"sysctls": [{"name": "a", "value": "1"}]}), json!({}), "sysctls"),
             (json!({}), profile("../secret"), "seccompProfile"),
             (json!({}), json!({"procMount": "Unmasked"}), "procMount"),
         ] {

@@ -10,6 +10,7 @@ use super::Managers;
 use super::containers::find;
 use super::failover::StartGate;
 use super::former_runs::remove_former_run;
+use super::isolation::{ipc_namespace, pid_namespace, propagation};
 use super::plan::enforceable;
 use super::pod_volumes::PodVolumes;
 use super::ports::warn_if_port_taken;
@@ -25,11 +26,13 @@ use crate::hooks::Hook;
 use crate::machine::{PULL_FAILED, StartFailure};
 use crate::pod_spec::{host_name, on_host_network};
 use crate::probe::Subject;
+use crate::status::ContainerEvent;
 use quorate_executor::{
     Console, Error, Pull, SharedExecutor, Started, Stop, TaskExtras, TaskId, TaskSpec,
     signal_number,
 };
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod};
+use quorate_types::ObjectKey;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -95,6 +98,10 @@ impl ContainerStart {
         }
         remove_former_run(&self.node, &self.task).await;
         extras.sandbox = self.connect(extras.host_name.as_deref()).await?;
+        if let Some(pod) = &self.pod.spec {
+            (extras.pid_namespace, extras.ipc_namespace) =
+                (pid_namespace(pod), ipc_namespace(pod, extras.sandbox));
+        }
         if !extras.sandbox {
             warn_if_port_taken(&self.node, &spec);
         }
@@ -176,7 +183,13 @@ impl ContainerStart {
         extras.host_name = host_name(&self.pod)?;
         extras.target.clone_from(&self.target);
         extras.stop_signal = stop_signal(container);
+        // Static pods and those that an agent with other options has admitted are checked only here.
+        extras.sysctls = self.managers.admission.sysctls.of(spec)?;
         let capabilities = self.executor.capabilities();
+        if capabilities.mount_propagation {
+            let warn = |message| self.warn_without_effect(&task, message);
+            extras.mount_propagation = propagation(spec, container, &task.mounts, warn)?;
+        }
         if capabilities.file_mounts || capabilities.names {
             let (task_id, mounted) = (&self.task, capabilities.file_mounts);
             let host = extras.host_name.clone().map(|name| (self.pod_ip, name));
@@ -186,6 +199,12 @@ impl ContainerStart {
             extras.termination_log = own.termination_log;
         }
         Ok(TaskRequest { spec: task, extras, pull })
+    }
+
+    fn warn_without_effect(&self, task: &TaskSpec, message: String) {
+        let event = ContainerEvent::warning(&task.id.name, "FieldsWithoutEffect", message);
+        let pod = ObjectKey::namespaced(&task.namespace, &task.pod_name);
+        self.node.events.record_of(&pod, &task.id.pod, event);
     }
 }
 

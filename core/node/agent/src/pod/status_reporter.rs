@@ -1,11 +1,10 @@
 //! Decides whether the status of a pod has to be written.
 
-use super::failover::Failover;
-use super::termination::TerminationMessages;
 use crate::context::NodeContext;
 use crate::machine::ContainerPlan;
 use crate::status::{
-    View, apply_readiness_gates, container_events, ephemeral_statuses, merge_conditions, pod_status,
+    View, add_details, apply_readiness_gates, container_events, ephemeral_statuses,
+    merge_conditions, pod_status,
 };
 use quorate_kinds::k8s_openapi::api::core::v1::{Pod, PodStatus};
 use quorate_seams::Monotonic;
@@ -41,25 +40,23 @@ impl StatusReporter {
         (self.reported.is_none() && now < self.hold_until).then_some(self.hold_until)
     }
 
-    /// The pod's status if it differs from the last report or from what the API shows.
+    /// The pod's status if it differs from the last report or from what the API shows. `complete`
+    /// adds what other parts of the worker know; it also gets the previous status.
     pub(super) fn next(
         &mut self,
         node: &NodeContext,
         view: View<'_>,
         ephemeral: &[ContainerPlan],
         pod: &Pod,
-        messages: &TerminationMessages,
-        failover: Option<&Failover>,
+        complete: impl FnOnce(&mut PodStatus, &PodStatus),
     ) -> Option<PodStatus> {
         let (shown, empty) = (pod.status.as_ref(), PodStatus::default());
         let before = self.reported.as_ref().or(shown).unwrap_or(&empty);
         let record = &view.history.record;
         let mut status = pod_status(view, before);
         status.ephemeral_container_statuses = ephemeral_statuses(view, ephemeral);
-        messages.add_to(&mut status, record);
-        if let Some(failover) = failover {
-            failover.add_condition(&mut status, before);
-        }
+        complete(&mut status, before);
+        add_details(&mut status, pod, view.history);
         apply_readiness_gates(&mut status, pod, before);
         let object_changed = std::mem::take(&mut self.object_changed);
         let differs = self.reported.as_ref() != Some(&status);

@@ -1,9 +1,10 @@
-//! Detects fields that require files in the container, for executors that cannot provide such
-//! files. Pure.
+//! Detects fields that have no effect on this node, for example those that require files in the
+//! container if its executor cannot provide such files. Pure.
 //!
 //! Host aliases and DNS settings still take effect if the executor resolves names on behalf of its
 //! tasks.
 
+use super::isolation::propagation_of;
 use quorate_executor::Capabilities;
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, PodSpec};
 
@@ -36,10 +37,74 @@ pub(super) fn unsupported_fields(
     })
 }
 
+/// A message about namespaces and mounts that this container's executor cannot share.
+pub(super) fn unsupported_sharing(
+    spec: &PodSpec,
+    container: &Container,
+    capabilities: Capabilities,
+) -> Option<String> {
+    let lacks = |field: Option<bool>| field == Some(true) && !capabilities.namespaces;
+    let propagates =
+        container.volume_mounts.iter().flatten().any(|it| propagation_of(it).is_some());
+    let asked = [
+        ("hostPID", lacks(spec.host_pid)),
+        ("hostIPC", lacks(spec.host_ipc)),
+        ("shareProcessNamespace", lacks(spec.share_process_namespace)),
+        ("mountPropagation", propagates && !capabilities.mount_propagation),
+    ];
+    let names: Vec<&str> =
+        asked.iter().filter(|(_, missed)| *missed).map(|(name, _)| *name).collect();
+    (!names.is_empty()).then(|| {
+        format!(
+            "The executor of container {} does not support {}",
+            container.name,
+            names.join(", ")
+        )
+    })
+}
+
+/// A message about a host port that does not lead to this container. Without a network of its own,
+/// the container is reached only at the port on which it listens.
+pub(super) fn unforwarded_ports(
+    spec: &PodSpec,
+    container: &Container,
+    has_own_network: bool,
+) -> Option<String> {
+    let mut ports = container.ports.iter().flatten().filter(|_| spec.host_network != Some(true));
+    ports.find_map(|port| {
+        let number = port.host_port.filter(|number| *number > 0)?;
+        let reason = match has_own_network {
+            true if port.protocol.as_deref() == Some("SCTP") => "SCTP is not supported",
+            false if number != port.container_port => "the pod shares its node's network",
+            _ => return None,
+        };
+        Some(format!(
+            "hostPort {number} is not forwarded to port {}: {reason}",
+            port.container_port
+        ))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use serde_json::{Value, json};
+
+    #[test]
+    fn namespaces_and_ports_that_are_not_shared_are_reported() {
+        let ports =
+            json!([{"containerPort": 53, "hostPort": 53}, {"containerPort": 8080, "hostPort": 80}]);
+        let spec = json!({"containers": [{"name": "main", "ports": ports}], "hostPID": true});
+        let spec: PodSpec = serde_json::from_value(spec).unwrap();
+        let (main, mut capabilities) = (&spec.containers[0], Capabilities::default());
+        assert!(
+            unsupported_sharing(&spec, main, capabilities).unwrap().ends_with("support hostPID")
+        );
+        capabilities.namespaces = true;
+        assert_eq!(unsupported_sharing(&spec, main, capabilities), None);
+        assert!(unforwarded_ports(&spec, main, false).unwrap().starts_with("hostPort 80 is not"));
+        assert_eq!(unforwarded_ports(&spec, main, true), None);
+    }
 
     #[test]
     fn only_fields_that_are_set_and_unsupported_are_reported() {

@@ -10,6 +10,7 @@ use super::operations::{Finished, Operations};
 use super::plan::read_restarts;
 use super::pod_volumes::PodVolumes;
 use super::probe_manager::ProbeManager;
+use super::resize::Resize;
 use super::start::{POST_START_FAILED, StartOutcome};
 use super::status_reporter::StatusReporter;
 use super::termination::TerminationMessages;
@@ -23,7 +24,7 @@ use crate::pod_manager::{Changed, PodSignal};
 use crate::pod_spec::on_host_network;
 use crate::status::{View, catch_up, is_terminal};
 use quorate_executor::{SharedExecutor, TaskId};
-use quorate_kinds::k8s_openapi::api::core::v1::Pod;
+use quorate_kinds::k8s_openapi::api::core::v1::{Pod, PodStatus};
 use quorate_resources::Object;
 use quorate_seams::{Monotonic, bug, timeout};
 use std::sync::Arc;
@@ -55,6 +56,8 @@ pub(crate) struct WorkerConfig {
     pub(crate) notes: Notes,
     /// Whether the record and the notes are in the journal.
     pub(crate) journalled: bool,
+    /// Whether the node has accepted the pod, now or earlier.
+    pub(crate) admitted: bool,
     /// Tasks that the executor holds.
     pub(crate) found: Vec<TaskId>,
     pub(crate) updates: watch::Receiver<PodUpdate>,
@@ -68,7 +71,8 @@ pub(crate) struct PodWorker {
     pub(super) managers: Arc<Managers>,
     pub(super) executor: Option<SharedExecutor>,
     pub(super) updates: watch::Receiver<PodUpdate>,
-    signal: Arc<PodSignal>,
+    pub(super) signal: Arc<PodSignal>,
+    admitted: bool,
     pub(super) desired: DesiredPod,
     pub(super) history: History,
     /// The current journal entry.
@@ -79,6 +83,7 @@ pub(crate) struct PodWorker {
     pub(super) volume_updates: VolumeUpdater,
     pub(super) probes: ProbeManager,
     pub(super) failover: Option<Failover>,
+    pub(super) resize: Resize,
     messages: TerminationMessages,
     reporter: StatusReporter,
     pub(super) retry: RetryBackoff,
@@ -95,6 +100,7 @@ impl PodWorker {
             record,
             notes,
             journalled,
+            admitted,
             found,
             updates,
             signal,
@@ -113,6 +119,7 @@ impl PodWorker {
             statuses: ContainerStatuses::new(found, node.options.resync, now),
             probes: ProbeManager::new(clock, executor.clone()),
             failover: None,
+            resize: Resize::default(),
             messages: TerminationMessages::default(),
             reporter: StatusReporter::new(now),
             desired: DesiredPod::default(),
@@ -124,17 +131,22 @@ impl PodWorker {
             executor,
             updates,
             signal,
+            admitted,
         }
     }
 
     /// Runs until the pod is released or the agent stops.
     pub(crate) async fn run(mut self) {
+        if !self.admitted {
+            self.admit().await;
+        }
         self.updates.mark_changed();
         loop {
             let changed = self.signal.take();
             if self.update(changed) {
                 return self.detach().await;
             }
+            self.allocate();
             let now = self.now();
             if self.volume_updates.take_due(now) || changed.sources {
                 self.update_volumes();
@@ -142,6 +154,7 @@ impl PodWorker {
             self.statuses.check_age(now);
             self.relist().await;
             self.renew_address();
+            self.replace_resized();
             let (record, pod_ip) = (&self.history.record, self.pod_ip());
             self.probes.sync(&self.desired, record, &self.statuses, pod_ip);
             if let Some((failover, pod)) = self.failover.as_ref().zip(self.desired.pod.as_deref()) {
@@ -160,6 +173,9 @@ impl PodWorker {
                     Progress::Made => continue,
                     Progress::None => {}
                 }
+                if self.resize_in_place().await {
+                    continue;
+                }
             }
             self.list_runs();
             if let Some(pod) = self.desired.pod.clone() {
@@ -171,7 +187,8 @@ impl PodWorker {
                 self.retry.succeeded();
             }
             let volumes = self.volume_updates.retry_at();
-            self.wait([wake, held, deadline, volumes].into_iter().flatten().min()).await;
+            let resize = self.resize.retry_at().filter(|at| *at > now);
+            self.wait([wake, held, deadline, volumes, resize].into_iter().flatten().min()).await;
         }
     }
 
@@ -227,7 +244,7 @@ impl PodWorker {
         false
     }
 
-    fn update_object(&mut self, object: &Object) {
+    fn update_object(&mut self, object: &Arc<Object>) {
         self.reporter.object_changed();
         let executor = match &self.executor {
             Some(executor) => Ok(executor.capabilities()),
@@ -236,6 +253,7 @@ impl PodWorker {
         let former = self.desired.pod.clone();
         let Some(pod) = self.desired.update(object, executor) else { return };
         self.history.restarts = read_restarts(&pod);
+        self.resize.object_changed(object);
         // The last report of an agent that lost its power may be committed only after this one has started.
         if pod.status.as_ref().is_some_and(is_terminal) {
             catch_up(&mut self.history.record, object);
@@ -268,7 +286,7 @@ impl PodWorker {
     /// Updates the volumes of running containers after a change of their sources.
     fn update_volumes(&mut self) {
         let running = self.desired.deleting.is_none() && self.statuses.may_run();
-        let Some(pod) = self.desired.pod.clone().filter(|_| running) else { return };
+        let Some(pod) = self.allocated_pod().filter(|_| running) else { return };
         let pod_ip = self.pod_ip();
         self.volume_updates.update(pod, pod_ip);
     }
@@ -358,8 +376,14 @@ impl PodWorker {
             pod_ip: Some(self.published_ip()),
             host_ip: self.node.options.host_ip(),
         };
-        let (ephemeral, failover) = (&self.desired.ephemeral, self.failover.as_ref());
-        let status = self.reporter.next(&self.node, view, ephemeral, pod, &self.messages, failover);
+        let complete = |status: &mut PodStatus, before: &PodStatus| {
+            self.messages.add_to(status, &self.history.record);
+            if let Some(failover) = &self.failover {
+                failover.add_condition(status, before);
+            }
+            self.resize.add_conditions(status, view, before);
+        };
+        let status = self.reporter.next(&self.node, view, &self.desired.ephemeral, pod, complete);
         if let Some(status) = status {
             self.managers.statuses.set_pod_status(&self.history.record, status);
         }

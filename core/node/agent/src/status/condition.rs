@@ -2,7 +2,7 @@
 
 use super::container::is_initialized;
 use super::{View, phase};
-use crate::machine::Eviction;
+use crate::machine::{ContainerRecord, Eviction};
 use crate::time::time;
 use quorate_executor::Observed;
 use quorate_kinds::k8s_openapi::api::core::v1::{ContainerStatus, PodCondition, PodStatus};
@@ -14,6 +14,13 @@ pub(crate) const DEADLINE_EXCEEDED: &str = "DeadlineExceeded";
 pub(crate) const VOLUME_TOO_LARGE: &str = "Usage of EmptyDir volume";
 pub(crate) const LOG_TOO_LARGE: &str = "Container";
 pub(crate) const POD_TOO_LARGE: &str = "Pod ephemeral local storage usage";
+/// The start of the message of pods that the node has not admitted.
+pub(crate) const REJECTED: &str = "Pod was rejected: ";
+
+/// The conditions that exist only while they apply.
+pub(crate) const RESIZE_PENDING: &str = "PodResizePending";
+pub(crate) const RESIZE_IN_PROGRESS: &str = "PodResizeInProgress";
+const REACHABLE: &str = "quorate.dev/Reachable";
 
 /// Computes the conditions, with the current time as their transition time.
 pub(super) fn conditions(
@@ -25,7 +32,7 @@ pub(super) fn conditions(
     let condition = |type_: &str, holds: bool, reason: &str, message: String| PodCondition {
         type_: type_.to_owned(),
         status: if holds { "True" } else { "False" }.to_owned(),
-        reason: (!holds).then(|| reason.to_owned()),
+        reason: (!holds && !reason.is_empty()).then(|| reason.to_owned()),
         message: (!holds && !message.is_empty()).then_some(message),
         last_transition_time: Some(time(now)),
         ..PodCondition::default()
@@ -40,16 +47,20 @@ pub(super) fn conditions(
         phase::FAILED => ("PodFailed", String::new()),
         _ => ("ContainersNotReady", unready_message(view, &not_ready)),
     };
+    let incomplete = format!("containers with incomplete status: [{}]", waiting_init.join(" "));
+    let mut initialized =
+        condition("Initialized", waiting_init.is_empty(), "ContainersNotInitialized", incomplete);
+    if phase == phase::SUCCEEDED {
+        initialized.reason = Some(reason.to_owned());
+    }
+    let has_sandbox = matches!(phase, phase::PENDING | phase::RUNNING)
+        && view.history.record.containers.values().any(ContainerRecord::has_run);
     let mut conditions = vec![
+        condition("PodReadyToStartContainers", has_sandbox, "", String::new()),
+        initialized,
+        condition("Ready", ready, reason, message.clone()),
+        condition("ContainersReady", ready, reason, message),
         condition("PodScheduled", true, "", String::new()),
-        condition(
-            "Initialized",
-            waiting_init.is_empty(),
-            "ContainersNotInitialized",
-            format!("containers with incomplete status: {waiting_init:?}"),
-        ),
-        condition("ContainersReady", ready, reason, message.clone()),
-        condition("Ready", ready, reason, message),
     ];
     let eviction = view.history.record.eviction.as_ref();
     let by_others = |eviction: &&Eviction| {
@@ -66,13 +77,13 @@ pub(super) fn conditions(
         });
     }
     if let Some(why) = unreachable(view) {
-        conditions.push(condition("quorate.dev/Reachable", false, "ExecutorUnreachable", why));
+        conditions.push(condition(REACHABLE, false, "ExecutorUnreachable", why));
     }
     conditions
 }
 
 fn unready_message(view: View<'_>, not_ready: &[&str]) -> String {
-    let mut message = format!("containers with unready status: {not_ready:?}");
+    let mut message = format!("containers with unready status: [{}]", not_ready.join(" "));
     for name in not_ready {
         if let Some(why) = (view.health)(name).and_then(|health| health.message) {
             message.push_str(&format!("; {name}: {why}"));
@@ -92,7 +103,7 @@ fn unreachable(view: View<'_>) -> Option<String> {
 }
 
 /// Lets conditions whose status has not changed keep their transition time.
-pub(super) fn keep_times(mut computed: Vec<PodCondition>, before: &PodStatus) -> Vec<PodCondition> {
+pub(crate) fn keep_times(mut computed: Vec<PodCondition>, before: &PodStatus) -> Vec<PodCondition> {
     for condition in &mut computed {
         let mut earlier = before.conditions.iter().flatten();
         let same =
@@ -110,7 +121,7 @@ pub(super) fn keep_times(mut computed: Vec<PodCondition>, before: &PodStatus) ->
 pub fn merge_conditions(computed: Vec<PodCondition>, before: &PodStatus) -> Vec<PodCondition> {
     let mut computed = keep_times(computed, before);
     let earlier = before.conditions.as_deref().unwrap_or_default();
-    let ours = |type_: &str| type_ == "quorate.dev/Reachable";
+    let ours = |type_: &str| [REACHABLE, RESIZE_PENDING, RESIZE_IN_PROGRESS].contains(&type_);
     let foreign = earlier.iter().filter(|old| {
         !ours(&old.type_) && computed.iter().all(|condition| condition.type_ != old.type_)
     });

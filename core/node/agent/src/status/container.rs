@@ -1,8 +1,10 @@
 //! The status of one container.
 
 use super::View;
-use crate::machine::{ContainerPlan, ContainerRecord, RestartPolicy, is_done, succeeded};
-use crate::time::time;
+use crate::machine::{
+    ContainerPlan, ContainerRecord, PodRecord, RestartPolicy, is_done, succeeded,
+};
+use crate::time::{go_duration, time};
 use quorate_executor::{ExitCause, ExitRecord, Started};
 use quorate_kinds::k8s_openapi::api::core::v1::{
     ContainerState, ContainerStateRunning, ContainerStateTerminated, ContainerStateWaiting,
@@ -19,9 +21,8 @@ const ABORTED: i32 = 134;
 
 /// The status of a container that is not an init container.
 pub(super) fn main_status(view: View<'_>, spec: &ContainerPlan) -> ContainerStatus {
-    let idle = if follows(view, &view.plan.init) { "ContainerCreating" } else { "PodInitializing" };
     let policy = view.history.restart_of(&spec.name, view.plan.restart);
-    probed(view, spec, status(view, spec, policy, idle))
+    probed(view, spec, status(view, spec, policy))
 }
 
 /// Adds the results of the probes to a status.
@@ -34,11 +35,6 @@ fn probed(view: View<'_>, spec: &ContainerPlan, mut status: ContainerStatus) -> 
     let withdrawn = view.history.record.eviction.is_some() || view.seen.paused.is_some();
     status.ready = health.is_some_and(|health| health.ready) && !withdrawn;
     status
-}
-
-/// Whether all these init containers have succeeded or, if they are sidecars, have started.
-fn follows(view: View<'_>, init: &[ContainerPlan]) -> bool {
-    init.iter().all(|spec| is_initialized(view, spec))
 }
 
 /// Whether an init container has succeeded or, if it is a sidecar, has started.
@@ -54,17 +50,15 @@ pub(super) fn is_initialized(view: View<'_>, spec: &ContainerPlan) -> bool {
 
 /// The status of an init container. It is ready once it has succeeded. Sidecars are treated like
 /// other containers.
-pub(super) fn init_status(view: View<'_>, spec: &ContainerPlan, at: usize) -> ContainerStatus {
-    let reached = follows(view, &view.plan.init[..at]);
-    let idle = if reached { "ContainerCreating" } else { "PodInitializing" };
+pub(super) fn init_status(view: View<'_>, spec: &ContainerPlan) -> ContainerStatus {
     if spec.sidecar {
         // Once the other containers have ended, a sidecar is not restarted.
         let over = is_done(view.plan, view.history);
         let policy = if over { RestartPolicy::Never } else { RestartPolicy::Always };
-        return probed(view, spec, status(view, spec, policy, idle));
+        return probed(view, spec, status(view, spec, policy));
     }
     let policy = view.history.restart_of(&spec.name, view.plan.restart).of_init();
-    let mut status = status(view, spec, policy, idle);
+    let mut status = status(view, spec, policy);
     status.ready = succeeded(view.history, &spec.name);
     status.started = Some(is_running(&status));
     status
@@ -72,19 +66,14 @@ pub(super) fn init_status(view: View<'_>, spec: &ContainerPlan, at: usize) -> Co
 
 /// The status of an ephemeral container.
 pub(super) fn ephemeral_status(view: View<'_>, spec: &ContainerPlan) -> ContainerStatus {
-    status(view, spec, RestartPolicy::Never, "ContainerCreating")
+    status(view, spec, RestartPolicy::Never)
 }
 
 fn is_running(status: &ContainerStatus) -> bool {
     status.state.as_ref().is_some_and(|state| state.running.is_some())
 }
 
-fn status(
-    view: View<'_>,
-    spec: &ContainerPlan,
-    policy: RestartPolicy,
-    idle: &str,
-) -> ContainerStatus {
+fn status(view: View<'_>, spec: &ContainerPlan, policy: RestartPolicy) -> ContainerStatus {
     let record = view.history.record.containers.get(&spec.name);
     let id = |external: &str| Some(external.to_owned());
     let started = record.and_then(|record| record.started.as_ref());
@@ -102,9 +91,10 @@ fn status(
         name: spec.name.clone(),
         image: image.to_owned(),
         image_id: image.to_owned(),
-        restart_count: record.map_or(0, |record| i32::try_from(record.attempt).unwrap_or(i32::MAX)),
+        restart_count: record
+            .map_or(0, |record| i32::try_from(record.restarts()).unwrap_or(i32::MAX)),
         container_id: started.and_then(|started| id(&started.external_id)),
-        state: Some(state(view, spec, record, policy, idle)),
+        state: Some(state(view, spec, record, policy)),
         last_state,
         ..ContainerStatus::default()
     }
@@ -125,7 +115,6 @@ fn state(
     spec: &ContainerPlan,
     record: Option<&ContainerRecord>,
     policy: RestartPolicy,
-    idle: &str,
 ) -> ContainerState {
     let name = &spec.name;
     if let Some(reason) = &view.plan.refused {
@@ -135,10 +124,7 @@ fn state(
     match record.and_then(|record| record.ended.as_ref()) {
         Some(exit) if restarts(view, spec, policy, exit) => match &exit.cause {
             ExitCause::StartFailed(message) => waiting("RunContainerError", Some(message.clone())),
-            _ => waiting(
-                "CrashLoopBackOff",
-                Some(format!("back-off restarting failed container={name}")),
-            ),
+            _ => waiting("CrashLoopBackOff", Some(back_off_message(view, name))),
         },
         Some(exit) => terminated(exit, started),
         None => match (view.history.start_failure(name), started) {
@@ -149,9 +135,17 @@ fn state(
                 running: Some(ContainerStateRunning { started_at: Some(time(started.started_ms)) }),
                 ..ContainerState::default()
             },
-            (None, None) => waiting(idle, None),
+            // As with a kubelet, this depends only on whether the pod has init containers.
+            (None, None) if view.plan.init.is_empty() => waiting("ContainerCreating", None),
+            (None, None) => waiting("PodInitializing", None),
         },
     }
+}
+
+fn back_off_message(view: View<'_>, container: &str) -> String {
+    let PodRecord { name, namespace, uid, .. } = &view.history.record;
+    let wait = go_duration(view.history.back_off(container));
+    format!("back-off {wait} restarting failed container={container} pod={name}_{namespace}({uid})")
 }
 
 fn waiting(reason: &str, message: Option<String>) -> ContainerState {

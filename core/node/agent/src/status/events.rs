@@ -2,19 +2,29 @@
 
 use quorate_kinds::k8s_openapi::api::core::v1::{ContainerStatus, PodStatus};
 use quorate_reconcile::EventType;
+use std::borrow::Cow;
 
 /// An event about a pod, or about one of its containers if `container` is not empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ContainerEvent {
     pub(crate) container: String,
     pub(crate) kind: EventType,
-    pub(crate) reason: &'static str,
+    pub(crate) reason: Cow<'static, str>,
     pub(crate) message: String,
 }
 
 impl ContainerEvent {
-    pub(crate) fn warning(container: &str, reason: &'static str, message: String) -> Self {
-        Self { container: container.to_owned(), kind: EventType::Warning, reason, message }
+    pub(crate) fn warning(
+        container: &str,
+        reason: impl Into<Cow<'static, str>>,
+        message: String,
+    ) -> Self {
+        Self {
+            container: container.to_owned(),
+            kind: EventType::Warning,
+            reason: reason.into(),
+            message,
+        }
     }
 }
 
@@ -40,8 +50,8 @@ fn state_changed(
     before: Option<&ContainerStatus>,
     now: &ContainerStatus,
 ) -> Option<ContainerEvent> {
-    let event = |kind, reason, message| {
-        Some(ContainerEvent { container: now.name.clone(), kind, reason, message })
+    let event = |kind, reason: &'static str, message| {
+        Some(ContainerEvent { container: now.name.clone(), kind, reason: reason.into(), message })
     };
     let state = now.state.as_ref()?;
     let old = before.and_then(|before| before.state.as_ref());
@@ -61,7 +71,12 @@ fn state_changed(
     match reason {
         "ContainerCreating" | "PodInitializing" => None,
         "CrashLoopBackOff" => {
-            let message = format!("Back-off restarting failed container {}", now.name);
+            let pod = message.split_once(" pod=").map(|(_, pod)| format!(" in pod {pod}"));
+            let message = format!(
+                "Back-off restarting failed container {}{}",
+                now.name,
+                pod.unwrap_or_default()
+            );
             event(EventType::Warning, "BackOff", message)
         }
         "ErrImagePull" => event(EventType::Warning, "Failed", message),
@@ -101,8 +116,8 @@ mod tests {
             (start_failure("ErrImagePull"), start_failure("ImagePullBackOff"), Some("BackOff")),
         ];
         for (before, after, expected) in cases {
-            let reasons: Vec<&str> =
-                container_events(&before, &after).iter().map(|one| one.reason).collect();
+            let events = container_events(&before, &after);
+            let reasons: Vec<&str> = events.iter().map(|one| &*one.reason).collect();
             assert_eq!(reasons, Vec::from_iter(expected), "{before:?} {after:?}");
         }
     }

@@ -8,6 +8,7 @@
 
 mod condition;
 mod container;
+mod details;
 mod events;
 mod phase;
 mod readiness_gates;
@@ -17,7 +18,11 @@ mod recover;
 mod tests;
 
 pub use condition::merge_conditions;
-pub(crate) use condition::{DEADLINE_EXCEEDED, LOG_TOO_LARGE, POD_TOO_LARGE, VOLUME_TOO_LARGE};
+pub(crate) use condition::{
+    DEADLINE_EXCEEDED, LOG_TOO_LARGE, POD_TOO_LARGE, REJECTED, RESIZE_IN_PROGRESS, RESIZE_PENDING,
+    VOLUME_TOO_LARGE, keep_times,
+};
+pub(crate) use details::add_details;
 pub(crate) use events::{ContainerEvent, container_events};
 pub(crate) use readiness_gates::apply_readiness_gates;
 pub(crate) use recover::{catch_up, eviction_of, is_terminal, record_from_status};
@@ -57,33 +62,36 @@ impl std::fmt::Debug for View<'_> {
 #[must_use]
 pub fn pod_status(view: View<'_>, before: &PodStatus) -> PodStatus {
     let plan = view.plan;
-    let init: Vec<_> = plan
-        .init
-        .iter()
-        .enumerate()
-        .map(|(at, spec)| container::init_status(view, spec, at))
-        .collect();
+    let init: Vec<_> = plan.init.iter().map(|spec| container::init_status(view, spec)).collect();
     let main: Vec<_> = plan.main.iter().map(|spec| container::main_status(view, spec)).collect();
     let phase = phase::phase(view);
     let eviction = view.history.record.eviction.as_ref();
     let ended = eviction.filter(|_| phase == phase::FAILED);
     let sidecars = plan.init.iter().zip(&init).filter(|(spec, _)| spec.sidecar);
-    let lasting: Vec<_> = main.iter().chain(sidecars.map(|(_, status)| status)).collect();
-    let conditions = condition::conditions(view, phase, &lasting);
-    PodStatus {
+    let lasting: Vec<_> = sidecars.map(|(_, status)| status).chain(&main).collect();
+    let mut conditions = condition::conditions(view, phase, &lasting);
+    let outline = PodStatus {
         phase: Some(phase.to_owned()),
-        conditions: Some(condition::keep_times(conditions, before)),
+        start_time: Some(time(view.history.record.accepted_ms)),
+        reason: ended.map(|eviction| eviction.reason.clone()),
+        message: ended.map(|eviction| eviction.message.clone()),
+        qos_class: before.qos_class.clone(),
+        ..PodStatus::default()
+    };
+    if ended.is_some_and(|eviction| eviction.message.starts_with(REJECTED)) {
+        // It has had neither containers nor an address.
+        conditions.retain(|condition| condition.type_ == "PodScheduled");
+        return PodStatus { conditions: Some(keep_times(conditions, before)), ..outline };
+    }
+    PodStatus {
+        conditions: Some(keep_times(conditions, before)),
         init_container_statuses: (!init.is_empty()).then_some(init),
         container_statuses: Some(main),
         host_ip: Some(view.host_ip.to_string()),
         host_ips: Some(vec![HostIP { ip: view.host_ip.to_string() }]),
         pod_ip: view.pod_ip.map(|ip| ip.to_string()),
         pod_ips: view.pod_ip.map(|ip| vec![PodIP { ip: ip.to_string() }]),
-        start_time: Some(time(view.history.record.accepted_ms)),
-        reason: ended.map(|eviction| eviction.reason.clone()),
-        message: ended.map(|eviction| eviction.message.clone()),
-        qos_class: before.qos_class.clone(),
-        ..PodStatus::default()
+        ..outline
     }
 }
 

@@ -1,7 +1,7 @@
 //! The phase of a pod.
 
 use super::View;
-use crate::machine::{is_over, succeeded};
+use crate::machine::{ContainerRecord, is_over, succeeded};
 use quorate_executor::Observed;
 
 pub(super) const PENDING: &str = "Pending";
@@ -20,12 +20,8 @@ pub(super) fn phase(view: View<'_>) -> &'static str {
         let all = view.plan.proper().all(|spec| succeeded(history, &spec.name));
         return if all { SUCCEEDED } else { FAILED };
     }
-    let has_run = view.plan.main.iter().all(|spec| {
-        let record = containers.get(&spec.name);
-        record.is_some_and(|record| {
-            record.started.is_some() || record.ended.is_some() || record.last.is_some()
-        })
-    });
+    let mut main = view.plan.main.iter().map(|spec| containers.get(&spec.name));
+    let has_run = main.all(|record| record.is_some_and(ContainerRecord::has_run));
     if has_run && !view.plan.main.is_empty() { RUNNING } else { PENDING }
 }
 

@@ -200,11 +200,13 @@ fn init_containers_hold_back_the_others_and_initialized() {
     let pending = case(RestartPolicy::Always, true).status();
     assert_eq!(waiting(&pending).0, "PodInitializing");
     assert_eq!(condition(&pending, "Initialized").status, "False");
+    let first = pending.init_container_statuses.unwrap().remove(0).state.unwrap().waiting.unwrap();
+    assert_eq!(first.reason.as_deref(), Some("PodInitializing"));
     let done = exit(Some(0), None, ExitCause::Normal);
     let record = ContainerRecord { ended: Some(done), ..Default::default() };
     let status = case(RestartPolicy::Always, true).with("init", record).status();
     assert_eq!(condition(&status, "Initialized").status, "True");
-    assert_eq!(waiting(&status).0, "ContainerCreating");
+    assert_eq!(waiting(&status).0, "PodInitializing");
     assert!(status.init_container_statuses.unwrap()[0].ready);
 }
 
@@ -252,4 +254,34 @@ fn transition_times_stay_until_the_value_changes_and_foreign_conditions_stay() {
     let own = changed.conditions.unwrap();
     assert!(!own.contains(&foreign), "it may have changed since");
     assert!(merge_conditions(own, &before).contains(&foreign));
+}
+
+#[test]
+fn conditions_list_containers_as_a_kubelet_does() {
+    let mut case = case(RestartPolicy::Always, true);
+    case.plan.init.push(ContainerPlan { name: "next".into(), ..ContainerPlan::default() });
+    let status = case.status();
+    let message = |type_: &str| condition(&status, type_).message.clone().unwrap();
+    assert_eq!(message("Initialized"), "containers with incomplete status: [init next]");
+    assert_eq!(message("Ready"), "containers with unready status: [main]");
+    assert_eq!(condition(&status, "PodReadyToStartContainers").status, "False");
+    assert_eq!(condition(&case.running().status(), "PodReadyToStartContainers").status, "True");
+}
+
+#[test]
+fn a_restart_counts_only_once_its_container_has_started() {
+    let last = Some(PastRun { exit: exit(Some(2), None, ExitCause::Normal), external_id: None });
+    let record = ContainerRecord { attempt: 3, last, ..Default::default() };
+    let status = case(RestartPolicy::Always, false).with("main", record).status();
+    assert_eq!(status.container_statuses.unwrap()[0].restart_count, 2);
+}
+
+#[test]
+fn a_crash_loop_names_its_back_off_and_its_pod() {
+    let mut case = case(RestartPolicy::Always, false).ended(exit(Some(1), None, ExitCause::Normal));
+    let (mut record, back_off) = (case.history.record.clone(), RestartBackOff::default());
+    record.containers.get_mut("main").unwrap().level = 7;
+    case.history = History::from_record(record, &back_off, Monotonic::default(), WALL_MS);
+    let expected = "back-off 1m4s restarting failed container=main pod=web_default(u)";
+    assert_eq!(waiting(&case.status()).1, expected);
 }

@@ -3,6 +3,7 @@
 use super::adopt::{find_pods, find_tasks};
 use super::static_pods::{Manifests, StaticPods, mirrored};
 use crate::AgentOptions;
+use crate::admission::Admission;
 use crate::context::NodeContext;
 use crate::journal::Entry;
 use crate::machine::{Notes, PodRecord};
@@ -246,6 +247,18 @@ impl Supervisor {
             let mirrored = mirrored(object).and_then(|uid| self.static_pods.get(&uid).cloned());
             self.update_pod(&mirrored.unwrap_or_else(|| object.clone()));
         }
+        if change.old.as_deref().is_some_and(|pod| self.is_here(pod)) {
+            // It may have freed resources.
+            self.managers
+                .admission
+                .deferred()
+                .iter()
+                .for_each(|pod| self.managers.pods.notify(pod));
+        }
+    }
+
+    fn is_here(&self, pod: &Object) -> bool {
+        pod.pointer("/spec/nodeName").and_then(Value::as_str) == Some(&self.node.options.node_name)
     }
 
     /// Handles the deletion of a pod's object.
@@ -259,8 +272,7 @@ impl Supervisor {
     /// Sends the pod's object to its worker, and starts a worker if there is none. Ignores pods of
     /// other nodes and mirror pods.
     fn update_pod(&mut self, object: &Arc<Object>) {
-        let on = object.pointer("/spec/nodeName").and_then(Value::as_str);
-        if on != Some(self.node.options.node_name.as_str()) || mirrored(object).is_some() {
+        if !self.is_here(object) || mirrored(object).is_some() {
             return;
         }
         let Some(uid) = object.metadata.uid.clone() else { return };
@@ -293,6 +305,10 @@ impl Supervisor {
             Some(entry) => (entry, true),
             None => (new_entry(self.record(&uid, kind, object)), false),
         };
+        let is_new = !journalled && found.is_empty() && !self.static_pods.contains_key(&uid);
+        // Pods are admitted here, so that those that arrive first get what there is.
+        let admitted = !(is_new && Admission::is_new(object))
+            || self.managers.admission.admit(object, None).is_ok();
         let before = entry.clone();
         let Entry { record, notes } = &mut entry;
         if journalled {
@@ -302,7 +318,7 @@ impl Supervisor {
         notes.note_boot(&self.boot, record);
         record.eviction = record.eviction.take().or_else(|| eviction_of(object));
         let journalled = journalled && before == entry;
-        self.start(entry, journalled, found, update);
+        self.start(entry, journalled, admitted, found, update);
     }
 
     fn executor_kind(&self, uid: &Uid, object: &Object) -> String {
@@ -341,6 +357,7 @@ impl Supervisor {
         &mut self,
         Entry { record, notes }: Entry,
         journalled: bool,
+        admitted: bool,
         found: Vec<TaskId>,
         update: PodUpdate,
     ) {
@@ -359,6 +376,7 @@ impl Supervisor {
             record,
             notes,
             journalled,
+            admitted,
             found,
             signal,
         };
@@ -414,7 +432,7 @@ impl Supervisor {
             let name = &entry.record.name;
             tracing::info!(pod = %uid, name, "the pod was deleted, stopping its containers");
             entry.record.raise_attempts(&found);
-            self.start(entry, false, found, PodUpdate::Removed);
+            self.start(entry, false, true, found, PodUpdate::Removed);
         }
     }
 }

@@ -18,6 +18,12 @@ pub(crate) trait Claims {
     /// # Errors
     /// What is missing or wrong, and how to fix it.
     fn volume(&self, claim: &str, pod: &Pod, node: &str) -> Result<ClaimedVolume, String>;
+
+    /// Checks that the claim of an ephemeral volume has been created for this pod.
+    ///
+    /// # Errors
+    /// It does not exist, or belongs to something else.
+    fn check_owner(&self, claim: &str, pod: &Pod) -> Result<(), String>;
 }
 
 /// The volume behind a claim.
@@ -41,11 +47,7 @@ pub(crate) enum VolumeSource {
 
 impl Claims for CachedSources<'_> {
     fn volume(&self, name: &str, pod: &Pod, node: &str) -> Result<ClaimedVolume, String> {
-        let key = ObjectKey::namespaced(self.namespace, name);
-        check_synced(self, "PersistentVolumeClaim", name)?;
-        let claim = self.core("PersistentVolumeClaim", &key);
-        let claim =
-            claim.ok_or_else(|| format!("PersistentVolumeClaim {name:?} does not exist"))?;
+        let claim = self.claim(name)?;
         if claim.metadata.is_deleting() && !has_started(pod) {
             return Err(format!("PersistentVolumeClaim {name:?} is being deleted"));
         }
@@ -67,9 +69,27 @@ impl Claims for CachedSources<'_> {
             rivals: if alone { self.rivals(name, pod) } else { Vec::new() },
         })
     }
+
+    fn check_owner(&self, name: &str, pod: &Pod) -> Result<(), String> {
+        let claim = self.claim(name)?;
+        let owner = claim.metadata.controller().map(|owner| owner.uid.as_str());
+        match owner.is_some() && owner == pod.metadata.uid.as_deref() {
+            true => Ok(()),
+            false => Err(format!(
+                "PersistentVolumeClaim {name:?} was not created for this pod (pod is not owner)"
+            )),
+        }
+    }
 }
 
 impl CachedSources<'_> {
+    fn claim(&self, name: &str) -> Result<Arc<Object>, String> {
+        check_synced(self, "PersistentVolumeClaim", name)?;
+        let claim =
+            self.core("PersistentVolumeClaim", &ObjectKey::namespaced(self.namespace, name));
+        claim.ok_or_else(|| format!("PersistentVolumeClaim {name:?} does not exist"))
+    }
+
     fn core(&self, kind: &str, key: &ObjectKey) -> Option<Arc<Object>> {
         self.snapshot.as_ref()?.object(&GroupKind::new("", kind), key)
     }

@@ -3,6 +3,7 @@
 //! Each has its own file system with a size limit. An agent without the privilege to mount leaves
 //! an ordinary directory in its place.
 
+use crate::mount_table::MountTable;
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 use std::ffi::CString;
@@ -31,17 +32,25 @@ pub(super) fn mount_at(volume: &Path, bytes: u64) -> io::Result<()> {
     }
 }
 
-/// Unmounts the in-memory volumes of a pod, so that their directories can be removed.
+/// Unmounts the in-memory volumes of a pod, and what its containers have mounted into its volumes
+/// with bidirectional propagation. Removing the directories would otherwise delete the files there.
 pub(crate) fn unmount_all(pod_dir: &Path) -> io::Result<()> {
-    let Ok(volumes) = fs::read_dir(pod_dir.join("volumes")) else { return Ok(()) };
-    for volume in volumes {
-        let volume = volume?;
-        // Other volumes are links to data that does not belong to the pod.
-        if volume.file_type()?.is_dir() && is_mounted(&volume.path())? {
-            unmount(volume.path(), UnmountFlags::DETACH)?;
+    let Ok(volumes) = pod_dir.join("volumes").canonicalize() else { return Ok(()) };
+    let table = MountTable::read()?;
+    if table.below(&volumes).is_empty() {
+        return Ok(());
+    }
+    for path in table.below(&volumes) {
+        match unmount(path, UnmountFlags::DETACH | UnmountFlags::NOFOLLOW) {
+            // It has gone with another one.
+            Ok(()) | Err(Errno::INVAL | Errno::NOENT) => {}
+            Err(errno) => return Err(errno.into()),
         }
     }
-    Ok(())
+    match MountTable::read()?.below(&volumes).first() {
+        Some(path) => Err(io::Error::other(format!("{} is still mounted", path.display()))),
+        None => Ok(()),
+    }
 }
 
 fn is_mounted(volume: &Path) -> io::Result<bool> {
@@ -66,7 +75,11 @@ mod tests {
         fs::write(volume.join("small"), [1; 1000]).unwrap();
         let full = fs::write(volume.join("large"), [1; 100 << 10]).unwrap_err();
         assert_eq!(full.kind(), io::ErrorKind::StorageFull);
+        let inner = pod.path().join("volumes/plain/inner");
+        fs::create_dir_all(&inner).unwrap();
+        mount_at(&inner, 64 << 10).unwrap();
         unmount_all(pod.path()).unwrap();
         assert_eq!(fs::read_dir(&volume).unwrap().count(), 0);
+        assert!(!is_mounted(&inner).unwrap(), "what a container has mounted goes, too");
     }
 }

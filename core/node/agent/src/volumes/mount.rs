@@ -41,6 +41,7 @@ fn is_writable(volume: &Volume) -> bool {
     let claim = volume.persistent_volume_claim.as_ref();
     volume.empty_dir.is_some()
         || volume.host_path.is_some()
+        || volume.ephemeral.is_some()
         || claim.is_some_and(|claim| claim.read_only != Some(true))
 }
 

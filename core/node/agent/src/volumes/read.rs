@@ -8,6 +8,7 @@ use crate::env::{Data, Facts, Sources, field_value, optional, resource_value};
 use quorate_kinds::k8s_openapi::api::core::v1::{
     Container, DownwardAPIVolumeFile, KeyToPath, Pod, Volume, VolumeProjection,
 };
+use quorate_resources::pod::ephemeral_claim;
 use quorate_types::Quantity;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
@@ -43,11 +44,12 @@ pub(crate) fn unsupported(volume: &Volume) -> Option<String> {
         || volume.projected.is_some()
         || volume.downward_api.is_some()
         || volume.host_path.is_some()
+        || volume.ephemeral.is_some()
         || volume.persistent_volume_claim.is_some();
     (!known).then(|| {
         format!(
             "volume {:?}: this kind is not supported, use emptyDir, configMap, secret, projected, \
-             downwardAPI, hostPath or persistentVolumeClaim",
+             downwardAPI, hostPath, persistentVolumeClaim or ephemeral",
             volume.name
         )
     })
@@ -96,6 +98,12 @@ impl VolumeContext<'_> {
         if let Some(claim) = &volume.persistent_volume_claim {
             let volume = self.claims.volume(&claim.claim_name, self.pod, &self.facts.node);
             return volume.map(Content::Claim);
+        }
+        if volume.ephemeral.is_some() {
+            let pod = self.pod.metadata.name.as_deref().unwrap_or_default();
+            let claim = ephemeral_claim(pod, &volume.name);
+            self.claims.check_owner(&claim, self.pod)?;
+            return self.claims.volume(&claim, self.pod, &self.facts.node).map(Content::Claim);
         }
         let files = if let Some(map) = &volume.config_map {
             let (name, items) = (map.name.as_str(), map.items.as_deref());
@@ -263,6 +271,10 @@ mod tests {
     }
 
     impl Claims for Known {
+        fn check_owner(&self, _: &str, _: &Pod) -> Result<(), String> {
+            Ok(())
+        }
+
         fn volume(&self, claim: &str, _: &Pod, node: &str) -> Result<ClaimedVolume, String> {
             let source = HostPath::of_volume(&format!("/claims/{node}/{claim}"), None)?;
             Ok(ClaimedVolume { source: VolumeSource::Host(source), rivals: Vec::new() })

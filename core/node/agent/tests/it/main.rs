@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
+mod admission;
 mod adoption;
 mod deletion;
 mod drivers;
@@ -14,6 +15,7 @@ mod logs;
 mod node;
 mod probes;
 mod process;
+mod resize;
 mod static_pods;
 mod volumes;
 mod world;

@@ -98,6 +98,32 @@ async fn a_claim_is_waited_for_and_a_running_container_sees_a_config_map_change(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_ephemeral_volume_is_the_claim_that_its_pod_owns() {
+    let (world, _agent) = World::with_agent().await;
+    let (disk, size) = (tempfile::tempdir().unwrap(), json!({"storage": "1Gi"}));
+    let place = json!({"path": disk.path()});
+    let volume = json!({"accessModes": ["ReadWriteOnce"], "capacity": size, "hostPath": place});
+    world.create(object("PersistentVolume", "disk", json!({"spec": volume}))).await;
+    let claim =
+        json!({"spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": size}}});
+    world.create(object("PersistentVolumeClaim", "web-data", claim.clone())).await;
+    bind(&world, "web-data", "disk").await;
+    let volumes = json!([{"name": "data", "ephemeral": {"volumeClaimTemplate": claim}}]);
+    let uid = world.pod("web", pod(volumes)).await;
+    world.waiting("web", "CreateContainerConfigError").await;
+
+    let kind = GroupKind::new("", "PersistentVolumeClaim");
+    let mut claim = world.objects.get(&kind, &key("web-data")).await.unwrap();
+    let owner =
+        json!([{"apiVersion": "v1", "kind": "Pod", "name": "web", "uid": uid, "controller": true}]);
+    claim.metadata.owner_references = serde_json::from_value(owner).unwrap();
+    world.objects.update(claim).await.unwrap();
+    world.running("web").await;
+    let mounts = world.executor.state().specs[&task(&uid, 0)].mounts.clone();
+    assert_eq!(mounted(&mounts, "data"), disk.path().canonicalize().unwrap());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn volumes_are_updated_after_an_agent_restart() {
     let (world, agent) = World::with_agent().await;
     let settings = object("ConfigMap", "settings", json!({"data": {"text": "one"}}));

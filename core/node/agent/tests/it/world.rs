@@ -1,7 +1,7 @@
 //! An in-memory control plane and one node.
 
 use crate::faulty_control_plane::FaultyControlPlane;
-use quorate_agent::{Agent, AgentOptions, MemoryPressure};
+use quorate_agent::{Agent, AgentOptions, Capacity, MemoryPressure};
 use quorate_executor::{SharedExecutor, TaskId};
 use quorate_kinds::{Node, Pod, PodStatus};
 use quorate_reconcile::{Cache, Snapshot};
@@ -111,6 +111,13 @@ impl World {
 
     pub(crate) async fn agent_with(&self, options: AgentOptions) -> Agent {
         Agent::builder(self.objects.clone(), self.cache.clone(), options).start().await.unwrap()
+    }
+
+    /// An agent whose node has this many cores, and room for three pods.
+    pub(crate) async fn small_agent(&self, cpu: &str) -> Agent {
+        let capacity =
+            Capacity { cpu: cpu.parse().unwrap(), memory: "1Gi".parse().unwrap(), pods: 3 };
+        self.agent_with(AgentOptions { capacity, ..self.options() }).await
     }
 
     /// Creates a pod that is bound to the node.

@@ -19,7 +19,7 @@ const crashed = (terminated, restartCount = 3) => on({
 const unready = (told) => on({
   phase: 'Running',
   podIP: '127.1.1.2',
-  conditions: [{ type: 'Ready', status: 'False', reason: 'ContainersNotReady', message: `containers with unready status: ["main"]${told}` }],
+  conditions: [{ type: 'Ready', status: 'False', reason: 'ContainersNotReady', message: `containers with unready status: [main]${told}` }],
   containerStatuses: [container({ running: {} })],
 });
 const failed = (reason, message) => on({ phase: 'Failed', reason, message });

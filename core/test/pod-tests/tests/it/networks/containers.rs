@@ -2,8 +2,8 @@
 
 use super::cluster::{PYTHON, runtime};
 use super::programs::{
-    CACHE, NGINX, POSTGRES, REDIS, REDIS_CLIENT, WEB, database, finds_its_primary, keeps_its_data,
-    meet, on_cluster, share_a_node,
+    CACHE, NGINX, POSTGRES, REDIS, REDIS_CLIENT, WEB, database, ends_well, finds_its_primary,
+    keeps_its_data, meet, on_cluster, share_a_node,
 };
 use super::shim::with_shim;
 use quorate::Cluster;
@@ -11,6 +11,7 @@ use quorate::docker::{DockerExecutor, DockerOptions};
 use quorate::executor::{Executor, Health};
 use quorate::seams::Seams;
 use quorate_test_support::{Need, require};
+use serde_json::json;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
@@ -137,5 +138,31 @@ fn a_container_with_redis_finds_its_primary_by_name() {
     // The client is for the test, not for the image.
     with_image("redis", (&[REDIS, "/bin/sh"], &[REDIS_CLIENT]), |runtime, cluster, image| {
         finds_its_primary(runtime, cluster, &in_containers(CACHE, &[REDIS], image));
+    });
+}
+
+#[test]
+fn containers_share_processes_and_have_their_sysctls() {
+    const WAITS: &str = "echo one >/dev/shm/said; until test -e /dev/shm/heard; do sleep 0.1; done";
+    const CHECKS: &str = "until test -s /dev/shm/said; do sleep 0.1; done
+        trap 'echo >/dev/shm/heard' EXIT
+        test $(cat /proc/sys/kernel/shm_rmid_forced) = 1
+        test $(cat /proc/sys/net/ipv4/tcp_fin_timeout) = 17
+        grep -q 'echo [o]ne' /proc/[0-9]*/cmdline";
+    const PROGRAMS: &[&str] = &["/bin/sh", "/bin/cat", "/bin/grep", "/bin/sleep"];
+    with_image("shared", (PROGRAMS, &[]), |runtime, cluster, image| {
+        let containers = [("waits", WAITS), ("checks", CHECKS)].map(
+            |(name, script)| json!({"name": name, "image": image, "command": ["/bin/sh", "-ec", script]}),
+        );
+        let sysctls = [("kernel.shm_rmid_forced", "1"), ("net.ipv4.tcp_fin_timeout", "17")]
+            .map(|(name, value)| json!({"name": name, "value": value}));
+        let spec = json!({
+            "runtimeClassName": "docker", "restartPolicy": "Never", "shareProcessNamespace": true,
+            "securityContext": {"sysctls": sysctls}, "containers": containers,
+        });
+        let pod =
+            json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "both"}, "spec": spec});
+        runtime.block_on(cluster.apply("pod.json", &pod.to_string())).unwrap();
+        ends_well(runtime, cluster, "both");
     });
 }

@@ -116,3 +116,27 @@ fn datagrams_of_a_client_go_to_one_pod_as_its_service_says() {
         }
     });
 }
+
+#[test]
+fn pods_share_a_host_port_if_their_addresses_or_protocols_differ() {
+    with_cluster(&[PYTHON], |runtime, cluster| {
+        let snapshot = cluster.snapshot();
+        let node = snapshot.get::<Node>(&ObjectKey::cluster("node-1")).unwrap();
+        let node = node.status.as_ref().unwrap().addresses.iter().flatten().next().unwrap();
+        let [local, node]: [IpAddr; 2] = ["127.0.0.1", &node.address].map(|ip| ip.parse().unwrap());
+        let pods = [
+            ("local", SERVE, local, "TCP"),
+            ("tcp", SERVE, node, "TCP"),
+            ("udp", ECHO, node, "UDP"),
+        ];
+        let pods = pods.map(|(name, program, ip, protocol)| {
+            let port =
+                format!("containerPort: 8080, hostPort: 8090, hostIP: {ip}, protocol: {protocol}");
+            pod(name, "", program, &format!(", ports: [{{{port}}}]"))
+        });
+        runtime.block_on(cluster.apply("ports.yaml", &pods.concat())).unwrap();
+        answers((local, 8090).into(), &BTreeSet::from(["local"]));
+        answers((node, 8090).into(), &BTreeSet::from(["tcp"]));
+        until("datagrams are answered", || heard((node, 8090).into()).as_deref() == Some("udp"));
+    });
+}

@@ -1,12 +1,15 @@
 //! Volumes that pods keep and share: ordinary manifests, and real processes.
 
 use super::cluster::runtime;
+use super::machine::until;
 use super::programs::{ends_well, on_cluster, with_cluster};
 use super::shim::with_shim;
 use crate::TIMEOUT;
-use quorate::Cluster;
 use quorate::types::{GroupKind, ObjectKey};
+use quorate::{Cluster, ClusterBuilder};
 use serde_json::Value;
+use std::path::Path;
+use std::process::Command;
 use tokio::runtime::Runtime;
 
 /// Two pods that succeed if each sees what the other one writes.
@@ -139,4 +142,70 @@ fn memory_volumes_have_a_size_limit_and_sub_path_expr_is_expanded() {
         apply(runtime, cluster, &pod("scratch", "", SCRIPT, VOLUMES));
         ends_well(runtime, cluster, "scratch");
     });
+}
+
+#[test]
+fn an_ephemeral_volume_comes_and_goes_with_its_pod() {
+    const VOLUMES: [&str; 2] = [
+        "[{name: data, mountPath: /data}]",
+        "[{name: data, ephemeral: {volumeClaimTemplate: {spec: \
+         {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}}}]",
+    ];
+    with_cluster(&[], |runtime, cluster| {
+        apply(runtime, cluster, &pod("scratch", "", "echo hello >/data/said", VOLUMES));
+        ends_well(runtime, cluster, "scratch");
+        let key = |name: &str| ObjectKey::namespaced("default", name);
+        let claim = cluster.snapshot().object(&core("PersistentVolumeClaim"), &key("scratch-data"));
+        let claim = claim.unwrap();
+        let volume = claim.pointer("/spec/volumeName").and_then(Value::as_str).unwrap();
+        let directory = cluster.nodes_dir().join("node-1/volumes").join(volume);
+        assert!(directory.join("said").exists());
+        let (pods, volumes, pod) = (core("Pod"), core("PersistentVolume"), key("scratch"));
+        runtime.block_on(cluster.objects().delete(&pods, &pod, Default::default())).unwrap();
+        let gone =
+            cluster.until(TIMEOUT, |all| all.objects(&volumes).next().is_none().then_some(()));
+        runtime.block_on(gone).expect("the claim and its volume are deleted");
+        assert!(!directory.exists());
+    });
+}
+
+#[test]
+fn a_mount_of_the_node_reaches_the_pod_that_asks_for_it() {
+    const SCRIPT: &str = "touch /follows/started
+        until test -e /follows/later/file; do sleep 0.1; done
+        test ! -e /private/later/file";
+    const MOUNTS: &str = "[{name: host, mountPath: /private}, \
+        {name: host, mountPath: /follows, mountPropagation: HostToContainer}]";
+    with_shim(&[], |shim| {
+        let (runtime, dir) = (runtime(), tempfile::tempdir().unwrap());
+        let mounted = Tmpfs::shared(dir.path());
+        let volumes = format!("[{{name: host, hostPath: {{path: {:?}}}}}]", mounted.0);
+        let set = |builder: ClusterBuilder| builder.shim(&shim).host_path(mounted.0);
+        on_cluster(&runtime, set, |cluster| {
+            apply(&runtime, cluster, &pod("watcher", "", SCRIPT, [MOUNTS, &volumes]));
+            until("the pod runs", || mounted.0.join("started").exists());
+            let later = mounted.0.join("later");
+            std::fs::create_dir(&later).unwrap();
+            let _later = Tmpfs::shared(&later);
+            std::fs::write(later.join("file"), "").unwrap();
+            ends_well(&runtime, cluster, "watcher");
+        });
+    });
+}
+
+/// A file system in memory that is mounted at this path.
+struct Tmpfs<'p>(&'p Path);
+
+impl<'p> Tmpfs<'p> {
+    fn shared(path: &'p Path) -> Self {
+        let arguments = ["--make-shared", "-t", "tmpfs", "tmpfs"];
+        assert!(Command::new("mount").args(arguments).arg(path).status().unwrap().success());
+        Self(path)
+    }
+}
+
+impl Drop for Tmpfs<'_> {
+    fn drop(&mut self) {
+        let _ = Command::new("umount").arg("--lazy").arg(self.0).status();
+    }
 }
