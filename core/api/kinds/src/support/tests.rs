@@ -67,13 +67,13 @@ fn told(kind: &str, version: &str, spec: Value) -> Vec<String> {
 
 #[test]
 fn unsupported_fields_cause_warnings_at_any_depth() {
-    let pod = json!({ "containers": [{ "name": "a", "resizePolicy": [{ "resourceName": "cpu" }] }],
+    let pod = json!({ "containers": [{ "name": "a", "securityContext": { "seLinuxOptions": { "type": "t" } } }],
         "volumes": [{ "name": "v", "nfs": { "server": "s" } }] });
     let deployment = json!({ "template": { "spec": pod } });
     let found = told("Deployment", "apps/v1", deployment);
-    let [resize, nfs] = &found[..] else { panic!("{found:?}") };
-    let containers = "spec.template.spec.containers[0].resizePolicy: accepted without effect: ";
-    assert!(resize.starts_with(containers), "{resize}");
+    let [selinux, nfs] = &found[..] else { panic!("{found:?}") };
+    let containers = "spec.template.spec.containers[0].securityContext.seLinuxOptions: accepted without effect: ";
+    assert!(selinux.starts_with(containers), "{selinux}");
     assert!(nfs.starts_with("spec.template.spec.volumes[0].nfs: not supported: use"), "{nfs}");
     let resource = json!({ "defaultBackend": { "resource": { "kind": "Bucket", "name": "a" } } });
     let ingress = told("Ingress", "networking.k8s.io/v1", resource);
