@@ -1,5 +1,6 @@
 //! Reads CustomResourceDefinitions.
 
+use super::validate::Limits;
 use super::{CustomKind, CustomVersion, PathColumn};
 use crate::{FieldError, KindInfo, Object, ScalePaths};
 use quorate_types::name;
@@ -39,6 +40,7 @@ pub fn define(definition: &Object) -> Result<KindInfo, FieldError> {
         is_multiversion,
         deprecations,
         is_defined: true,
+        limits: limits(version),
         ..custom
     };
     Ok(KindInfo {
@@ -166,6 +168,15 @@ fn selectable(version: &Value) -> Vec<String> {
     let fields = version.get("selectableFields").and_then(Value::as_array).into_iter().flatten();
     let paths = fields.filter_map(|field| field.get("jsonPath").and_then(Value::as_str));
     paths.map(|path| path.trim_start_matches('.').to_owned()).collect()
+}
+
+fn limits(version: &Value) -> Limits {
+    let name = version.pointer("/schema/openAPIV3Schema/properties/metadata/properties/name");
+    let scale = &version["subresources"]["scale"];
+    let paths = ["specReplicasPath", "statusReplicasPath"].into_iter();
+    let replicas =
+        paths.filter_map(|name| scale[name].as_str()).filter(|path| path.starts_with('.'));
+    Limits { name: name.cloned(), replicas: replicas.map(str::to_owned).collect() }
 }
 
 fn scale(version: &Value) -> Option<ScalePaths> {

@@ -23,7 +23,7 @@ pub use column::PathColumn;
 pub(crate) use default::below;
 pub use define::define;
 pub use extend::{CLEANUP, definition_kind, extended, served_kind};
-pub use schema::schema_faults;
+pub use schema::{schema_faults, unknown_formats};
 
 use crate::evolution::Conversion;
 use crate::{FieldError, KindInfo, Object};
@@ -57,6 +57,7 @@ pub struct CustomKind {
     pub(crate) is_derived: bool,
     /// The versions that are other Rust types.
     pub(crate) conversions: Vec<Conversion>,
+    limits: validate::Limits,
     compiled: Arc<Compiled>,
 }
 
@@ -133,6 +134,7 @@ impl CustomKind {
             is_defined: false,
             is_derived: false,
             conversions: Vec::new(),
+            limits: validate::Limits::default(),
             compiled: Arc::default(),
         }
     }
@@ -153,7 +155,7 @@ impl CustomKind {
     #[must_use]
     #[cfg_attr(not(feature = "rules"), allow(unused_variables, reason = "only rules read `old`"))]
     pub fn faults(&self, object: &Object, old: Option<&Object>) -> Vec<FieldError> {
-        match validate::object(&self.schema, object, &self.compiled.patterns) {
+        match validate::object(self, object, old) {
             #[cfg(feature = "rules")]
             faults if faults.is_empty() => self.compiled.rules.faults(&self.schema, object, old),
             faults => faults,

@@ -84,10 +84,20 @@ fn faults_are_found_by_path() {
         faults(json!({ "domain": "much too long", "mode": "c", "replicas": 0 })),
         ["spec.domain", "spec.mode", "spec.replicas"]
     );
+    assert_eq!(faults(json!({ "domain": "a", "replicas": 1_u64 << 31 })), [".spec.replicas"]);
     assert_eq!(faults(json!({ "domain": 1 })), ["spec.domain"]);
     let mut broken = definition();
     broken.body["spec"]["versions"] = json!([]);
     assert_eq!(define(&broken).unwrap_err().path, "spec.versions");
+}
+
+#[test]
+fn a_value_that_was_invalid_before_blocks_no_other_change() {
+    let custom = define(&definition()).unwrap().custom.unwrap();
+    let old = site(json!({ "domain": "a", "mode": "c" }));
+    assert_eq!(custom.faults(&site(json!({ "domain": "b", "mode": "c" })), Some(&old)), []);
+    let faults = custom.faults(&site(json!({ "domain": "a", "mode": "d" })), Some(&old));
+    assert_eq!(faults.iter().map(|fault| fault.path.as_str()).collect::<Vec<_>>(), ["spec.mode"]);
 }
 
 #[test]
@@ -111,7 +121,7 @@ fn invalid_patterns_are_found_in_the_definition() {
     version["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]["mode"] =
         json!({ "type": "string", "pattern": "(" });
     let faults = schema_faults(&definition);
-    let path = "spec.versions[0].schema.openAPIV3Schema.properties.spec.properties.mode.pattern";
+    let path = "spec.validation.openAPIV3Schema.properties[spec].properties[mode].pattern";
     assert_eq!(faults.iter().map(|fault| fault.path.as_str()).collect::<Vec<_>>(), [path]);
 }
 

@@ -1,17 +1,45 @@
 //! Validates objects against structural schemas. CEL rules are evaluated in [`super::rules`].
 
 mod combined;
+mod embedded;
 mod format;
 mod list;
 mod scalar;
 
-use super::patterns::Patterns;
-use crate::{FieldError, FieldReason, Object, field};
-use serde_json::Value;
+pub(super) use format::is_format;
 
-/// All differences between an object and its schema.
-pub(super) fn object(schema: &Value, object: &Object, patterns: &Patterns) -> Vec<FieldError> {
-    let mut validator = SchemaValidator { patterns, faults: Vec::new() };
+use super::CustomKind;
+use super::patterns::Patterns;
+use crate::{FieldError, FieldReason, Object};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+/// All differences between an object and its schema. For the kinds of definitions, those that the
+/// former object had already are left out, so that a stricter schema does not block other changes.
+pub(super) fn object(kind: &CustomKind, object: &Object, old: Option<&Object>) -> Vec<FieldError> {
+    let mut faults = all(kind, object);
+    if let Some(old) = old.filter(|_| kind.is_defined && !faults.is_empty()) {
+        let before = all(kind, old);
+        let before: BTreeSet<_> = before.iter().map(|it| (&it.path, &it.message)).collect();
+        faults.retain(|fault| !before.contains(&(&fault.path, &fault.message)));
+    }
+    faults
+}
+
+fn all(kind: &CustomKind, object: &Object) -> Vec<FieldError> {
+    let schema = &kind.schema;
+    let mut validator = SchemaValidator::new(&kind.compiled.patterns, "");
+    if let Some(name) = kind.limits.name.as_ref() {
+        validator.value(name, &json!(object.metadata.name), "metadata.name");
+    }
+    for path in &kind.limits.replicas {
+        let fits = |count: &Value| {
+            count.as_i64().is_some_and(|it| (0..=i64::from(i32::MAX)).contains(&it))
+        };
+        if object.pointer(&path.replace('.', "/")).is_some_and(|count| !fits(count)) {
+            validator.invalid(path, "should be a non-negative integer of 32 bits");
+        }
+    }
     for (name, schema) in properties(schema).filter(|(name, _)| !is_common(name)) {
         if let Some(value) = object.body.get(name) {
             validator.value(schema, value, name);
@@ -22,6 +50,32 @@ pub(super) fn object(schema: &Value, object: &Object, patterns: &Patterns) -> Ve
         validator.combined(schema, &Value::Object(object.body.clone()), "");
     }
     validator.faults
+}
+
+/// All differences between a value at a path and its schema.
+pub(super) fn value(
+    schema: &Value,
+    value: &Value,
+    path: &str,
+    patterns: &Patterns,
+) -> Vec<FieldError> {
+    let mut validator = SchemaValidator::new(patterns, path);
+    validator.value(schema, value, path);
+    validator.faults
+}
+
+/// What a definition requires of objects beyond their published schema.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Limits {
+    /// The schema of `metadata.name`.
+    pub(super) name: Option<Value>,
+    /// The numbers of the scale subresource: `.spec.replicas`.
+    pub(super) replicas: Vec<String>,
+}
+
+/// In the paths of custom objects, the keys of maps follow a dot like any other field.
+fn child(path: &str, name: &str) -> String {
+    if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") }
 }
 
 /// Whether the field is checked elsewhere, for all kinds.
@@ -40,10 +94,18 @@ fn says(schema: &Value, name: &str) -> bool {
 /// Collects the errors of one object.
 struct SchemaValidator<'k> {
     patterns: &'k Patterns,
+    /// The path for errors that name no field.
+    root: &'k str,
     faults: Vec<FieldError>,
+    /// How many checks were made. Of several alternatives that fail, the one with the most is the closest.
+    checks: usize,
 }
 
-impl SchemaValidator<'_> {
+impl<'k> SchemaValidator<'k> {
+    fn new(patterns: &'k Patterns, root: &'k str) -> Self {
+        Self { patterns, root, faults: Vec::new(), checks: 0 }
+    }
+
     fn fault(&mut self, path: &str, reason: FieldReason, message: impl Into<String>) {
         self.faults.push(FieldError::new(path, reason, message));
     }
@@ -56,22 +118,27 @@ impl SchemaValidator<'_> {
         if value.is_null() && says(schema, "nullable") {
             return;
         }
+        self.checks +=
+            4 + ["type", "format"].iter().filter(|it| schema.get(**it).is_some()).count();
         if !has_type(schema, value) {
             let wanted = schema.get("type").and_then(Value::as_str).unwrap_or("integer or string");
-            let message = format!("must be of type {wanted}, is {value}");
+            let message = format!("{path} in body must be of type {wanted}, is {value}");
             return self.fault(path, FieldReason::Type, message);
         }
         self.listed(schema, value, path);
         match value {
             Value::Object(fields) => {
                 self.required(schema, path, |name| fields.contains_key(name));
+                if says(schema, "x-kubernetes-embedded-resource") {
+                    self.embedded(value, path);
+                }
                 let names = ["minProperties", "maxProperties"];
                 self.count(schema, fields.len(), names, "fields", path);
                 let entry = schema.get("additionalProperties").filter(|it| it.is_object());
                 for (name, value) in fields {
                     let own = schema.get("properties").and_then(|all| all.get(name));
                     if let Some(schema) = own.or(entry) {
-                        self.value(schema, value, &field::child(path, name));
+                        self.value(schema, value, &child(path, name));
                     }
                 }
             }
@@ -86,14 +153,20 @@ impl SchemaValidator<'_> {
     fn required(&mut self, schema: &Value, path: &str, has: impl Fn(&str) -> bool) {
         let names = schema.get("required").and_then(Value::as_array).into_iter().flatten();
         for name in names.filter_map(Value::as_str).filter(|name| !has(name)) {
-            self.fault(&field::child(path, name), FieldReason::Required, "must be set");
+            self.fault(&child(path, name), FieldReason::Required, "must be set");
         }
     }
 
     /// Checks that the value is one of those in `enum`.
     fn listed(&mut self, schema: &Value, value: &Value, path: &str) {
         if let Some(values) = schema.get("enum").and_then(Value::as_array)
-            && !values.contains(value)
+            && !values.is_empty()
+            && !values.iter().any(|it| {
+                it == value
+                    || it.is_f64() != value.is_f64()
+                        && it.is_number()
+                        && it.as_f64() == value.as_f64()
+            })
         {
             let names: Vec<String> = values.iter().map(ToString::to_string).collect();
             let message = format!("{value}: supported values: {}", names.join(", "));
@@ -132,9 +205,10 @@ fn has_type(schema: &Value, value: &Value) -> bool {
         Some("array") => value.is_array(),
         Some("string") => value.is_string(),
         Some("boolean") => value.is_boolean(),
-        Some("integer") => value.is_i64() || value.is_u64(),
+        Some("integer") => value.as_f64().is_some_and(|number| number.fract() == 0.0),
         Some("number") => value.is_number(),
-        _ => true,
+        Some("" | "null") | None => true,
+        Some(_) => false,
     }
 }
 

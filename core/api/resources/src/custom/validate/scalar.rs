@@ -1,6 +1,7 @@
 //! Texts and numbers.
 
 use super::{SchemaValidator, format, says};
+use crate::FieldReason;
 use serde_json::Value;
 
 impl SchemaValidator<'_> {
@@ -13,9 +14,10 @@ impl SchemaValidator<'_> {
             self.invalid(path, format!("{text:?}: must match {pattern:?}"));
         }
         if let Some(name) = schema.get("format").and_then(Value::as_str)
-            && !format::fits(name, text)
+            && !format::fits(name, text, self.patterns)
         {
-            self.invalid(path, format!("{text:?}: must be of the form {name}"));
+            let message = format!("{path} in body must be of type {name}, is {text:?}");
+            self.fault(path, FieldReason::Type, message);
         }
     }
 

@@ -3,10 +3,8 @@ use serde_json::json;
 
 /// The paths of a value's errors, below `v`.
 fn faults(schema: &Value, value: Value) -> Vec<String> {
-    let patterns = Patterns::default();
-    let mut validator = SchemaValidator { patterns: &patterns, faults: Vec::new() };
-    validator.value(schema, &value, "v");
-    validator.faults.into_iter().map(|fault| fault.path).collect()
+    let faults = super::value(schema, &value, "v", &Patterns::default());
+    faults.into_iter().map(|fault| fault.path).collect()
 }
 
 #[test]
@@ -37,12 +35,52 @@ fn values_fit_their_schema_or_are_named() {
         (list, json!([{ "name": "a" }, { "name": "a", "x": 1 }]), vec!["v[1]"]),
         (one.clone(), json!({ "a": 1 }), vec![]),
         (one.clone(), json!({ "a": 1, "b": 1 }), vec!["v"]),
-        (one, json!({}), vec!["v"]),
+        (one, json!({}), vec!["v", "v.a"]),
         (json!({ "not": { "required": ["a"] } }), json!({ "a": 1 }), vec!["v"]),
-        (json!({ "anyOf": [{ "type": "integer" }, { "type": "string" }] }), json!(true), vec!["v"]),
+        (
+            json!({ "anyOf": [{ "type": "integer" }, { "type": "string" }] }),
+            json!(true),
+            vec!["v", "v"],
+        ),
         (json!({ "allOf": [{ "minimum": 1 }, { "maximum": 3 }] }), json!(4), vec!["v"]),
+        (json!({ "type": "integer" }), json!(2.0), vec![]),
+        (
+            json!({ "additionalProperties": { "type": "string" } }),
+            json!({ "a/b": 1 }),
+            vec!["v.a/b"],
+        ),
+        (
+            json!({ "x-kubernetes-embedded-resource": true }),
+            json!({ "kind": "Not valid!", "metadata": { "name": "a/b" } }),
+            vec!["v.apiVersion", "v.kind", "v.metadata.name"],
+        ),
     ];
     for (schema, value, expected) in cases {
         assert_eq!(faults(&schema, value.clone()), expected, "{schema} {value}");
+    }
+}
+
+#[test]
+fn formats_are_those_of_kubernetes() {
+    for (format, good, bad) in [
+        ("bsonobjectid", "507f1f77bcf86cd799439011", "507f"),
+        ("byte", "AAE=", "AAE"),
+        ("cidr", "010.0.0.0/8", "10.0.0.0/33"),
+        ("creditcard", "4111-1111-1111-1111", "4111-1111-1111-1112"),
+        ("duration", "22 hours", "22 months"),
+        ("email", "Ada <ada@example.com>", "ada"),
+        ("hexcolor", "#fff", "#ffff"),
+        ("hostname", "a-1.example.com", "a.example.1"),
+        ("isbn10", "0321751043", "0321751044"),
+        ("isbn13", "978-0321751041", "978-0321751042"),
+        ("mac", "00:00:5e:00:53:01", "00:00:5e:00:53"),
+        ("rgbcolor", "rgb(0, 128, 255)", "rgb(0, 128, 256)"),
+        ("ssn", "111-11-1111", "111-111-111"),
+        ("uri", "https://example.com/a?b", "example.com"),
+        ("uuid4", "F47AC10B58CC4372A5670E02B2C3D479", "f47ac10b-58cc-1372-a567-0e02b2c3d479"),
+    ] {
+        let schema = json!({ "type": "string", "format": format });
+        assert_eq!(faults(&schema, json!(good)), [""; 0], "{format}");
+        assert_eq!(faults(&schema, json!(bad)), ["v"], "{format}");
     }
 }
