@@ -1,6 +1,7 @@
 //! Assigns the addresses (`clusterIP`) and node ports (`nodePort`) of Services, in the transaction
 //! that stores the Service. A Service keeps both for as long as its type needs them.
 
+mod families;
 mod inherit;
 mod node_ports;
 
@@ -15,8 +16,8 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 const CLAIMS: &str = "/quorate/network/services/";
-/// The path of the field with the address.
-const CLUSTER_IP: &str = "spec.clusterIP";
+/// The path under which Kubernetes reports an address that cannot be assigned.
+const CLUSTER_IP: &str = "spec.clusterIPs";
 
 /// Admission plugin that assigns `spec.clusterIP` from the cluster's range, and a `nodePort` to
 /// each port of Services of the types `NodePort` and `LoadBalancer`. Both are freed with the
@@ -46,8 +47,14 @@ impl ServiceAddresses {
             let ops = held.map(|address| Op::delete(claim_key(address))).into_iter().collect();
             return Ok(Claims { compares: Vec::new(), ops });
         }
-        if held.is_some() {
-            // Validation rejects any other value.
+        let is_malformed = match wanted.as_str() {
+            "" => service.pointer("/spec/clusterIPs/0").is_some(),
+            text => !text.split('.').map(|part| part.parse::<u8>().is_ok()).eq([true; 4]),
+        };
+        let was_headless =
+            old.is_some_and(|old| field(old, "clusterIP").is_some_and(|it| it == "None"));
+        if held.is_some() || was_headless || is_malformed {
+            // Validation rejects any other value, and a malformed one.
             return Ok(Claims::default());
         }
         let agreed = AgreedRange::read(objects.store()).await?;
@@ -71,8 +78,6 @@ impl ServiceAddresses {
         if let Some(Value::Object(spec)) = service.body.get_mut("spec") {
             spec.insert("clusterIP".to_owned(), json!(address.to_string()));
             spec.insert("clusterIPs".to_owned(), json!([address.to_string()]));
-            spec.entry("ipFamilies").or_insert_with(|| json!(["IPv4"]));
-            spec.entry("ipFamilyPolicy").or_insert_with(|| json!("SingleStack"));
         }
         let key = claim_key(address);
         Ok(Claims {
@@ -117,6 +122,7 @@ impl Admission for ServiceAddresses {
         if let Some(old) = old {
             inherit::inherit(object, old);
         }
+        families::assign(object, old)?;
         let mut claims = self.assign(objects, object, old).await?;
         let ports = node_ports::assign(objects, object, old).await?;
         claims.compares.extend(ports.compares);

@@ -120,7 +120,7 @@ fn addresses(snapshot: &Snapshot, named: Option<&BTreeSet<String>>) -> Value {
     let nodes = snapshot.list::<Node>().filter(is_named);
     let found: BTreeSet<String> =
         nodes.filter_map(|node: Typed<Node>| address(&node, &node.object)).collect();
-    found.into_iter().map(|ip| json!({ "ip": ip })).collect()
+    found.into_iter().map(|ip| json!({ "ip": ip, "ipMode": "VIP" })).collect()
 }
 
 fn address(node: &Node, object: &Object) -> Option<String> {
@@ -157,7 +157,8 @@ mod tests {
                 "metadata": { "name": name, "labels": { label: "" } } });
             feeder.put(Object::from_value(node).unwrap());
         }
-        let expected = json!([{ "ip": "192.168.7.1" }, { "ip": "192.168.7.2" }]);
+        let at = |ip: &str| json!({ "ip": ip, "ipMode": "VIP" });
+        let expected = json!([at("192.168.7.1"), at("192.168.7.2")]);
         assert_eq!(addresses(&feeder.snapshot(), None), expected);
 
         let slice = json!({ "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
@@ -168,9 +169,7 @@ mod tests {
                 { "addresses": ["10.20.3.2"], "nodeName": "lost", "conditions": { "ready": true } },
             ] });
         feeder.put(Object::from_value(slice).unwrap());
-        for (policy, expected) in
-            [("Cluster", expected), ("Local", json!([{ "ip": "192.168.7.2" }]))]
-        {
+        for (policy, expected) in [("Cluster", expected), ("Local", json!([at("192.168.7.2")]))] {
             let service = json!({ "apiVersion": "v1", "kind": "Service",
                 "metadata": { "name": "web", "namespace": "shop" },
                 "spec": { "type": "LoadBalancer", "externalTrafficPolicy": policy } });

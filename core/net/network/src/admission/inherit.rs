@@ -10,8 +10,10 @@ type Fields = Map<String, Value>;
 
 /// Fields of Services with a cluster IP.
 const CLUSTER_IP_FIELDS: &[&str] = &["clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"];
-/// Fields of Services with node ports.
-const NODE_PORT_FIELDS: &[&str] = &["externalTrafficPolicy", "allocateLoadBalancerNodePorts"];
+/// Fields of load balancers.
+const BALANCER_FIELDS: &[&str] = &["allocateLoadBalancerNodePorts", "loadBalancerClass"];
+/// The node port on which a load balancer asks whether a node has endpoints.
+pub(super) const HEALTH_CHECK: &str = "healthCheckNodePort";
 
 /// Whether a Service of this type has a cluster IP.
 pub(super) fn needs_address(service: &Object) -> bool {
@@ -23,6 +25,12 @@ pub(super) fn needs_node_ports(service: &Object) -> bool {
     matches!(kind(service), "NodePort" | "LoadBalancer")
 }
 
+/// Whether a Service has a node port for health checks.
+pub(super) fn needs_health_check(service: &Object) -> bool {
+    let policy = service.pointer("/spec/externalTrafficPolicy");
+    kind(service) == "LoadBalancer" && policy.is_some_and(|policy| policy == "Local")
+}
+
 fn kind(service: &Object) -> &str {
     service.pointer("/spec/type").and_then(Value::as_str).unwrap_or_default()
 }
@@ -31,25 +39,59 @@ fn kind(service: &Object) -> &str {
 pub(super) fn inherit(service: &mut Object, old: &Object) {
     let address = (needs_address(old), needs_address(service));
     let nodes = (needs_node_ports(old), needs_node_ports(service));
+    let checks = (needs_health_check(old), needs_health_check(service));
+    let was_balancer = kind(old) == "LoadBalancer" && kind(service) != "LoadBalancer";
+    if was_balancer && let Some(Value::Object(status)) = service.body.get_mut("status") {
+        status.insert("loadBalancer".to_owned(), Value::Object(Map::new()));
+    }
+    let is_external = needs_node_ports(service)
+        || needs_address(service) && service.pointer("/spec/externalIPs/0").is_some();
     let Some(before) = old.body.get("spec").and_then(Value::as_object) else { return };
     let Some(spec) = service.body.get_mut("spec").and_then(Value::as_object_mut) else { return };
     match address {
-        (true, true) => keep(spec, before, CLUSTER_IP_FIELDS),
+        (true, true) => keep_address(spec, before),
         (true, false) => {
             leave(spec, before, &[CLUSTER_IP_FIELDS, &["internalTrafficPolicy"]].concat());
         }
         _ => {}
     }
     match nodes {
-        (true, true) => {
-            keep(spec, before, &["healthCheckNodePort"]);
-            keep_ports(spec, before);
-        }
-        (true, false) => {
-            leave(spec, before, &[NODE_PORT_FIELDS, &["healthCheckNodePort"]].concat());
-            leave_ports(spec, before);
-        }
+        (true, true) => keep_ports(spec, before),
+        (true, false) => leave_ports(spec, before),
         _ => {}
+    }
+    match checks {
+        (true, true) => keep(spec, before, &[HEALTH_CHECK]),
+        (_, false) => leave(spec, before, &[HEALTH_CHECK]),
+        _ => {}
+    }
+    if was_balancer {
+        leave(spec, before, BALANCER_FIELDS);
+    }
+    if !is_external {
+        leave(spec, before, &["externalTrafficPolicy"]);
+    }
+}
+
+/// Keeps the address. A client that changes only `clusterIP` or the policy means the lists, too.
+fn keep_address(spec: &mut Fields, before: &Fields) {
+    let is_same = |spec: &Fields, name: &str| spec.get(name) == before.get(name);
+    keep(spec, before, &["clusterIP", "clusterIPs", "ipFamilyPolicy"]);
+    if let Some(address) = spec.get("clusterIP").cloned()
+        && !is_same(spec, "clusterIP")
+        && is_same(spec, "clusterIPs")
+    {
+        spec.insert("clusterIPs".to_owned(), Value::Array(vec![address]));
+    }
+    if spec.get("clusterIP").is_none_or(|address| address != "None") {
+        keep(spec, before, &["ipFamilies"]);
+    }
+    let is_single = spec.get("ipFamilyPolicy").is_some_and(|policy| policy == "SingleStack");
+    if is_single
+        && is_same(spec, "ipFamilies")
+        && let Some(Value::Array(families)) = spec.get_mut("ipFamilies")
+    {
+        families.truncate(1);
     }
 }
 
@@ -106,7 +148,8 @@ fn leave_ports(spec: &mut Fields, before: &Fields) {
     let numbers = |spec: &Fields| -> Vec<Value> {
         ports(spec).map(|port| port["nodePort"].clone()).collect()
     };
-    if numbers(spec) == numbers(before) {
+    let former = numbers(before);
+    if numbers(spec).iter().all(|number| is_empty(Some(number)) || former.contains(number)) {
         ports_mut(spec).for_each(|port| drop(port.remove("nodePort")));
     }
 }

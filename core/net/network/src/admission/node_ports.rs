@@ -1,11 +1,11 @@
-//! Node ports (`nodePort`): each belongs to one Service of the cluster.
+//! Node ports (`nodePort` and `healthCheckNodePort`): each belongs to one Service of the cluster.
 
-use super::inherit::needs_node_ports;
+use super::inherit::{HEALTH_CHECK, needs_health_check, needs_node_ports};
 use super::{invalid, seed};
 use quorate_resources::{Claims, Error, GroupKind, Object, Objects, PageRequest};
 use quorate_store::{Compare, Op, RangeRequest};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 const CLAIMS: &str = "/quorate/network/node-ports/";
@@ -21,8 +21,15 @@ pub(super) async fn assign(
 ) -> Result<Claims, Error> {
     let held = old.map(numbers).unwrap_or_default();
     if needs_node_ports(service) {
-        check(service, &held)?;
-        if is_incomplete(service) || !numbers(service).is_subset(&held) {
+        // As in Kubernetes, a dry run does not know the range.
+        if !objects.request().is_some_and(|request| request.dry_run) {
+            check(service, &held)?;
+        }
+        if old.is_none() {
+            refuse_shared(service)?;
+        }
+        let is_incomplete = !incomplete(service).is_empty() || lacks_health_check(service);
+        if is_incomplete || !numbers(service).is_subset(&held) {
             let taken = taken(objects, service).await?;
             refuse_taken(service, &held, &taken)?;
             fill(service, taken)?;
@@ -49,30 +56,66 @@ fn ports(service: &Object) -> impl Iterator<Item = &Value> {
     service.pointer("/spec/ports").and_then(Value::as_array).into_iter().flatten()
 }
 
-fn number(port: &Value) -> Option<u16> {
-    port["nodePort"].as_u64().and_then(|number| number.try_into().ok()).filter(|port| *port > 0)
+fn number(value: &Value) -> Option<u16> {
+    value.as_u64().and_then(|number| number.try_into().ok()).filter(|port| *port > 0)
+}
+
+fn health_check(service: &Object) -> Option<u16> {
+    service.body.get("spec").and_then(|spec| number(&spec[HEALTH_CHECK]))
+}
+
+/// The node ports of a Service, with the paths of their fields.
+fn given(service: &Object) -> impl Iterator<Item = (String, u16)> {
+    let own = ports(service).enumerate();
+    let own = own.filter_map(|(index, port)| Some((path(index), number(&port["nodePort"])?)));
+    own.chain(health_check(service).map(|port| (format!("spec.{HEALTH_CHECK}"), port)))
 }
 
 fn numbers(service: &Object) -> BTreeSet<u16> {
-    ports(service).filter_map(number).collect()
+    given(service).map(|(_, port)| port).collect()
 }
 
-/// Whether a node port is missing. Load balancers may opt out of them.
-fn is_incomplete(service: &Object) -> bool {
+/// Whether a node port is zero or missing.
+fn is_unset(value: &Value) -> bool {
+    value.is_null() || *value == 0
+}
+
+/// The indexes of the ports that need a node port. Load balancers may opt out of them.
+fn incomplete(service: &Object) -> Vec<usize> {
     let without = service.pointer("/spec/allocateLoadBalancerNodePorts") == Some(&json!(false));
-    !without && ports(service).any(|port| number(port).is_none())
+    let lacking =
+        ports(service).enumerate().filter(|(_, port)| !without && is_unset(&port["nodePort"]));
+    lacking.map(|(index, _)| index).collect()
+}
+
+fn lacks_health_check(service: &Object) -> bool {
+    needs_health_check(service) && is_unset(&service.body["spec"][HEALTH_CHECK])
 }
 
 /// Checks that requested node ports are in the range, unless the Service already has them.
 fn check(service: &Object, held: &BTreeSet<u16>) -> Result<(), Error> {
+    let own = ports(service).enumerate().map(|(index, port)| (path(index), &port["nodePort"]));
+    let health = (format!("spec.{HEALTH_CHECK}"), &service.body["spec"][HEALTH_CHECK]);
+    let fits = |port: &Value| {
+        is_unset(port) || number(port).is_some_and(|it| RANGE.contains(&it) || held.contains(&it))
+    };
+    let Some((path, port)) = own.chain([health]).find(|(_, port)| !fits(port)) else {
+        return Ok(());
+    };
+    let (first, last) = (*RANGE.start(), *RANGE.end());
+    let message = format!(
+        "{port}: provided port is not in the valid range. The range of valid ports is {first}-{last}"
+    );
+    Err(invalid(service, &path, message))
+}
+
+/// Only ports that differ in nothing but their protocol may share a node port.
+fn refuse_shared(service: &Object) -> Result<(), Error> {
+    let mut users = BTreeMap::new();
     for (index, port) in ports(service).enumerate() {
-        if let Some(port) =
-            number(port).filter(|port| !RANGE.contains(port) && !held.contains(port))
-        {
-            let (first, last) = (*RANGE.start(), *RANGE.end());
-            let message = format!(
-                "{port}: provided port is not in the valid range. The range of valid ports is {first}-{last}"
-            );
+        let Some(number) = number(&port["nodePort"]) else { continue };
+        if *users.entry(number).or_insert(&port["port"]) != &port["port"] {
+            let message = format!("{number}: provided port is already allocated");
             return Err(invalid(service, &path(index), message));
         }
     }
@@ -102,36 +145,47 @@ fn refuse_taken(
     held: &BTreeSet<u16>,
     taken: &BTreeSet<u16>,
 ) -> Result<(), Error> {
-    for (index, port) in ports(service).enumerate() {
-        if let Some(port) = number(port).filter(|port| taken.contains(port) && !held.contains(port))
-        {
-            let message = format!("{port}: provided port is already allocated");
-            return Err(invalid(service, &path(index), message));
+    let shared =
+        health_check(service).filter(|own| ports(service).any(|it| it["nodePort"] == *own));
+    let is_taken =
+        |port: &u16| (taken.contains(port) || shared == Some(*port)) && !held.contains(port);
+    match given(service).find(|(_, port)| is_taken(port)) {
+        Some((path, port)) => {
+            Err(invalid(service, &path, format!("{port}: provided port is already allocated")))
         }
+        None => Ok(()),
     }
-    Ok(())
 }
 
-/// Assigns a free node port to every port of the Service; a port of the same name gets the same one
-/// if possible.
+/// Assigns a free node port wherever one is missing; the same field gets the same one if possible.
+/// Ports that differ only in their protocol share one.
 fn fill(service: &mut Object, mut taken: BTreeSet<u16>) -> Result<(), Error> {
-    if !is_incomplete(service) {
-        return Ok(());
-    }
     taken.extend(numbers(service));
-    let (key, count) = (service.key().to_string(), ports(service).count());
-    for index in 0..count {
-        let pointer = format!("/spec/ports/{index}");
-        if service.pointer(&pointer).is_none_or(|port| number(port).is_some()) {
-            continue;
-        }
-        let port = free(seed(&format!("{key}{index}")), &taken).ok_or_else(|| {
-            invalid(service, &path(index), "every node port of the cluster is in use".to_owned())
+    let key = service.key().to_string();
+    let mut draw = |service: &Object, name: &str, path: &str| {
+        let port = free(seed(&format!("{key}{name}")), &taken).ok_or_else(|| {
+            invalid(service, path, "every node port of the cluster is in use".to_owned())
         })?;
         taken.insert(port);
+        Ok::<_, Error>(port)
+    };
+    let assigned =
+        ports(service).filter_map(|it| Some((it["port"].as_i64(), number(&it["nodePort"])?)));
+    let mut assigned: BTreeMap<Option<i64>, u16> = assigned.collect();
+    for index in incomplete(service) {
+        let own = service.body["spec"]["ports"][index]["port"].as_i64();
+        let port = match assigned.get(&own) {
+            Some(port) => *port,
+            None => draw(service, &index.to_string(), &path(index))?,
+        };
+        assigned.insert(own, port);
         if let Some(Value::Object(fields)) = service.body["spec"]["ports"].get_mut(index) {
             fields.insert("nodePort".to_owned(), json!(port));
         }
+    }
+    if lacks_health_check(service) {
+        let port = draw(service, HEALTH_CHECK, &format!("spec.{HEALTH_CHECK}"))?;
+        service.body["spec"][HEALTH_CHECK] = json!(port);
     }
     Ok(())
 }

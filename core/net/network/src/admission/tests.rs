@@ -63,7 +63,7 @@ async fn an_address_belongs_to_one_service() {
         ("127.17.130.7", "is not a service address of this cluster"),
     ] {
         let refused = objects.create(on("second", address)).await.unwrap_err();
-        assert_eq!(refused.causes()[0].path, "spec.clusterIP");
+        assert_eq!(refused.causes()[0].path, "spec.clusterIPs");
         assert!(refused.to_string().contains(words), "{refused}");
     }
     let (kind, key) = (GroupKind::new("", "Service"), ObjectKey::namespaced("shop", "first"));
@@ -101,4 +101,61 @@ async fn a_full_range_fails_until_an_address_is_freed() {
     assert!(refused.contains("every service address of the cluster is in use"), "{refused}");
     objects.store().txn(Txn::ops([Op::delete(claim_key(all[7]))])).await.unwrap();
     assert_eq!(address(&objects.create(web()).await.unwrap()), Some(all[7]));
+}
+
+#[tokio::test]
+async fn ip_families_are_those_of_an_ipv4_cluster() {
+    let objects = objects().await;
+    let families = |families: &[&str], policy: &str| Ok(json!([families, policy]));
+    let cases = [
+        (json!({}), families(&["IPv4"], "SingleStack")),
+        (json!({ "ipFamilyPolicy": "PreferDualStack" }), families(&["IPv4"], "PreferDualStack")),
+        (
+            json!({ "clusterIP": "None", "selector": { "a": "b" } }),
+            families(&["IPv4"], "SingleStack"),
+        ),
+        (json!({ "clusterIP": "None" }), families(&["IPv4", "IPv6"], "RequireDualStack")),
+        (json!({ "ipFamilyPolicy": "RequireDualStack" }), Err("spec.ipFamilyPolicy")),
+        (json!({ "ipFamilies": ["IPv6"] }), Err("spec.ipFamilies[0]")),
+        (json!({ "ipFamilies": ["IPv4", "IPv4"] }), Err("spec.ipFamilies[1]")),
+        (json!({ "clusterIP": "2001:db8::1" }), Err("spec.clusterIPs[0]")),
+        (json!({ "clusterIP": "nonsense" }), Err("spec.clusterIPs[0]")),
+        (json!({ "clusterIPs": ["127.16.130.7"] }), Err("spec.clusterIPs")),
+    ];
+    for (index, (mut spec, expected)) in cases.into_iter().enumerate() {
+        spec["ports"] = json!([{ "port": 80 }]);
+        let found = match objects.create(service(&format!("s{index}"), spec.clone())).await {
+            Ok(made) => {
+                Ok(json!([made.body["spec"]["ipFamilies"], made.body["spec"]["ipFamilyPolicy"]]))
+            }
+            Err(error) => Err(error.causes()[0].path.clone()),
+        };
+        assert_eq!(found, expected.map_err(str::to_owned), "{spec}");
+    }
+}
+
+#[tokio::test]
+async fn a_local_load_balancer_holds_a_port_for_health_checks() {
+    let objects = objects().await;
+    let balancer = |policy: &str| {
+        let ports =
+            json!([{ "name": "a", "port": 53 }, { "name": "b", "port": 53, "protocol": "UDP" }]);
+        service(
+            "dns",
+            json!({ "type": "LoadBalancer", "externalTrafficPolicy": policy, "ports": ports }),
+        )
+    };
+    let made = objects.create(balancer("Local")).await.unwrap();
+    let spec = &made.body["spec"];
+    assert_eq!(spec["ports"][0]["nodePort"], spec["ports"][1]["nodePort"]);
+    assert_eq!(&objects.update(balancer("Local")).await.unwrap().body["spec"], spec);
+    let ports = json!([{ "port": 80, "nodePort": spec["healthCheckNodePort"].as_u64().unwrap() }]);
+    let other = service("other", json!({ "type": "NodePort", "ports": ports }));
+    let taken = objects.create(other.clone()).await.unwrap_err().to_string();
+    assert!(taken.contains("already allocated"), "{taken}");
+    let mut shared = made.clone();
+    shared.body["spec"]["externalTrafficPolicy"] = json!("Cluster");
+    let shared = objects.update(shared).await.unwrap();
+    assert_eq!(shared.pointer("/spec/healthCheckNodePort"), None);
+    objects.create(other).await.unwrap();
 }
