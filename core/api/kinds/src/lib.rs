@@ -21,6 +21,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod address;
 mod column;
 pub mod cron;
 mod default;
@@ -57,5 +58,6 @@ pub use selection::{
 pub use toleration::tolerates;
 pub use types::*;
 pub use usage::{ContainerUsage, NodeUsage, PodUsage};
+pub use validate::event_faults;
 #[cfg(feature = "schemas")]
 pub use warn::{custom_warnings, warnings};

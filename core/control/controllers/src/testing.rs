@@ -497,7 +497,8 @@ pub(crate) fn site_definition(scope: &str) -> Object {
         "spec": {
             "group": "example.com", "scope": scope,
             "names": { "plural": "sites", "kind": "Site" },
-            "versions": [{ "name": "v1", "served": true, "storage": true }],
+            "versions": [{ "name": "v1", "served": true, "storage": true, "schema": {
+                "openAPIV3Schema": { "type": "object", "x-kubernetes-preserve-unknown-fields": true } } }],
         },
     }))
 }

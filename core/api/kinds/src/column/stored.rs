@@ -87,6 +87,51 @@ pub(crate) const PRIORITY_LEVELS: &[Column] = &[
     AGE,
 ];
 
+pub(crate) const ATTRIBUTES_CLASSES: &[Column] =
+    &[NAME, Column::new("DriverName", |class, _| json!(at(class, "/driverName"))), AGE];
+
+pub(crate) const SERVICE_CIDRS: &[Column] = &[
+    NAME,
+    Column::new("CIDRs", |range, _| {
+        json!(items(range, "/spec/cidrs").filter_map(Value::as_str).collect::<Vec<_>>().join(","))
+    }),
+    AGE,
+];
+
+pub(crate) const IP_ADDRESSES: &[Column] = &[
+    NAME,
+    Column::new("ParentRef", |address, _| {
+        let part = |name: &str| at(address, &format!("/spec/parentRef/{name}"));
+        let resource = format!("{}.{}", part("resource"), part("group"));
+        let parts = [resource.trim_end_matches('.'), part("namespace"), part("name")];
+        json!(parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("/"))
+    }),
+];
+
+pub(crate) const RESOURCE_CLAIMS: &[Column] = &[
+    NAME,
+    Column::new("State", |claim, _| {
+        let is_allocated = claim.pointer("/status/allocation").is_some();
+        let states = [
+            ("deleted", claim.metadata.is_deleting()),
+            ("pending", !is_allocated && !claim.metadata.is_deleting()),
+            ("allocated", is_allocated),
+            ("reserved", count(claim, "/status/reservedFor") > 0),
+        ];
+        let states = states.iter().filter(|(_, is)| *is).map(|(state, _)| *state);
+        json!(states.collect::<Vec<_>>().join(","))
+    }),
+    AGE,
+];
+
+pub(crate) const RESOURCE_SLICES: &[Column] = &[
+    NAME,
+    Column::new("Node", |slice, _| json!(at(slice, "/spec/nodeName"))),
+    Column::new("Driver", |slice, _| json!(at(slice, "/spec/driver"))),
+    Column::new("Pool", |slice, _| json!(at(slice, "/spec/pool/name"))),
+    AGE,
+];
+
 /// A number, if there is one.
 fn shown(level: &Object, pointer: &str) -> Value {
     level.pointer(pointer).cloned().unwrap_or_else(|| json!("<none>"))

@@ -1,6 +1,6 @@
-//! Defaults of role bindings: API groups.
+//! Defaults of role bindings and service accounts.
 
-use crate::json::{child_mut, fill_empty, items_mut};
+use crate::json::{child_or_new, fill_empty, items_mut};
 use quorate_resources::Object;
 
 /// The group of roles, users and groups.
@@ -8,7 +8,7 @@ const GROUP: &str = "rbac.authorization.k8s.io";
 
 /// Users and groups belong to the group of roles, service accounts to the core group.
 pub(crate) fn binding(object: &mut Object) {
-    if let Some(role) = child_mut(&mut object.body, "roleRef") {
+    if let Some(role) = child_or_new(&mut object.body, "roleRef") {
         fill_empty(role, "apiGroup", GROUP);
     }
     for subject in items_mut(&mut object.body, "subjects") {
@@ -16,4 +16,9 @@ pub(crate) fn binding(object: &mut Object) {
             fill_empty(subject, "apiGroup", GROUP);
         }
     }
+}
+
+/// Of a reference to a secret, only the name is kept.
+pub(crate) fn service_account(object: &mut Object) {
+    items_mut(&mut object.body, "secrets").for_each(|secret| secret.retain(|key, _| key == "name"));
 }

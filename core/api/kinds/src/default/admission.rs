@@ -1,6 +1,6 @@
 //! Defaults of webhooks and admission policies.
 
-use crate::json::{Fields, child_mut, child_or_new, fill, fill_empty, items_mut};
+use crate::json::{Fields, child_mut, child_or_new, fill, items_mut};
 use quorate_resources::Object;
 use serde_json::{Value, json};
 
@@ -16,15 +16,15 @@ pub(crate) fn validating_webhooks(object: &mut Object) {
 pub(crate) fn mutating_webhooks(object: &mut Object) {
     for hook in items_mut(&mut object.body, "webhooks") {
         webhook(hook);
-        fill_empty(hook, "reinvocationPolicy", "Never");
+        fill(hook, "reinvocationPolicy", "Never");
     }
 }
 
 fn webhook(hook: &mut Fields) {
-    fill_empty(hook, "failurePolicy", "Fail");
+    fill(hook, "failurePolicy", "Fail");
     fill(hook, "timeoutSeconds", SECONDS);
     selection(hook);
-    items_mut(hook, "rules").for_each(|rule| fill_empty(rule, "scope", "*"));
+    items_mut(hook, "rules").for_each(|rule| fill(rule, "scope", "*"));
     let service = child_mut(hook, "clientConfig").and_then(|config| child_mut(config, "service"));
     if let Some(service) = service {
         fill(service, "port", PORT);
@@ -32,7 +32,7 @@ fn webhook(hook: &mut Fields) {
 }
 
 fn selection(fields: &mut Fields) {
-    fill_empty(fields, "matchPolicy", "Equivalent");
+    fill(fields, "matchPolicy", "Equivalent");
     fill(fields, "namespaceSelector", json!({}));
     fill(fields, "objectSelector", json!({}));
 }
@@ -40,7 +40,7 @@ fn selection(fields: &mut Fields) {
 pub(crate) fn admission_policy(object: &mut Object) {
     super::unreported(object);
     let Some(spec) = child_or_new(&mut object.body, "spec") else { return };
-    fill_empty(spec, "failurePolicy", "Fail");
+    fill(spec, "failurePolicy", "Fail");
     if let Some(constraints) = child_mut(spec, "matchConstraints") {
         resources(constraints);
     }
@@ -56,7 +56,7 @@ pub(crate) fn admission_policy_binding(object: &mut Object) {
 fn resources(fields: &mut Fields) {
     selection(fields);
     for list in ["resourceRules", "excludeResourceRules"] {
-        items_mut(fields, list).for_each(|rule| fill_empty(rule, "scope", "*"));
+        items_mut(fields, list).for_each(|rule| fill(rule, "scope", "*"));
     }
 }
 

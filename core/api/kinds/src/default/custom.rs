@@ -6,21 +6,29 @@ use serde_json::{Value, json};
 
 /// Definitions are accepted as soon as they are stored, because no controller has to process them.
 pub(crate) fn definition(object: &mut Object) {
-    let stored = object.pointer("/spec/versions").and_then(Value::as_array).cloned();
+    let stored = object.pointer("/spec/versions").and_then(Value::as_array);
     let stored: Vec<Value> = stored
         .into_iter()
         .flatten()
         .filter(|version| version.get("storage") == Some(&Value::Bool(true)))
-        .filter_map(|version| version.get("name").cloned())
+        .map(|version| version.get("name").cloned().unwrap_or_else(|| json!("")))
+        .take(1)
         .collect();
     let Some(spec) = child_or_new(&mut object.body, "spec") else { return };
     if let Some(names) = child_or_new(spec, "names") {
         let kind = names.get("kind").and_then(Value::as_str).unwrap_or_default().to_owned();
         fill_empty(names, "singular", kind.to_lowercase());
-        fill_empty(names, "listKind", format!("{kind}List"));
+        if !kind.is_empty() {
+            fill_empty(names, "listKind", format!("{kind}List"));
+        }
     }
     let names = spec.get("names").cloned().unwrap_or(Value::Null);
     fill(spec, "conversion", json!({ "strategy": "None" }));
+    let conversion = spec.get_mut("conversion");
+    let service = conversion.and_then(|it| it.pointer_mut("/webhook/clientConfig/service"));
+    if let Some(service) = service.and_then(Value::as_object_mut) {
+        fill(service, "port", 443);
+    }
     let since = object.metadata.creation_timestamp.clone();
     let condition = |kind: &str, reason: &str, message: &str| {
         json!({

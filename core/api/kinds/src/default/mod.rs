@@ -4,7 +4,9 @@ mod access;
 mod admission;
 mod batch;
 mod custom;
+mod device;
 mod network;
+mod node;
 mod pod;
 mod policy;
 mod quality;
@@ -14,18 +16,20 @@ mod stored;
 mod volume;
 mod workload;
 
-pub(crate) use access::binding;
+pub(crate) use access::{binding, service_account};
 pub(crate) use admission::{
     admission_policy, admission_policy_binding, api_service, mutating_webhooks, validating_webhooks,
 };
 pub(crate) use batch::{cron_job, job};
 pub(crate) use custom::definition;
-pub(crate) use network::{ingress, network_policy};
+pub(crate) use device::{claim_template, device_class, resource_claim, resource_slice};
+pub(crate) use network::{ingress, ingress_class, network_policy};
+pub(crate) use node::{lease, node};
 pub(crate) use pod::{GRACE_SECONDS, pod};
 pub(crate) use policy::{autoscaler, disruption_budget, limit_range, priority_class};
 pub(crate) use service::{endpoint_slice, endpoints, service};
 pub(crate) use storage::{claim, storage_class, volume};
-pub(crate) use stored::{csi_driver, flow_schema, priority_level};
+pub(crate) use stored::{csi_driver, flow_schema, priority_level, volume_attachment};
 pub(crate) use workload::{
     daemon_set, deployment, pod_template, replica_set, replication_controller, stateful_set,
 };
@@ -40,19 +44,27 @@ const NAMESPACE_FINALIZER: &str = "kubernetes";
 /// Adds the finalizer, and sets the phase according to whether the namespace is being deleted.
 pub(crate) fn namespace(object: &mut Object) {
     let deleting = object.metadata.is_deleting();
-    let finalizer_wanted = !deleting && object.metadata.resource_version.is_none();
-    if let Some(spec) = child_or_new(&mut object.body, "spec")
-        && finalizer_wanted
+    let is_new = !deleting && object.metadata.resource_version.is_none();
+    if let Some(spec) = child_or_new(&mut object.body, "spec").filter(|_| is_new)
+        && let Value::Array(finalizers) = spec.entry("finalizers").or_insert_with(|| json!([]))
+        && !finalizers.iter().any(|name| name == NAMESPACE_FINALIZER)
     {
-        fill(spec, "finalizers", json!([NAMESPACE_FINALIZER]));
+        finalizers.push(NAMESPACE_FINALIZER.into());
     }
     if let Some(status) = child_or_new(&mut object.body, "status") {
-        let phase = if deleting { "Terminating" } else { "Active" };
-        status.insert("phase".to_owned(), phase.into());
+        fill_empty(status, "phase", "Active");
+        if deleting {
+            status.insert("phase".to_owned(), "Terminating".into());
+        }
     }
     // Like Kubernetes, adds the label with the namespace's name, which selectors rely on.
     let name = object.metadata.name.clone();
-    object.metadata.labels.entry("kubernetes.io/metadata.name".to_owned()).or_insert(name);
+    object.metadata.labels.insert("kubernetes.io/metadata.name".to_owned(), name);
+}
+
+/// Removes fields whose features Kubernetes has switched off by default.
+fn drop_disabled(fields: &mut Map<String, Value>, names: &[&str]) {
+    fields.retain(|name, _| !names.contains(&name.as_str()));
 }
 
 /// Adds an empty status. Kubernetes' own kinds always have one, and clients rely on that.

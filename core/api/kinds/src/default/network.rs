@@ -1,12 +1,19 @@
 //! Defaults of ingresses and network policies.
 
-use crate::json::{child_or_new, fill, fill_empty, is_empty, items_mut};
+use crate::json::{child_mut, child_or_new, fill, fill_empty, is_empty, items_mut};
 use quorate_resources::Object;
 use serde_json::json;
 
 /// Adds an empty status to an ingress, before any controller reports one.
 pub(crate) fn ingress(object: &mut Object) {
     fill(&mut object.body, "status", json!({ "loadBalancer": {} }));
+}
+
+pub(crate) fn ingress_class(object: &mut Object) {
+    let spec = child_mut(&mut object.body, "spec");
+    if let Some(parameters) = spec.and_then(|spec| child_mut(spec, "parameters")) {
+        fill(parameters, "scope", "Cluster");
+    }
 }
 
 /// A policy applies to ingress, and to egress if it has egress rules.
@@ -17,7 +24,7 @@ pub(crate) fn network_policy(object: &mut Object) {
     fill_empty(spec, "policyTypes", types);
     for direction in ["ingress", "egress"] {
         for rule in items_mut(spec, direction) {
-            items_mut(rule, "ports").for_each(|port| fill_empty(port, "protocol", "TCP"));
+            items_mut(rule, "ports").for_each(|port| fill(port, "protocol", "TCP"));
         }
     }
 }

@@ -42,14 +42,17 @@ pub(crate) fn autoscaler(object: &mut Object) {
 
 fn rules(rules: &mut Fields, policies: Value) {
     fill(rules, "selectPolicy", "Max");
-    if rules.get("policies").and_then(Value::as_array).is_none_or(Vec::is_empty) {
-        rules.insert("policies".to_owned(), policies);
-    }
+    fill(rules, "policies", policies);
+    super::drop_disabled(rules, &["tolerance"]);
 }
 
 /// The default limit of containers is the maximum; the default request is the default limit, or the minimum
 /// if neither is set.
 pub(crate) fn limit_range(object: &mut Object) {
+    // The one kind that Kubernetes names itself.
+    if let Some(uid) = object.metadata.uid.as_ref().filter(|_| object.metadata.name.is_empty()) {
+        object.metadata.name = uid.as_str().to_owned();
+    }
     let Some(spec) = child_or_new(&mut object.body, "spec") else { return };
     for item in items_mut(spec, "limits") {
         if item.get("type").is_some_and(|kind| kind == "Container") {

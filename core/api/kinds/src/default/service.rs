@@ -1,6 +1,6 @@
 //! Defaults of services and endpoint slices.
 
-use crate::json::{Fields, child_or_new, fill, fill_empty, is_empty, items_mut};
+use crate::json::{Fields, child_mut, child_or_new, fill, fill_empty, is_empty, items_mut};
 use quorate_resources::Object;
 use serde_json::{Value, json};
 
@@ -18,18 +18,28 @@ pub(crate) fn service(object: &mut Object) {
         fill_empty(port, "targetPort", number);
     }
     let kind = spec.get("type").and_then(Value::as_str).unwrap_or_default().to_owned();
-    if kind != "ExternalName" {
+    if kind == "ExternalName" {
+        spec.remove("internalTrafficPolicy");
+    } else {
         fill(spec, "internalTrafficPolicy", "Cluster");
     }
-    if spec.get("clusterIP").is_some_and(|address| address == "None") {
-        fill_empty(spec, "clusterIPs", json!(["None"]));
+    if let Some(address) = spec.get("clusterIP").filter(|address| !is_empty(address)).cloned() {
+        fill_empty(spec, "clusterIPs", json!([address]));
     }
-    let has_addresses = spec.get("externalIPs").is_some_and(|list| !is_empty(list));
+    let has_addresses =
+        kind == "ClusterIP" && spec.get("externalIPs").is_some_and(|list| !is_empty(list));
     if matches!(kind.as_str(), "NodePort" | "LoadBalancer") || has_addresses {
         fill_empty(spec, "externalTrafficPolicy", "Cluster");
     }
     if kind == "LoadBalancer" {
         fill(spec, "allocateLoadBalancerNodePorts", true);
+        let status = child_mut(&mut object.body, "status");
+        let balancer = status.and_then(|status| child_mut(status, "loadBalancer"));
+        for address in balancer.into_iter().flat_map(|balancer| items_mut(balancer, "ingress")) {
+            if address.get("ip").is_some_and(|ip| !is_empty(ip)) {
+                fill(address, "ipMode", "VIP");
+            }
+        }
     }
 }
 
@@ -56,6 +66,9 @@ pub(crate) fn endpoints(object: &mut Object) {
 }
 
 pub(crate) fn endpoint_slice(object: &mut Object) {
+    for endpoint in items_mut(&mut object.body, "endpoints") {
+        super::drop_disabled(endpoint, &["deprecatedTopology"]);
+    }
     for port in items_mut(&mut object.body, "ports") {
         fill(port, "name", "");
         fill(port, "protocol", "TCP");

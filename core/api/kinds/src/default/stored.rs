@@ -17,6 +17,11 @@ pub(crate) fn csi_driver(object: &mut Object) {
         fill(spec, name, value);
     }
     fill_empty(spec, "volumeLifecycleModes", json!(["Persistent"]));
+    super::drop_disabled(spec, &["nodeAllocatableUpdatePeriodSeconds"]);
+}
+
+pub(crate) fn volume_attachment(object: &mut Object) {
+    fill(&mut object.body, "status", json!({ "attached": false }));
 }
 
 pub(crate) fn flow_schema(object: &mut Object) {

@@ -42,6 +42,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
         },
         KindInfo {
             short_names: short(&["csr"]),
+            name_rule: validate::path_segment,
             default: default::unreported,
             validate: validate::signing_request,
             columns: column::admission::SIGNING_REQUESTS,

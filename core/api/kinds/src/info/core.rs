@@ -36,6 +36,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             short_names: short(&["ns"]),
             name_rule: name::check_dns_label,
             default: default::namespace,
+            validate: validate::namespace,
             held: |object| {
                 let finalizers = object.pointer("/spec/finalizers").and_then(Value::as_array);
                 finalizers.is_some_and(|finalizers| !finalizers.is_empty())
@@ -46,7 +47,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
         },
         KindInfo {
             short_names: short(&["no"]),
-            default: default::unreported,
+            default: default::node,
             validate: validate::node,
             columns: column::node::COLUMNS,
             selectable: &["spec.unschedulable"],
@@ -100,6 +101,8 @@ pub(super) fn kinds() -> Vec<KindInfo> {
         KindInfo {
             short_names: short(&["ev"]),
             status: false,
+            name_rule: validate::path_segment,
+            validate: validate::event,
             columns: column::EVENTS,
             selectable: EVENT_FIELDS,
             ..KindInfo::of::<types::Event>()
@@ -132,7 +135,13 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             columns: column::service::SLICES,
             ..KindInfo::of::<types::EndpointSlice>()
         },
-        KindInfo { status: false, columns: column::LEASES, ..KindInfo::of::<types::Lease>() },
+        KindInfo {
+            status: false,
+            default: default::lease,
+            validate: validate::lease,
+            columns: column::LEASES,
+            ..KindInfo::of::<types::Lease>()
+        },
         KindInfo {
             status: false,
             validate: validate::runtime_class,

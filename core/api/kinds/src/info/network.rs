@@ -15,6 +15,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
         },
         KindInfo {
             status: false,
+            default: default::ingress_class,
             validate: validate::ingress_class,
             columns: column::network::CLASSES,
             ..KindInfo::of::<types::IngressClass>()

@@ -8,6 +8,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
     vec![
         KindInfo {
             short_names: short(&["pdb"]),
+            name_rule: validate::path_segment,
             default: default::disruption_budget,
             validate: validate::disruption_budget,
             columns: column::policy::DISRUPTION_BUDGETS,

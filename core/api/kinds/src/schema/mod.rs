@@ -110,6 +110,13 @@ fn stored(found: &mut SchemaGenerator, kinds: &mut Vec<Root>) {
     add::<VolumeAttachment>(found, kinds);
     add::<FlowSchema>(found, kinds);
     add::<PriorityLevelConfiguration>(found, kinds);
+    add::<crate::VolumeAttributesClass>(found, kinds);
+    add::<crate::ServiceCIDR>(found, kinds);
+    add::<crate::IPAddress>(found, kinds);
+    add::<crate::DeviceClass>(found, kinds);
+    add::<crate::ResourceClaim>(found, kinds);
+    add::<crate::ResourceClaimTemplate>(found, kinds);
+    add::<crate::ResourceSlice>(found, kinds);
 }
 
 /// Kinds that take part in admission.

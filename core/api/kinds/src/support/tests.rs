@@ -82,11 +82,11 @@ fn unsupported_fields_cause_warnings_at_any_depth() {
 
 #[test]
 fn supported_values_cause_no_warning() {
-    let service = |kind: &str, families: &str| {
-        told("Service", "v1", json!({ "type": kind, "ipFamilyPolicy": families })).len()
+    let service = |protocol: &str| {
+        told("Service", "v1", json!({ "ports": [{ "protocol": protocol }] })).len()
     };
-    assert_eq!(service("ClusterIP", "SingleStack"), 0);
-    assert_eq!(service("ClusterIP", "RequireDualStack"), 1);
+    assert_eq!(service("UDP"), 0);
+    assert_eq!(service("SCTP"), 1);
     let pod = json!({ "containers": [{ "name": "a", "image": "a:1" }], "dnsPolicy": "ClusterFirst",
         "readinessGates": [], "hostUsers": true });
     assert_eq!(told("Pod", "v1", pod), [""; 0]);

@@ -1,196 +1,266 @@
-//! Validates webhooks and admission policies.
+//! Validates webhooks, admission policies and the registration of other APIs.
 
-use super::{Faults, chosen, keyed, one_of, port_number, selector, unique};
+use super::common::{DNS_1035_LABEL, LABEL_SELECTOR, PORT, QUALIFIED, SEGMENT, SUBDOMAIN};
+use super::flow::WILDCARD_ALONE;
+use super::table::Rule::{
+    AtMost, Between, Distinct, Fields, OneOf, Optional, Required, Text, Unique, With,
+};
+use super::table::{self, Rule, Table};
+use super::{Faults, formats};
 use crate::json::At;
-use quorate_resources::{FieldReason, Object};
-use quorate_types::name;
+use quorate_resources::{FieldError, Object};
+use quorate_types::name::{NameError, check_dns_1035_label, check_dns_subdomain};
+use std::collections::BTreeSet;
 
-const OPERATIONS: &[&str] = &["*", "CREATE", "UPDATE", "DELETE", "CONNECT"];
-/// The allowed timeouts of a webhook, in seconds.
-const SECONDS: std::ops::RangeInclusive<i64> = 1..=30;
+const FAILURE_POLICY: Rule = OneOf(&["Fail", "Ignore"]);
+const EXPRESSION: Rule = Text(formats::not_blank);
+
+const RULE: Rule = Fields(&[
+    ("operations", &[Required, WILDCARD_ALONE]),
+    ("operations[]", &[OneOf(&["*", "CONNECT", "CREATE", "DELETE", "UPDATE"])]),
+    ("apiGroups", &[Required, WILDCARD_ALONE]),
+    ("apiVersions", &[Required, WILDCARD_ALONE]),
+    ("apiVersions[]", &[Required]),
+    ("resources", &[Required, With(resources)]),
+    ("resources[]", &[Required]),
+    ("resourceNames", &[Distinct(&[])]),
+    ("resourceNames[]", &[SEGMENT]),
+    ("scope?", &[OneOf(&["*", "Cluster", "Namespaced"])]),
+]);
+
+/// Which requests a webhook or policy applies to.
+const SELECTION: Rule = Fields(&[
+    ("matchPolicy?", &[OneOf(&["Equivalent", "Exact"])]),
+    ("namespaceSelector", &[LABEL_SELECTOR]),
+    ("objectSelector", &[LABEL_SELECTOR]),
+    ("rules[]", &[RULE]),
+    ("resourceRules[]", &[RULE]),
+    ("excludeResourceRules[]", &[RULE]),
+]);
+
+const MATCH_CONDITIONS: Rule = Fields(&[
+    ("", &[AtMost(64), Unique("name")]),
+    ("[].name", &[Required, QUALIFIED]),
+    ("[].expression", &[Required, EXPRESSION]),
+]);
+
+/// The versions of a review that a webhook understands.
+pub(super) const REVIEW_VERSIONS: &[Rule] = &[
+    Required,
+    Distinct(&[]),
+    Fields(&[("[]", &[DNS_1035_LABEL])]),
+    With(|versions, faults| {
+        if !versions.items().any(|version| matches!(version.text(), "v1" | "v1beta1")) {
+            faults.push(versions.invalid("must include at least one of v1, v1beta1"));
+        }
+    }),
+];
+
+const WEBHOOK: Table = &[
+    ("name", &[Required, Text(webhook_name)]),
+    ("", &[SELECTION]),
+    ("failurePolicy?", &[FAILURE_POLICY]),
+    ("reinvocationPolicy?", &[OneOf(&["IfNeeded", "Never"])]),
+    ("sideEffects", &[Required, OneOf(&["None", "NoneOnDryRun"])]),
+    ("timeoutSeconds?", &[Between(1, 30)]),
+    ("admissionReviewVersions", REVIEW_VERSIONS),
+    ("clientConfig", &[With(client)]),
+    ("matchConditions", &[MATCH_CONDITIONS]),
+];
 
 /// Validates a webhook configuration, validating or mutating.
 pub(crate) fn webhooks(object: &Object, _old: Option<&Object>) -> Faults {
-    let mut faults = Vec::new();
-    let hooks = At::top(object, "webhooks");
-    for hook in hooks.items() {
-        webhook(&hook, &mut faults);
-    }
-    unique(keyed(&hooks, "name"), &mut faults);
-    faults
+    let rules: Table = &[("webhooks[]", &[Fields(WEBHOOK)]), ("webhooks", &[Unique("name")])];
+    table::check(object, rules)
 }
 
-fn webhook(at: &At<'_>, faults: &mut Faults) {
-    let label = at.field("name");
-    if let Err(error) = name::check_dns_subdomain(label.text()) {
-        faults.push(label.invalid(error.to_string()));
-    } else if label.text().split('.').count() < 3 {
-        faults.push(
-            label.invalid("should be a domain with at least three segments separated by dots"),
-        );
-    }
-    one_of(&at.field("failurePolicy"), &["Fail", "Ignore"], faults);
-    one_of(&at.field("reinvocationPolicy"), &["IfNeeded", "Never"], faults);
-    chosen(&at.field("sideEffects"), &["None", "NoneOnDryRun"], faults);
-    let timeout = at.field("timeoutSeconds");
-    if timeout.integer().is_some_and(|seconds| !SECONDS.contains(&seconds)) {
-        faults.push(timeout.invalid("the timeout value must be between 1 and 30 seconds"));
-    }
-    let versions = at.field("admissionReviewVersions");
-    if !versions.items().any(|version| matches!(version.text(), "v1" | "v1beta1")) {
-        faults.push(versions.invalid("must include at least one of v1, v1beta1"));
-    }
-    client(&at.field("clientConfig"), faults);
-    selection(at, faults);
-    at.field("rules").items().for_each(|one| rule(&one, faults));
+fn webhook_name(name: &str) -> Result<(), NameError> {
+    check_dns_subdomain(name)?;
+    let rule = "should be a domain with at least three segments separated by dots";
+    formats::follows(name.split('.').count() >= 3, name, rule)
 }
+
+/// No resource may be covered by a wildcard. `*` does not cover subresources such as `pods/exec`.
+fn resources(list: &At<'_>, faults: &mut Faults) {
+    let mut earlier = BTreeSet::new();
+    for item in list.items() {
+        let Some((resource, part)) = item.text().split_once('/') else { continue };
+        for wildcard in [format!("{resource}/*"), format!("*/{part}")] {
+            if earlier.contains(wildcard.as_str()) {
+                faults.push(
+                    item.invalid(format!("if '{wildcard}' is present, must not specify this")),
+                );
+            }
+        }
+        earlier.insert(item.text());
+    }
+    let all = table::texts(list);
+    // Kubernetes looks only at the last resource without a subresource.
+    let last = all.iter().rfind(|name| !name.is_empty() && !name.contains('/'));
+    if all.len() > 1 && all.contains(&"*/*") || all.contains(&"*") && last != Some(&"*") {
+        faults.push(list.invalid("if '*' is present, must not specify other resources"));
+    }
+}
+
+const SERVICE: Table =
+    &[("", &[With(service_names)]), ("port", &[PORT]), ("path", &[Optional, Text(service_path)])];
 
 /// Validates the address of a webhook.
 pub(super) fn client(at: &At<'_>, faults: &mut Faults) {
     let (url, service) = (at.field("url"), at.field("service"));
-    if url.is_set() == service.is_set() {
-        faults.push(at.required("exactly one of url or service is required"));
+    match (url.is_set(), service.is_set()) {
+        (true, false) => table::value(&url, &[Text(https_url)], faults),
+        (false, true) => table::fields(&service, SERVICE, faults),
+        _ => faults.push(at.required("exactly one of url or service is required")),
     }
-    if url.is_set() {
-        let rest = url.text().strip_prefix("https://").unwrap_or_default();
-        if rest.is_empty() || rest.starts_with('/') {
-            faults.push(url.invalid("must begin with https:// and a host"));
-        } else if rest.contains(['?', '#', '@']) {
-            faults.push(url.invalid("must have neither a user, parameters nor a fragment"));
-        }
-    }
-    if service.is_set() {
-        for name in ["name", "namespace"].map(|name| service.field(name)) {
-            if name.is_empty() {
-                faults.push(name.required("must be set"));
-            }
-        }
-        port_number(&service.field("port"), faults);
-        let path = service.field("path");
-        if !path.is_empty() && !path.text().starts_with('/') {
-            faults.push(path.invalid("must start with a '/'"));
+}
+
+/// Kubernetes reports each of the two under the path of the other.
+fn service_names(service: &At<'_>, faults: &mut Faults) {
+    for (name, reported) in [("name", "namespace"), ("namespace", "name")] {
+        if service.field(name).is_empty() {
+            faults.push(service.field(reported).required(&format!("the service needs a {name}")));
         }
     }
 }
 
-/// Validates which requests a webhook or policy applies to.
-fn selection(at: &At<'_>, faults: &mut Faults) {
-    one_of(&at.field("matchPolicy"), &["Equivalent", "Exact"], faults);
-    for name in ["namespaceSelector", "objectSelector"] {
-        faults.extend(selector::parse(&at.field(name)).err());
-    }
-    conditions(&at.field("matchConditions"), faults);
+fn https_url(url: &str) -> Result<(), NameError> {
+    let rest = url.strip_prefix("https://").unwrap_or_default();
+    let host = rest.split('/').next().unwrap_or_default();
+    let ok = !host.is_empty() && !host.contains(' ');
+    formats::follows(ok, url, "must begin with https:// and a host")?;
+    let ok = !host.contains('@') && !rest.trim_end_matches(['?', '#']).contains(['?', '#']);
+    formats::follows(ok, url, "must have neither a user, parameters nor a fragment")
 }
 
-fn conditions(at: &At<'_>, faults: &mut Faults) {
-    for condition in at.items() {
-        expression(&condition.field("expression"), faults);
-    }
-    unique(keyed(at, "name"), faults);
+fn service_path(path: &str) -> Result<(), NameError> {
+    formats::absolute_path(path)?;
+    path[1..].split_terminator('/').try_for_each(check_dns_subdomain)
 }
 
-fn rule(at: &At<'_>, faults: &mut Faults) {
-    for name in ["operations", "apiGroups", "apiVersions", "resources"] {
-        let list = at.field(name);
-        // Among resources, `*` does not stand for subresources such as `pods/exec`.
-        let is_part = |text: &&str| name == "resources" && text.contains('/');
-        let whole: Vec<&str> = list.items().map(|it| it.text()).filter(|it| !is_part(it)).collect();
-        if list.items().next().is_none() {
-            faults.push(list.required("must have at least one item"));
-        } else if whole.len() > 1 && whole.contains(&"*") {
-            faults.push(list.invalid("if '*' is present, must not specify other items"));
-        }
-    }
-    at.field("operations").items().for_each(|one| one_of(&one, OPERATIONS, faults));
-    one_of(&at.field("scope"), &["*", "Cluster", "Namespaced"], faults);
-}
-
-fn expression(at: &At<'_>, faults: &mut Faults) {
-    if at.text().trim().is_empty() {
-        faults.push(at.required("must be set"));
-    } else if let Some(reason) = quorate_resources::custom::expression_fault(at.text()) {
-        faults.push(at.invalid(reason));
-    }
-}
+const POLICY: Table = &[
+    ("spec.failurePolicy", &[FAILURE_POLICY]),
+    ("spec.paramKind?.apiVersion", &[Required, Text(group_version)]),
+    ("spec.paramKind?.kind", &[Required, Text(formats::kind)]),
+    ("spec.matchConstraints", &[Required, SELECTION]),
+    ("spec.matchConstraints?.resourceRules", &[Required]),
+    ("spec.matchConditions", &[MATCH_CONDITIONS]),
+    ("spec.variables[].name", &[Required, Text(variable_name)]),
+    ("spec.variables[].expression", &[Required, EXPRESSION]),
+    ("spec.validations[].expression", &[Required, EXPRESSION]),
+    ("spec.validations[].messageExpression", &[Optional, EXPRESSION]),
+    ("spec.validations[].message", &[Optional, Text(one_line)]),
+    ("spec.validations[].reason?", &[OneOf(&["Forbidden", "Invalid", "RequestEntityTooLarge"])]),
+    ("spec.auditAnnotations", &[AtMost(20), Unique("key")]),
+    ("spec.auditAnnotations[].valueExpression", &[Required, EXPRESSION, AtMost(5 * 1024)]),
+];
 
 pub(crate) fn admission_policy(object: &Object, _old: Option<&Object>) -> Faults {
-    let mut faults = Vec::new();
-    let spec = At::top(object, "spec");
-    one_of(&spec.field("failurePolicy"), &["Fail", "Ignore"], &mut faults);
-    let constraints = spec.field("matchConstraints");
-    if constraints.field("resourceRules").is_empty() {
-        faults.push(constraints.field("resourceRules").required("must have at least one rule"));
+    let mut faults = table::check(object, POLICY);
+    let lists = ["spec.validations", "spec.auditAnnotations"].map(|path| table::at(object, path));
+    if lists.iter().all(At::is_empty) {
+        let message = "validations or auditAnnotations must contain at least one item";
+        faults.extend(lists.iter().map(|list| list.required(message)));
     }
-    resources(&constraints, &mut faults);
-    conditions(&spec.field("matchConditions"), &mut faults);
-    for variable in spec.field("variables").items() {
-        expression(&variable.field("expression"), &mut faults);
-    }
-    unique(keyed(&spec.field("variables"), "name"), &mut faults);
-    let validations = spec.field("validations");
-    if validations.is_empty() && spec.field("auditAnnotations").is_empty() {
-        faults.push(
-            validations.required("validations or auditAnnotations must contain at least one item"),
-        );
-    }
-    for validation in validations.items() {
-        expression(&validation.field("expression"), &mut faults);
-        let message = validation.field("messageExpression");
-        if !message.is_empty() {
-            expression(&message, &mut faults);
-        }
-        let reasons = ["Forbidden", "Invalid", "RequestEntityTooLarge", "Unauthorized"];
-        one_of(&validation.field("reason"), &reasons, &mut faults);
+    for key in lists[1].items().map(|annotation| annotation.field("key")) {
+        let name = format!("{}/{}", object.metadata.name, key.text());
+        table::format(&key, &name, quorate_types::name::check_label_key, &mut faults);
     }
     faults
 }
 
-fn resources(at: &At<'_>, faults: &mut Faults) {
-    selection(at, faults);
-    for list in ["resourceRules", "excludeResourceRules"] {
-        at.field(list).items().for_each(|one| rule(&one, faults));
+fn group_version(text: &str) -> Result<(), NameError> {
+    let (group, version) = text.split_once('/').unwrap_or(("", text));
+    if !group.is_empty() {
+        check_dns_subdomain(group)?;
     }
+    check_dns_1035_label(version)
 }
+
+fn variable_name(name: &str) -> Result<(), NameError> {
+    const RESERVED: &str = "true false null in as break const continue else for function if import \
+        let loop package namespace return var void while";
+    formats::identifier(name)?;
+    formats::follows(RESERVED.split(' ').all(|word| word != name), name, "is reserved in CEL")
+}
+
+fn one_line(message: &str) -> Result<(), NameError> {
+    formats::not_blank(message)?;
+    formats::follows(
+        !message.trim().contains(['\n', '\r']),
+        message,
+        "must not contain line breaks",
+    )
+}
+
+const BINDING: Table = &[
+    ("spec.policyName", &[Required, SUBDOMAIN]),
+    ("spec.paramRef?", &[With(one_parameter)]),
+    ("spec.paramRef.name", &[SEGMENT]),
+    ("spec.paramRef.selector", &[LABEL_SELECTOR]),
+    ("spec.paramRef?.parameterNotFoundAction", &[Required, OneOf(&["Allow", "Deny"])]),
+    ("spec.matchResources", &[SELECTION]),
+    ("spec.validationActions", &[Required, Distinct(&[]), With(deny_or_warn)]),
+    ("spec.validationActions[]", &[OneOf(&["Audit", "Deny", "Warn"])]),
+];
 
 pub(crate) fn admission_policy_binding(object: &Object, _old: Option<&Object>) -> Faults {
-    let mut faults = Vec::new();
-    let spec = At::top(object, "spec");
-    if spec.field("policyName").is_empty() {
-        faults.push(spec.field("policyName").required("must be set"));
-    }
-    let actions = spec.field("validationActions");
-    if actions.is_empty() {
-        faults.push(actions.required("at least one validation action is required"));
-    }
-    let mut names = Vec::new();
-    for action in actions.items() {
-        one_of(&action, &["Audit", "Deny", "Warn"], &mut faults);
-        names.push((action.clone(), action.text().to_owned()));
-    }
-    if ["Deny", "Warn"].iter().all(|name| names.iter().any(|(_, own)| own == name)) {
-        faults.push(actions.invalid("must not contain both Deny and Warn"));
-    }
-    unique(names.into_iter(), &mut faults);
-    resources(&spec.field("matchResources"), &mut faults);
-    let reference = spec.field("paramRef");
-    if reference.is_set() {
-        if reference.field("name").is_empty() != reference.field("selector").is_set() {
-            let message = "must have either a name or a selector";
-            faults.push(reference.fault(FieldReason::Required, message));
-        }
-        chosen(&reference.field("parameterNotFoundAction"), &["Allow", "Deny"], &mut faults);
-    }
-    faults
+    table::check(object, BINDING)
 }
 
-pub(crate) fn api_service(object: &Object, _old: Option<&Object>) -> Faults {
-    let spec = At::top(object, "spec");
-    let name = format!("{}.{}", spec.field("version").text(), spec.field("group").text());
-    if object.metadata.name == name.trim_end_matches('.') || object.metadata.name == name {
-        return Faults::new();
+fn one_parameter(reference: &At<'_>, faults: &mut Faults) {
+    let (name, selector) = (reference.field("name"), reference.field("selector"));
+    match (name.is_empty(), selector.is_set()) {
+        (true, false) => {
+            faults.push(reference.required("one of name or selector must be specified"));
+        }
+        (false, true) => {
+            for at in [name, selector] {
+                table::forbid(&at, "name and selector are mutually exclusive", faults);
+            }
+        }
+        _ => {}
     }
-    let message = format!("must be `spec.version+\".\"+spec.group`: {name:?}");
-    vec![quorate_resources::FieldError::invalid("metadata.name", message)]
+}
+
+fn deny_or_warn(actions: &At<'_>, faults: &mut Faults) {
+    let given = table::texts(actions);
+    if given.contains(&"Deny") && given.contains(&"Warn") {
+        faults.push(actions.invalid("must not contain both Deny and Warn"));
+    }
+}
+
+const API_SERVICE: Table = &[
+    ("spec.group", &[Optional, SUBDOMAIN]),
+    ("spec.version", &[DNS_1035_LABEL]),
+    ("spec.groupPriorityMinimum", &[Between(1, 20_000)]),
+    ("spec.versionPriority", &[Between(1, 1000)]),
+    ("spec.service?.namespace", &[Required]),
+    ("spec.service?.name", &[Required]),
+    ("spec.service?.port?", &[PORT]),
+    ("status.conditions[].status", &[OneOf(&["True", "False", "Unknown"])]),
+];
+
+pub(crate) fn api_service(object: &Object, _old: Option<&Object>) -> Faults {
+    let mut faults = table::check(object, API_SERVICE);
+    let spec = At::top(object, "spec");
+    let (version, group) = (spec.field("version").text(), spec.field("group"));
+    let name = format!("{version}.{}", group.text());
+    if object.metadata.name != name {
+        let message = format!("must be `spec.version+\".\"+spec.group`: {name:?}");
+        faults.push(FieldError::invalid("metadata.name", message));
+    }
+    if group.is_empty() && version != "v1" {
+        faults.push(group.required("only v1 may have an empty group"));
+    }
+    let (bundle, insecure) = (spec.field("caBundle"), spec.field("insecureSkipTLSVerify"));
+    if !spec.field("service").is_set() {
+        let given = [bundle, insecure].into_iter().filter(|at| !at.is_empty());
+        faults.extend(given.map(|at| at.invalid("may not be set for a local APIService")));
+    } else if !bundle.is_empty() && !insecure.is_empty() {
+        faults.push(insecure.invalid("may not be true if caBundle is present"));
+    }
+    faults
 }
 
 #[cfg(test)]
@@ -257,7 +327,8 @@ mod tests {
         assert_eq!(paths(kind, json!({ "spec": good })), [""; 0]);
         let mut idle = good;
         idle["validations"] = json!([]);
-        assert_eq!(paths(kind, json!({ "spec": idle })), ["spec.validations"]);
+        let missing = ["spec.validations", "spec.auditAnnotations"];
+        assert_eq!(paths(kind, json!({ "spec": idle })), missing);
         let binding = |actions: Value| {
             let spec = json!({ "policyName": "a", "validationActions": actions });
             paths("ValidatingAdmissionPolicyBinding", json!({ "spec": spec }))

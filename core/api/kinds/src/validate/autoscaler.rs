@@ -1,109 +1,162 @@
 //! Validates autoscalers.
 
-use super::{Faults, not_negative, one_of, positive};
+use super::common::{DNS_LABEL, SEGMENT};
+use super::resource_list::{POSITIVE, container_name};
+use super::table::Rule::{AtLeast, Between, Fields, OneOf, Required, Text, Unless, With};
+use super::table::{self, Rule, Table};
+use super::{Faults, formats};
 use crate::json::At;
 use quorate_resources::Object;
+use quorate_types::name::NameError;
 
-/// The longest stabilization window and the longest period of a policy, in seconds.
-const MAX_WINDOW_SECONDS: i64 = 3600;
-const MAX_PERIOD_SECONDS: i64 = 1800;
-/// The types of metrics, with the field for each.
-const SOURCES: &[(&str, &str)] = &[
-    ("Resource", "resource"),
-    ("ContainerResource", "containerResource"),
-    ("Pods", "pods"),
-    ("Object", "object"),
-    ("External", "external"),
+const REFERENCE: Rule = Fields(&[
+    ("kind", &[Required, SEGMENT]),
+    ("name", &[Required, SEGMENT]),
+    ("apiVersion", &[Text(api_version)]),
+]);
+
+const SCALING_RULES: Rule = Fields(&[
+    ("stabilizationWindowSeconds", &[Between(0, 3600)]),
+    ("selectPolicy?", &[OneOf(&["Disabled", "Max", "Min"])]),
+    ("policies", &[Required]),
+    ("policies[].type", &[OneOf(&["Percent", "Pods"])]),
+    ("policies[].value", &[AtLeast(1)]),
+    ("policies[].periodSeconds", &[Between(1, 1800)]),
+]);
+
+const GROUPED: Table = &[("apiVersion", &[Text(grouped_version)])];
+
+const AUTOSCALER: Table = &[
+    ("spec.maxReplicas", &[AtLeast(1)]),
+    (
+        "spec.scaleTargetRef",
+        &[REFERENCE, Unless("kind", &["ReplicationController"]), Fields(GROUPED)],
+    ),
+    ("spec.metrics[]", &[With(metric)]),
+    ("spec.behavior.scaleUp?", &[SCALING_RULES]),
+    ("spec.behavior.scaleDown?", &[SCALING_RULES]),
+    ("status.currentReplicas", &[AtLeast(0)]),
+    ("status.desiredReplicas", &[AtLeast(0)]),
 ];
 
 pub(crate) fn autoscaler(object: &Object, _old: Option<&Object>) -> Faults {
-    let mut faults = Vec::new();
+    let mut faults = table::check(object, AUTOSCALER);
     let spec = At::top(object, "spec");
     let (least, most) = (spec.field("minReplicas"), spec.field("maxReplicas"));
-    not_negative(&least, &mut faults);
-    positive(&most, &mut faults);
     if least.integer() > most.integer() {
-        faults.push(most.invalid("must not be less than minReplicas"));
+        faults.push(most.invalid("must be greater than or equal to `minReplicas`"));
     }
-    let target = spec.field("scaleTargetRef");
-    for field in ["kind", "name"] {
-        if target.field(field).text().is_empty() {
-            faults.push(target.field(field).required("must name the object to scale"));
-        }
-    }
-    let metrics = spec.field("metrics");
-    for metric in metrics.items() {
-        self::metric(&metric, &mut faults);
-    }
-    // Metrics of pods do not exist while there are no pods.
+    // As with Kubernetes' feature gate HPAScaleToZero. Metrics of pods do not exist while there are no pods.
     let lasting = |metric: At<'_>| ["Object", "External"].contains(&metric.field("type").text());
-    if least.integer() == Some(0) && !metrics.items().any(lasting) {
+    let metrics = spec.field("metrics");
+    let may_be_zero = metrics.items().any(lasting);
+    table::value(&least, &[AtLeast(i64::from(!may_be_zero))], &mut faults);
+    if least.integer() == Some(0) && !may_be_zero {
         let message = "must have an Object or External metric for minReplicas to be 0";
-        faults.push(metrics.invalid(message));
-    }
-    for direction in ["scaleUp", "scaleDown"] {
-        rules(&spec.field("behavior").field(direction), &mut faults);
+        table::forbid(&metrics, message, &mut faults);
     }
     faults
 }
 
+fn api_version(text: &str) -> Result<(), NameError> {
+    formats::follows(text.matches('/').count() < 2, text, "must be a group and a version")
+}
+
+fn grouped_version(text: &str) -> Result<(), NameError> {
+    let ok = text.find('/').is_some_and(|at| at > 0);
+    formats::follows(ok, text, "apiVersion must specify API group")
+}
+
+const TARGET: Rule = Fields(&[
+    ("type", &[Required, OneOf(&["Utilization", "Value", "AverageValue"])]),
+    ("value", &[POSITIVE]),
+    ("averageValue", &[POSITIVE]),
+    ("averageUtilization?", &[AtLeast(1)]),
+]);
+const METRIC_NAME: (&str, &[Rule]) = ("metric.name", &[Required, SEGMENT]);
+
+/// A type of metric.
+struct Source {
+    kind: &'static str,
+    field: &'static str,
+    rules: Table,
+    /// The fields of its target, one of which must be set. A missing one is reported as the first.
+    targets: &'static [&'static str],
+    /// The field of the target that is reported if both are set, unless that is allowed.
+    conflict: Option<&'static str>,
+}
+
+const SOURCES: &[Source] = &[
+    Source {
+        kind: "Object",
+        field: "object",
+        rules: &[("describedObject", &[REFERENCE]), METRIC_NAME],
+        targets: &["averageValue", "value"],
+        conflict: None,
+    },
+    Source {
+        kind: "External",
+        field: "external",
+        rules: &[METRIC_NAME],
+        targets: &["averageValue", "value"],
+        conflict: Some("value"),
+    },
+    Source {
+        kind: "Pods",
+        field: "pods",
+        rules: &[METRIC_NAME],
+        targets: &["averageValue"],
+        conflict: None,
+    },
+    Source {
+        kind: "Resource",
+        field: "resource",
+        rules: &[("name", &[Required])],
+        targets: &["averageUtilization", "averageValue"],
+        conflict: Some("averageValue"),
+    },
+    Source {
+        kind: "ContainerResource",
+        field: "containerResource",
+        rules: &[
+            ("name", &[Required, Text(container_name)]),
+            ("container", &[Required, DNS_LABEL]),
+        ],
+        targets: &["averageUtilization", "averageValue"],
+        conflict: Some("averageValue"),
+    },
+];
+
 fn metric(metric: &At<'_>, faults: &mut Faults) {
     let kind = metric.field("type");
-    let names: Vec<&str> = SOURCES.iter().map(|(name, _)| *name).collect();
-    one_of(&kind, &names, faults);
-    let Some((_, field)) = SOURCES.iter().find(|(name, _)| *name == kind.text()) else { return };
-    let source = metric.field(field);
-    if !source.is_set() {
-        faults.push(source.required("must be set for a metric of this type"));
-        return;
+    let kinds = &["ContainerResource", "External", "Object", "Pods", "Resource"];
+    table::value(&kind, &[Required, OneOf(kinds)], faults);
+    let given: Vec<&Source> = SOURCES.iter().filter(|it| metric.field(it.field).is_set()).collect();
+    if let Some(first) = given.first() {
+        source(first, &metric.field(first.field), faults);
     }
-    for (_, other) in SOURCES.iter().filter(|(name, _)| *name != kind.text()) {
-        if metric.field(other).is_set() {
-            faults
-                .push(metric.field(other).invalid("must not be set for a metric of another type"));
+    for source in SOURCES {
+        let at = metric.field(source.field);
+        if source.kind == kind.text() && !at.is_set() {
+            faults.push(at.required("must be set for a metric of this type"));
+        } else if source.kind != kind.text() && at.is_set() && given.len() > 1 {
+            table::forbid(&at, "must not be set for a metric of another type", faults);
         }
     }
-    if kind.text().ends_with("Resource") && source.field("name").text().is_empty() {
-        faults.push(source.field("name").required("must name a resource, cpu for example"));
-    }
-    target_type(&source.field("target"), kind.text(), faults);
 }
 
-/// Checks that the target type is allowed for the type of metric.
-fn target_type(target: &At<'_>, kind: &str, faults: &mut Faults) {
-    let allowed: &[&str] = match kind {
-        "Resource" | "ContainerResource" => &["Utilization", "AverageValue"],
-        "Pods" => &["AverageValue"],
-        _ => &["Value", "AverageValue"],
-    };
-    let form = target.field("type");
-    one_of(&form, allowed, faults);
-    let field = match form.text() {
-        "Utilization" => "averageUtilization",
-        "AverageValue" => "averageValue",
-        _ => "value",
-    };
-    let value = target.field(field);
-    if !value.is_set() {
-        faults.push(value.required(&format!("must be set when the type is {}", form.text())));
-    }
-    positive(&value, faults);
-}
-
-fn rules(rules: &At<'_>, faults: &mut Faults) {
-    let window = rules.field("stabilizationWindowSeconds");
-    not_negative(&window, faults);
-    if window.integer().is_some_and(|seconds| seconds > MAX_WINDOW_SECONDS) {
-        faults.push(window.invalid(format!("must not be more than {MAX_WINDOW_SECONDS}")));
-    }
-    one_of(&rules.field("selectPolicy"), &["Max", "Min", "Disabled"], faults);
-    for policy in rules.field("policies").items() {
-        one_of(&policy.field("type"), &["Pods", "Percent"], faults);
-        positive(&policy.field("value"), faults);
-        let period = policy.field("periodSeconds");
-        positive(&period, faults);
-        if period.integer().is_some_and(|seconds| seconds > MAX_PERIOD_SECONDS) {
-            faults.push(period.invalid(format!("must not be more than {MAX_PERIOD_SECONDS}")));
+fn source(source: &Source, at: &At<'_>, faults: &mut Faults) {
+    table::fields(at, source.rules, faults);
+    let target = at.field("target");
+    table::value(&target, &[TARGET], faults);
+    let names = source.targets.join(" or ");
+    match (source.targets.iter().filter(|it| target.field(it).is_set()).count(), source.conflict) {
+        (0, _) => {
+            faults.push(target.field(source.targets[0]).required(&format!("must set {names}")));
         }
+        (2, Some(name)) => {
+            table::forbid(&target.field(name), format!("must set either {names}"), faults);
+        }
+        _ => {}
     }
 }

@@ -1,11 +1,15 @@
-//! Validates certificate signing requests.
+//! Validates certificate signing requests. The server checks the request itself, and signs it.
 
-use super::{Faults, unaltered};
+use super::common::has_certificate;
+use super::table::Rule::{
+    AtLeast, Distinct, Fields, If, OneOf, Optional, Required, Text, Unique, With,
+};
+use super::table::{self, Table};
+use super::{Faults, formats, unaltered};
 use crate::json::At;
-use quorate_resources::{FieldReason, Object};
+use quorate_resources::Object;
+use quorate_types::name::{NameError, check_dns_subdomain};
 
-/// The shortest validity that can be requested, in seconds.
-const MIN_EXPIRATION_SECONDS: i64 = 600;
 const USAGES: &[&str] = &[
     "any",
     "cert sign",
@@ -32,39 +36,70 @@ const USAGES: &[&str] = &[
     "timestamping",
 ];
 
+/// Conditions that can never be false, nor be removed.
+const FINAL: &[&str] = &["Approved", "Denied", "Failed"];
+
+const REQUEST: Table = &[
+    ("spec.signerName", &[Required, Text(signer)]),
+    ("spec.usages", &[Required, Distinct(&[])]),
+    ("spec.usages[]", &[OneOf(USAGES)]),
+    ("spec.expirationSeconds?", &[AtLeast(600)]),
+    ("status.conditions", &[Unique("type"), With(one_decision)]),
+    ("status.conditions[].type", &[Required]),
+    ("status.conditions[].status", &[Required, OneOf(&["False", "True", "Unknown"])]),
+    ("status.conditions[]", &[If("type", FINAL), Fields(&[("status", &[OneOf(&["True"])])])]),
+    ("status.certificate", &[Optional, With(certificate)]),
+];
+
 pub(crate) fn signing_request(object: &Object, old: Option<&Object>) -> Faults {
-    let mut faults = Vec::new();
-    let spec = At::top(object, "spec");
-    let signer = spec.field("signerName");
-    if signer.is_empty() {
-        faults.push(signer.required("must be set"));
-    } else if !signer
-        .text()
-        .split_once('/')
-        .is_some_and(|(domain, path)| domain.contains('.') && !path.is_empty())
-    {
-        faults.push(signer.invalid(
-            "must be a fully qualified domain and path of the form 'example.com/signer-name'",
-        ));
+    let mut faults = table::check(object, REQUEST);
+    let Some(old) = old else { return faults };
+    unaltered(&At::top(object, "spec"), &At::top(old, "spec"), &mut faults);
+    let (now, before) = (At::top(object, "status"), At::top(old, "status"));
+    let conditions = now.field("conditions");
+    for kind in FINAL {
+        if has(&before.field("conditions"), kind) && !has(&conditions, kind) {
+            let message = format!("updates may not remove a condition of type {kind:?}");
+            table::forbid(&conditions, message, &mut faults);
+        }
     }
-    let usages = spec.field("usages");
-    if usages.is_empty() {
-        faults.push(usages.required("usages is required"));
-    }
-    for usage in usages.items().filter(|usage| !USAGES.contains(&usage.text())) {
-        faults.push(usage.fault(
-            FieldReason::NotSupported,
-            format!("{:?} is not a valid key usage", usage.text()),
-        ));
-    }
-    let seconds = spec.field("expirationSeconds");
-    if seconds.integer().is_some_and(|seconds| seconds < MIN_EXPIRATION_SECONDS) {
-        faults.push(seconds.invalid(format!(
-            "may not specify a duration less than {MIN_EXPIRATION_SECONDS} seconds"
-        )));
-    }
-    if let Some(old) = old {
-        unaltered(&spec, &At::top(old, "spec"), &mut faults);
+    let (certificate, issued) = (now.field("certificate"), before.field("certificate"));
+    if !issued.is_empty() && certificate.value != issued.value {
+        table::forbid(
+            &certificate,
+            "updates may not modify existing certificate content",
+            &mut faults,
+        );
     }
     faults
+}
+
+fn signer(name: &str) -> Result<(), NameError> {
+    let (domain, path) = name.split_once('/').unwrap_or_default();
+    let ok = formats::domain(domain).is_ok()
+        && path.split('.').all(|part| check_dns_subdomain(part).is_ok())
+        && name.len() <= 571;
+    let rule = "must be a fully qualified domain and path of the form 'example.com/signer-name'";
+    formats::follows(ok, name, rule)?;
+    formats::follows(
+        name != "kubernetes.io/legacy-unknown",
+        name,
+        "the legacy signer is not allowed",
+    )
+}
+
+fn has(conditions: &At<'_>, kind: &str) -> bool {
+    conditions.items().any(|condition| condition.value["type"] == kind)
+}
+
+fn one_decision(conditions: &At<'_>, faults: &mut Faults) {
+    if has(conditions, "Approved") && has(conditions, "Denied") {
+        faults.push(conditions.invalid("Approved and Denied conditions are mutually exclusive"));
+    }
+}
+
+fn certificate(at: &At<'_>, faults: &mut Faults) {
+    if !has_certificate(at) {
+        faults.push(at.invalid("must contain at least one CERTIFICATE PEM block"));
+    }
 }

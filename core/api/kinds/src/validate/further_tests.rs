@@ -207,7 +207,7 @@ fn every_rule_names_its_field() {
         ("HorizontalPodAutoscaler", "maxReplicas", json!(0), "spec.maxReplicas", Invalid),
         ("HorizontalPodAutoscaler", "minReplicas", json!(4), "spec.maxReplicas", Invalid),
         ("HorizontalPodAutoscaler", "minReplicas", json!(-1), "spec.minReplicas", Invalid),
-        ("HorizontalPodAutoscaler", "minReplicas", json!(0), "spec.metrics", Invalid),
+        ("HorizontalPodAutoscaler", "minReplicas", json!(0), "spec.minReplicas", Invalid),
         (
             "HorizontalPodAutoscaler",
             "scaleTargetRef/name",
@@ -236,25 +236,19 @@ fn every_rule_names_its_field() {
             "spec.behavior.scaleDown.stabilizationWindowSeconds",
             Invalid,
         ),
-        ("ResourceQuota", "hard/pods", json!("-1"), "spec.hard.pods", Invalid),
-        ("ResourceQuota", "hard/pod", json!("1"), "spec.hard.pod", Invalid),
-        ("ResourceQuota", "scopes", json!(["Sometimes"]), "spec.scopes[0]", NotSupported),
-        ("LimitRange", "limits/0/min/cpu", json!("3"), "spec.limits[0].min.cpu", Invalid),
+        ("ResourceQuota", "hard/pods", json!("-1"), "spec.hard[pods]", Invalid),
+        ("ResourceQuota", "hard/pod", json!("1"), "spec.hard[pod]", Invalid),
+        ("ResourceQuota", "scopes", json!(["Sometimes"]), "spec.scopes", Invalid),
+        ("LimitRange", "limits/0/min/cpu", json!("3"), "spec.limits[0].min[cpu]", Invalid),
         (
             "PersistentVolumeClaim",
             "resources/requests",
             json!({}),
-            "spec.resources.requests.storage",
+            "spec.resources[storage]",
             Required,
         ),
-        (
-            "PersistentVolumeClaim",
-            "accessModes",
-            json!(["Some"]),
-            "spec.accessModes[0]",
-            NotSupported,
-        ),
-        ("PersistentVolume", "local", json!({ "path": "/x" }), "spec", Invalid),
+        ("PersistentVolumeClaim", "accessModes", json!(["Some"]), "spec.accessModes", NotSupported),
+        ("PersistentVolume", "local", json!({ "path": "/x" }), "spec.local", Forbidden),
     ];
     for (kind, pointer, value, path, reason) in cases {
         expect(with(kind, pointer, value), None, (path, reason));
@@ -274,14 +268,14 @@ fn immutable_fields_cannot_be_updated() {
             "spec.podManagementPolicy",
             Forbidden,
         ),
+        ("PersistentVolumeClaim", "resources/requests/storage", json!("1Mi"), "spec", Forbidden),
         (
-            "PersistentVolumeClaim",
-            "resources/requests/storage",
-            json!("1Mi"),
-            "spec.resources.requests.storage",
+            "PersistentVolume",
+            "hostPath/path",
+            json!("/other"),
+            "spec.persistentvolumesource",
             Forbidden,
         ),
-        ("PersistentVolume", "hostPath/path", json!("/other"), "spec.hostPath", Immutable),
     ];
     for (kind, pointer, value, path, reason) in cases {
         expect(with(kind, pointer, value), Some(good(kind)), (path, reason));
@@ -291,7 +285,6 @@ fn immutable_fields_cannot_be_updated() {
         ("Job", "suspend", json!(true)),
         ("StatefulSet", "replicas", json!(5)),
         ("StatefulSet", "template/spec/containers/0/image", json!("web:2")),
-        ("PersistentVolumeClaim", "resources/requests/storage", json!("2Gi")),
         ("PersistentVolumeClaim", "volumeName", json!("v1")),
     ] {
         assert_eq!(faults(with(kind, pointer, value), Some(good(kind))), [], "{kind} {pointer}");

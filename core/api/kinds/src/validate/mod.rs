@@ -8,16 +8,27 @@ mod admission;
 mod autoscaler;
 mod batch;
 mod certificate;
+mod common;
 mod container;
+mod csi;
 mod custom;
+mod device;
+mod endpoints;
 mod environment;
 mod ephemeral;
+mod event;
+mod flow;
+mod formats;
+mod ingress;
 mod network;
+mod node;
+mod persistent_volume;
 mod placement;
 mod pod;
 mod policy;
 mod probe;
 mod quota;
+mod resource_list;
 mod resources;
 mod secret;
 mod selector;
@@ -25,6 +36,7 @@ mod service;
 mod set;
 mod small;
 mod storage;
+mod table;
 mod volume;
 mod workload;
 
@@ -33,16 +45,26 @@ pub(crate) use admission::{admission_policy, admission_policy_binding, api_servi
 pub(crate) use autoscaler::autoscaler;
 pub(crate) use batch::{cron_job, job};
 pub(crate) use certificate::signing_request;
+pub(crate) use csi::{csi_driver, csi_node, storage_capacity, volume_attachment};
 pub(crate) use custom::definition;
-pub(crate) use network::{ingress, ingress_class, network_policy};
+pub(crate) use device::{claim_template, device_class, resource_claim, resource_slice};
+pub(crate) use endpoints::{endpoint_slice, endpoints};
+pub(crate) use event::event;
+pub use event::event_faults;
+pub(crate) use flow::{flow_schema, priority_level};
+pub(crate) use formats::{canonical_ip, path_segment};
+pub(crate) use ingress::{ingress, ingress_class};
+pub(crate) use network::{ip_address, network_policy, service_cidr};
+pub(crate) use node::node;
+pub(crate) use persistent_volume::volume;
 pub(crate) use pod::pod;
 pub(crate) use policy::{disruption_budget, priority_class};
 pub(crate) use quota::{limit_range, resource_quota};
-pub(crate) use secret::secret;
-pub(crate) use service::{endpoint_slice, endpoints, service};
+pub(crate) use secret::{config_map, secret};
+pub(crate) use service::service;
 pub(crate) use set::{controller_revision, daemon_set, stateful_set};
-pub(crate) use small::{config_map, node, runtime_class};
-pub(crate) use storage::{claim, storage_class, volume};
+pub(crate) use small::{lease, namespace, runtime_class};
+pub(crate) use storage::{attributes_class, claim, storage_class};
 pub(crate) use workload::{deployment, pod_template, replica_set, replication_controller};
 
 use crate::json::{At, same};
@@ -186,6 +208,8 @@ fn fixed(at: &At<'_>) -> FieldError {
     at.fault(FieldReason::Immutable, message)
 }
 
+#[cfg(test)]
+mod answers;
 #[cfg(test)]
 mod further_tests;
 #[cfg(test)]

@@ -1,31 +1,62 @@
-//! Validates secrets: secrets of a known type must have the keys that programs expect.
+//! Validates ConfigMaps and secrets. Secrets of a known type must have the keys that programs expect.
 
-use super::small::{data_keys, decoded_size, frozen, size};
-use super::{Faults, immutable};
-use crate::ByteString;
-use crate::json::At;
+use super::common::{MAX_DATA, decoded, size};
+use super::{Faults, formats, table};
+use crate::json::{At, Fields};
 use quorate_resources::{FieldError, Object, field};
-use serde_json::Value;
 
-/// The keys that a type of secret requires: one of them, or all.
-struct Rule {
-    kind: &'static str,
-    keys: &'static [&'static str],
-    one_is_enough: bool,
-    /// Whether the values must be JSON.
-    json: bool,
+pub(crate) fn config_map(object: &Object, old: Option<&Object>) -> Faults {
+    let mut faults = Vec::new();
+    let (data, binary) = (At::top(object, "data"), At::top(object, "binaryData"));
+    let mut bytes = encoded_data(&binary, &mut faults);
+    for (key, at) in table::entries(&data) {
+        table::format(&at, key, formats::data_key, &mut faults);
+        if binary.value.get(key).is_some() {
+            faults.push(at.invalid("duplicate of key present in binaryData"));
+        }
+        bytes += at.text().len();
+    }
+    size(&data, bytes, MAX_DATA, &mut faults);
+    frozen(object, old, &["data", "binaryData", "immutable"], &mut faults);
+    faults
 }
 
-const fn all(kind: &'static str, keys: &'static [&'static str]) -> Rule {
-    Rule { kind, keys, one_is_enough: false, json: false }
+/// Checks the keys of a map of base64 texts, and returns the number of bytes in it.
+fn encoded_data(data: &At<'_>, faults: &mut Faults) -> usize {
+    let mut bytes = 0;
+    for (key, at) in table::entries(data) {
+        table::format(&at, key, formats::data_key, faults);
+        bytes += at.text().trim_end_matches('=').len() * 3 / 4;
+    }
+    bytes
 }
 
-const RULES: &[Rule] = &[
-    all("kubernetes.io/tls", &["tls.crt", "tls.key"]),
-    all("kubernetes.io/ssh-auth", &["ssh-privatekey"]),
-    Rule { json: true, ..all("kubernetes.io/dockercfg", &[".dockercfg"]) },
-    Rule { json: true, ..all("kubernetes.io/dockerconfigjson", &[".dockerconfigjson"]) },
-    Rule { one_is_enough: true, ..all("kubernetes.io/basic-auth", &["username", "password"]) },
+/// Checks that an object with `immutable: true` has not changed.
+fn frozen(object: &Object, old: Option<&Object>, fields: &[&str], faults: &mut Faults) {
+    let Some(old) = old.filter(|old| *At::top(old, "immutable").value == true) else { return };
+    for name in fields {
+        let (new, old) = (At::top(object, name), At::top(old, name));
+        if new.value != old.value && !(new.is_empty() && old.is_empty()) {
+            table::forbid(&new, "field is immutable when `immutable` is set", faults);
+        }
+    }
+}
+
+/// What a type of secret requires of its keys.
+#[derive(Clone, Copy, PartialEq)]
+enum Needs {
+    All,
+    Any,
+    Content,
+    Json,
+}
+
+const TYPES: &[(&str, Needs, &[&str])] = &[
+    ("kubernetes.io/tls", Needs::All, &["tls.crt", "tls.key"]),
+    ("kubernetes.io/ssh-auth", Needs::Content, &["ssh-privatekey"]),
+    ("kubernetes.io/dockercfg", Needs::Json, &[".dockercfg"]),
+    ("kubernetes.io/dockerconfigjson", Needs::Json, &[".dockerconfigjson"]),
+    ("kubernetes.io/basic-auth", Needs::Any, &["username", "password"]),
 ];
 
 const ACCOUNT_TOKEN: &str = "kubernetes.io/service-account-token";
@@ -33,45 +64,36 @@ const ACCOUNT_NAME: &str = "kubernetes.io/service-account.name";
 
 pub(crate) fn secret(object: &Object, old: Option<&Object>) -> Faults {
     let mut faults = Vec::new();
-    let (kind, data) = (At::top(object, "type"), At::top(object, "data"));
-    data_keys(object, &["data"], &mut faults);
-    size(&data, decoded_size(&data), &mut faults);
-    if let Some(rule) = RULES.iter().find(|rule| rule.kind == kind.text()) {
-        typed(rule, &data, &mut faults);
+    let (kind, data) = (At::top(object, "type").text(), At::top(object, "data"));
+    let bytes = encoded_data(&data, &mut faults);
+    size(&data, bytes, MAX_DATA, &mut faults);
+    if let Some((_, needs, keys)) = TYPES.iter().find(|(name, ..)| *name == kind) {
+        typed(kind, *needs, keys, &data, &mut faults);
     }
     let account = object.metadata.annotations.get(ACCOUNT_NAME);
-    if kind.text() == ACCOUNT_TOKEN && account.is_none_or(String::is_empty) {
+    if kind == ACCOUNT_TOKEN && account.is_none_or(String::is_empty) {
         let path = field::child("metadata.annotations", ACCOUNT_NAME);
         faults.push(FieldError::required(path, "must name the service account of the token"));
     }
-    frozen(object, old, &["data"], &mut faults);
-    if let Some(old) = old {
-        immutable(&kind, &At::top(old, "type"), &mut faults);
-    }
+    frozen(object, old, &["data", "immutable"], &mut faults);
+    table::unchanged(object, old, &["type"], &mut faults);
     faults
 }
 
-fn typed(rule: &Rule, data: &At<'_>, faults: &mut Faults) {
-    let missing: Vec<&str> =
-        rule.keys.iter().copied().filter(|key| !data.field(key).is_set()).collect();
-    if rule.one_is_enough && missing.len() < rule.keys.len() {
+fn typed(kind: &str, needs: Needs, keys: &[&str], data: &At<'_>, faults: &mut Faults) {
+    if needs == Needs::Any && keys.iter().any(|key| data.field(key).is_set()) {
         return;
     }
-    for key in missing {
-        let message = format!("is required for secrets of type {}", rule.kind);
-        faults.push(data.field(key).required(&message));
-    }
-    for value in rule.keys.iter().map(|key| data.field(key)).filter(|_| rule.json) {
-        if value.is_set() && !is_json(value.value) {
-            faults.push(value.invalid("must be a Docker configuration in JSON"));
+    for key in keys {
+        let at = table::renamed(&data.field(key), format!("data[{key}]"));
+        if !at.is_set() || needs == Needs::Content && at.is_empty() {
+            faults.push(at.required(&format!("is required for secrets of type {kind}")));
+        } else if needs == Needs::Json
+            && serde_json::from_slice::<Option<Fields>>(&decoded(&at)).is_err()
+        {
+            faults.push(at.invalid("must be a Docker configuration in JSON"));
         }
     }
-}
-
-/// Whether a base64 text contains JSON.
-fn is_json(value: &Value) -> bool {
-    let bytes = serde_json::from_value::<ByteString>(value.clone());
-    bytes.is_ok_and(|bytes| serde_json::from_slice::<Value>(&bytes.0).is_ok())
 }
 
 #[cfg(test)]
@@ -91,7 +113,7 @@ mod tests {
         assert_eq!(paths(tls, json!({ "a": "b" })), ["data[tls.crt]", "data[tls.key]"]);
         let login = "kubernetes.io/basic-auth";
         assert_eq!(paths(login, json!({ "password": "x" })), [""; 0]);
-        assert_eq!(paths(login, json!({ "pass": "x" })), ["data.username", "data.password"]);
+        assert_eq!(paths(login, json!({ "pass": "x" })), ["data[username]", "data[password]"]);
         let docker = "kubernetes.io/dockerconfigjson";
         assert_eq!(paths(docker, json!({ ".dockerconfigjson": "{\"auths\":{}}" })), [""; 0]);
         assert_eq!(

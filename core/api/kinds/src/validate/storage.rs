@@ -1,178 +1,189 @@
-//! Validates claims, volumes and storage classes.
+//! Validates claims and the classes of volumes.
 
-use super::{Faults, immutable, one_of, resources, selector};
-use crate::json::At;
-use quorate_resources::{FieldReason, Object};
-use quorate_types::Quantity;
+use super::common::{LABEL_SELECTOR, QUALIFIED, SUBDOMAIN, size};
+use super::resource_list::{self, NOT_NEGATIVE, POSITIVE, quantity};
+use super::table::Rule::{
+    As, AtMost, Distinct, Fields, OneOf, Optional, Required, Text, Unique, With,
+};
+use super::table::{self, Rule, Table};
+use super::{Faults, formats, immutable};
+use crate::json::{At, same};
+use quorate_resources::{FieldError, FieldReason, Object, field};
 
-const MODES: &[&str] = &["ReadWriteOnce", "ReadOnlyMany", "ReadWriteMany", "ReadWriteOncePod"];
-/// Fields of a volume's spec other than its source.
-const NON_SOURCE_FIELDS: &[&str] = &[
-    "capacity",
-    "accessModes",
-    "claimRef",
-    "persistentVolumeReclaimPolicy",
-    "storageClassName",
-    "mountOptions",
-    "volumeMode",
-    "nodeAffinity",
-    "volumeAttributesClassName",
-];
+pub(super) const ACCESS_MODES: Rule = With(access_modes);
+pub(super) const VOLUME_MODE: Rule = OneOf(&["Block", "Filesystem"]);
 
+/// The annotation that was replaced by `spec.storageClassName`.
+const CLASS: &str = "volume.beta.kubernetes.io/storage-class";
 /// Why a claim may not change, in the words that tools look for before they replace one.
 const CLAIM_UPDATES: &str = "spec is immutable after creation except resources.requests and \
     volumeAttributesClassName for bound claims";
 
+const CLAIM_SPEC: Table = &[
+    ("accessModes", &[Required, ACCESS_MODES]),
+    ("selector", &[LABEL_SELECTOR]),
+    ("resources.requests.storage", &[As("resources[storage]"), Required, POSITIVE]),
+    ("storageClassName", &[Optional, SUBDOMAIN]),
+    ("volumeMode?", &[VOLUME_MODE]),
+    ("dataSource?", &[With(data_source)]),
+    ("dataSourceRef?", &[With(data_source)]),
+    ("volumeAttributesClassName", &[Optional, SUBDOMAIN]),
+];
+
+const RESIZE_STATES: &[&str] = &[
+    "ControllerResizeInProgress",
+    "ControllerResizeInfeasible",
+    "NodeResizeInProgress",
+    "NodeResizeInfeasible",
+    "NodeResizePending",
+];
+
+const CLAIM_STATUS: Table = &[
+    ("status.capacity{}", &[NOT_NEGATIVE]),
+    ("status.allocatedResources", &[With(allocated)]),
+    (
+        "status.allocatedResourceStatuses{}",
+        &[As("status.allocatedResourceStatuses"), OneOf(RESIZE_STATES)],
+    ),
+];
+
 pub(crate) fn claim(object: &Object, old: Option<&Object>) -> Faults {
     let mut faults = Vec::new();
-    let spec = At::top(object, "spec");
-    claim_spec(&spec, &mut faults);
+    claim_spec(&At::top(object, "spec"), &mut faults);
     if let Some(old) = old {
-        claim_unchanged(&spec, &At::top(old, "spec"), &mut faults);
+        claim_update(object, old, &mut faults);
     }
+    faults.extend(table::check(object, CLAIM_STATUS));
     faults
 }
 
 /// Validates the spec of a claim.
 pub(super) fn claim_spec(spec: &At<'_>, faults: &mut Faults) {
-    modes(&spec.field("accessModes"), faults);
-    one_of(&spec.field("volumeMode"), &["Filesystem", "Block"], faults);
-    let requests = spec.field("resources").field("requests");
-    resources::resources(&spec.field("resources"), faults);
-    let storage = requests.field("storage");
-    if !storage.is_set() {
-        faults.push(storage.required("must be the requested size, for example 1Gi"));
-    } else if quantity(&storage) == Some(Quantity::ZERO) {
-        faults.push(storage.invalid("must be greater than zero"));
-    }
-    if spec.field("selector").is_set()
-        && let Err(fault) = selector::parse(&spec.field("selector"))
-    {
-        faults.push(fault);
+    table::fields(spec, CLAIM_SPEC, faults);
+    let (source, reference) = (spec.field("dataSource"), spec.field("dataSourceRef"));
+    if source.is_set() && reference.is_set() && !same(source.value, reference.value) {
+        faults.push(spec.invalid("dataSource must match dataSourceRef"));
     }
 }
 
-/// The requested size of a claim.
-fn size<'v>(claim: &At<'v>) -> At<'v> {
-    claim.field("resources").field("requests").field("storage")
-}
-
-fn quantity(at: &At<'_>) -> Option<Quantity> {
-    at.text().parse().ok()
-}
-
-fn modes(modes: &At<'_>, faults: &mut Faults) {
-    if modes.items().next().is_none() {
-        faults.push(modes.required("must have at least one access mode"));
-    }
+fn access_modes(modes: &At<'_>, faults: &mut Faults) {
+    let known = &["ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod"];
     for mode in modes.items() {
-        one_of(&mode, MODES, faults);
+        table::value(&table::renamed(&mode, &modes.path), &[OneOf(known)], faults);
     }
-    let alone = modes.items().any(|mode| mode.text() == "ReadWriteOncePod");
-    if alone && modes.items().count() > 1 {
-        faults.push(modes.invalid("may not use ReadWriteOncePod with other access modes"));
+    let given = table::texts(modes);
+    if given.contains(&"ReadWriteOncePod") && given.iter().any(|mode| known[..3].contains(mode)) {
+        table::forbid(modes, "may not use ReadWriteOncePod with other access modes", faults);
     }
 }
 
-/// Checks that a claim's spec has not changed, except for a larger size, a volume, or a class that
-/// was missing.
-fn claim_unchanged(new: &At<'_>, old: &At<'_>, faults: &mut Faults) {
+fn data_source(at: &At<'_>, faults: &mut Faults) {
+    let rules: Table =
+        &[("name", &[Required]), ("kind", &[Required]), ("apiGroup", &[Optional, SUBDOMAIN])];
+    table::fields(at, rules, faults);
+    if at.field("apiGroup").is_empty() && at.field("kind").text() != "PersistentVolumeClaim" {
+        faults.push(
+            at.invalid("must be 'PersistentVolumeClaim' when referencing the default apiGroup"),
+        );
+    }
+}
+
+fn allocated(list: &At<'_>, faults: &mut Faults) {
+    for (name, at) in table::entries(list) {
+        if name != "storage" && resource_list::is_native(name) {
+            faults.push(list.invalid(format!("{name:?} must be storage, or have a domain")));
+        }
+        table::value(&at, &[NOT_NEGATIVE], faults);
+    }
+}
+
+/// A claim can be given a volume and a class that it lacks. A bound one can also be given another
+/// size and other attributes.
+fn claim_update(object: &Object, old: &Object, faults: &mut Faults) {
+    let (spec, before) = (At::top(object, "spec"), At::top(old, "spec"));
+    let is_bound = table::at(old, "status.phase").text() == "Bound";
     let mut changes = Vec::new();
-    for field in ["accessModes", "selector", "volumeMode", "dataSource", "dataSourceRef"] {
-        immutable(&new.field(field), &old.field(field), &mut changes);
+    let mut names = vec!["accessModes", "selector", "volumeMode", "dataSource", "dataSourceRef"];
+    names.extend((!before.field("volumeName").is_empty()).then_some("volumeName"));
+    names.extend((!is_bound).then_some("volumeAttributesClassName"));
+    let (annotated, class) = (old.metadata.annotations.get(CLASS), spec.field("storageClassName"));
+    let adopts = !before.field("storageClassName").is_set()
+        && annotated.is_none_or(|name| name == class.text());
+    names.extend((!adopts).then_some("storageClassName"));
+    names.iter().for_each(|name| immutable(&spec.field(name), &before.field(name), &mut changes));
+    let mut paths: Vec<String> = changes.into_iter().map(|change| change.path).collect();
+    let amounts = |spec: &At<'_>, list: &str| -> Vec<_> {
+        let entries = table::entries(&spec.field("resources").field(list));
+        let kept =
+            entries.filter(|(name, _)| !(is_bound && list == "requests" && *name == "storage"));
+        kept.map(|(name, at)| (name.to_owned(), quantity(&at))).collect()
+    };
+    let lists = ["limits", "requests"].into_iter();
+    let resized = lists.filter(|list| amounts(&spec, list) != amounts(&before, list));
+    paths.extend(resized.map(|list| format!("spec.resources.{list}")));
+    if !paths.is_empty() {
+        table::forbid(&spec, format!("{CLAIM_UPDATES}: {} differs", paths.join(", ")), faults);
     }
-    for field in ["volumeName", "storageClassName"] {
-        if old.field(field).is_set() {
-            immutable(&new.field(field), &old.field(field), &mut changes);
-        }
+    let size = table::at(object, "spec.resources.requests.storage");
+    let former = |path: &str| quantity(&table::at(old, path));
+    if quantity(&size) < former(&size.path) && quantity(&size) <= former("status.capacity.storage")
+    {
+        table::forbid(&size, "field can not be less than status.capacity", faults);
     }
-    if !changes.is_empty() {
-        let paths: Vec<String> = changes.into_iter().map(|change| change.path).collect();
-        let message = format!("{CLAIM_UPDATES}: {} differs", paths.join(", "));
-        faults.push(new.fault(FieldReason::Forbidden, message));
-    }
-    if quantity(&size(new)) < quantity(&size(old)) {
-        let message = "field can not be less than status.capacity: claims only grow";
-        faults.push(size(new).fault(FieldReason::Forbidden, message));
+    immutable(
+        &table::renamed(&spec.field("volumeMode"), "volumeMode"),
+        &before.field("volumeMode"),
+        faults,
+    );
+    let now = object.metadata.annotations.get(CLASS);
+    if now != annotated && !(adopts && class.is_set() && now.is_none()) {
+        let path = field::child("metadata.annotations", CLASS);
+        faults.push(FieldError::new(path, FieldReason::Immutable, "field is immutable"));
     }
 }
 
-pub(crate) fn volume(object: &Object, old: Option<&Object>) -> Faults {
-    let mut faults = Vec::new();
-    let spec = At::top(object, "spec");
-    modes(&spec.field("accessModes"), &mut faults);
-    one_of(&spec.field("volumeMode"), &["Filesystem", "Block"], &mut faults);
-    let policies = ["Retain", "Delete", "Recycle"];
-    one_of(&spec.field("persistentVolumeReclaimPolicy"), &policies, &mut faults);
-    resources::amounts(&spec.field("capacity"), &mut faults);
-    if !spec.field("capacity").field("storage").is_set() {
-        let storage = spec.field("capacity").field("storage");
-        faults.push(storage.required("must be the size of the volume, for example 1Gi"));
-    }
-    let is_source = |(name, _): &(&str, At<'_>)| !NON_SOURCE_FIELDS.contains(name);
-    match spec.entries().filter(is_source).count() {
-        0 => {
-            faults.push(spec.required("must specify a volume type, for example hostPath or local"));
-        }
-        1 => {}
-        _ => faults.push(spec.invalid("may not specify more than 1 volume type")),
-    }
-    placed(&spec, old.is_none(), &mut faults);
-    if let Some(old) = old {
-        let before = At::top(old, "spec");
-        for (name, source) in spec.entries().filter(is_source) {
-            immutable(&source, &before.field(name), &mut faults);
-        }
-        immutable(&spec.field("volumeMode"), &before.field("volumeMode"), &mut faults);
-        if before.field("nodeAffinity").is_set() {
-            immutable(&spec.field("nodeAffinity"), &before.field("nodeAffinity"), &mut faults);
-        }
-    }
-    faults
-}
+const TOPOLOGY: Table = &[
+    ("matchLabelExpressions", &[Required, Unique("key")]),
+    ("matchLabelExpressions[].key", &[QUALIFIED]),
+    ("matchLabelExpressions[].values", &[Required, Distinct(&[])]),
+];
 
-/// Checks the source of a volume. Rules for fields that can only be set at creation are checked
-/// only then, so that volumes stored by former versions can still be changed.
-fn placed(spec: &At<'_>, created: bool, faults: &mut Faults) {
-    let affinity = spec.field("nodeAffinity");
-    if affinity.is_set() {
-        let terms = affinity.field("required").field("nodeSelectorTerms");
-        if terms.items().next().is_none() {
-            faults.push(terms.required("must have at least one term"));
-        }
-    }
-    if !created {
-        return;
-    }
-    for source in ["hostPath", "local"].map(|name| spec.field(name)) {
-        let path = source.field("path");
-        if source.is_set() && path.text().is_empty() {
-            faults.push(path.required("must name a directory of the node"));
-        } else if path.text().split('/').any(|part| part == "..") {
-            faults.push(path.invalid("must not contain '..'"));
-        }
-    }
-    if spec.field("local").is_set() && !affinity.is_set() {
-        faults.push(affinity.required("Local volume requires node affinity"));
-    }
-}
+const STORAGE_CLASS: Table = &[
+    ("provisioner", &[Required, Text(formats::qualified_any_case)]),
+    ("parameters", &[AtMost(512), With(parameters)]),
+    ("reclaimPolicy", &[Optional, OneOf(&["Delete", "Retain"])]),
+    ("volumeBindingMode", &[OneOf(&["Immediate", "WaitForFirstConsumer"])]),
+    ("allowedTopologies[]", &[Fields(TOPOLOGY)]),
+    ("allowedTopologies", &[With(distinct_topologies)]),
+];
 
 pub(crate) fn storage_class(object: &Object, old: Option<&Object>) -> Faults {
-    let mut faults = Vec::new();
-    let provisioner = At::top(object, "provisioner");
-    if provisioner.text().is_empty() {
-        faults.push(provisioner.required("must name the provisioner of the volumes"));
-    }
-    one_of(&At::top(object, "reclaimPolicy"), &["Delete", "Retain"], &mut faults);
-    let binding = At::top(object, "volumeBindingMode");
-    one_of(&binding, &["Immediate", "WaitForFirstConsumer"], &mut faults);
-    if let Some(old) = old {
-        for field in ["provisioner", "parameters", "reclaimPolicy", "volumeBindingMode"] {
-            immutable(&At::top(object, field), &At::top(old, field), &mut faults);
-        }
-    }
+    let mut faults = table::check(object, STORAGE_CLASS);
+    let fixed = ["provisioner", "parameters", "reclaimPolicy", "volumeBindingMode"];
+    table::unchanged(object, old, &fixed, &mut faults);
     faults
 }
 
-#[cfg(test)]
-mod tests;
+fn parameters(map: &At<'_>, faults: &mut Faults) {
+    if map.value.get("").is_some() {
+        faults.push(map.invalid("a key must not be empty"));
+    }
+    let bytes = table::entries(map).map(|(key, at)| key.len() + at.text().len()).sum();
+    size(map, bytes, 256 * 1024, faults);
+}
+
+fn distinct_topologies(terms: &At<'_>, faults: &mut Faults) {
+    let lists = terms.items().map(|term| term.field("matchLabelExpressions"));
+    table::no_repeats(lists.map(|list| (list.value.to_string(), list)), faults);
+}
+
+const ATTRIBUTES_CLASS: Table = &[
+    ("driverName", &[Required, Text(formats::qualified_any_case)]),
+    ("parameters", &[Required, AtMost(512), With(parameters)]),
+];
+
+pub(crate) fn attributes_class(object: &Object, old: Option<&Object>) -> Faults {
+    let mut faults = table::check(object, ATTRIBUTES_CLASS);
+    table::unchanged(object, old, &["driverName", "parameters"], &mut faults);
+    faults
+}

@@ -4,6 +4,7 @@
 //! They are worded as in Kubernetes, and have two sources: the rules in this module, which compare
 //! several values, and the table of fields without effect in [`crate::support`].
 
+mod addresses;
 mod containers;
 mod labels;
 mod pod;
@@ -42,6 +43,10 @@ fn in_values(object: &Object) -> Vec<String> {
     match (object.group_kind().group.as_str(), object.kind.as_str()) {
         ("", "PersistentVolume") => small::volume(object, &mut found),
         ("", "PersistentVolumeClaim") => small::claim(object, &mut found),
+        ("", "Node") => small::node(object, &mut found),
+        ("", "ServiceAccount") => small::service_account(object, &mut found),
+        ("apiextensions.k8s.io", _) => small::definition(object, &mut found),
+        ("node.k8s.io" | "storage.k8s.io", _) => small::topology(object, &mut found),
         ("", "Secret") => small::secret(object, &mut found),
         ("", "Service") => service::service(object, &mut found),
         ("networking.k8s.io", "Ingress") => small::ingress(object, &mut found),
@@ -53,6 +58,7 @@ fn in_values(object: &Object) -> Vec<String> {
         }
         _ => {}
     }
+    addresses::addresses(object, &mut found);
     found
 }
 

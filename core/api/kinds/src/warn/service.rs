@@ -29,7 +29,7 @@ pub(super) fn service(object: &Object, found: &mut Vec<String>) {
         if has_addresses {
             found.push("spec.externalIPs is ignored for headless services".to_owned());
         }
-        if spec.field("sessionAffinity").text() == "ClientIP" {
+        if !matches!(spec.field("sessionAffinity").text(), "" | "None") {
             found.push("spec.SessionAffinity is ignored for headless services".to_owned());
         }
     }

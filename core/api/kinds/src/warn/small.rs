@@ -1,5 +1,5 @@
-//! Warnings about kinds that have few: names of workloads, storage, ingresses, secrets, and
-//! finalizers of any kind.
+//! Warnings about kinds that have few: names of workloads, storage, ingresses, secrets, nodes,
+//! definitions, and finalizers of any kind.
 
 use super::labels;
 use crate::ByteString;
@@ -42,6 +42,16 @@ const CLASS: (&str, &str) = (
     "deprecated since v1.8; use \"storageClassName\" attribute instead",
 );
 
+/// Sources of volumes, with the minor versions of Kubernetes that deprecated and removed them.
+const REMOVED_SOURCES: &[(&str, u8, u8)] = &[
+    ("cephfs", 28, 31),
+    ("glusterfs", 25, 26),
+    ("photonPersistentDisk", 11, 16),
+    ("rbd", 28, 31),
+    ("scaleIO", 16, 22),
+    ("storageOS", 22, 25),
+];
+
 pub(super) fn volume(object: &Object, found: &mut Vec<String>) {
     annotation(object, CLASS.0, CLASS.1, found);
     let options = "volume.beta.kubernetes.io/mount-options";
@@ -61,12 +71,62 @@ pub(super) fn volume(object: &Object, found: &mut Vec<String>) {
     }
     let affinity = spec.field("nodeAffinity").field("required");
     labels::terms(&affinity.field("nodeSelectorTerms"), found);
+    for (name, since, gone) in REMOVED_SOURCES {
+        if spec.field(&name.replace("OS", "os")).is_set() {
+            found.push(format!(
+                "spec.{name}: deprecated in v1.{since}, non-functional in v1.{gone}+"
+            ));
+        }
+    }
 }
 
 pub(super) fn claim(object: &Object, found: &mut Vec<String>) {
     annotation(object, CLASS.0, CLASS.1, found);
     let resources = At::top(object, "spec").field("resources");
-    fraction(&resources.field("requests").entry("storage"), found);
+    for list in ["requests", "limits"] {
+        fraction(&resources.field(list).entry("storage"), found);
+    }
+}
+
+pub(super) fn node(object: &Object, found: &mut Vec<String>) {
+    if !At::top(object, "spec").field("externalID").is_empty() {
+        found.push(
+            "spec.externalID: this field is deprecated, and is unused by Kubernetes".to_owned(),
+        );
+    }
+}
+
+pub(super) fn service_account(object: &Object, found: &mut Vec<String>) {
+    let message =
+        "deprecated in v1.32+; prefer separate namespaces to isolate access to mounted secrets";
+    annotation(object, "kubernetes.io/enforce-mountable-secrets", message, found);
+}
+
+pub(super) fn definition(object: &Object, found: &mut Vec<String>) {
+    let formats = quorate_resources::custom::unknown_formats(object);
+    found.extend(formats.iter().map(|format| format!("unrecognized format {format:?}")));
+}
+
+/// Warns of renamed node labels in storage classes, storage capacities and runtime classes.
+pub(super) fn topology(object: &Object, found: &mut Vec<String>) {
+    let mut check = |path: &str, label: &str| {
+        found.extend(labels::renamed(label).map(|message| format!("{path}: {message}")));
+    };
+    for term in At::top(object, "allowedTopologies").items() {
+        for key in term.field("matchLabelExpressions").items().map(|item| item.field("key")) {
+            check(&key.path, key.text());
+        }
+    }
+    let selector = At::top(object, "scheduling").field("nodeSelector");
+    selector.entries().for_each(|(label, _)| check(&selector.path, label));
+    let topology = At::top(object, "nodeTopology");
+    for (label, _) in topology.field("matchLabels").entries() {
+        check(&format!("nodeTopology.matchLabels.{label}"), label);
+    }
+    for key in topology.field("matchExpressions").items().map(|item| item.field("key")) {
+        let message = labels::renamed(key.text());
+        found.extend(message.map(|message| format!("{}: {} is {message}", key.path, key.text())));
+    }
 }
 
 /// Warns of fractions of a byte, mostly an `m` that was meant to be an `M`.
@@ -114,10 +174,11 @@ pub(super) fn secret(object: &Object, found: &mut Vec<String>) {
 /// for kinds that are defined at run time.
 pub(super) fn finalizers(object: &Object, found: &mut Vec<String>) {
     let plain = object.metadata.finalizers.iter().filter(|name| !name.contains('/'));
-    let standard = ["foregroundDeletion", "orphan"];
+    let standard = ["foregroundDeletion", "kubernetes", "orphan"];
     for name in plain.filter(|name| !standard.contains(&name.as_str())) {
+        let path = if name.contains('.') { " including a path (/)" } else { "" };
         found.push(format!(
-            "metadata.finalizers: {name:?}: prefer a domain-qualified finalizer name including a path (/) \
+            "metadata.finalizers: {name:?}: prefer a domain-qualified finalizer name{path} \
              to avoid accidental conflicts with other finalizer writers"
         ));
     }

@@ -320,13 +320,16 @@ fn kinds_are_found_by_every_name() {
         ("netpol", "NetworkPolicy"),
         ("rc", "ReplicationController"),
         ("podtemplates", "PodTemplate"),
+        ("vac", "VolumeAttributesClass"),
+        ("ip", "IPAddress"),
+        ("resourceslices", "ResourceSlice"),
         ("csinodes", "CSINode"),
         ("flowschemas", "FlowSchema"),
         ("volumeattachments.storage.k8s.io", "VolumeAttachment"),
     ] {
         assert_eq!(registry.by_name(name).map(|info| info.kind.as_str()), Some(kind), "{name}");
     }
-    assert_eq!(registry.kinds().count(), 50);
+    assert_eq!(registry.kinds().count(), 57);
     let namespaced = |name| registry.by_name(name).unwrap().namespaced;
     assert_eq!((namespaced("nodes"), namespaced("services")), (false, true));
 }

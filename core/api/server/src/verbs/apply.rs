@@ -137,6 +137,7 @@ async fn once(
             call.caller.may(&creation(target, key)).await?;
             approval::signed_by(target.info, &mut object, &call.caller.user)?;
             may_write(&call.caller, target.info, &object, None).await?;
+            super::event::check(call, &object, None)?;
             let dry_run = call.dry_run()?;
             let mut created = call.writing(api, "", dry_run).create(object).await?;
             if dry_run {

@@ -92,6 +92,10 @@ pub(super) fn confine(
     live: &Object,
     now: WallTime,
 ) {
+    if let Some(spec) = live.body.get("spec").filter(|_| is_request(info)) {
+        // As in Kubernetes, a change of the spec is ignored.
+        object.body.insert("spec".to_owned(), spec.clone());
+    }
     if part != PART || !is_request(info) {
         return;
     }

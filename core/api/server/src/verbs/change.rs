@@ -109,6 +109,7 @@ pub(super) async fn store(
     live: &Object,
 ) -> Result<Object, Failure> {
     may_write(&call.caller, info, &object, Some(live)).await?;
+    super::event::check(call, &object, Some(live))?;
     let dry_run = call.dry_run()?;
     let objects = call.writing(api, part, dry_run);
     let mut stored = if matches!(part, "status" | approval::PART) {

@@ -30,6 +30,7 @@ pub(super) async fn create(
     let entries = owned(api, target.info, Vec::new(), &Value::Null, &incoming.object, &manager);
     incoming.object.metadata.managed_fields = entries;
     may_write(&call.caller, target.info, &incoming.object, None).await?;
+    super::event::check(call, &incoming.object, None)?;
     let mut created = call.writing(api, "", dry_run).create(incoming.object).await?;
     if dry_run {
         created.metadata.resource_version = None;

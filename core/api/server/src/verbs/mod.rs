@@ -7,6 +7,7 @@ mod chunks;
 mod create;
 mod delete;
 mod ephemeral;
+mod event;
 mod eviction;
 mod incoming;
 mod list;

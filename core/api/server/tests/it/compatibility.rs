@@ -44,7 +44,17 @@ fn body(kind: &str) -> Value {
         "VolumeAttachment" => json!({ "spec": { "attacher": "example.com", "nodeName": "n1",
             "source": { "persistentVolumeName": "v" } } }),
         "FlowSchema" => json!({ "spec": { "priorityLevelConfiguration": { "name": "exempt" } } }),
-        "PriorityLevelConfiguration" => json!({ "spec": { "type": "Exempt" } }),
+        "PriorityLevelConfiguration" => json!({ "spec": { "type": "Limited",
+            "limited": { "limitResponse": { "type": "Reject" } } } }),
+        "DeviceClass" | "ResourceClaim" => json!({ "spec": {} }),
+        "ResourceClaimTemplate" => json!({ "spec": { "spec": {} } }),
+        "ResourceSlice" => json!({ "spec": { "driver": "example.com", "allNodes": true,
+            "pool": { "name": "a", "generation": 1, "resourceSliceCount": 1 } } }),
+        "IPAddress" => json!({ "spec": { "parentRef": { "resource": "services", "name": "a" } } }),
+        "ServiceCIDR" => json!({ "spec": { "cidrs": ["192.0.2.0/24"] } }),
+        "VolumeAttributesClass" => {
+            json!({ "driverName": "example.com", "parameters": { "a": "b" } })
+        }
         "DaemonSet" => json!({ "spec": { "selector": selector, "template": template } }),
         "Deployment" | "ReplicaSet" | "StatefulSet" => workload,
         "EndpointSlice" => json!({ "addressType": "IPv4", "endpoints": [] }),
@@ -97,6 +107,7 @@ async fn server_output_can_be_created_again_for_every_kind() {
         let name = match info.kind.as_str() {
             "APIService" => "v1.example.com",
             "CustomResourceDefinition" => "tools.example.com",
+            "IPAddress" => "192.0.2.1",
             _ => "original",
         };
         let mut object = body(&info.kind);

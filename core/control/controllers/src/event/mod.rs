@@ -84,7 +84,8 @@ mod tests {
         let now = quorate_seams::Clock::wall(&*world.clock).as_secs();
         let event = json!({
             "apiVersion": "v1", "kind": "Event",
-            "metadata": { "name": name, "namespace": "shop" }, "involvedObject": {},
+            "metadata": { "name": name, "namespace": "shop" },
+            "involvedObject": { "namespace": "shop" },
             "lastTimestamp": timestamp::from_unix(now - ago),
         });
         world.create(object(event)).await;

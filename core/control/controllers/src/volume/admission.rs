@@ -95,12 +95,9 @@ impl Admission for PersistentVolumeClaimResize {
         let Some(old) = old.filter(|_| operation == Operation::Update && is_claim(object)) else {
             return Ok(Claims::default());
         };
-        if size(object) <= size(old) {
+        // Validation refuses to resize a claim that is not bound.
+        if size(object) <= size(old) || old.pointer("/status/phase") != Some(&json!("Bound")) {
             return Ok(Claims::default());
-        }
-        if old.pointer("/status/phase") != Some(&json!("Bound")) {
-            let reason = "only bound persistent volume claims can be expanded";
-            return Err(Error::denied(object, reason));
         }
         let name = storage_class(object).unwrap_or_default();
         let class = match objects.get(&StorageClass::group_kind(), &ObjectKey::cluster(name)).await

@@ -165,7 +165,12 @@ async fn volume(cx: &Context, key: &ObjectKey) -> Result<(), Error> {
         return cx.commit(change.into_iter().collect()).await.map(drop);
     }
     let Some(text) = phase.text() else { return Ok(()) };
-    let Some(shown) = edit::status(&volume, json!({ "phase": text })) else { return Ok(()) };
+    if volume.pointer("/status/phase").is_some_and(|shown| shown == text) {
+        return Ok(());
+    }
+    let now = quorate_resources::timestamp::format(cx.clock().wall());
+    let status = json!({ "phase": text, "lastPhaseTransitionTime": now });
+    let Some(shown) = edit::status(&volume, status) else { return Ok(()) };
     cx.commit(vec![shown]).await?;
     if phase == Phase::Failed {
         let policy = phase::policy(&volume);

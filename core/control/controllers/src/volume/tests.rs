@@ -219,7 +219,7 @@ async fn a_claim_grows_if_its_class_allows_volume_expansion() {
         let mut data = world.create(claim(&format!("data-{class}x"), "1Gi", class)).await;
         edit::set_field(&mut data, &size, json!("2Gi"));
         let error = objects.update(data.clone()).await.unwrap_err().to_string();
-        assert!(error.contains("only bound persistent volume claims"), "{error}");
+        assert!(error.contains("for bound claims"), "{error}");
         data.body.insert("status".into(), json!({ "phase": "Bound" }));
         let mut bound = world.objects.update_status(data).await.unwrap();
         edit::set_field(&mut bound, &size, json!("2Gi"));

@@ -79,7 +79,14 @@ impl Drivers {
             None => Object::from_kind(&CSINode::default())?,
         };
         let mut spec = object.decode::<CSINode>()?.spec;
-        spec.drivers = merged(spec.drivers, drivers);
+        let wanted = merged(spec.drivers.clone(), drivers);
+        if spec.drivers.iter().any(|driver| !wanted.contains(driver)) {
+            // An entry is immutable: it is removed, and then added again.
+            spec.drivers.retain(|driver| wanted.contains(driver));
+            object.body.insert("spec".to_owned(), serde_json::to_value(&spec).unwrap_or_default());
+            object = self.node.objects.update(object).await?;
+        }
+        spec.drivers = wanted;
         object.metadata.name.clone_from(&key.name);
         object.metadata.owner_references = vec![owner.clone()];
         object.body.insert("spec".to_owned(), serde_json::to_value(spec).unwrap_or_default());

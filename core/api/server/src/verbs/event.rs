@@ -1,0 +1,17 @@
+//! The stricter rules for events that are written through `events.k8s.io`.
+
+use crate::request::Call;
+use crate::response::Failure;
+use quorate_resources::{Error, Object};
+
+/// Refuses an event that only the core group would accept. `live` is the event that it replaces.
+pub(super) fn check(call: &Call, object: &Object, live: Option<&Object>) -> Result<(), Failure> {
+    if call.served_version.as_ref().is_none_or(|served| served.group != "events.k8s.io") {
+        return Ok(());
+    }
+    let causes = quorate_kinds::event_faults(object, live);
+    if causes.is_empty() {
+        return Ok(());
+    }
+    Err(Error::Invalid { kind: object.group_kind(), key: object.key(), causes }.into())
+}
