@@ -5,7 +5,7 @@ export CARGO_TARGET_DIR ?= $(HOME)/.cache/quorate/target
 CARGO ?= .ci/cargo
 KEEP ?= 0
 
-.PHONY: demo showcase test doc release-check install lint bench bench-api bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults upgrade fuzz semver e2e prepare prepare-tests help
+.PHONY: demo showcase test doc release-check install lint bench bench-api bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
 
 SEEDS ?= 200
 FROM ?= 1
@@ -29,6 +29,8 @@ help:
 	@echo "make differential random operations on quorate-etcd and on a stock etcd, compared: OPS=200000 SEED=7"
 	@echo "make torture      real processes of the store, KILLS=500 killed and FAULTS=200 with failing disks"
 	@echo "make faults       servers, agents and networks of a whole cluster fail (as root): SCENARIOS='calm mixed:7' JOBS=2"
+	@echo "make conformance  Kubernetes' conformance suite against mini-kube (as root): TESTS=regex JOBS=12 RESUME=1"
+	@echo "make api-differential the same requests to mini-kube and to kube-apiserver, compared (as root): API='--kinds Pod,Job'"
 	@echo "make upgrade      members, servers and a node of an earlier commit become this one under writes: FROM=c816afe"
 	@echo "make fuzz         fuzzes the parsers and network endpoints: FUZZ=600 seconds for each, INPUTS=10000000, TARGETS='manifest patch'"
 	@echo "make semver       checks that the public API is compatible with an earlier release: FROM=c816afe, or the latest"
@@ -118,6 +120,17 @@ torture: prepare-tests
 faults: prepare
 	$(CARGO) build --release --package mini-kube --bins
 	@BIN=$(CARGO_TARGET_DIR)/release JOBS=$(or $(JOBS),1) examples/mini-kube/tests/faults/run.py $(SCENARIOS)
+
+# Fetches Kubernetes' suite as Debian packages it and builds it with Debian's Go.
+conformance: export PATTERN = $(value TESTS)
+conformance: prepare
+	$(CARGO) build --release --package mini-kube --bins
+	@BIN=$(CARGO_TARGET_DIR)/release examples/mini-kube/tests/conformance/run.py $(if $(RESUME),--resume) "$$PATTERN"
+
+# Fetches kube-apiserver and etcd from conda-forge.
+api-differential: prepare
+	$(CARGO) build --package mini-kube --bins
+	@BIN=$(CARGO_TARGET_DIR)/debug examples/mini-kube/tests/differential/run $(API)
 
 # FROM has a default of its own here: the latest release.
 OLDER = $(if $(filter file,$(origin FROM)),$(shell tail -n 1 .ci/releases),$(FROM))

@@ -1,0 +1,98 @@
+#!/usr/bin/env bash
+# Builds Kubernetes' conformance suite (1.20), and stand-ins for its images, from the packages of Debian 12. Needs root.
+#
+# Usage: build.sh CACHE      (run.py calls it)
+#
+# It does nothing if the cache is up to date. If it is interrupted, the next run reuses what Go has compiled.
+set -euo pipefail
+here="$(dirname "$(readlink -f "$0")")"
+cache="$(realpath -m "${1:?name the directory of the cache}")"
+version="$(cat "$here"/{build.sh,prune.py} | sha256sum)"
+[ "$(cat "$cache/built" 2>/dev/null)" != "$version" ] || exit 0
+echo "preparing: fetching and building Kubernetes' conformance suite in $cache"
+mkdir -p "$cache"/{bin,apt/lists/partial,apt/sources}
+cd "$cache"
+rm -rf built root go
+
+apt-get update -qq
+apt-get -o DPkg::Lock::Timeout=900 install -qq --no-install-recommends \
+  golang-go golang-github-modern-go-reflect2-dev gcc libc6-dev openssl iproute2 nftables >/dev/null
+
+# A private apt, which also knows source packages and believes that nothing is installed.
+sed 's/^Types: deb$/Types: deb deb-src/' /etc/apt/sources.list.d/debian.sources >apt/sources/debian.sources
+get() {
+  apt-get -qq -o Dir::Etc::SourceList=/dev/null -o Dir::Etc::SourceParts="$cache/apt/sources" -o APT::Sandbox::User=root \
+    -o Dir::State::Lists="$cache/apt/lists" -o Dir::State::status=/dev/null -o Dir::Cache="$cache/apt" "$@"
+}
+# unpack NAME PACKAGE...: puts the files of the packages, and of all that they need, into root/NAME.
+unpack() {
+  local debs="$cache/apt/root/$1"
+  mkdir -p "$debs/partial" "root/$1"
+  get -o Dir::Cache::Archives="$debs" install --download-only --no-install-recommends "${@:2}"
+  for deb in "$debs"/*.deb; do dpkg -x "$deb" "root/$1"; done
+  rm -rf "root/$1"/usr/share/{doc,man,locale}
+}
+get update
+get source --download-only kubernetes
+unpack client kubernetes-client
+unpack busybox busybox-static
+unpack tools busybox-static bash curl netcat-openbsd bind9-dnsutils iproute2 libc-bin
+unpack etcd libc6
+root="$cache/root"
+(cd apt && get download etcd-server && dpkg -x etcd-server_*.deb "$root/etcd" && rm etcd-server_*.deb)
+install "$root/client/usr/bin/kubectl" bin/
+
+mkdir -p go/src/k8s.io/kubernetes
+cd go/src/k8s.io/kubernetes
+tar xzf "$cache"/kubernetes_*.orig.tar.gz --strip-components=1
+# The vendored reflect2 crashes since Go 1.18.
+rm vendor/github.com/modern-go/reflect2/*.{go,s}
+cp /usr/share/gocode/src/github.com/modern-go/reflect2/*.{go,s} vendor/github.com/modern-go/reflect2/
+# Every image comes from a registry on the loopback address, where nothing listens. See also harness/images.py.
+registry=127.0.0.1:5000
+sed -i -E "s#(Registry|Gluster):( +)\"[^\"]+\",#\1:\2\"$registry\",#" test/utils/image/manifest.go
+sed -i -E "s#\"(foo:non-existent|webserver:404)\"#\"$registry/\1\"#; s#[a-z.]+/google_samples#$registry#" test/e2e/apps/*.go
+# Since Kubernetes 1.24 service accounts get no Secret, so the framework must not wait for one.
+sed -i 's/return len(t.Secrets) > 0, nil/return t != nil, nil/' test/e2e/framework/util.go
+# Tokens may be signed with either algorithm, as later versions of agnhost know.
+sed -i 's/{ClientID: audience}/{ClientID: audience, SupportedSigningAlgs: []string{oidc.RS256, oidc.ES256}}/' \
+  test/images/agnhost/openidmetadata/*.go
+# No clouds, and manifests are read from --repo-root.
+sed -i -E '/_ ".*(providers\/|plugin\/pkg\/client|e2e\/(autoscaling|cloud|lifecycle|storage\/external|ui|windows))/d
+  /e2e\/generated"/d; /BindataFileSource\{/,/\}\)/d' test/e2e/e2e{,_test}.go
+rm test/e2e/{examples,gke_*}.go test/e2e/instrumentation/imports.go
+# The tests of Services that are not part of conformance need clouds.
+sed -i '/^\tginkgo.It(/,/^\t})/d' test/e2e/network/service.go
+
+# The programs mostly wait, so nothing is optimized.
+export GO111MODULE=off CGO_ENABLED=0 GOPATH="$cache/go" GOCACHE="$cache/go-cache"
+quick=(-tags providerless -gcflags='k8s.io/...=-N -l -dwarf=false' -ldflags='-s -w')
+mkdir -p "$root"/{pause,sample-apiserver,etcd/usr/local/bin,tools/usr/local/bin}
+# This one needs code that the next step deletes.
+go build "${quick[@]}" -o "$root/sample-apiserver/sample-apiserver" ./vendor/k8s.io/sample-apiserver
+python3 -B "$here/prune.py"
+go test -c -vet=off "${quick[@]}" -o "$cache/bin/e2e.test" ./test/e2e
+go build "${quick[@]}" -o "$root/tools/agnhost" ./test/images/agnhost
+go build -o "$root/tools/usr/local/bin/nnp" ./test/images/nonewprivs
+gcc -Os -static -o "$root/pause/pause" build/pause/linux/pause.c
+
+# The rest of the images' root directories.
+for dir in "$root"/{busybox,tools}; do
+  mkdir -p "$dir"/{etc,root,uploads,var/run}
+  install -d -m 1777 "$dir/tmp"
+  printf 'root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n' >"$dir/etc/passwd"
+  printf 'root:x:0:\nnogroup:x:65534:\n' >"$dir/etc/group"
+  for applet in $("$dir/bin/busybox" --list); do
+    [ -e "$dir/bin/$applet" ] || [ -e "$dir/usr/bin/$applet" ] || ln -s busybox "$dir/bin/$applet"
+  done
+done
+mkdir -p "$root/busybox/usr/local/apache2/htdocs"
+echo 'It works!' >"$root/busybox/usr/local/apache2/htdocs/index.html"
+chmod +s "$root/tools/usr/local/bin/nnp"
+ln -sf bash "$root/tools/bin/sh"
+ln -sf nc.openbsd "$root/tools/bin/nc"
+ln -s agnhost "$root/tools/agnhost-2"
+ln -s /usr/bin/etcd "$root/etcd/usr/local/bin/etcd"
+cp test/images/agnhost/porter/localhost.* test/images/nautilus/html/* "$root/tools/"
+
+echo "$version" >"$cache/built"

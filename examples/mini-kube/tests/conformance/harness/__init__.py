@@ -1,0 +1,1 @@
+"""Clusters, the queue of tests, and what tests are written with."""

@@ -1,0 +1,136 @@
+"""A cluster of two nodes with a Docker Engine of its own, in namespaces without a way out.
+
+The machine's engine would give the machine's network to pods with `hostNetwork`.
+"""
+
+import base64
+import os
+import re
+import shutil
+import ssl
+import subprocess
+import uuid
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
+from pathlib import Path
+
+from harness import images, webhooks
+from harness.api import Client
+from harness.paths import mini_kube
+from harness.waiting import check, eventually, expect
+
+CGROUPS = Path("/sys/fs/cgroup")
+SOCKET = "/var/run/docker.sock"
+
+
+@contextmanager
+def isolated(command: list[str]) -> Iterator[subprocess.Popen[bytes]]:
+    """Starts a command that may create a `Cluster`. All that it starts ends with it."""
+    cgroup = f"conformance-{uuid.uuid4().hex[:8]}"
+    environment = {
+        name: value
+        for name, value in os.environ.items()
+        if not re.search("^DOCKER_|^MINI_KUBE_|_proxy$", name, re.IGNORECASE)
+    }
+    unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
+    init = ["bash", "-c", '"$@"; exit', "init"]  # reaps the processes that lose their parent
+    child = subprocess.Popen([*unshare, *init, *command], env=environment | {"CGROUP": cgroup})
+    try:
+        yield child
+    finally:
+        child.kill()
+        child.wait()
+        for top in [*CGROUPS.glob(cgroup), *CGROUPS.glob(f"*/{cgroup}")]:
+            for directory, _, _ in os.walk(top, topdown=False):
+                with suppress(OSError):
+                    Path(directory).rmdir()
+
+
+class Cluster:
+    def __init__(self, directory: Path) -> None:
+        check(os.getppid() == 1, "namespaces of its own for a cluster")
+        shutil.rmtree(directory, ignore_errors=True)
+        directory.mkdir(parents=True)
+        self.directory = directory
+        self.kubeconfig = directory / "data/kubeconfig"
+        self.prepare_namespaces()
+        self.start_engine()
+        self.start_mini_kube()
+        self.tls = self.administrator()
+        self.webhooks = webhooks.Server(directory)
+        self.keep_images_local()
+
+    def spawn(self, name: str, *command: str | Path) -> Path:
+        """Returns the log."""
+        log = self.directory / f"{name}.log"
+        with log.open("w") as output:
+            subprocess.Popen(command, stdout=output, stderr=output, cwd=self.directory)
+        return log
+
+    def prepare_namespaces(self) -> None:
+        resolver = self.directory / "resolv.conf"
+        resolver.write_text("nameserver 127.0.0.1\n")
+        for command in (
+            ["ip", "link", "set", "lo", "up"],
+            ["mount", "--bind", str(resolver), "/etc/resolv.conf"],
+            ["mount", "--types", "tmpfs", "tmpfs", "/run"],
+            ["mount", "--make-rshared", "/"],
+        ):
+            subprocess.run(command, check=True)
+
+    def start_engine(self) -> None:
+        (self.directory / "docker.json").write_text("{}")
+        options = (
+            "--config-file docker.json --data-root /run/engine --storage-driver overlay2"
+            f" --bridge none --iptables=false --cgroup-parent /{os.environ['CGROUP']}"
+        )
+        log = self.spawn("docker", "dockerd", *options.split())
+
+        def answers() -> None:
+            status = subprocess.run(["docker", "version"], capture_output=True, check=False)
+            check(status.returncode == 0, f"the Docker Engine to start, see {log}")
+
+        eventually(answers, 120)
+        images.load()
+
+    def start_mini_kube(self) -> None:
+        options = (
+            "dev --data-dir data --tls --agents 2 --pod-networks"
+            f" --docker {SOCKET} --host-path /etc/hosts"
+        )
+        log = self.spawn("mini-kube", mini_kube(), *options.split())
+        expectation = f"mini-kube to start, see {log}"
+        eventually(lambda: check("export KUBECONFIG" in log.read_text(), expectation), 120)
+
+    def setting(self, key: str) -> str:
+        """A value of the kubeconfig."""
+        return str(re.findall(rf'\b{key}"?: "?([^\s"]+)', self.kubeconfig.read_text())[0])
+
+    def administrator(self) -> ssl.SSLContext:
+        keys = ("certificate-authority", "client-certificate", "client-key")
+        authority, *client = (base64.b64decode(self.setting(f"{key}-data")) for key in keys)
+        (self.directory / "admin.pem").write_bytes(b"\n".join(client))
+        tls = ssl.create_default_context(cadata=authority.decode())
+        tls.load_cert_chain(self.directory / "admin.pem")
+        return tls
+
+    def connect(self) -> Client:
+        return Client(self.setting("server").removeprefix("https://"), self.tls)
+
+    def keep_images_local(self) -> None:
+        """Some tests name images that `build.sh` has not seen."""
+        hook = self.webhooks.admission("local_images", "pods", "CREATE", "UPDATE")
+        hook["reinvocationPolicy"] = "IfNeeded"
+        metadata = {"name": "local-images"}
+        pod = {"metadata": metadata, "spec": {"containers": [{"name": "a", "image": "pause:3.2"}]}}
+        with closing(self.connect()) as client:
+            path = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
+            client.call("POST", path, {"metadata": metadata, "webhooks": [hook]})
+
+            def is_in_effect() -> None:
+                created = client.call("POST", "/api/v1/namespaces/default/pods?dryRun=All", pod)
+                # The class is the default from when a node has registered.
+                spec = {"runtimeClassName": "docker", "containers": [{"image": images.PAUSE}]}
+                expect(created["spec"], spec)
+
+            eventually(is_in_effect, 60)

@@ -1,0 +1,97 @@
+"""The order of tests, and how many run at once."""
+
+import hashlib
+import re
+import shutil
+import threading
+import time
+from pathlib import Path
+
+from harness import catalogue, results
+from harness.catalogue import Test
+from harness.cluster import Cluster
+from harness.paths import OUT
+
+QUEUE = OUT / "queue"
+# Tests that wait for minutes start first, in this order, so that they wait while others work.
+LONGEST = (
+    r"exists conflict between pods|should \*not\* be restarted",
+    r"monotonically|failing subpath|NoExecuteTaintManager|newer/cronjobs",
+    r"SchedulerPreemption|readiness probe|StatefulSet|session affinity|Aggregator|\[Slow\]",
+    r"Garbage collector|Watch|ResourceQuota|Probing|Guestbook|Update Demo|DNS|newer/jobs",
+)
+# So many tests run at once even on a busy machine.
+MIN_JOBS = 3
+# The share of time for which the CPUs must be idle if a further test is to start. Without that
+# margin, tests miss their deadlines.
+MIN_IDLE = 0.1
+SAMPLE_SECONDS = 0.5
+
+
+def key(test: Test) -> str:
+    return hashlib.sha256(test.name.encode()).hexdigest()[:8]
+
+
+def position(test: Test) -> tuple[int, str]:
+    """By hash within a rank, which spreads tests that load the same part of the cluster."""
+    ranks = (rank for rank, pattern in enumerate(LONGEST) if re.search(pattern, test.name))
+    return next(ranks, len(LONGEST)), key(test)
+
+
+def idle_share() -> float:
+    """Of the CPUs' time, during the next moment."""
+
+    def ticks() -> list[int]:
+        return [int(count) for count in Path("/proc/stat").read_text().split()[1:9]]
+
+    before = ticks()
+    time.sleep(SAMPLE_SECONDS)
+    spent = [after - earlier for after, earlier in zip(ticks(), before, strict=True)]
+    return spent[3] / max(sum(spent), 1)
+
+
+class Queue:
+    """A directory with a file for each test. A cluster takes a test by deleting its file."""
+
+    @staticmethod
+    def fill(tests: list[Test]) -> None:
+        shutil.rmtree(QUEUE, ignore_errors=True)
+        QUEUE.mkdir()
+        for test in tests:
+            (QUEUE / key(test)).touch()
+
+    def __init__(self, serial: bool) -> None:
+        tests = (test for test in catalogue.matching("") if test.serial == serial)
+        self.tests = iter(sorted(tests, key=position))
+
+    def take(self) -> Test | None:
+        for test in self.tests:
+            try:
+                (QUEUE / key(test)).unlink()
+            except FileNotFoundError:
+                continue
+            return test
+        return None
+
+    def work(self, cluster: Cluster, jobs: int) -> None:
+        """Runs tests until none is left."""
+        running: list[threading.Thread] = []
+        while True:
+            idle = idle_share()
+            running = [thread for thread in running if thread.is_alive()]
+            if len(running) >= (jobs if idle >= MIN_IDLE else min(jobs, MIN_JOBS)):
+                continue
+            if not (test := self.take()):
+                break
+            running.append(threading.Thread(target=run, args=(test, cluster), daemon=True))
+            running[-1].start()
+        for thread in running:
+            thread.join()
+
+
+def run(test: Test, cluster: Cluster) -> None:
+    log, began = results.LOGS / f"{key(test)}.log", time.monotonic()
+    with log.open("w") as file:
+        print(f"{test.name}\non the cluster in {cluster.directory}", file=file, flush=True)
+        has_passed = test.run(cluster, file)
+    results.record(test.name, has_passed, time.monotonic() - began, str(log.relative_to(OUT)))

@@ -1,0 +1,41 @@
+"""CronJobs that are due each minute, and whose Jobs do not end."""
+
+from harness.api import Object
+from harness.case import Case, pod
+from harness.waiting import check, equal, eventually
+
+# Fields of the spec, and how many Jobs are left when the CronJob has been due twice.
+POLICIES: dict[str, tuple[Object, range]] = {
+    "suspend": ({"suspend": True}, range(1)),
+    "forbid": ({"concurrencyPolicy": "Forbid"}, range(1, 2)),
+    "replace": ({"concurrencyPolicy": "Replace"}, range(1, 2)),
+    "allow": ({"concurrencyPolicy": "Allow"}, range(2, 9)),
+}
+
+
+def policy(case: Case, name: str) -> None:
+    """A second CronJob, whose Jobs have no pods, shows how often the first has been due."""
+    cronjobs, jobs = case.resource("cronjobs"), case.resource("jobs")
+    spec, counts = POLICIES[name]
+
+    def create(name: str, spec: Object, parallelism: int) -> None:
+        job = {"parallelism": parallelism, "template": pod(restartPolicy="Never")}
+        template = {"metadata": {"labels": {"of": name}}, "spec": job}
+        cronjobs.create(name, {"spec": spec | {"schedule": "* * * * *", "jobTemplate": template}})
+
+    create("subject", spec, 1)
+    create("clock", {}, 0)
+    eventually(lambda: check(jobs.names("of=clock"), "a first Job"))
+    first = jobs.wait_for_count(1, "of=subject") if counts[0] else []
+    eventually(lambda: check(len(jobs.names("of=clock")) >= 3, "a third Job"))
+
+    def settled() -> list[str]:
+        names = jobs.names("of=subject")
+        check(len(names) in counts, f"{counts} Jobs, found {names}")
+        active = cronjobs.get("subject").get("status", {}).get("active", [])
+        equal(sorted(job["name"] for job in active), names)
+        return names
+
+    names = eventually(settled, 30)
+    for job in first:
+        equal(job["metadata"]["name"] in names, name != "replace")

@@ -1,0 +1,102 @@
+#!/usr/bin/env -S python3 -B
+"""Runs Kubernetes' conformance suite, and our tests of what joined it later. Needs root.
+
+Usage: BIN=DIRECTORY run.py [--resume] [REGEX]    runs the tests whose names match
+       run.py --list                              names all tests
+       run.py --check CONFORMANCE.YAML            compares newer/upstream.tsv with upstream's list
+
+  --resume         keep the results of the last run, and run only what has not passed in it
+  BIN              the directory that contains mini-kube
+  JOBS             how many tests run at once at most; fewer do while the CPUs are busy [24]
+  SERIAL_CLUSTERS  how many further clusters run the tests that need one to themselves [3]
+  OUT              the directory of results and logs [`run` in the cache]
+  TIME_LIMIT       seconds after which a test of the suite is stopped [600]
+"""
+
+import os
+import shutil
+import subprocess
+import sys
+import time
+from contextlib import ExitStack
+from pathlib import Path
+
+from harness import catalogue, results, suite
+from harness.cluster import Cluster, isolated
+from harness.paths import OUT, mini_kube
+from harness.scheduling import Queue
+
+PROGRAMS = ("docker", "dockerd", "ip", "mount", "openssl", "tar", "timeout", "unshare")
+PARALLEL = "parallel"
+
+
+def serve(name: str) -> None:
+    """Starts a cluster in this process's namespaces, and runs tests of the queue on it."""
+    cluster = Cluster(OUT / "clusters" / name)
+    if name == PARALLEL:
+        Queue(serial=False).work(cluster, int(os.environ.get("JOBS", "24")))
+    else:
+        Queue(serial=True).work(cluster, 1)
+
+
+def run(pattern: str, resume: bool) -> bool:
+    """Returns whether all tests that match have passed."""
+    chosen = catalogue.matching(pattern)
+    if not chosen:
+        sys.exit(f"the name of no test matches {pattern}")
+    results.prepare(keep=resume)
+    passed = results.passed()
+    excluded = catalogue.not_applicable()
+    due = [test for test in chosen if test.name not in passed and test.name not in excluded]
+    Queue.fill(due)
+    serial = sum(test.serial for test in due)
+    clusters = min(serial, int(os.environ.get("SERIAL_CLUSTERS", "3")))
+    names = [PARALLEL] * (serial < len(due)) + [f"serial-{n + 1}" for n in range(clusters)]
+    print(f"{len(due)} tests; results and logs are in {OUT}", flush=True)
+    began = time.monotonic()
+    with ExitStack() as stack:
+        command = [sys.executable, "-B", __file__, "--cluster"]
+        for child in [stack.enter_context(isolated([*command, name])) for name in names]:
+            child.wait()
+    print(f"\nafter {time.monotonic() - began:.0f} s")
+    return results.summarize(chosen)
+
+
+def missing_prerequisites() -> list[str]:
+    missing = [program for program in PROGRAMS if not shutil.which(program)]
+    if not mini_kube().is_file():
+        missing.append(str(mini_kube()))
+    if os.geteuid() != 0:
+        missing.append("root")
+    return missing
+
+
+def main(arguments: list[str]) -> int | str:
+    """Returns the exit status, or a message to exit with."""
+    match arguments:
+        case ["--cluster", name]:
+            serve(name)
+            return 0
+        case ["--list"]:
+            suite.build()
+            print("\n".join(test.name for test in catalogue.matching("")))
+            return 0
+        case ["--check", file]:
+            suite.build()
+            return "\n".join(catalogue.disagreements(Path(file))) or 0
+    patterns = [argument for argument in arguments if argument != "--resume"]
+    if "BIN" not in os.environ or len(patterns) > 1 or "".join(patterns).startswith("-"):
+        return str(__doc__)
+    if missing := missing_prerequisites():
+        return f"the conformance tests need {', '.join(missing)}"
+    suite.build()
+    return 0 if run("".join(patterns), resume="--resume" in arguments) else 1
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main(sys.argv[1:]))
+    except subprocess.CalledProcessError as error:
+        sys.exit(str(error))
+    except KeyboardInterrupt:
+        sys.exit("interrupted; --resume continues")

@@ -1,0 +1,74 @@
+"""Sends the same requests to kube-apiserver and to the mini-kube in $BIN, and compares answers."""
+
+import argparse
+import os
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable
+from pathlib import Path
+
+import deliberate
+import expressions
+import machinery
+import objects
+import servers
+from compare import Comparison
+
+SUITES = ("machinery", "expressions", "samples", "manifests")
+
+
+def parse() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="run", description=__doc__)
+    add = parser.add_argument
+    add("--only", default=",".join(SUITES), metavar="SUITES", help="default: %(default)s")
+    add("--kinds", metavar="KINDS", help="mutate only the samples of these kinds, such as Pod,Job")
+    add("--every", type=int, default=1, metavar="N", help="send one in N mutations")
+    add("--manifests", type=Path, metavar="DIR", help="further *.yaml, applied in order of name")
+    add("--out", type=Path, metavar="DIR", help="for differences and logs; default: a new one")
+    options = parser.parse_args()
+    if unknown := set(options.only.split(",")).difference(SUITES):
+        parser.error(f"no such suite: {', '.join(sorted(unknown))}")
+    if options.every < 1:
+        parser.error("--every must be 1 or more")
+    if options.manifests and not options.manifests.is_dir():
+        parser.error(f"{options.manifests} is not a directory")
+    if not Path(os.environ.get("BIN", ""), "mini-kube").is_file():
+        parser.error("set BIN to the directory that contains mini-kube")
+    return options
+
+
+def run(comparison: Comparison, options: argparse.Namespace) -> None:
+    kinds = options.kinds.split(",") if options.kinds else None
+    suites: dict[str, Callable[[], None]] = {
+        "machinery": lambda: machinery.run(comparison),
+        "expressions": lambda: expressions.run(comparison),
+        "samples": lambda: objects.samples(comparison, kinds, options.every),
+        "manifests": lambda: objects.manifests(comparison, options.manifests, options.every),
+    }
+    for name in options.only.split(","):
+        suites[name]()
+
+
+def main() -> int:
+    options = parse()
+    out = options.out or Path(tempfile.mkdtemp(prefix="differential-"))
+    out.mkdir(parents=True, exist_ok=True)
+    differences = out / "differences.jsonl"
+    print(f"each unequal answer becomes a line of {differences}", flush=True)
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    with (
+        tempfile.TemporaryDirectory() as data,
+        differences.open("w") as log,
+        servers.kubernetes(Path(data), out) as real,
+        servers.quorate(Path(data), out) as ours,
+    ):
+        servers.copy_default_classes(ours, real)
+        comparison = Comparison(real, ours, log)
+        run(comparison, options)
+    comparison.summary()
+    return deliberate.judge(differences)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
