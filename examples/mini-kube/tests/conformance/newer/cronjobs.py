@@ -1,5 +1,7 @@
 """CronJobs that are due each minute, and whose Jobs do not end."""
 
+import time
+
 from harness.api import Object
 from harness.case import Case, pod
 from harness.waiting import check, equal, eventually
@@ -26,16 +28,17 @@ def policy(case: Case, name: str) -> None:
     create("subject", spec, 1)
     create("clock", {}, 0)
     eventually(lambda: check(jobs.names("of=clock"), "a first Job"))
-    first = jobs.wait_for_count(1, "of=subject") if counts[0] else []
-    eventually(lambda: check(len(jobs.names("of=clock")) >= 3, "a third Job"))
+    # The name of a Job ends with the minute for which it was due.
+    first = min(jobs.names("of=clock")).replace("clock", "subject")
+    eventually(lambda: check(len(jobs.names("of=clock")) >= 2, "a second Job"))
+    time.sleep(5)  # for a Job that must not come
 
-    def settled() -> list[str]:
+    def settled() -> None:
         names = jobs.names("of=subject")
         check(len(names) in counts, f"{counts} Jobs, found {names}")
         active = cronjobs.get("subject").get("status", {}).get("active", [])
         equal(sorted(job["name"] for job in active), names)
-        return names
+        if names:
+            equal(names[0] > first, name == "replace")
 
-    names = eventually(settled, 30)
-    for job in first:
-        equal(job["metadata"]["name"] in names, name != "replace")
+    eventually(settled, 30)
