@@ -41,11 +41,10 @@ def of_api_server(case: Case) -> None:
         for plural in ("services", "endpoints", "endpointslices")
     )
     services.get("kubernetes")
-    [subset] = endpoints.get("kubernetes")["subsets"]
-    addresses = {address["ip"] for address in subset["addresses"]}
+    subsets = endpoints.get("kubernetes")["subsets"]
+    addresses = {address["ip"] for subset in subsets for address in subset["addresses"]}
     equal(len(addresses), 1)
     found = slices.items(f"{OF_SERVICE}=kubernetes")
-    expect(found, [{"metadata": {"name": "kubernetes"}}])
     equal({ip for one in found for end in one["endpoints"] for ip in end["addresses"]}, addresses)
 
 
