@@ -16,6 +16,7 @@
 //! Invariants:
 //! - Connections to anything that is not in the map reach whoever listens on the address of the Service.
 //! - A change of a Service is atomic, unless it affects a thousand of its pods. Open connections stay as they are.
+//!   A first packet that is passing the rules at that instant may match none, and then reaches that listener, too.
 //! - A response that is not translated back, because it comes too late for its connection, is dropped: the client would
 //!   answer it by a reset, which ends the connection.
 //! - One process owns the table at a time. From Linux 6.9 on, the kernel refuses changes by others.

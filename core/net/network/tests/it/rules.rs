@@ -80,6 +80,9 @@ fn the_rules_of_a_process_serve_until_those_of_the_next_one_replace_them() {
         let _connected = two_pods();
         let lead_to = |name| {
             let mut rules = open().unwrap().unwrap();
+            if rules.takes_over() {
+                assert_eq!(Call::to(WEB).unwrap().name, if name == 'a' { 'b' } else { 'a' });
+            }
             // One Service among many others.
             let mut all = services(500, 4);
             let port = ServicePort { protocol: 6, address: *WEB.ip(), port: WEB.port() };
@@ -89,7 +92,13 @@ fn the_rules_of_a_process_serve_until_those_of_the_next_one_replace_them() {
             assert_eq!(Call::to(WEB).unwrap().name, name);
         };
         lead_to('a');
-        let client = std::thread::spawn(|| (0..3000).for_each(|_| drop(Call::to(WEB).unwrap())));
+        // The one packet that is passing the rules while the kernel switches them may match neither the former nor the
+        // new ones. It then goes to the proxy, which does not listen here. A gap between both would last for longer.
+        let answers = || match Call::to(WEB) {
+            Err(error) if error.kind() == ErrorKind::ConnectionRefused => Call::to(WEB),
+            call => call,
+        };
+        let client = std::thread::spawn(move || (0..3000).for_each(|_| drop(answers().unwrap())));
         let mut names = ['b', 'a'].into_iter().cycle();
         while !client.is_finished() {
             names.by_ref().take(1).for_each(lead_to);
