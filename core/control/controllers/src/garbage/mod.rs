@@ -65,7 +65,7 @@ impl Reconciler for GarbageCollector {
             changes.extend(plan::plan(owner, &uid, dependents, has_other));
         }
         if changes.is_empty() {
-            changes.extend(plan::remove_finalizer(&owner, &own));
+            changes.extend(plan::remove_finalizer(cx.snapshot(), &owner, &own));
         }
         // The writes change a dependent or the owner, which triggers the next call if more is left
         // to do.
@@ -205,7 +205,7 @@ fn must_check(
     let owner = snapshot.by_uid(&reference.uid);
     match owner.filter(|owner| plan::is_owner(owner, dependent, reference)) {
         Some(owner) if !owner.metadata.is_deleting() => false,
-        Some(owner) => new || plan::is_free(&owner, snapshot.dependents(&reference.uid)),
+        Some(owner) => new || plan::is_free(snapshot, &owner, snapshot.dependents(&reference.uid)),
         // Any change of an orphan is a reason to try again.
         None => change.new.is_some(),
     }

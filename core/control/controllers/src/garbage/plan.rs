@@ -1,8 +1,10 @@
 //! What to do with the dependents of an owner.
 
+use quorate_reconcile::Snapshot;
 use quorate_resources::{Change, DeleteOptions, Object, OwnerReference, Propagation};
 use quorate_seams::bug;
 use quorate_types::Uid;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The finalizer of an owner that is deleted after its dependents.
@@ -64,12 +66,16 @@ pub(super) fn plan(
 }
 
 /// The write that removes the finalizer of a waiting owner, once its dependents allow it.
-pub(super) fn remove_finalizer(owner: &Owner, dependents: &[Arc<Object>]) -> Option<Change> {
+pub(super) fn remove_finalizer(
+    snapshot: &Snapshot,
+    owner: &Owner,
+    dependents: &[Arc<Object>],
+) -> Option<Change> {
     match owner {
         Owner::Alive | Owner::Gone => None,
         Owner::Orphaning(owner) => dependents.is_empty().then(|| without(owner, ORPHAN)),
         Owner::Foreground(owner) => {
-            let blocked = dependents.iter().any(|dependent| blocks(dependent, owner));
+            let blocked = dependents.iter().any(|dependent| blocks(snapshot, dependent, owner));
             (!blocked).then(|| without(owner, FOREGROUND))
         }
     }
@@ -77,13 +83,14 @@ pub(super) fn remove_finalizer(owner: &Owner, dependents: &[Arc<Object>]) -> Opt
 
 /// Whether no dependent blocks an owner that waits for them.
 pub(super) fn is_free(
+    snapshot: &Snapshot,
     owner: &Arc<Object>,
     mut dependents: impl Iterator<Item = Arc<Object>>,
 ) -> bool {
     match standing(Arc::clone(owner)) {
         Owner::Alive | Owner::Gone => false,
         Owner::Orphaning(_) => dependents.next().is_none(),
-        Owner::Foreground(_) => !dependents.any(|dependent| blocks(&dependent, owner)),
+        Owner::Foreground(_) => !dependents.any(|dependent| blocks(snapshot, &dependent, owner)),
     }
 }
 
@@ -101,16 +108,28 @@ fn group(api_version: &str) -> &str {
     api_version.rsplit_once('/').map_or("", |(group, _)| group)
 }
 
-/// Whether an owner has to wait for a dependent. Two objects that own each other do not wait for
-/// each other, because neither would ever be deleted.
-fn blocks(dependent: &Arc<Object>, owner: &Object) -> bool {
-    let holds = |dependent: &Object, owner: &Object| {
-        dependent.metadata.owner_references.iter().any(|reference| {
-            owner.metadata.uid.as_ref() == Some(&reference.uid) && reference.block_owner_deletion
-        })
+/// Whether an owner has to wait for a dependent. It does not if that waits for the owner in turn, directly or through
+/// others, because none of them would ever be deleted.
+fn blocks(snapshot: &Snapshot, dependent: &Arc<Object>, owner: &Arc<Object>) -> bool {
+    let waits = |object: &Arc<Object>| matches!(standing(Arc::clone(object)), Owner::Foreground(_));
+    let blocked = |object: &Object| -> Vec<Uid> {
+        let references = object.metadata.owner_references.iter();
+        references.filter(|it| it.block_owner_deletion).map(|it| it.uid.clone()).collect()
     };
-    let waits = || matches!(standing(Arc::clone(dependent)), Owner::Foreground(_));
-    holds(dependent, owner) && !(holds(owner, dependent) && waits())
+    if !blocked(dependent).iter().any(|uid| owner.metadata.uid.as_ref() == Some(uid)) {
+        return false;
+    }
+    let mut next = if waits(dependent) { blocked(owner) } else { Vec::new() };
+    let mut seen = BTreeSet::new();
+    while let Some(uid) = next.pop() {
+        if dependent.metadata.uid.as_ref() == Some(&uid) {
+            return false;
+        }
+        if let Some(waiting) = snapshot.by_uid(&uid).filter(waits).filter(|_| seen.insert(uid)) {
+            next.extend(blocked(&waiting));
+        }
+    }
+    true
 }
 
 fn without(owner: &Arc<Object>, finalizer: &str) -> Change {

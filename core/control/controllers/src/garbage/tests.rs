@@ -97,15 +97,19 @@ async fn a_foreground_deletion_ends_with_the_owner() {
 }
 
 #[tokio::test]
-async fn objects_that_own_each_other_do_not_wait_for_each_other() {
-    let world = World::new().await;
-    let one = world.create(owned("one", &[])).await;
-    let two = world.create(owned("two", &[&one])).await;
-    let refer = |one: &mut Object| one.metadata.owner_references.push(two.owner_reference());
-    world.edit("/ConfigMap", one.key(), refer).await;
-    let _running = world.start(vec![Arc::new(GarbageCollector)]);
-    world.delete_as("/ConfigMap", Some("shop"), "one", Propagation::Foreground).await;
-    world.wait("both are gone", |s| maps(s).is_empty()).await;
+async fn the_objects_in_a_cycle_of_owners_do_not_wait_for_each_other() {
+    for length in 1..=4 {
+        let world = World::new().await;
+        let mut last = world.create(owned("map-0", &[])).await;
+        for number in 1..length {
+            last = world.create(owned(&format!("map-{number}"), &[&last])).await;
+        }
+        let refer = |one: &mut Object| one.metadata.owner_references.push(last.owner_reference());
+        world.edit("/ConfigMap", key("map-0"), refer).await;
+        let _running = world.start(vec![Arc::new(GarbageCollector)]);
+        world.delete_as("/ConfigMap", Some("shop"), "map-0", Propagation::Foreground).await;
+        world.wait("all are gone", |s| maps(s).is_empty()).await;
+    }
 }
 
 #[tokio::test]
