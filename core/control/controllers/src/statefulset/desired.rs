@@ -47,7 +47,7 @@ pub(super) fn pod(set: &Typed<StatefulSet>, ordinal: i32, template: &Value, hash
     for (label, value) in [
         (POD_NAME, name.clone()),
         (POD_INDEX, ordinal.to_string()),
-        (revision::HASH, hash.to_owned()),
+        (revision::HASH, revision_label(&set.object.metadata.name, hash)),
     ] {
         pod.metadata.labels.insert(label.to_owned(), value);
     }
@@ -58,6 +58,14 @@ pub(super) fn pod(set: &Typed<StatefulSet>, ordinal: i32, template: &Value, hash
     }
     volumes(&mut pod, &set.object, &name);
     pod
+}
+
+/// Clients compare this label with the names of revisions in the set's status. If the name is too long for a label,
+/// it is only the hash.
+fn revision_label(set: &str, hash: &str) -> String {
+    const MAX_LABEL_LENGTH: usize = 63;
+    let name = format!("{set}-{hash}");
+    if name.len() <= MAX_LABEL_LENGTH { name } else { hash.to_owned() }
 }
 
 /// Adds the volumes of the claims. They replace volumes of the same name.

@@ -341,6 +341,7 @@ async fn a_rolling_update_stops_at_the_partition() {
         })
         .await;
     assert_eq!(done["currentReplicas"], 3);
+    assert_eq!(done["currentRevision"], world.pods().await[0].metadata.labels[revision::HASH]);
     assert_eq!(images(&world.pods().await), ["db:2", "db:2", "db:2"]);
 }
 

@@ -107,9 +107,9 @@ pub(crate) fn limit(wanted: Option<i32>) -> usize {
     usize::try_from(wanted.unwrap_or(10)).unwrap_or(0)
 }
 
-/// The hash in an object's labels.
+/// The hash in an object's labels. For the pods of stateful sets, it may follow the name of the set.
 pub(crate) fn hash_of(object: &Object) -> &str {
-    object.metadata.labels.get(HASH).map_or("", String::as_str)
+    object.metadata.labels.get(HASH).and_then(|label| label.rsplit('-').next()).unwrap_or_default()
 }
 
 fn stored(snapshot: &Snapshot, owner: &Uid) -> Vec<Arc<Object>> {
