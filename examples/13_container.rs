@@ -19,7 +19,6 @@ spec:
   template:
     metadata: {labels: {app: hello}}
     spec:
-      runtimeClassName: docker
       terminationGracePeriodSeconds: 1
       containers:
         - name: hello

@@ -43,7 +43,7 @@ pub(crate) struct Node {
     /// Directory of images: NAME:TAG of a process pod is the program DIR/NAME/TAG.
     #[arg(long, value_name = "DIR")]
     pub(crate) images: Option<PathBuf>,
-    /// Docker Engine for pods with runtimeClassName docker, such as /var/run/docker.sock.
+    /// Docker Engine for container images, such as /var/run/docker.sock.
     #[arg(long, value_name = "SOCKET")]
     pub(crate) docker: Option<PathBuf>,
     /// Directory that pods may mount as a hostPath volume; repeatable.

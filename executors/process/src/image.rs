@@ -47,11 +47,17 @@ pub(crate) async fn resolve(
     }
 }
 
+/// What to do if a plain name is that of a container image.
+const AS_CONTAINER: &str = ". To run a container image, give a node a Docker Engine with --docker (mini-kube) or docker() \
+    (in a program), and create the pod again: with runtimeClassName docker, unless that is the default";
+
 fn local(image: &str, images: Option<&Path>) -> Result<PathBuf, Error> {
     let Some(images) = images else {
-        let reason = "this node has no image directory; set it with --images (mini-kube) or images() (in a \
-                      program), or use file:///path";
-        return Err(artifact(image, reason.to_owned()));
+        let reason = format!(
+            "this node has no image directory; set it with --images (mini-kube) or images() (in a program), or use \
+             file:///path{AS_CONTAINER}"
+        );
+        return Err(artifact(image, reason));
     };
     let named = image.split_once('@').map_or(image, |(named, _digest)| named);
     // A colon before a slash belongs to the port of a registry.
@@ -89,7 +95,8 @@ async fn whole(image: &str, path: PathBuf, digest: &str) -> Result<PathBuf, Erro
 fn executable(image: &str, path: PathBuf) -> Result<PathBuf, Error> {
     let shown = path.display();
     let reason = if !path.exists() {
-        format!("{shown} does not exist; put the program there")
+        let hint = if image.contains("://") { "" } else { AS_CONTAINER };
+        format!("{shown} does not exist; put the program there{hint}")
     } else if !path.is_file() {
         format!("{shown} is not a file; put the program itself there")
     } else if !is_executable(&path) {

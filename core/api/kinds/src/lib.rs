@@ -31,6 +31,7 @@ mod info;
 mod json;
 mod merge;
 mod node_selector;
+pub mod runtime_class;
 #[cfg(feature = "schemas")]
 mod schema;
 mod selection;

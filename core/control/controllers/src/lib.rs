@@ -39,6 +39,7 @@ mod priority;
 mod quota;
 mod replicaset;
 mod replicationcontroller;
+mod runtimeclass;
 mod serviceaccount;
 mod statefulset;
 mod volume;
@@ -50,6 +51,7 @@ pub use limits::Limits;
 pub use node::{DefaultTolerationSeconds, NodeLifecycleOptions};
 pub use priority::Priorities;
 pub use quota::Quotas;
+pub use runtimeclass::expect_node;
 pub use serviceaccount::PodAccounts;
 pub use volume::{DefaultStorageClass, PersistentVolumeClaimResize, StorageObjectInUseProtection};
 
@@ -119,18 +121,20 @@ pub fn all(options: ControllerOptions) -> Vec<Arc<dyn Reconciler>> {
         autoscaler::autoscaler(options.metrics),
         Arc::new(quota::Usage::default()),
         Arc::new(priority::SystemClasses),
+        Arc::new(runtimeclass::DefaultRuntimeClass),
     ]
 }
 
-/// The admission plugins for the built-in kinds, in the order in which they run. They check that
-/// the service accounts and runtime classes of pods exist, set the priorities of pods and default
+/// The admission plugins for the built-in kinds, in the order in which they run. They settle
+/// the service accounts and runtime classes of pods, set the priorities of pods and default
 /// classes, apply the rules for claims and volumes, set default requests and limits and check their
 /// bounds, and enforce the quotas of namespaces. [`DefaultTolerationSeconds`] is not among them,
 /// because it depends on the options of the controllers.
 #[must_use]
 pub fn admission() -> Vec<Arc<dyn Admission>> {
     vec![
-        Arc::new(admission::references::References),
+        Arc::new(serviceaccount::ServiceAccountAdmission::default()),
+        Arc::new(runtimeclass::PodRuntimeClass),
         Arc::new(Priorities),
         Arc::new(DefaultStorageClass),
         Arc::new(DefaultIngressClass),

@@ -57,7 +57,8 @@ pub fn explain(
     pod: &ObjectKey,
     profile: &SchedulerProfile,
 ) -> Option<Explanation> {
-    let pod = Arc::new(profile.read(PodInfo::read(&snapshot.get::<Pod>(pod)?)?));
+    let pod =
+        Arc::new(profile.read(PodInfo::read(&snapshot.get::<Pod>(pod)?)?.with_handler(snapshot)));
     let mut cluster = Cluster::without_pods(snapshot, profile.has_plugins());
     for pods in snapshot.portions(&Pod::group_kind()) {
         cluster.read_pods(pods, PodEntry::new);
@@ -143,7 +144,9 @@ fn hints(found: &Explanation) -> Vec<String> {
             "Label a node as the pod's selector or affinity requires."
         }
         "NodeReady" => "Uncordon a node, or find out why its agent does not report.",
-        "RuntimeClass" => "Start an agent with the executor that runtimeClassName names.",
+        "RuntimeClass" => {
+            "Start an agent with the executor that runtimeClassName names: for docker, one with a Docker Engine."
+        }
         "NodePorts" => "Use another hostPort, or none.",
         "VolumeBinding" => "Look at the pod's claims: `kubectl describe pvc`.",
         "NodeVolumeLimits" => "Add a node, or delete pods with volumes of the same driver.",

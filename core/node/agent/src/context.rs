@@ -91,7 +91,15 @@ impl NodeContext {
         let here: Vec<&str> =
             self.options.executors.iter().map(|executor| executor.kind()).collect();
         let node = &self.options.node_name;
-        format!("runtimeClassName {kind:?} is not offered by node {node}, which offers {here:?}")
+        let remedy = match kind {
+            "docker" => {
+                "; give it a Docker Engine with --docker (mini-kube) or docker() (in a program)"
+            }
+            _ => "",
+        };
+        format!(
+            "runtimeClassName {kind:?} is not offered by node {node}, which offers {here:?}{remedy}"
+        )
     }
 
     /// The directory of a pod.

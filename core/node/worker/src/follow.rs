@@ -1,16 +1,15 @@
 //! Watches everything that the node's agent and service proxy read, and fills their cache.
 //!
-//! The agent sees a pod only once the ConfigMaps, Secrets and PersistentVolumeClaims that it refers to are in the
-//! cache, and the volumes of these claims. Otherwise its start would fail.
+//! The agent sees a pod only once the ConfigMaps, Secrets, PersistentVolumeClaims and RuntimeClass that it refers to
+//! are in the cache, and the volumes of these claims. Otherwise its start would fail.
 
 use crate::reflect::reflect;
 use crate::remote::pods_of;
 use crate::sources::{Source, Sources, volumes_in};
 use quorate_api_client::{Client, Reflected, Reflector, Selection};
-use quorate_kinds::{EndpointSlice, Node, Pod, Service};
+use quorate_kinds::{EndpointSlice, Node, Pod, Service, runtime_class};
 use quorate_reconcile::Feeder;
-use quorate_resources::Kind;
-use quorate_resources::pod::references;
+use quorate_resources::{Kind, Object, pod};
 use quorate_seams::{SharedClock, TaskSet};
 use quorate_types::GroupKind;
 use std::collections::BTreeSet;
@@ -75,4 +74,9 @@ async fn pods(
         let pods = feeder.snapshot();
         sources.retain(&pods.objects(&kind).flat_map(|pod| references(&pod)).collect());
     }
+}
+
+/// The objects that the agent reads for a pod.
+fn references(pod: &Object) -> BTreeSet<Source> {
+    pod::references(pod).into_iter().chain(runtime_class::reference(pod)).collect()
 }

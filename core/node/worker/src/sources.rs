@@ -20,7 +20,7 @@ const VOLUME: &str = "PersistentVolume";
 /// How long a pod waits for these objects. After that the agent gets it anyway, and its status says what is missing.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A ConfigMap, a Secret, a PersistentVolumeClaim or a PersistentVolume.
+/// A ConfigMap, a Secret, a PersistentVolumeClaim, a PersistentVolume or a RuntimeClass.
 pub(crate) type Source = (GroupKind, ObjectKey);
 
 /// The objects that are being watched.

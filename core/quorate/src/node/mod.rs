@@ -66,6 +66,9 @@ impl NodeLauncher {
         if let Some(clients) = &self.clients {
             return Box::pin(clients.start(self, name, number, objects)).await;
         }
+        if let Some(source) = self.options.image_source() {
+            quorate_controllers::expect_node(&objects, source).await?;
+        }
         let dir = self.dir.join(&name);
         let seams = objects.seams().clone();
         let pods = PodAddresses::new(self.options.pod_range(range).node_subnet(number), 24);

@@ -10,6 +10,7 @@ use quorate_agent::csi::VolumeDriver;
 use quorate_agent::pod_range::{AddressUsers, PodNetworks, PodRange};
 use quorate_agent::{AgentBuilder, AgentOptions, Capacity, NodeResources};
 use quorate_embedded::Members;
+use quorate_kinds::runtime_class::{IMAGE_SOURCE, ImageSource};
 use quorate_network::ClusterRange;
 use quorate_resources::Objects;
 use quorate_seams::Seams;
@@ -113,8 +114,8 @@ macro_rules! node_settings {
                 self
             }
 
-            /// Runs pods with `runtimeClassName: docker` as containers of the Docker Engine that listens on this
-            /// socket, usually `/var/run/docker.sock`. Needs the feature `docker`.
+            /// Runs the runtime class `docker` on the Docker Engine that listens on this socket, usually
+            /// `/var/run/docker.sock`. It is the default class unless a node has [`Self::images`].
             #[cfg(feature = "docker")]
             #[must_use]
             pub fn docker(mut self, socket: impl Into<std::path::PathBuf>) -> Self {
@@ -202,7 +203,16 @@ impl NodeOptions {
         (options.heartbeat, options.lease_duration) = (self.timing.heartbeat, self.timing.lease);
         options.executors =
             try_join_all(factories.iter().map(|make| make(context.clone()))).await?;
+        let source = self.image_source().map(|it| (IMAGE_SOURCE.into(), it.as_str().into()));
+        options.labels.extend(source);
         Ok(options)
+    }
+
+    /// Where nodes find images with plain names; `None` if an executor of the application is their default.
+    pub(crate) fn image_source(&self) -> Option<ImageSource> {
+        let has_process = cfg!(feature = "process") && !self.shim_failed;
+        let source = ImageSource::new(self.images.is_some(), self.docker.is_some());
+        (has_process || self.docker.is_some() || self.executors.is_empty()).then_some(source)
     }
 
     /// Returns what adds the resources, the network backends and the volume drivers to an agent.

@@ -1,7 +1,7 @@
 //! The quickstart's manifests on the other executors. Only the runtime class, the image and the
 //! grace period differ.
 
-use super::harness::{MiniKube, http_get, succeeded};
+use super::harness::{MiniKube, http_get, own_network, succeeded};
 use super::processes::pause;
 use quorate_test_support::{Need, installed, require};
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ const GREETING: &str = "Hello from a cluster inside one process";
 /// The socket of Docker Engine.
 const ENGINE: &str = "/var/run/docker.sock";
 
-/// Runs the manifests with another runtime class and image, and sends requests to the Service. The
+/// Runs the manifests with another runtime class, or with none, and another image, and sends requests to the Service. The
 /// grace period is short, because a program without a handler for SIGTERM ignores it if it is the
 /// first process of a container.
 fn quickstart(kube: &MiniKube, class: &str, image: &str, greeting: &str) {
@@ -100,6 +100,27 @@ fn the_quickstart_runs_in_containers() {
     let Some(hello) = require(Need::Platform("static linking"), hello) else { return };
     let image = Image::of(&hello);
     let kube = MiniKube::start(dir.path(), &kubectl, &["--docker", ENGINE]);
-    quickstart(&kube, "docker", &image.0, GREETING);
+    quickstart(&kube, "null", &image.0, GREETING);
+    let classes = "-n quickstart get pods -o jsonpath={.items[0].spec.runtimeClassName}";
+    assert_eq!(kube.ok(classes, ""), "docker");
     kube.ok("delete namespace quickstart --timeout 120s", "");
+}
+
+#[test]
+fn a_node_that_uses_the_api_runs_a_pod_with_the_handler_of_its_class() {
+    let Some(kubectl) = installed("kubectl") else { return };
+    let network = own_network().then_some(());
+    let Some(()) = require(Need::Privilege("a network namespace"), network) else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let kube = MiniKube::server(dir.path(), &kubectl, "data", "--advertise 127.0.0.1");
+    let manifest = r#"---
+{apiVersion: node.k8s.io/v1, kind: RuntimeClass, metadata: {name: native}, handler: process}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: once}
+spec: {runtimeClassName: native, restartPolicy: Never, containers: [{name: main, image: "file:///bin/true"}]}
+"#;
+    kube.ok("apply -f -", manifest);
+    kube.ok("wait pod/once --for jsonpath={.status.phase}=Succeeded --timeout 120s", "");
 }

@@ -11,9 +11,8 @@ const HEAD: &str = "# Compatibility with Kubernetes
 The API is that of Kubernetes 1.32, so `kubectl`, Helm and client libraries work unchanged. This page lists the differences,
 field by field. A test in `core/api/kinds` generates it; run it with `UPDATE=1` to update the page.
 
-**Manifests for container images need `runtimeClassName: docker`** in every pod template, and a node with the Docker executor.
-Without a runtime class a pod runs as plain processes, even where Docker is configured: `image: nginx` then names the file
-`nginx/latest` in the node's images folder. See [images](../workloads/images.md).
+Container images need a node with a Docker Engine. [The default runtime class](../workloads/images.md#the-default-runtime-class)
+decides whether a pod that names none runs as containers or as plain processes.
 
 The API server also warns clients that set a field without effect; `kubectl` prints these warnings.
 

@@ -4,6 +4,7 @@
 use quorate_resources::{Error, Object, Objects, PageRequest, decode_stored};
 use quorate_store::{Consistency, RangeRequest};
 use quorate_types::{GroupKind, ObjectKey};
+use std::sync::Arc;
 
 /// Page size of these reads. The store answers reads of this size inline; larger ones go to another
 /// thread, which costs more than the read.
@@ -46,20 +47,24 @@ pub(crate) async fn list_with(
     found.kvs.iter().filter(|kv| has_text(&kv.value)).map(decode_stored).collect()
 }
 
-/// Whether an object exists. If the local member does not have it, a linearizable read checks
-/// again. Objects of a kind that is not registered count as existing.
-pub(crate) async fn exists(
+/// An object, if it exists and its kind is registered. Unless it is `optional`, a linearizable read checks again
+/// if the local member does not have it. It is read once for all objects that are prepared together.
+pub(crate) async fn get(
     objects: &Objects,
     kind: &GroupKind,
     key: &ObjectKey,
-) -> Result<bool, Error> {
-    let Some(info) = objects.registry().kind(kind) else { return Ok(true) };
-    for consistency in [Consistency::Serializable, Consistency::Linearizable] {
-        let mut request = RangeRequest::key(info.storage_key(key)).keys_only();
-        request.consistency = consistency;
-        if !objects.store().range(request).await?.kvs.is_empty() {
-            return Ok(true);
+    optional: bool,
+) -> Result<Arc<Option<Object>>, Error> {
+    let Some(info) = objects.registry().kind(kind) else { return Ok(Arc::new(None)) };
+    let key = info.storage_key(key);
+    let read = async {
+        let mut request = RangeRequest::key(key.clone());
+        request.consistency = Consistency::Serializable;
+        let mut found = objects.store().range(request).await?;
+        if found.kvs.is_empty() && !optional {
+            found = objects.store().range(RangeRequest::key(key.clone())).await?;
         }
-    }
-    Ok(false)
+        found.kvs.first().map(decode_stored).transpose()
+    };
+    objects.read_once(&format!("{key} {optional}"), read).await
 }

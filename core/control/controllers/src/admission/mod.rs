@@ -1,5 +1,4 @@
-//! What admission plugins share, and the plugin that belongs to no single kind.
+//! What admission plugins share.
 
 pub(crate) mod default_class;
 pub(crate) mod local_read;
-pub(crate) mod references;

@@ -25,6 +25,14 @@ pub(crate) fn set_field(object: &mut Object, path: &[&str], new: Value) {
     set(object.body.entry(*first).or_insert(Value::Null), rest, new);
 }
 
+/// Appends an item to the list in a field. The list is created if it is missing.
+pub(crate) fn push(value: &mut Value, field: &str, item: Value) {
+    match value.get_mut(field) {
+        Some(Value::Array(items)) => items.push(item),
+        _ => set(value, &[field], Value::Array(vec![item])),
+    }
+}
+
 /// The fields of a JSON object; empty for other values.
 pub(crate) fn fields(value: Value) -> Map<String, Value> {
     match value {

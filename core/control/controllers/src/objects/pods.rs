@@ -25,6 +25,11 @@ pub(crate) fn node(pod: &Object) -> Option<&str> {
     pod.pointer("/spec/nodeName")?.as_str().filter(|name| !name.is_empty())
 }
 
+/// Whether it only shows a static pod of a node.
+pub(crate) fn is_mirror(pod: &Object) -> bool {
+    pod.metadata.annotations.contains_key("kubernetes.io/config.mirror")
+}
+
 /// The containers that run as long as the pod does: the init containers that are sidecars, then the
 /// ordinary ones.
 pub(crate) fn lasting_containers(pod: &Object) -> impl Iterator<Item = &Value> {

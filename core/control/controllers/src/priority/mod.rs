@@ -18,6 +18,8 @@ use serde_json::{Value, json};
 const SYSTEM: &[(&str, i64)] =
     &[("system-cluster-critical", 2_000_000_000), ("system-node-critical", 2_000_001_000)];
 
+const PREEMPTS: &str = "PreemptLowerPriority";
+
 /// The admission plugin for priorities.
 #[derive(Clone, Copy, Debug)]
 pub struct Priorities;
@@ -87,7 +89,7 @@ async fn named(
     // The system classes can be used before they are stored.
     match SYSTEM.iter().find(|(own, _)| *own == name) {
         Some((name, value)) => {
-            let preemption = Some("PreemptLowerPriority".to_owned());
+            let preemption = Some(PREEMPTS.to_owned());
             Ok(Class { name: (*name).to_owned(), value: *value, preemption })
         }
         None => {
@@ -122,10 +124,12 @@ fn fill(pod: &mut Object, class: Option<Class>) -> Result<(), quorate_resources:
         return Err(invalid(pod, fault));
     }
     edit::set_field(pod, &["spec", "priority"], json!(value));
-    let Some(class) = class else { return Ok(()) };
-    edit::set_field(pod, &["spec", "priorityClassName"], json!(class.name));
-    if let Some(policy) = class.preemption {
-        edit::set_field(pod, &["spec", "preemptionPolicy"], json!(policy));
+    let given = pod.pointer("/spec/preemptionPolicy").and_then(Value::as_str);
+    let of_class = class.as_ref().and_then(|class| class.preemption.as_deref());
+    let policy = json!(of_class.or(given).unwrap_or(PREEMPTS));
+    edit::set_field(pod, &["spec", "preemptionPolicy"], policy);
+    if let Some(class) = class {
+        edit::set_field(pod, &["spec", "priorityClassName"], json!(class.name));
     }
     Ok(())
 }

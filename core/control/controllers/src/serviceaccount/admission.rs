@@ -1,10 +1,21 @@
-//! Admission that assigns a service account to every pod.
+//! Kubernetes' admission plugin `ServiceAccount`: gives each new pod an account, its pull secrets, and a volume with its
+//! token.
 
-use crate::admission::references::{account, check_account};
+use super::NAME;
+use crate::admission::local_read;
+use crate::objects::{canonical, edit, pods};
 use async_trait::async_trait;
-use quorate_kinds::Pod;
+use quorate_kinds::{ConfigMap, Node, Pod, ServiceAccount};
 use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};
-use serde_json::json;
+use quorate_types::ObjectKey;
+use serde_json::{Value, json};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// The ConfigMap with the API's CA certificate. It exists only if pods can reach the API.
+const ROOT_CA: &str = "kube-root-ca.crt";
+const VOLUME_PREFIX: &str = "kube-api-access-";
+const MOUNT_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// Sets the service account of new pods that name none to `default`, and rejects pods whose account
 /// does not exist. It depends on the controllers, which create the account `default`.
@@ -24,49 +35,149 @@ impl Admission for PodAccounts {
         object: &mut Object,
         _: Option<&Object>,
     ) -> Result<Claims, Error> {
-        if operation != Operation::Create || object.group_kind() != Pod::group_kind() {
-            return Ok(Claims::default());
-        }
-        let name = account(object).to_owned();
-        check_account(objects, object, &name).await?;
-        for field in ["serviceAccountName", "serviceAccount"] {
-            crate::objects::edit::set_field(object, &["spec", field], json!(name));
+        if needs_account(operation, object) {
+            assign(objects, object, false).await?;
         }
         Ok(Claims::default())
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::serviceaccount::NAME;
-    use crate::testing::{World, object, pod};
-    use std::sync::Arc;
+/// The built-in plugin. It accepts the account `default` before that exists, because a new namespace gets it a moment
+/// after it was created.
+#[derive(Debug, Default)]
+pub(crate) struct ServiceAccountAdmission {
+    agents_are_current: AtomicBool,
+}
 
-    #[tokio::test]
-    async fn a_pod_gets_an_account_that_exists() {
-        let world = World::new().await;
-        let objects = world.objects.clone().with_admission(Arc::new(PodAccounts));
-        let refused = objects.create(pod("early", "web")).await.unwrap_err();
-        assert!(refused.to_string().contains("serviceaccount \"default\" not found"), "{refused}");
-        for name in [NAME, "robot"] {
-            world
-                .create(object(json!({ "apiVersion": "v1", "kind": "ServiceAccount",
-                "metadata": { "name": name, "namespace": "shop" } })))
-                .await;
+#[async_trait]
+impl Admission for ServiceAccountAdmission {
+    fn name(&self) -> &'static str {
+        "ServiceAccount"
+    }
+
+    async fn admit(
+        &self,
+        objects: &Objects,
+        operation: Operation,
+        pod: &mut Object,
+        _: Option<&Object>,
+    ) -> Result<Claims, Error> {
+        if !needs_account(operation, pod) {
+            return Ok(Claims::default());
         }
-        let own = objects.create(pod("own", "web")).await.unwrap();
-        assert_eq!(own.pointer("/spec/serviceAccountName"), Some(&json!("default")));
-        let mut other = pod("other", "web");
-        crate::objects::edit::set_field(&mut other, &["spec", "serviceAccount"], json!("robot"));
-        let other = objects.create(other).await.unwrap();
-        assert_eq!(other.pointer("/spec/serviceAccountName"), Some(&json!("robot")));
-        let mut none = pod("none", "web");
-        crate::objects::edit::set_field(
-            &mut none,
-            &["spec", "serviceAccountName"],
-            json!("nobody"),
-        );
-        assert!(objects.create(none).await.is_err());
+        let account = assign(objects, pod, true).await?;
+        let of_account = |field| Option::as_ref(&account)?.body.get(field);
+        if let Some(secrets) = of_account("imagePullSecrets").filter(|secrets| !is_empty(secrets))
+            && pod.pointer("/spec/imagePullSecrets").is_none_or(is_empty)
+        {
+            edit::set_field(pod, &["spec", "imagePullSecrets"], secrets.clone());
+        }
+        let own = pod.pointer("/spec/automountServiceAccountToken").and_then(Value::as_bool);
+        let automount = own.or_else(|| of_account("automountServiceAccountToken")?.as_bool());
+        let root_ca = ObjectKey::namespaced("default", ROOT_CA);
+        if automount != Some(false)
+            && local_read::get(objects, &ConfigMap::group_kind(), &root_ca, true).await?.is_some()
+            && self.agents_are_current(objects).await?
+        {
+            mount_token(pod);
+        }
+        Ok(Claims::default())
     }
 }
+
+impl ServiceAccountAdmission {
+    /// Whether no node has an agent of an earlier release. Those provide the token without a volume in the spec, and
+    /// refuse a pod with one if its executor cannot mount.
+    async fn agents_are_current(&self, objects: &Objects) -> Result<bool, Error> {
+        if self.agents_are_current.load(Ordering::Relaxed) {
+            return Ok(true);
+        }
+        let is_former = |node: &Object| {
+            let version = node.pointer("/status/nodeInfo/kubeletVersion").and_then(Value::as_str);
+            version.is_some_and(|version| version.starts_with("quorate-"))
+        };
+        let read = async {
+            let nodes = local_read::list_with(objects, Node::group_kind(), "\"quorate-").await?;
+            Ok(!nodes.iter().any(is_former))
+        };
+        let are_current = *objects.read_once("agents are current", read).await?;
+        self.agents_are_current.store(are_current, Ordering::Relaxed);
+        Ok(are_current)
+    }
+}
+
+/// A static pod runs without the API, and its mirror must not refer to other objects.
+fn needs_account(operation: Operation, object: &Object) -> bool {
+    operation == Operation::Create
+        && object.group_kind() == Pod::group_kind()
+        && !pods::is_mirror(object)
+}
+
+/// Names the account of a pod in both of its fields, and returns it.
+async fn assign(
+    objects: &Objects,
+    pod: &mut Object,
+    assumes_default: bool,
+) -> Result<Arc<Option<Object>>, Error> {
+    let (kind, name) = (ServiceAccount::group_kind(), account(pod).to_owned());
+    let key = ObjectKey::namespaced(pod.metadata.namespace.as_deref().unwrap_or_default(), &name);
+    let optional = (assumes_default && name == NAME) || objects.registry().kind(&kind).is_none();
+    let account = local_read::get(objects, &kind, &key, optional).await?;
+    if account.is_none() && !optional {
+        let reason =
+            format!("error looking up service account {key}: serviceaccount {name:?} not found");
+        return Err(Error::denied(pod, reason));
+    }
+    for field in ["serviceAccountName", "serviceAccount"] {
+        edit::set_field(pod, &["spec", field], json!(name));
+    }
+    Ok(account)
+}
+
+fn is_empty(list: &Value) -> bool {
+    list.as_array().is_none_or(Vec::is_empty)
+}
+
+/// The service account of a pod, from the current field or the deprecated one.
+fn account(pod: &Object) -> &str {
+    let fields = ["/spec/serviceAccountName", "/spec/serviceAccount"];
+    let mut named = fields.iter().filter_map(|field| pod.pointer(field)?.as_str());
+    named.find(|name| !name.is_empty()).unwrap_or(NAME)
+}
+
+/// Mounts the token in the containers that have nothing at its path.
+fn mount_token(pod: &mut Object) {
+    let volumes = pod.pointer("/spec/volumes").and_then(Value::as_array).into_iter().flatten();
+    let mut names = volumes.filter_map(|volume| volume["name"].as_str());
+    let present = names.find(|name| name.starts_with(VOLUME_PREFIX)).map(str::to_owned);
+    let name = present.clone().unwrap_or_else(|| {
+        // The replicas of one controller keep equal specs, which the scheduler reads only once.
+        let owner = pod.metadata.controller().map_or(&pod.metadata.name, |owner| &owner.name);
+        format!("{VOLUME_PREFIX}{}", canonical::short_name(canonical::hash(&json!(owner)), 5))
+    });
+    let Some(spec) = pod.body.get_mut("spec") else { return };
+    let mut is_needed = false;
+    for list in ["initContainers", "containers"] {
+        for container in spec.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten() {
+            let mut mounts = container["volumeMounts"].as_array().into_iter().flatten();
+            if !mounts.any(|mount| mount["mountPath"] == MOUNT_PATH) {
+                let mount = json!({ "name": name, "readOnly": true, "mountPath": MOUNT_PATH });
+                edit::push(container, "volumeMounts", mount);
+                is_needed = true;
+            }
+        }
+    }
+    if is_needed && present.is_none() {
+        let namespace = json!({ "apiVersion": "v1", "fieldPath": "metadata.namespace" });
+        let sources = json!([
+            { "serviceAccountToken": { "expirationSeconds": 3607, "path": "token" } },
+            { "configMap": { "name": ROOT_CA, "items": [{ "key": "ca.crt", "path": "ca.crt" }] } },
+            { "downwardAPI": { "items": [{ "path": "namespace", "fieldRef": namespace }] } },
+        ]);
+        let projected = json!({ "defaultMode": 0o644, "sources": sources });
+        edit::push(spec, "volumes", json!({ "name": name, "projected": projected }));
+    }
+}
+
+#[cfg(test)]
+mod tests;

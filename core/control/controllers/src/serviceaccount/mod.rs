@@ -6,6 +6,7 @@
 mod admission;
 
 pub use admission::PodAccounts;
+pub(crate) use admission::ServiceAccountAdmission;
 
 use crate::objects::namespaces;
 use async_trait::async_trait;

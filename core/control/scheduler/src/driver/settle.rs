@@ -68,7 +68,7 @@ impl SchedulerState {
         if newest.metadata.resource_version == pod.info.object.metadata.resource_version {
             return Some(pod);
         }
-        let info = PodInfo::decode(&newest)?;
+        let info = PodInfo::decode(&newest)?.with_handler(&self.snapshot);
         Some(Arc::new(self.lanes[lane].planner.profile.read(info)))
     }
 

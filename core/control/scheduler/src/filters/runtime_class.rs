@@ -1,9 +1,12 @@
 //! Filter: the node has the executor of the pod's runtime class.
 
 use crate::{Filter, NodeInfo, PodInfo, Refusal};
+use quorate_kinds::{Node, runtime_class};
+use quorate_reconcile::Snapshot;
+use quorate_resources::Kind;
 
 /// Prefix of the node labels that agents set for their executors: `<prefix><kind>: "true"`.
-pub const RUNTIME_LABEL_PREFIX: &str = "quorate.dev/runtime-";
+pub const RUNTIME_LABEL_PREFIX: &str = runtime_class::LABEL_PREFIX;
 
 /// The node must have the executor that `runtimeClassName` names. A pod without one can run anywhere.
 #[derive(Clone, Copy, Debug)]
@@ -21,5 +24,28 @@ impl Filter for RuntimeClass {
             return Ok(());
         }
         Err(Refusal(format!("node(s) had no executor for runtime class {class:?}")))
+    }
+}
+
+impl PodInfo {
+    /// Replaces the name of a RuntimeClass object by the executor that it stands for. A handler that no node offers does
+    /// not restrict the pod: as in Kubernetes, that is left to the `scheduling` of the class, and to the node.
+    pub(crate) fn with_handler(mut self, snapshot: &Snapshot) -> Self {
+        let class = runtime_class::reference(&self.object);
+        let Some(class) = class.and_then(|(kind, key)| snapshot.object(&kind, &key)) else {
+            return self;
+        };
+        let (name, executor) = (class.metadata.name.as_str(), runtime_class::executor(&class));
+        let is_offered = |executor: &&str| {
+            let label = format!("{RUNTIME_LABEL_PREFIX}{executor}");
+            snapshot
+                .objects(&Node::group_kind())
+                .any(|node| node.metadata.labels.contains_key(&label))
+        };
+        let is_known = name == executor || runtime_class::BUILT_IN.contains(&executor);
+        let needed =
+            if is_known { Some(executor) } else { [name, executor].into_iter().find(is_offered) };
+        self.runtime_class = needed.map(str::to_owned);
+        self
     }
 }

@@ -342,7 +342,7 @@ impl NodeStatusManager {
             os_image: system.unwrap_or_default().trim_matches('"').to_owned(),
             architecture: architecture().to_owned(),
             operating_system: std::env::consts::OS.to_owned(),
-            kubelet_version: format!("quorate-{version}"),
+            kubelet_version: format!("v1.34.0+quorate-{version}"),
             container_runtime_version: kinds
                 .iter()
                 .map(|kind| format!("{kind}://{version}"))

@@ -4,6 +4,7 @@ use super::plan::{read_ephemeral, read_plan};
 use crate::hooks::Hooks;
 use crate::machine::{ContainerPlan, PodPlan};
 use crate::pod_spec::grace_seconds;
+use crate::volumes::without_api_access;
 use quorate_executor::Capabilities;
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_resources::Object;
@@ -33,7 +34,7 @@ impl DesiredPod {
         executor: Result<Capabilities, String>,
     ) -> Option<Arc<Pod>> {
         let pod = match object.decode::<Pod>() {
-            Ok(pod) => Arc::new(pod),
+            Ok(pod) => Arc::new(without_api_access(pod)),
             Err(error) => {
                 self.plan.refused = Some(error.to_string());
                 return None;

@@ -5,7 +5,7 @@
 mod hosts;
 mod resolv_conf;
 
-use crate::volumes::api_access;
+use crate::volumes::{API_ACCESS, api_access};
 use hosts::hosts;
 use quorate_dns::ResolvConf;
 use quorate_executor::{Mount, TaskId, TaskSpec};
@@ -21,8 +21,6 @@ use std::path::{Path, PathBuf};
 const TERMINATION_LOG: &str = "/dev/termination-log";
 const HOSTS: &str = "/etc/hosts";
 const RESOLV_CONF: &str = "/etc/resolv.conf";
-/// The path at which API clients look for their credentials.
-const API_ACCESS: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// The mounts of a container's own files, and the path of its termination log in the container.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

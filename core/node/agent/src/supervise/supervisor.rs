@@ -15,6 +15,7 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use quorate_executor::{Event, SharedExecutor, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
+use quorate_kinds::runtime_class;
 use quorate_reconcile::{Backoff, CacheChange, Changes, SyncingCache, Update, index};
 use quorate_resources::Object;
 use quorate_seams::{Task, TaskSet, spawn};
@@ -214,6 +215,9 @@ impl Supervisor {
     }
 
     fn apply(&mut self, change: &CacheChange) {
+        if change.kind.group == "node.k8s.io" {
+            return self.update_all();
+        }
         if !change.kind.group.is_empty() {
             return;
         }
@@ -276,7 +280,7 @@ impl Supervisor {
                 return;
             }
         }
-        let kind = self.executor_kind(&uid, object);
+        let Some(kind) = self.executor_kind(&uid, object) else { return };
         if let Some(executor) = self.node.executor(&kind)
             && !self.adopted.contains(executor.kind())
         {
@@ -305,13 +309,19 @@ impl Supervisor {
         self.start(entry, journalled, found, update);
     }
 
-    fn executor_kind(&self, uid: &Uid, object: &Object) -> String {
+    /// The executor of a pod; `None` as long as the pod's RuntimeClass has not been read.
+    fn executor_kind(&self, uid: &Uid, object: &Object) -> Option<String> {
         if let Some(entry) = self.records.get(uid) {
-            return entry.record.executor.clone();
+            return Some(entry.record.executor.clone());
         }
-        let class = object.pointer("/spec/runtimeClassName").and_then(Value::as_str);
         let first = || self.node.options.executors.first().map(|executor| executor.kind());
-        class.or_else(first).unwrap_or_default().to_owned()
+        let name = runtime_class::of(object).or_else(first).unwrap_or_default();
+        let class = runtime_class::reference(object).filter(|_| self.node.executor(name).is_none());
+        let Some(((kind, key), snapshot)) = class.zip(self.node.cache.snapshot()) else {
+            return Some(name.to_owned());
+        };
+        let class = snapshot.has_synced(&kind, &key).then(|| snapshot.object(&kind, &key))?;
+        Some(class.as_deref().map_or(name, runtime_class::executor).to_owned())
     }
 
     /// Creates a record for a pod that is missing in the journal, from its object.

@@ -1,14 +1,16 @@
 //! The volume with which a pod accesses the API. It is added automatically, and contains a token of
 //! the pod's service account, the API's CA certificate, and the pod's namespace.
 //!
-//! Pods only get the volume if the ConfigMap with the CA certificate exists.
+//! Pods only get the volume if the ConfigMap with the CA certificate exists. Admission shows it in the spec of a new pod,
+//! but it is provided in the same way as for a pod without that: so it also reaches the containers that a webhook has
+//! added, and does not keep a pod from running if its executor cannot mount.
 
 use super::claim::has_started;
 use super::token::{self, TokenRequest};
 use super::{Content, File, path_of};
 use crate::context::NodeContext;
 use crate::error::{BoxError, about};
-use quorate_kinds::k8s_openapi::api::core::v1::Pod;
+use quorate_kinds::k8s_openapi::api::core::v1::{Pod, Volume, VolumeMount};
 use quorate_kinds::{ConfigMap, ServiceAccount};
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Error, Kind};
@@ -21,6 +23,8 @@ use std::time::Duration;
 
 /// The name of the volume.
 const VOLUME: &str = "kube-api-access";
+/// The path at which API clients look for their credentials.
+pub(crate) const MOUNT_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const TOKEN: &str = "token";
 const AUTHORITY: &str = "ca.crt";
 const NAMESPACE: &str = "namespace";
@@ -35,6 +39,36 @@ const ACCOUNT_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) fn api_access(pod_dir: &Path) -> Option<PathBuf> {
     let directory = path_of(pod_dir, VOLUME);
     directory.join(TOKEN).exists().then_some(directory)
+}
+
+/// The pod without the volume that admission has added. That stays an ordinary volume if it is mounted at another
+/// path, too, or if it is not what admission adds.
+pub(crate) fn without_api_access(mut pod: Pod) -> Pod {
+    let Some(spec) = &mut pod.spec else { return pod };
+    let Some(at) = spec.volumes.iter().flatten().position(is_admitted) else { return pod };
+    let Some(volumes) = &mut spec.volumes else { return pod };
+    let name = &volumes[at].name;
+    let containers = spec.containers.iter_mut().chain(spec.init_containers.iter_mut().flatten());
+    let ephemeral = spec.ephemeral_containers.iter_mut().flatten();
+    let lists = containers.map(|it| &mut it.volume_mounts);
+    let lists: Vec<_> = lists.chain(ephemeral.map(|it| &mut it.volume_mounts)).flatten().collect();
+    let is_elsewhere = |mount: &VolumeMount| mount.name == *name && mount.mount_path != MOUNT_PATH;
+    if spec.automount_service_account_token != Some(false)
+        && !lists.iter().any(|mounts| mounts.iter().any(is_elsewhere))
+    {
+        lists.into_iter().for_each(|mounts| mounts.retain(|mount| mount.name != *name));
+        volumes.remove(at);
+        spec.automount_service_account_token = Some(true);
+    }
+    pod
+}
+
+fn is_admitted(volume: &Volume) -> bool {
+    let sources = volume.projected.as_ref().and_then(|projected| projected.sources.as_deref());
+    let Some([token, _, _]) = sources else { return false };
+    let token = token.service_account_token.as_ref();
+    volume.name.strip_prefix(VOLUME).is_some_and(|suffix| suffix.starts_with('-'))
+        && token.is_some_and(|it| it.expiration_seconds == Some(3607) && it.audience.is_none())
 }
 
 /// The token in the volume.
@@ -126,4 +160,29 @@ async fn account(node: &NodeContext, key: &ObjectKey) -> Result<ServiceAccount, 
         found = node.objects.get(&kind, key).await;
     }
     found?.decode()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_admitted_volume_is_implicit_unless_it_is_used_otherwise() {
+        for (path, seconds, stays) in
+            [(MOUNT_PATH, 3607, false), ("/token", 3607, true), (MOUNT_PATH, 600, true)]
+        {
+            let token = json!({ "path": "token", "expirationSeconds": seconds });
+            let sources = json!([{ "serviceAccountToken": token }, { "configMap": { "name": ROOTS.1 } }, { "downwardAPI": {} }]);
+            let name = "kube-api-access-bcdfg";
+            let spec = json!({
+                "containers": [{ "name": "a", "volumeMounts": [{ "name": name, "mountPath": path }] }],
+                "volumes": [{ "name": name, "projected": { "sources": sources } }],
+            });
+            let pod = serde_json::from_value(json!({ "metadata": {}, "spec": spec })).unwrap();
+            let spec = without_api_access(pod).spec.unwrap();
+            let mounts = spec.containers[0].volume_mounts.iter().flatten().count();
+            assert_eq!([spec.volumes.unwrap().len(), mounts], [usize::from(stays); 2], "{path}");
+        }
+    }
 }

@@ -24,7 +24,7 @@ mod reclaim;
 mod token;
 mod token_renewal;
 
-pub(crate) use api_access::api_access;
+pub(crate) use api_access::{MOUNT_PATH as API_ACCESS, api_access, without_api_access};
 pub(crate) use drivers::Drivers;
 pub(crate) use manager::VolumeManager;
 pub(crate) use mount::mounts;

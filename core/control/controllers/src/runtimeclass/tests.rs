@@ -1,0 +1,145 @@
+use super::*;
+use crate::testing::{World, object, pod, replica_set, with_spec};
+use quorate_kinds::runtime_class::{IMAGE_SOURCE, NAMESPACE_DEFAULT};
+use serde_json::Value;
+
+async fn world() -> World {
+    World::new().await.with_admission(Arc::new(PodRuntimeClass))
+}
+
+fn node(name: &str, labels: &Value) -> Object {
+    let metadata = json!({ "name": name, "labels": labels });
+    object(json!({ "apiVersion": "v1", "kind": "Node", "metadata": metadata }))
+}
+
+fn class_with(name: &str, handler: &str, fields: Value) -> Object {
+    let mut class = Object::new::<RuntimeClass>(ObjectKey::cluster(name));
+    class.body = edit::fields(fields);
+    class.body.insert("handler".to_owned(), json!(handler));
+    class
+}
+
+/// The class that a new pod with this image gets.
+async fn admitted(world: &World, image: &str) -> Option<String> {
+    let spec = json!({ "containers": [{ "name": "main", "image": image }] });
+    let name = format!("web-{}", world.revision());
+    runtime_class::of(&world.create(with_spec(pod(&name, "web"), &spec)).await).map(str::to_owned)
+}
+
+#[test]
+fn plain_names_are_containers_only_if_no_node_could_mean_something_else() {
+    use ImageSource::{Directory, Engine};
+    for (sources, expected) in [
+        (&[][..], None),
+        (&[Some(ImageSource::None)], None),
+        (&[Some(Engine), Some(ImageSource::None)], Some(DOCKER)),
+        (&[Some(Engine), None], None),
+        (&[Some(Engine), None, Some(Directory)], Some(PROCESS)),
+    ] {
+        assert_eq!(class_of(sources.iter().copied()), expected, "{sources:?}");
+    }
+}
+
+#[tokio::test]
+async fn the_default_follows_the_nodes_and_never_returns_to_containers() {
+    let world = world().await;
+    let _running = world.start(vec![Arc::new(DefaultRuntimeClass)]);
+    assert_eq!(admitted(&world, "nginx").await, None);
+    world.create(node("a", &json!({ IMAGE_SOURCE: "engine" }))).await;
+    world.wait("docker is marked", |s| class(s, DOCKER).is_some()).await;
+    assert_eq!(admitted(&world, "nginx").await.as_deref(), Some(DOCKER));
+    assert_eq!(admitted(&world, "file:///bin/sh").await, None);
+
+    world.create(node("b", &json!({ IMAGE_SOURCE: "directory" }))).await;
+    world.wait("process is marked", |s| class(s, PROCESS).is_some()).await;
+    world.delete("/Node", None, "b").await;
+    world.settled().await;
+    assert_eq!(admitted(&world, "web:1").await, None);
+}
+
+#[tokio::test]
+async fn a_namespace_overrides_the_cluster_which_overrides_the_nodes() {
+    let world = world().await;
+    expect_node(&world.objects, ImageSource::Engine).await.unwrap();
+    assert_eq!(admitted(&world, "nginx").await.as_deref(), Some(DOCKER));
+    let mut chosen = class_with("small", "wasm", json!({}));
+    chosen.metadata.annotations.insert(IS_DEFAULT.to_owned(), "true".to_owned());
+    world.create(chosen).await;
+    assert_eq!(admitted(&world, "file:///a.wasm").await.as_deref(), Some("small"));
+    let annotate = |shop: &mut Object| {
+        shop.metadata.annotations.insert(NAMESPACE_DEFAULT.to_owned(), PROCESS.to_owned());
+    };
+    world.edit("/Namespace", ObjectKey::cluster("shop"), annotate).await;
+    assert_eq!(admitted(&world, "nginx").await.as_deref(), Some(PROCESS));
+}
+
+#[tokio::test]
+async fn replicas_from_before_the_first_node_are_replaced() {
+    let world = world().await;
+    let sets = crate::replicaset::ReplicaSets::default();
+    let _running = world.start(vec![Arc::new(DefaultRuntimeClass), Arc::new(sets)]);
+    world.create(pod("bare", "other")).await;
+    world.create(replica_set("web", 2)).await;
+    world.pods_when("the replicas exist", |pods| pods.len() == 3).await;
+    world.create(node("a", &json!({ IMAGE_SOURCE: "engine" }))).await;
+    let are_replaced = |pods: &[Arc<Object>]| {
+        let others = pods.iter().filter(|pod| runtime_class::of(pod) != Some(DOCKER));
+        pods.len() == 3 && others.map(|pod| &pod.metadata.name).eq(["bare"])
+    };
+    world.pods_when("they are containers", are_replaced).await;
+}
+
+#[tokio::test]
+async fn a_class_that_nothing_provides_is_refused() {
+    let world = world().await;
+    let create = |name: &str, class: &str| {
+        world.objects.create(with_spec(pod(name, "web"), &json!({ "runtimeClassName": class })))
+    };
+    create("before-any-node", "vm").await.unwrap();
+    world.create(node("a", &json!({ "quorate.dev/runtime-jail": "true" }))).await;
+    let unknown = create("a", "vm").await.unwrap_err();
+    assert!(unknown.to_string().contains("RuntimeClass \"vm\" not found"), "{unknown}");
+    for class in ["jail", DOCKER] {
+        create(class, class).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_pod_gets_the_overhead_and_constraints_of_its_class_unless_they_conflict() {
+    let world = world().await;
+    let toleration = json!({ "key": "sandbox", "operator": "Exists" });
+    let scheduling = json!({ "nodeSelector": { "sandbox": "yes" }, "tolerations": [toleration] });
+    let fields = json!({ "overhead": { "podFixed": { "cpu": "100m" } }, "scheduling": scheduling });
+    world.create(class_with("sandbox", "runc", fields)).await;
+    let create = |spec: Value| {
+        let pod = with_spec(pod("web", "web"), &json!({ "runtimeClassName": "sandbox" }));
+        world.objects.create(with_spec(pod, &spec))
+    };
+    for (spec, refusal) in [
+        (json!({ "overhead": { "cpu": "1" } }), "Overhead doesn't match"),
+        (json!({ "nodeSelector": { "sandbox": "no" } }), "conflict: runtimeClass.scheduling"),
+    ] {
+        let refused = create(spec).await.unwrap_err();
+        assert!(refused.to_string().contains(refusal), "{refused}");
+    }
+    let own = json!({ "overhead": { "cpu": "0.1" }, "nodeSelector": { "disk": "ssd" } });
+    let spec = create(own).await.unwrap().body["spec"].clone();
+    assert_eq!(spec["overhead"], json!({ "cpu": "100m" }));
+    assert_eq!(spec["nodeSelector"], json!({ "disk": "ssd", "sandbox": "yes" }));
+    assert_eq!(spec["tolerations"], json!([toleration]));
+}
+
+#[tokio::test]
+async fn another_name_for_processes_does_not_evade_pod_security() {
+    let world = world().await;
+    world.create(class_with("native", PROCESS, json!({}))).await;
+    let native = |name| with_spec(pod(name, "web"), &json!({ "runtimeClassName": "native" }));
+    world.create(native("before")).await;
+    let enforce = |shop: &mut Object| {
+        let label = "pod-security.kubernetes.io/enforce";
+        shop.metadata.labels.insert(label.to_owned(), "baseline".to_owned());
+    };
+    world.edit("/Namespace", ObjectKey::cluster("shop"), enforce).await;
+    let refused = world.objects.create(native("after")).await.unwrap_err();
+    assert!(refused.to_string().contains("pod runs as a process"), "{refused}");
+}

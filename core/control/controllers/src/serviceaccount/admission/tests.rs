@@ -1,0 +1,96 @@
+use super::*;
+use crate::testing::{World, object, pod, with_spec};
+use quorate_resources::Action;
+
+fn service_account(name: &str, mut fields: Value) -> Object {
+    (fields["apiVersion"], fields["kind"]) = (json!("v1"), json!("ServiceAccount"));
+    fields["metadata"] = json!({ "name": name, "namespace": "shop" });
+    object(fields)
+}
+
+async fn world() -> World {
+    World::new().await.with_admission(Arc::new(ServiceAccountAdmission::default()))
+}
+
+async fn publish_api(world: &World) {
+    let metadata = json!({ "name": ROOT_CA, "namespace": "default" });
+    world
+        .create(object(json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata })))
+        .await;
+}
+
+#[tokio::test]
+async fn a_pod_gets_an_account_that_exists() {
+    let world = world().await;
+    let strict = world.objects.clone().with_admission(Arc::new(PodAccounts));
+    let refused = strict.create(pod("early", "web")).await.unwrap_err();
+    assert!(refused.to_string().contains("serviceaccount \"default\" not found"), "{refused}");
+    let early = world.create(pod("early", "web")).await;
+    assert_eq!(early.body["spec"]["serviceAccountName"], NAME);
+
+    let of_robot = with_spec(pod("other", "web"), &json!({ "serviceAccount": "robot" }));
+    let refused = world.objects.create(of_robot.clone()).await.unwrap_err();
+    assert!(refused.to_string().contains("serviceaccount \"robot\" not found"), "{refused}");
+    world.create(service_account("robot", json!({}))).await;
+    assert_eq!(world.create(of_robot).await.body["spec"]["serviceAccountName"], "robot");
+}
+
+#[tokio::test]
+async fn a_pod_without_pull_secrets_gets_those_of_its_account() {
+    let world = world().await;
+    let secrets = |name: &str| json!({ "imagePullSecrets": [{ "name": name }] });
+    world.create(service_account(NAME, secrets("shared"))).await;
+    for (spec, expected) in [(json!({}), "shared"), (secrets("own"), "own")] {
+        let pod = world.create(with_spec(pod(expected, "web"), &spec)).await;
+        assert_eq!(pod.body["spec"]["imagePullSecrets"], secrets(expected)["imagePullSecrets"]);
+    }
+}
+
+#[tokio::test]
+async fn the_token_is_mounted_where_there_is_an_api_and_nobody_opts_out() {
+    let world = world().await;
+    assert_eq!(world.create(pod("no-api", "web")).await.pointer("/spec/volumes"), None);
+    publish_api(&world).await;
+    world.create(service_account("shy", json!({ "automountServiceAccountToken": false }))).await;
+    for (name, account, automount, is_mounted) in [
+        ("a", NAME, None, true),
+        ("b", NAME, Some(false), false),
+        ("c", "shy", None, false),
+        ("d", "shy", Some(true), true),
+    ] {
+        let mut spec = json!({ "serviceAccountName": account });
+        if let Some(automount) = automount {
+            spec["automountServiceAccountToken"] = json!(automount);
+        }
+        let pod = world.create(with_spec(pod(name, "web"), &spec)).await;
+        let volume = pod.pointer("/spec/volumes/0/name");
+        assert_eq!(volume.is_some(), is_mounted, "{name}");
+        assert_eq!(pod.pointer("/spec/containers/0/volumeMounts/0/name"), volume);
+    }
+}
+
+#[tokio::test]
+async fn own_mounts_stay_and_the_manifest_can_be_applied_again() {
+    let world = world().await;
+    publish_api(&world).await;
+    let container = |name: &str, path: &str| json!({ "name": name, "image": "web:1", "volumeMounts": [{ "name": "own", "mountPath": path }] });
+    let containers = [container("a", MOUNT_PATH), container("b", "/data")];
+    let spec = json!({ "containers": containers, "volumes": [{ "name": "own", "emptyDir": {} }] });
+    let manifest = with_spec(pod("web", "web"), &spec);
+    let pod = world.objects.apply(manifest.clone()).await.unwrap().object;
+    assert_eq!(pod.pointer("/spec/containers/0/volumeMounts/1"), None);
+    assert_eq!(pod.body["spec"]["containers"][1]["volumeMounts"][1]["mountPath"], MOUNT_PATH);
+    assert_eq!(world.objects.apply(manifest).await.unwrap().action, Action::Unchanged);
+}
+
+#[tokio::test]
+async fn the_volume_is_left_to_the_agents_until_all_are_upgraded() {
+    let world = world().await;
+    publish_api(&world).await;
+    let status = json!({ "nodeInfo": { "kubeletVersion": "quorate-0.1.0" } });
+    let node = json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": "a" }, "status": status });
+    world.create_with_status(object(node)).await;
+    assert!(world.create(pod("during", "web")).await.pointer("/spec/volumes").is_none());
+    world.delete("/Node", None, "a").await;
+    assert!(world.create(pod("after", "web")).await.pointer("/spec/volumes").is_some());
+}
