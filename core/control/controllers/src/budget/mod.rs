@@ -9,7 +9,7 @@ mod plan;
 mod selected_pods;
 
 use crate::objects::condition::Condition;
-use crate::objects::{condition, edit, select};
+use crate::objects::{condition, edit, pods, select};
 use crate::workload::cache::WorkloadCache;
 use crate::workload::pod_view::{CachedPods, PodView};
 use async_trait::async_trait;
@@ -21,9 +21,14 @@ use quorate_reconcile::{
 use quorate_resources::{Object, Registry, Typed, timestamp};
 use quorate_types::{GroupKind, ObjectKey, Selector};
 use selected_pods::{SelectedPods, View};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use std::iter::once;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a pod in `status.disruptedPods` counts as going away, and how often that is checked.
+const DELETION_TIMEOUT_SECS: i64 = 120;
+const RECHECK: Duration = Duration::from_secs(10);
 
 /// The controller.
 #[derive(Debug, Default)]
@@ -53,17 +58,37 @@ impl Reconciler for Budgets {
         let selector = selector_of(&budget);
         let view = View { snapshot, budget: &budget, selector: selector.as_ref() };
         let pods = self.pods.look(key, view);
-        let counts = counts(snapshot, cx.objects().registry(), &budget, &pods);
+        let disrupted = disrupted(snapshot, &budget.object, cx.now().as_secs());
+        let going = disrupted.keys().filter(|name| pods.is_healthy(name)).count();
+        let counts = counts(snapshot, cx.objects().registry(), &budget, &pods, going);
         let notice = notice(&budget, &pods, &counts);
         self.pods.keep(key, view.seen(pods), []);
-        let status = status(&budget, counts, &timestamp::format(cx.now()));
-        let Some(change) = edit::status(&budget.object, status) else { return Ok(Next::Done) };
+        let mut status = status(&budget, counts, &timestamp::format(cx.now()));
+        let mut next = Next::Done;
+        if !disrupted.is_empty() {
+            (status["disruptedPods"], next) = (Value::Object(disrupted), Next::After(RECHECK));
+        }
+        let Some(change) = edit::status(&budget.object, status) else { return Ok(next) };
         cx.commit(vec![change]).await?;
         if let Some((kind, reason, message)) = notice {
             cx.event(&budget.object, kind, reason, message).await;
         }
-        Ok(Next::Done)
+        Ok(next)
     }
+}
+
+/// The entries of `status.disruptedPods` whose pods are still expected to be deleted. Only clients write them, because
+/// an eviction deletes its pod in the same transaction.
+fn disrupted(snapshot: &Snapshot, budget: &Object, now: i64) -> Map<String, Value> {
+    let is_expected = |(name, time): &(&String, &Value)| {
+        let time = time.as_str().and_then(timestamp::parse);
+        let pod = pods::named(snapshot, budget.metadata.namespace.as_deref(), [*name]);
+        time.is_some_and(|time| now < time.saturating_add(DELETION_TIMEOUT_SECS))
+            && pod.iter().any(|pod| !pod.metadata.is_deleting())
+    };
+    let entries = budget.pointer("/status/disruptedPods").and_then(Value::as_object);
+    let entries = entries.into_iter().flatten().filter(is_expected);
+    entries.map(|(name, time)| (name.clone(), time.clone())).collect()
 }
 
 /// The event for a budget whose status changes.
@@ -128,11 +153,12 @@ fn counts(
     registry: &Registry,
     budget: &Typed<PodDisruptionBudget>,
     pods: &SelectedPods,
+    disrupted: usize,
 ) -> Result<Counts, String> {
     let Some(spec) = &budget.spec else { return Ok(Counts::default()) };
     let scale = if plan::needs_scale(spec) { pods.scale(snapshot, registry)? } else { 0 };
     let count = |number: usize| i32::try_from(number).unwrap_or(i32::MAX);
-    Ok(plan::counts(spec, count(pods.len()), scale, count(pods.healthy)))
+    Ok(plan::counts(spec, count(pods.len()), scale, count(pods.healthy - disrupted)))
 }
 
 /// The budgets in the namespace of a changed object that can be scaled.

@@ -71,6 +71,10 @@ impl SelectedPods {
         self.pods.len()
     }
 
+    pub(super) fn is_healthy(&self, name: &str) -> bool {
+        self.pods.get(name).is_some_and(|pod| pod.is_healthy)
+    }
+
     /// The number of replicas that the pods' controllers want. Pods without a controller are left
     /// out, as in Kubernetes.
     pub(super) fn scale(&self, snapshot: &Snapshot, registry: &Registry) -> Result<i32, String> {

@@ -42,6 +42,27 @@ fn budget(spec: &Value) -> Object {
 }
 
 #[tokio::test]
+async fn a_disrupted_pod_is_not_healthy_for_two_minutes() {
+    let world = World::new().await;
+    world.create(pod("a", "web")).await;
+    world.set_pod_status("a", running_status("a")).await;
+    let now = timestamp::format(quorate_seams::Clock::wall(&*world.clock));
+    let mut budget = world.create(budget(&json!({ "minAvailable": 0 }))).await;
+    edit::set_field(&mut budget, &["status", "disruptedPods"], json!({ "a": now, "gone": now }));
+    world.objects.update_status(budget).await.unwrap();
+    let _running = world.start(vec![Arc::new(Budgets::default())]);
+    let of = "policy/PodDisruptionBudget";
+    let status = world.status_when(of, "web", |status| status["expectedPods"] == 1).await;
+    assert_eq!(
+        (&status["disruptedPods"], &status["currentHealthy"]),
+        (&json!({ "a": now }), &json!(0))
+    );
+    world.pass(Duration::from_secs(130)).await;
+    let status = world.status_when(of, "web", |status| status["currentHealthy"] == 1).await;
+    assert_eq!(status.get("disruptedPods"), None);
+}
+
+#[tokio::test]
 async fn a_budget_follows_its_pods_and_their_owner() {
     let world = World::new().await;
     let _running = world.start(all(ControllerOptions::default()));

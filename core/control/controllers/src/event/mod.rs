@@ -66,12 +66,12 @@ impl Reconciler for Events {
     }
 }
 
-/// When an event last occurred, in seconds since the Unix epoch.
+/// When an event last occurred, or was created if that is later, in seconds since the Unix epoch.
 fn seen(event: &Object) -> i64 {
     let fields = ["/series/lastObservedTime", "/lastTimestamp", "/eventTime", "/firstTimestamp"];
     let times = fields.iter().filter_map(|field| event.pointer(field)?.as_str());
     let times = times.chain(event.metadata.creation_timestamp.as_deref());
-    times.filter_map(timestamp::parse).next().unwrap_or(0)
+    times.filter_map(timestamp::parse).max().unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -96,10 +96,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn events_expire_an_hour_after_they_were_last_seen() {
+    async fn events_expire_an_hour_after_they_were_last_seen_or_created() {
         let world = World::new().await;
-        create(&world, "old", 3590).await;
-        create(&world, "new", 0).await;
+        create(&world, "old", 0).await;
+        world.clock.advance(Duration::from_secs(3590));
+        create(&world, "new", 86_400).await;
         let _running = world.start(vec![Arc::new(Events::default())]);
         world.settled().await;
         assert_eq!(left(&world.cache.snapshot()).len(), 2);
@@ -111,8 +112,9 @@ mod tests {
     async fn events_that_end_together_are_deleted_in_one_call() {
         let world = World::new().await;
         for number in 0..100 {
-            create(&world, &format!("e{number}"), 3590).await;
+            create(&world, &format!("e{number}"), 0).await;
         }
+        world.clock.advance(Duration::from_secs(3590));
         let running = world.start(vec![Arc::new(Events::default())]);
         world.pass(Duration::from_secs(20)).await;
         world.wait("all are gone", |it| left(it).is_empty()).await;

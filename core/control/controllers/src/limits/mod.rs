@@ -75,6 +75,10 @@ impl Admission for Limits {
             limits.iter().filter(|limit| limit.kind == "Container").for_each(|limit| {
                 fill(object, limit);
             });
+            // What follows from requests and limits, such as the QoS class.
+            if let Some(info) = objects.registry().kind(&kind).filter(|_| !limits.is_empty()) {
+                (info.default)(object);
+            }
             check::pod(object, &limits)
         } else {
             check::claim(object, &limits)

@@ -1,6 +1,7 @@
 //! The namespace controller: deletes the contents of a terminating namespace, then the namespace.
 //!
-//! Guarantees: all objects in the namespace are deleted, pods gracefully; one that cannot be
+//! Guarantees: all objects in the namespace are deleted. Pods go first, gracefully, so that none outlives
+//! the NetworkPolicies that protect it. Otherwise an object that cannot be
 //! deleted does not block the others. The namespace itself is deleted when the store, not just the
 //! cache, has no more objects in it. Until then its conditions say what it waits for. Nothing can
 //! be created in a terminating namespace, so the deletion always finishes.
@@ -11,8 +12,9 @@ mod plan;
 use crate::objects::{edit, namespaces};
 use async_trait::async_trait;
 use conditions::Remaining;
+use quorate_kinds::Pod;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
-use quorate_resources::{Change, Object, timestamp};
+use quorate_resources::{Change, Kind, Object, timestamp};
 use quorate_store::RangeRequest;
 use quorate_types::{GroupKind, ObjectKey};
 use std::sync::Arc;
@@ -62,7 +64,7 @@ impl Reconciler for Namespaces {
 }
 
 /// The namespace of a change, if it is terminating and there is something to do: an object in it
-/// has to be deleted, or the last one is gone. So deleting many objects does not evaluate all
+/// has to be deleted, or the last one or the last pod is gone. So deleting many objects does not evaluate all
 /// others each time.
 fn waiting(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
     let namespace = change.key.namespace.as_deref();
@@ -70,20 +72,25 @@ fn waiting(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
     let Some(namespace) = terminating else { return Vec::new() };
     let to_delete = change.new.as_ref().is_some_and(|object| !object.metadata.is_deleting());
     let mut kinds = std::iter::once(&change.kind).chain(snapshot.kinds());
-    if to_delete || kinds.all(|kind| snapshot.keys_in(kind, namespace).next().is_none()) {
+    let are_gone = |kind: &GroupKind| snapshot.keys_in(kind, namespace).next().is_none();
+    let was_last_pod = change.kind == Pod::group_kind() && are_gone(&change.kind);
+    if to_delete || was_last_pod || kinds.all(are_gone) {
         return vec![ObjectKey::cluster(namespace)];
     }
     Vec::new()
 }
 
-/// Deletes every object in a namespace that is not being deleted yet, in portions, because there
+/// Deletes the pods of a namespace, or if there are none every object, unless they are being deleted; in portions, because there
 /// may be very many. Returns what is left, and why a deletion was rejected; `None` if there was
 /// nothing.
 async fn delete_all(
     cx: &Context,
     namespace: &str,
 ) -> Result<Option<(Remaining, Option<Error>)>, Error> {
-    let kinds: Vec<GroupKind> = cx.snapshot().kinds().cloned().collect();
+    let kinds: Vec<GroupKind> = match cx.snapshot().keys_in(&Pod::group_kind(), namespace).next() {
+        Some(_) => vec![Pod::group_kind()],
+        None => cx.snapshot().kinds().cloned().collect(),
+    };
     let (mut remaining, mut refused, mut any) = (Remaining::default(), None, false);
     for kind in &kinds {
         let keys: Vec<ObjectKey> = cx.snapshot().keys_in(kind, namespace).cloned().collect();

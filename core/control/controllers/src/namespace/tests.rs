@@ -38,7 +38,7 @@ fn only_our_own_finalizer_is_taken_off() {
 }
 
 #[tokio::test]
-async fn a_deleted_namespace_takes_everything_with_it_but_waits_for_pods_to_end() {
+async fn a_deleted_namespace_takes_its_pods_with_it_and_then_everything_else() {
     let world = World::new().await;
     world.create(deployment("web", 0)).await;
     world.create(service("web")).await;
@@ -47,13 +47,13 @@ async fn a_deleted_namespace_takes_everything_with_it_but_waits_for_pods_to_end(
     let _running = world.start(vec![Arc::new(Namespaces)]);
     world.delete("/Namespace", None, "shop").await;
     world
-        .wait("only the running pod is left", |snapshot| {
-            let left = contents(snapshot, "shop");
-            left.len() == 1 && left[0].metadata.is_deleting()
+        .wait("the running pod terminates", |snapshot| {
+            let pods = crate::testing::pods(snapshot);
+            pods.len() == 1 && pods[0].metadata.is_deleting()
         })
         .await;
 
-    assert!(shop(&world.settled().await).is_some(), "it waits for the pod");
+    assert_eq!(contents(&world.settled().await, "shop").len(), 3, "all else waits for the pod");
     world.confirm_end("running").await;
     world.wait("the namespace is gone", |s| shop(s).is_none()).await;
     let all = world.store.range(RangeRequest::prefix("/registry/")).await.unwrap();
