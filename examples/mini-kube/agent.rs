@@ -29,6 +29,7 @@ async fn join(options: &Agent) -> Result<Worker> {
     if let Some(range) = options.pod_addresses {
         worker = worker.pod_addresses(range);
     }
+    worker = worker.allowed_unsafe_sysctls(&options.node.allowed_unsafe_sysctls);
     worker = worker.network_backend(options.node.network_backend.clone());
     worker.join(&options.servers, &options.token()?).await
 }

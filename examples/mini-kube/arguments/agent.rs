@@ -49,6 +49,9 @@ pub(crate) struct Node {
     /// Directory that pods may mount as a hostPath volume; repeatable.
     #[arg(long = "host-path", value_name = "DIR")]
     pub(crate) host_paths: Vec<PathBuf>,
+    /// Kernel parameters that pods may set besides the safe ones, such as net.core.*; separated by commas.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub(crate) allowed_unsafe_sysctls: Vec<String>,
     /// How packets travel to pods on other machines; the same for all nodes of a cluster:
     ///   host-gw    Plain routes; all machines must be in one layer-2 network
     ///   wireguard  Encrypted by the kernel's WireGuard module
@@ -99,6 +102,7 @@ impl Node {
             builder = builder.docker(socket);
         }
         let builder = self.host_paths.iter().fold(builder, ClusterBuilder::host_path);
+        let builder = builder.allowed_unsafe_sysctls(&self.allowed_unsafe_sysctls);
         builder.network_backend(self.network_backend.clone())
     }
 }

@@ -81,6 +81,7 @@ mod supervise;
 mod time;
 mod usage;
 mod volumes;
+mod with_tokens;
 mod workloads;
 
 pub use address::PodAddresses;
@@ -93,3 +94,4 @@ pub use machine::RestartBackOff;
 pub use options::{AgentOptions, MemoryPressure};
 pub use state::{AgentStatus, LeaseState};
 pub use stop_pods::stop_pods;
+pub use with_tokens::{CreateToken, WithTokens};

@@ -1,8 +1,6 @@
 //! Nodes in this process: each is an agent with its executors.
 
 #[cfg(feature = "server")]
-mod agent_objects;
-#[cfg(feature = "server")]
 pub(crate) mod clients;
 mod context;
 #[cfg(feature = "docker")]
@@ -98,6 +96,8 @@ impl NodeLauncher {
 /// The view of the control plane for an agent in this process.
 pub(crate) fn control_plane(objects: Objects) -> impl quorate_agent::ControlPlane {
     #[cfg(feature = "server")]
-    let objects = agent_objects::AgentObjects(objects);
+    let objects = quorate_agent::WithTokens::new(objects, |objects, account, request| {
+        Box::pin(quorate_serving::create_account_token(objects, account, request))
+    });
     objects
 }

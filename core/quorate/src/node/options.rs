@@ -38,6 +38,7 @@ pub(crate) struct NodeOptions {
     /// Whether nodes run without the process executor.
     shim_failed: bool,
     pub(crate) host_paths: Vec<PathBuf>,
+    pub(crate) unsafe_sysctls: Vec<String>,
     pub(crate) labels: BTreeMap<String, String>,
     pub(crate) executors: Vec<ExecutorFactory>,
     pub(crate) drivers: Vec<Arc<dyn VolumeDriver>>,
@@ -78,6 +79,16 @@ macro_rules! node_settings {
             #[must_use]
             pub fn host_path(mut self, dir: impl Into<std::path::PathBuf>) -> Self {
                 self.node.host_paths.push(crate::paths::absolute(dir));
+                self
+            }
+
+            /// Allows pods to set these kernel parameters besides the safe ones: by name, or by a prefix followed by `*`.
+            #[must_use]
+            pub fn allowed_unsafe_sysctls<S: Into<String>>(
+                mut self,
+                patterns: impl IntoIterator<Item = S>,
+            ) -> Self {
+                self.node.unsafe_sysctls.extend(patterns.into_iter().map(Into::into));
                 self
             }
 
@@ -225,7 +236,9 @@ impl NodeOptions {
             reason: format!("cannot create a certificate: {error}"),
         })?;
         let (resources, drivers) = (self.resources.clone(), self.drivers.clone());
+        let sysctls = self.unsafe_sysctls.clone();
         Ok(move |agent: AgentBuilder| {
+            let agent = agent.allowed_unsafe_sysctls(sysctls);
             let agent = backends.into_iter().fold(agent, AgentBuilder::network_backend);
             drivers.into_iter().fold(agent, AgentBuilder::volume_driver).resources(resources)
         })

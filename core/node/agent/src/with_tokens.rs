@@ -1,18 +1,34 @@
 //! Access to the control plane for agents in the same process: objects, and tokens of service accounts.
 
+use crate::{ControlPlane, StatusChange};
 use async_trait::async_trait;
-use quorate_agent::{ControlPlane, StatusChange};
+use futures::future::BoxFuture;
 use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
 use quorate_resources::{DeleteOptions, Error, Object, Objects};
 use quorate_seams::Seams;
 use quorate_types::{GroupKind, ObjectKey};
 
-/// Objects for an [`Agent`](quorate_agent::Agent).
+/// Issues a token of a service account.
+pub type CreateToken = for<'a> fn(
+    &'a Objects,
+    &'a ObjectKey,
+    TokenRequestSpec,
+) -> BoxFuture<'a, Result<String, Error>>;
+
+/// A [`ControlPlane`] in the agent's process that also issues tokens, which [`Objects`] alone cannot.
 #[derive(Clone, Debug)]
-pub(super) struct AgentObjects(pub(super) Objects);
+pub struct WithTokens(Objects, CreateToken);
+
+impl WithTokens {
+    /// These objects, with tokens from this function.
+    #[must_use]
+    pub fn new(objects: Objects, create_token: CreateToken) -> Self {
+        Self(objects, create_token)
+    }
+}
 
 #[async_trait]
-impl ControlPlane for AgentObjects {
+impl ControlPlane for WithTokens {
     fn seams(&self) -> &Seams {
         self.0.seams()
     }
@@ -59,6 +75,6 @@ impl ControlPlane for AgentObjects {
         account: &ObjectKey,
         request: TokenRequestSpec,
     ) -> Result<String, Error> {
-        quorate_serving::create_account_token(&self.0, account, request).await
+        (self.1)(&self.0, account, request).await
     }
 }
