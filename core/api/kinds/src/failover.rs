@@ -85,7 +85,9 @@ mod tests {
         let registry = crate::registry();
         let info = registry.resolve(&object.api_version, &object.kind).unwrap();
         (info.default)(&mut object);
-        (info.validate)(&object, old).into_iter().map(|error| error.message).collect()
+        let mut old = old.cloned();
+        old.iter_mut().for_each(info.default);
+        (info.validate)(&object, old.as_ref()).into_iter().map(|error| error.message).collect()
     }
 
     #[test]

@@ -5,7 +5,10 @@
 //! Services have their own rules in the network's admission, because their fields change with their
 //! type.
 
-use crate::json::{Fields, child_or_new, is_empty, items_mut};
+use crate::amounts::quantity;
+use crate::default::JOB_LABELS;
+use crate::image;
+use crate::json::{Fields, child_mut, child_or_new, fill, fill_empty, is_empty, items_mut};
 use serde_json::Value;
 
 /// Fields of the spec, by API version and kind.
@@ -34,6 +37,13 @@ pub fn keep_given(object: &mut Value, present: &Value) {
         }
         return;
     }
+    if let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) {
+        match (present["apiVersion"].as_str(), present["kind"].as_str()) {
+            (Some("batch/v1"), Some("Job")) => keep_of_job(spec, &present["spec"]),
+            (Some("v1"), Some("Pod")) => keep_pull_policies(spec, &present["spec"]),
+            _ => {}
+        }
+    }
     if present["kind"] == SIGNING_REQUEST && object.is_object() {
         object["spec"] = present["spec"].clone();
         return;
@@ -51,9 +61,50 @@ pub fn keep_given(object: &mut Value, present: &Value) {
     }
 }
 
+/// Keeps the generated selector of a job and the labels that it selects.
+fn keep_of_job(spec: &mut Fields, present: &Value) {
+    let is_generated = present["manualSelector"] != true;
+    if is_generated && !present["selector"].is_null() {
+        fill(spec, "selector", present["selector"].clone());
+    }
+    let Some(template) = child_mut(spec, "template") else { return };
+    if let Some(pod) = child_mut(template, "spec") {
+        keep_former_defaults(pod, &present["template"]["spec"]);
+    }
+    for name in JOB_LABELS.iter().filter(|_| is_generated) {
+        if let Some(value) = present["template"]["metadata"]["labels"].get(name)
+            && let Some(metadata) = child_or_new(template, "metadata")
+            && let Some(labels) = child_or_new(metadata, "labels")
+        {
+            fill(labels, name, value.clone());
+        }
+    }
+}
+
+/// Keeps `Always` for names that are not image references, such as paths: former versions chose it.
+fn keep_pull_policies(spec: &mut Fields, present: &Value) {
+    for list in ["containers", "initContainers"] {
+        let former = present[list].as_array().into_iter().flatten();
+        for (container, former) in items_mut(spec, list).zip(former) {
+            if former["imagePullPolicy"] == "Always"
+                && container.get("image") == former.get("image")
+                && former["image"].as_str().is_some_and(|name| !image::is_reference(name))
+            {
+                fill_empty(container, "imagePullPolicy", "Always");
+            }
+        }
+    }
+}
+
 /// Keeps values that templates got as defaults in former versions and that now only pods get.
 /// Otherwise an unchanged manifest would replace all pods.
 fn keep_former_defaults(template: &mut Fields, present: &Value) {
+    keep_pull_policies(template, present);
+    let grace = "terminationGracePeriodSeconds";
+    let is_negative = template.get(grace).and_then(Value::as_i64).is_some_and(i64::is_negative);
+    if is_negative && present[grace] == 1 {
+        template.insert(grace.to_owned(), 1.into());
+    }
     let links = "enableServiceLinks";
     if present[links] == true {
         template.entry(links).or_insert(true.into());
@@ -76,8 +127,9 @@ fn keep_requests(container: &mut Fields, former: &Value) {
     };
     let limits = resources.get("limits").and_then(Value::as_object).cloned().unwrap_or_default();
     for (name, limit) in limits {
-        if former["limits"].get(&name) == Some(&limit)
-            && former["requests"].get(&name) == Some(&limit)
+        let is_kept = |list: &str| quantity(&former[list][&name]) == quantity(&limit);
+        if is_kept("limits")
+            && is_kept("requests")
             && let Some(requests) = child_or_new(resources, "requests")
         {
             requests.entry(name).or_insert(limit);
@@ -108,6 +160,21 @@ mod tests {
             &json!({ "apiVersion": "v1", "kind": "Secret", "spec": { "a": 1 } }),
         );
         assert_eq!(other, json!({ "spec": {} }));
+    }
+
+    #[test]
+    fn the_manifest_of_a_job_keeps_its_selector_and_former_pull_policies() {
+        let job = |spec: Value| json!({ "apiVersion": "batch/v1", "kind": "Job", "spec": spec });
+        let containers = json!([{ "image": "/bin/a" }, { "image": "a:1" }]);
+        let mut manifest = job(json!({ "template": { "spec": { "containers": containers } } }));
+        let mut expected = manifest.clone();
+        expected["spec"]["selector"] = json!({ "matchLabels": { "controller-uid": "u" } });
+        expected["spec"]["template"]["metadata"] = json!({ "labels": { "controller-uid": "u" } });
+        expected["spec"]["template"]["spec"]["containers"][0]["imagePullPolicy"] = json!("Always");
+        let mut present = expected.clone();
+        present["spec"]["template"]["spec"]["containers"][1]["imagePullPolicy"] = json!("Always");
+        keep_given(&mut manifest, &present);
+        assert_eq!(manifest, expected);
     }
 
     #[test]

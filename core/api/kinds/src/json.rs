@@ -2,6 +2,7 @@
 
 use quorate_resources::{FieldError, FieldReason, Object, field};
 use serde_json::{Map, Value};
+use std::fmt;
 
 /// An object's fields.
 pub(crate) type Fields = Map<String, Value>;
@@ -77,7 +78,8 @@ pub(crate) fn items_mut<'f>(
     items.into_iter().flatten().filter_map(Value::as_object_mut)
 }
 
-/// A value that may be missing, with its path.
+/// A value that may be missing, with its path. If the path is empty, so are those of all values
+/// below it: see [`At::inspect`].
 #[derive(Clone, Debug)]
 pub(crate) struct At<'v> {
     pub(crate) value: &'v Value,
@@ -90,7 +92,10 @@ const ABSENT: &Value = &Value::Null;
 /// names need no brackets.
 fn child(path: &str, name: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
-    if path.is_empty() || name.is_empty() || !name.bytes().all(plain) {
+    if path.is_empty() {
+        return String::new();
+    }
+    if name.is_empty() || !name.bytes().all(plain) {
         return field::child(path, name);
     }
     [path, ".", name].concat()
@@ -109,16 +114,59 @@ impl<'v> At<'v> {
 
     /// The entry of a map with keys chosen by users, with its path in Kubernetes' notation for map
     /// keys.
-    #[cfg(feature = "schemas")]
     pub(crate) fn entry(&self, key: &str) -> Self {
-        let value = self.value.get(key).unwrap_or(ABSENT);
-        Self { value, path: format!("{}[{key}]", self.path) }
+        self.below(self.value.get(key).unwrap_or(ABSENT), format_args!("[{key}]"))
+    }
+
+    /// A field whose name follows a dot in the path, whatever characters it has.
+    pub(crate) fn dotted(&self, name: &str) -> Self {
+        self.below(self.value.get(name).unwrap_or(ABSENT), format_args!(".{name}"))
+    }
+
+    /// Another value under this path. Kubernetes reports some errors at a path where the value is not.
+    pub(crate) fn holding<'o>(&self, value: &'o Value) -> At<'o> {
+        At { value, path: self.path.clone() }
+    }
+
+    fn below(&self, value: &'v Value, step: fmt::Arguments<'_>) -> Self {
+        let path =
+            if self.path.is_empty() { String::new() } else { format!("{}{step}", self.path) };
+        Self { value, path }
+    }
+
+    /// Adds what `find` finds in the value. Most values are valid and paths cost more than the
+    /// checks, so it runs without paths first, and again with them only if it has found something.
+    pub(crate) fn inspect<T>(&self, found: &mut Vec<T>, find: impl Fn(&Self, &mut Vec<T>)) {
+        let before = found.len();
+        find(&Self { value: self.value, path: String::new() }, found);
+        if found.len() > before && !self.path.is_empty() {
+            found.truncate(before);
+            find(self, found);
+        }
     }
 
     pub(crate) fn items(&self) -> impl Iterator<Item = Self> + use<'v> {
-        let path = self.path.clone();
+        let list = self.clone();
         let items = self.value.as_array().into_iter().flatten().enumerate();
-        items.map(move |(index, value)| Self { value, path: field::item(&path, index) })
+        items.map(move |(index, value)| list.below(value, format_args!("[{index}]")))
+    }
+
+    /// The number of items in a list.
+    pub(crate) fn count(&self) -> usize {
+        self.value.as_array().map_or(0, Vec::len)
+    }
+
+    /// The keys of a map.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &'v str> + use<'v> {
+        self.value.as_object().into_iter().flat_map(Map::keys).map(String::as_str)
+    }
+
+    pub(crate) fn is_true(&self) -> bool {
+        *self.value == true
+    }
+
+    pub(crate) fn forbidden(&self, message: impl Into<String>) -> FieldError {
+        self.fault(FieldReason::Forbidden, message)
     }
 
     pub(crate) fn entries(&self) -> impl Iterator<Item = (&'v str, Self)> + use<'v> {
@@ -165,11 +213,27 @@ mod tests {
 
     #[test]
     fn paths_are_those_of_all_other_errors() {
-        for (path, name) in
-            [("a", "b"), ("a.b[0]", "c_1"), ("", "a"), ("a", ""), ("a", "b/c"), ("a", "é")]
-        {
+        for (path, name) in [("a", "b"), ("a.b[0]", "c_1"), ("a", ""), ("a", "b/c"), ("a", "é")] {
             assert_eq!(child(path, name), field::child(path, name));
         }
+    }
+
+    #[test]
+    fn paths_are_made_only_if_something_is_found() {
+        let value = json!({ "list": [{ "a": 1 }, { "a": -1 }] });
+        let (top, seen) = (At { value: &value, path: "spec".into() }, std::cell::Cell::new(0));
+        let below = |limit: i64| {
+            let mut found = Vec::new();
+            top.inspect(&mut found, |at, found| {
+                for number in at.field("list").items().map(|item| item.entry("a")) {
+                    seen.set(seen.get() + number.path.len());
+                    found.extend((number.integer() < Some(limit)).then_some(number.path));
+                }
+            });
+            found
+        };
+        assert_eq!((below(-1).len(), seen.get()), (0, 0));
+        assert_eq!(below(0), ["spec.list[1][a]"]);
     }
 
     #[test]

@@ -21,12 +21,16 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod amounts;
+mod app_armor;
 mod column;
 pub mod cron;
 mod default;
 mod defined;
+mod equivalent;
 pub mod failover;
 mod given;
+mod image;
 mod info;
 mod json;
 mod merge;
@@ -43,7 +47,9 @@ mod validate;
 #[cfg(feature = "schemas")]
 mod warn;
 
+pub use default::count_template_generation;
 pub use defined::defined;
+pub use equivalent::{same_resources, same_template};
 pub use given::keep_given;
 pub use info::registry;
 pub use k8s_openapi;

@@ -41,7 +41,7 @@ impl Field {
         names: Names,
     ) -> Result<Self, ScheduleError> {
         let mut all = Self { bits: 0, any: false };
-        for part in text.split(',') {
+        for part in text.split(',').filter(|part| !part.is_empty()) {
             let part = range(part, low, high, names).map_err(|reason| ScheduleError::Field {
                 text: text.to_owned(),
                 name,
@@ -62,7 +62,7 @@ fn range(text: &str, low: u32, high: u32, names: Names) -> Result<Field, String>
             (span, Some(step.ok_or_else(|| format!("the step of {text:?} must be above 0"))?))
         }
     };
-    let is_open = matches!(span, "*" | "?");
+    let is_open = matches!(span.split('-').next(), Some("*" | "?"));
     let (from, to) = match span.split_once('-') {
         _ if is_open => (low, high),
         Some((from, to)) => (number(from, names)?, number(to, names)?),
@@ -90,21 +90,32 @@ fn number(text: &str, names: Names) -> Result<u32, String> {
     }
 }
 
-/// Parses a duration such as `1h30m10s`, which must be at least one second.
+/// Parses a duration such as `1h30m10s` or `1.5h` into whole seconds, at least one.
 pub(super) fn duration(text: &str) -> Option<i64> {
-    let (mut total, mut rest) = (0i64, text);
-    while !rest.is_empty() {
-        let end = rest.find(|c: char| !c.is_ascii_digit())?;
-        let amount: i64 = rest[..end].parse().ok()?;
-        let unit = rest[end..].chars().next()?;
-        let seconds = match unit {
-            'h' => 3600,
-            'm' => 60,
-            's' => 1,
+    const SECOND: i128 = 1_000_000_000;
+    let in_number = |c: char| c.is_ascii_digit() || c == '.';
+    let mut rest = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let mut nanos = 0i128;
+    while rest != "0" || rest.len() + 1 < text.len() {
+        let (number, tail) = rest.split_at(rest.find(|c| !in_number(c))?);
+        let (unit, tail) = tail.split_at(tail.find(in_number).unwrap_or(tail.len()));
+        let unit = match unit {
+            "h" => 3600 * SECOND,
+            "m" => 60 * SECOND,
+            "s" => SECOND,
+            "ms" => 1_000_000,
+            "us" | "µs" | "μs" => 1000,
+            "ns" => 1,
             _ => return None,
         };
-        total = total.checked_add(amount.checked_mul(seconds)?)?;
-        rest = &rest[end + unit.len_utf8()..];
+        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+        let digits = i128::from(format!("{whole}{fraction}").parse::<i64>().ok()?);
+        nanos += digits * unit / 10i128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+        if tail.is_empty() {
+            break;
+        }
+        rest = tail;
     }
-    (total > 0).then_some(total)
+    let seconds = i64::try_from(nanos).ok()? / 1_000_000_000;
+    Some(if text.starts_with('-') { 1 } else { seconds.max(1) })
 }

@@ -33,6 +33,8 @@ fn schedules_fire_at_their_times() {
             "2026-01-01T00:00:00Z",
             &["2026-01-01T01:30:00Z", "2026-01-01T03:00:00Z"],
         ),
+        ("@every 1.5h500ms", None, "2026-01-01T00:00:00Z", &["2026-01-01T01:30:00Z"]),
+        ("@every 0", None, "2026-01-01T00:00:00Z", &["2026-01-01T00:00:01Z"]),
         ("30 9 * * MON-fri", None, "2026-01-02T10:00:00Z", &["2026-01-05T09:30:00Z"]),
         ("0 0 29 feb ?", None, "2026-01-01T00:00:00Z", &["2028-02-29T00:00:00Z"]),
         // One of the days has to match if both are restricted.
@@ -84,7 +86,7 @@ fn invalid_schedules_are_rejected_by_field() {
         ("a * * * *", "not a number"),
         ("@often", "@hourly"),
         ("@every soon", "@every"),
-        ("@every 0s", "@every"),
+        ("@every 5", "@every"),
         ("TZ=UTC 0 * * * *", "timeZone"),
     ] {
         let error = Schedule::parse(text, None).unwrap_err().to_string();

@@ -4,7 +4,7 @@ use super::unreported;
 use super::workload::template;
 use crate::json::{Fields, child_mut, child_or_new, fill, fill_empty, items_mut};
 use quorate_resources::Object;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 /// The label by which a job selects its pods: the job's uid.
 const CONTROLLER_UID: &str = "batch.kubernetes.io/controller-uid";
@@ -25,14 +25,15 @@ pub(crate) fn job(object: &mut Object) {
     fill(spec, "backoffLimit", if per_index { i32::MAX } else { 6 });
     fill(spec, "completionMode", "NonIndexed");
     fill(spec, "suspend", false);
+    fill(spec, "manualSelector", false);
     let by_policy = spec.contains_key("podFailurePolicy");
     fill(spec, "podReplacementPolicy", if by_policy { "Failed" } else { "TerminatingOrFailed" });
     failure_policy(spec);
     template(spec);
     let is_manual = spec.get("manualSelector") == Some(&Value::Bool(true));
-    if let Some(uid) = uid.filter(|_| !is_manual) {
-        if is_new && forget(spec, uid.as_str()) {
-            object.metadata.labels.retain(|name, _| !LABELS.contains(&name.as_str()));
+    if let Some(uid) = uid.filter(|_| is_new && !is_manual) {
+        if forget(spec, uid.as_str()) {
+            object.metadata.labels.retain(|name, _| !JOB_LABELS.contains(&name.as_str()));
         }
         select(spec, uid.as_str(), &name);
     }
@@ -44,8 +45,8 @@ pub(crate) fn job(object: &mut Object) {
     }
 }
 
-/// The labels that a job gives its pods, with their current and former names.
-const LABELS: &[&str] = &[CONTROLLER_UID, JOB_NAME, "controller-uid", "job-name"];
+/// The labels that a job gives its pods, with their current and former names: uid and name in turn.
+pub(crate) const JOB_LABELS: &[&str] = &[CONTROLLER_UID, JOB_NAME, "controller-uid", "job-name"];
 
 /// Removes what [`select`] has added for another job. A new job created from that job's output
 /// would otherwise select its pods. Returns whether there was anything to remove.
@@ -58,7 +59,7 @@ fn forget(spec: &mut Fields, uid: &str) -> bool {
     spec.remove("selector");
     let metadata = child_mut(spec, "template").and_then(|it| child_mut(it, "metadata"));
     if let Some(labels) = metadata.and_then(|metadata| child_mut(metadata, "labels")) {
-        labels.retain(|name, _| !LABELS.contains(&name.as_str()));
+        labels.retain(|name, _| !JOB_LABELS.contains(&name.as_str()));
     }
     true
 }
@@ -67,11 +68,14 @@ fn forget(spec: &mut Fields, uid: &str) -> bool {
 fn select(spec: &mut Fields, uid: &str, name: &str) {
     let metadata = child_or_new(spec, "template").and_then(|it| child_or_new(it, "metadata"));
     if let Some(labels) = metadata.and_then(|metadata| child_or_new(metadata, "labels")) {
-        for (key, value) in LABELS.iter().zip([uid, name, uid, name]) {
+        for (key, value) in JOB_LABELS.iter().zip([uid, name, uid, name]) {
             fill(labels, key, value);
         }
     }
-    fill(spec, "selector", json!({ "matchLabels": { CONTROLLER_UID: uid } }));
+    let selector = child_or_new(spec, "selector");
+    if let Some(labels) = selector.and_then(|selector| child_or_new(selector, "matchLabels")) {
+        fill(labels, CONTROLLER_UID, uid);
+    }
 }
 
 pub(crate) fn cron_job(object: &mut Object) {

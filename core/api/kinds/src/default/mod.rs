@@ -4,10 +4,12 @@ mod access;
 mod admission;
 mod batch;
 mod custom;
+mod gated;
+mod label_keys;
 mod network;
 mod pod;
+mod pod_resources;
 mod policy;
-mod quality;
 mod service;
 mod storage;
 mod stored;
@@ -18,14 +20,15 @@ pub(crate) use access::binding;
 pub(crate) use admission::{
     admission_policy, admission_policy_binding, api_service, mutating_webhooks, validating_webhooks,
 };
-pub(crate) use batch::{cron_job, job};
+pub(crate) use batch::{JOB_LABELS, cron_job, job};
 pub(crate) use custom::definition;
 pub(crate) use network::{ingress, network_policy};
-pub(crate) use pod::{GRACE_SECONDS, pod};
+pub(crate) use pod::{GRACE_SECONDS, pod, pod_spec};
 pub(crate) use policy::{autoscaler, disruption_budget, limit_range, priority_class};
 pub(crate) use service::{endpoint_slice, endpoints, service};
 pub(crate) use storage::{claim, storage_class, volume};
 pub(crate) use stored::{csi_driver, flow_schema, priority_level};
+pub use workload::count_template_generation;
 pub(crate) use workload::{
     daemon_set, deployment, pod_template, replica_set, replication_controller, stateful_set,
 };

@@ -296,17 +296,62 @@ fn a_zero_that_is_a_value_stays() {
 }
 
 #[test]
-fn the_bounds_of_a_rolling_update_do_not_outlive_it() {
-    let strategy = |strategy: Value| {
-        let deployment = defaulted(json!({ "apiVersion": "apps/v1", "kind": "Deployment",
-            "metadata": metadata(), "spec": { "strategy": strategy } }));
-        get(&deployment, "/spec/strategy").clone()
+fn a_new_pod_gets_what_follows_from_its_metadata() {
+    let term = json!({ "maxSkew": 1, "topologyKey": "a", "whenUnsatisfiable": "DoNotSchedule",
+        "labelSelector": {}, "matchLabelKeys": ["app", "none"] });
+    let mut pod = json!({ "apiVersion": "v1", "kind": "Pod",
+        "metadata": { "name": "a", "labels": { "app": "web" }, "creationTimestamp": "2026-01-01T00:00:00Z",
+            "annotations": { "container.apparmor.security.beta.kubernetes.io/a": "unconfined" } },
+        "spec": { "schedulingGates": [{ "name": "a" }], "topologySpreadConstraints": [term],
+            "containers": [{ "name": "a" }] } });
+    let new = defaulted(pod.clone());
+    pod["metadata"]["resourceVersion"] = json!("7");
+    let stored = defaulted(pod);
+    for (pointer, expected) in [
+        ("/status/conditions/0/reason", json!("SchedulingGated")),
+        ("/spec/containers/0/securityContext/appArmorProfile/type", json!("Unconfined")),
+        (
+            "/spec/topologySpreadConstraints/0/labelSelector/matchExpressions",
+            json!([{ "key": "app", "operator": "In", "values": ["web"] }]),
+        ),
+    ] {
+        assert_eq!((get(&new, pointer), get(&stored, pointer)), (&expected, &Value::Null));
+    }
+}
+
+#[test]
+fn a_pod_with_limits_requests_what_its_containers_do() {
+    let container =
+        json!({ "name": "a", "resources": { "requests": { "memory": "1G", "cpu": "100u" } } });
+    let pod = defaulted(
+        json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata(), "spec": {
+        "resources": { "limits": { "cpu": "1", "hugepages-2Mi": "2Mi" } }, "containers": [container, container] } }),
+    );
+    let expected = json!({ "cpu": "2m", "memory": "2000000000", "hugepages-2Mi": "2Mi" });
+    assert_eq!(get(&pod, "/spec/resources/requests"), &expected);
+}
+
+#[test]
+fn gated_fields_are_dropped_unless_they_have_an_effect() {
+    let container = |policy: &str, signal: &str| {
+        json!({ "name": "a", "restartPolicy": policy, "lifecycle": { "stopSignal": signal },
+            "volumeMounts": [{ "name": "v", "mountPath": "/v" }] })
     };
-    let defaults = json!({ "maxSurge": "25%", "maxUnavailable": "25%" });
-    let patched = strategy(json!({ "type": "Recreate", "rollingUpdate": defaults }));
-    assert_eq!(patched, json!({ "type": "Recreate" }));
-    let own = json!({ "type": "Recreate", "rollingUpdate": { "maxSurge": 1 } });
-    assert_eq!(strategy(own.clone()), own, "what was asked for is refused, not dropped");
+    let pod =
+        defaulted(json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata(), "spec": {
+        "hostnameOverride": "a", "volumes": [{ "name": "v", "image": { "reference": "a" } }],
+        "containers": [container("Never", "SIGINT"), container("Maybe", "soft")] } }));
+    for (pointer, expected) in [
+        ("/spec/hostnameOverride", Value::Null),
+        ("/spec/volumes/0", Value::Null),
+        ("/spec/containers/0/volumeMounts/0", Value::Null),
+        ("/spec/containers/0/restartPolicy", json!("Never")),
+        ("/spec/containers/0/lifecycle/stopSignal", json!("SIGINT")),
+        ("/spec/containers/1/restartPolicy", Value::Null),
+        ("/spec/containers/1/lifecycle", Value::Null),
+    ] {
+        assert_eq!(get(&pod, pointer), &expected, "{pointer}");
+    }
 }
 
 #[test]

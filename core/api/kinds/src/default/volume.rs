@@ -1,6 +1,6 @@
 //! Defaults of volumes: those of pods, and the sources that persistent volumes share with them.
 
-use super::pod::{field_reference, pull_policy};
+use super::pod::field_reference;
 use super::storage::claim_spec;
 use crate::json::{Fields, child_mut, fill, fill_empty, items_mut};
 use serde_json::{Value, json};
@@ -39,11 +39,6 @@ pub(super) fn volume(volume: &mut Fields) {
     }
     if let Some(projected) = child_mut(volume, "projected") {
         items_mut(projected, "sources").for_each(projection);
-    }
-    if let Some(image) = child_mut(volume, "image") {
-        let reference = image.get("reference").and_then(Value::as_str).unwrap_or_default();
-        let policy = pull_policy(reference);
-        fill_empty(image, "pullPolicy", policy);
     }
     let ephemeral = child_mut(volume, "ephemeral");
     if let Some(claim) = ephemeral.and_then(|source| child_mut(source, "volumeClaimTemplate")) {

@@ -1,10 +1,14 @@
 //! Defaults of workloads.
 
 use super::pod::pod_spec;
-use super::{unreported, unreported_as};
-use crate::json::{Fields, child_mut, child_or_new, fill, fill_empty, is_empty, items_mut};
+use super::{gated, unreported, unreported_as};
+use crate::equivalent::same_template;
+use crate::json::{Fields, child_or_new, fill, fill_empty, is_empty, items_mut};
 use quorate_resources::Object;
-use serde_json::{Value, json};
+use serde_json::Value;
+
+/// The annotation that counts the templates of a daemon set.
+const TEMPLATE_GENERATION: &str = "deprecated.daemonset.template.generation";
 
 pub(crate) fn deployment(object: &mut Object) {
     unreported(object);
@@ -12,23 +16,11 @@ pub(crate) fn deployment(object: &mut Object) {
     fill(spec, "replicas", 1);
     fill(spec, "revisionHistoryLimit", 10);
     fill(spec, "progressDeadlineSeconds", 600);
-    if let Some(strategy) = child_or_new(spec, "strategy") {
-        self::strategy(strategy);
-    }
-    template(spec);
-}
-
-/// Removes the default bounds of a rolling update from other strategies: a patch that changes only
-/// the type would leave them behind.
-fn strategy(strategy: &mut Fields) {
-    fill_empty(strategy, "type", "RollingUpdate");
-    let bounds = json!({ "maxSurge": "25%", "maxUnavailable": "25%" });
-    if strategy.get("type").is_some_and(|kind| kind != "RollingUpdate") {
-        strategy.retain(|name, value| name != "rollingUpdate" || *value != bounds);
-    } else if let Some(rolling) = child_or_new(strategy, "rollingUpdate") {
+    if let Some(rolling) = rolling_update(spec, "strategy") {
         fill(rolling, "maxUnavailable", "25%");
         fill(rolling, "maxSurge", "25%");
     }
+    template(spec);
 }
 
 pub(crate) fn replica_set(object: &mut Object) {
@@ -44,7 +36,9 @@ pub(crate) fn replication_controller(object: &mut Object) {
     let labels = object.pointer("/spec/template/metadata/labels").cloned();
     let Some(spec) = child_or_new(&mut object.body, "spec") else { return };
     fill(spec, "replicas", 1);
-    template(spec);
+    if spec.get("template").is_some_and(Value::is_object) {
+        template(spec);
+    }
     let Some(labels @ Value::Object(_)) = labels.filter(|labels| !is_empty(labels)) else { return };
     fill_empty(spec, "selector", labels.clone());
     if object.metadata.labels.is_empty() {
@@ -61,13 +55,36 @@ pub(crate) fn daemon_set(object: &mut Object) {
     let counts =
         ["currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled", "numberReady"];
     unreported_as(object, &counts);
+    if object.metadata.resource_version.is_none() {
+        let first = template_generation(object).max(1);
+        object.metadata.annotations.insert(TEMPLATE_GENERATION.to_owned(), first.to_string());
+    }
     let Some(spec) = child_or_new(&mut object.body, "spec") else { return };
     fill(spec, "revisionHistoryLimit", 10);
-    if let Some(rolling) = update_strategy(spec) {
+    if let Some(rolling) = rolling_update(spec, "updateStrategy") {
         fill(rolling, "maxUnavailable", 1);
         fill(rolling, "maxSurge", 0);
     }
     template(spec);
+}
+
+/// Sets the annotation with which Kubernetes counts the changes of a DaemonSet's template, in an
+/// object that replaces `present`. Objects of other kinds stay as they are.
+pub fn count_template_generation(object: &mut Object, present: &Object) {
+    if present.api_version != "apps/v1" || present.kind != "DaemonSet" {
+        return;
+    }
+    let [new, old] = [&*object, present].map(|it| it.pointer("/spec/template"));
+    let is_changed = new.zip(old).is_some_and(|(new, old)| !same_template(new, old));
+    let count = template_generation(present).saturating_add(is_changed.into());
+    if count > 0 {
+        object.metadata.annotations.insert(TEMPLATE_GENERATION.to_owned(), count.to_string());
+    }
+}
+
+fn template_generation(set: &Object) -> i64 {
+    let count = set.metadata.annotations.get(TEMPLATE_GENERATION);
+    count.and_then(|count| count.parse().ok()).unwrap_or(0)
 }
 
 pub(crate) fn stateful_set(object: &mut Object) {
@@ -77,7 +94,12 @@ pub(crate) fn stateful_set(object: &mut Object) {
     fill(spec, "revisionHistoryLimit", 10);
     fill_empty(spec, "podManagementPolicy", "OrderedReady");
     fill(spec, "serviceName", "");
-    if let Some(rolling) = update_strategy(spec) {
+    // A strategy that names its type gets no parameters that it has not asked for.
+    let strategy = spec.get("updateStrategy").unwrap_or(&Value::Null);
+    if (is_empty(&strategy["type"]) || !strategy["rollingUpdate"].is_null())
+        && let Some(rolling) = rolling_update(spec, "updateStrategy")
+    {
+        gated::drop_from_rolling_update(rolling);
         fill(rolling, "partition", 0);
     }
     if let Some(policy) = child_or_new(spec, "persistentVolumeClaimRetentionPolicy") {
@@ -85,23 +107,26 @@ pub(crate) fn stateful_set(object: &mut Object) {
         fill_empty(policy, "whenScaled", "Retain");
     }
     for claim in items_mut(spec, "volumeClaimTemplates") {
-        fill_empty(claim, "apiVersion", "v1");
-        fill_empty(claim, "kind", "PersistentVolumeClaim");
+        claim.insert("apiVersion".to_owned(), "v1".into());
+        claim.insert("kind".to_owned(), "PersistentVolumeClaim".into());
+        if let Some(status) = child_or_new(claim, "status") {
+            fill_empty(status, "phase", "Pending");
+        }
         super::storage::claim_spec(claim);
     }
     template(spec);
 }
 
-/// The parameters of a rolling update, if that is the update strategy.
-fn update_strategy(spec: &mut Fields) -> Option<&mut Fields> {
-    let strategy = child_or_new(spec, "updateStrategy")?;
+/// The parameters of a rolling update, if that is the strategy in a field.
+fn rolling_update<'f>(spec: &'f mut Fields, field: &str) -> Option<&'f mut Fields> {
+    let strategy = child_or_new(spec, field)?;
     fill_empty(strategy, "type", "RollingUpdate");
     let rolling = strategy.get("type").is_some_and(|kind| kind == "RollingUpdate");
     if rolling { child_or_new(strategy, "rollingUpdate") } else { None }
 }
 
 pub(super) fn template(spec: &mut Fields) {
-    if let Some(template) = child_mut(spec, "template")
+    if let Some(template) = child_or_new(spec, "template")
         && let Some(pod) = child_or_new(template, "spec")
     {
         pod_spec(pod);

@@ -17,6 +17,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
         },
         KindInfo {
             short_names: short(&["sts"]),
+            name_rule: quorate_types::name::check_dns_label,
             default: default::stateful_set,
             validate: validate::stateful_set,
             merge_keys: merge::KEYS,

@@ -1,90 +1,112 @@
 //! Validates containers.
 
+use super::rule::Check::{Each, Forbidden, OneOf, With};
+use super::rule::{DNS_LABEL, PORT, Rules, duplicate, follow, if_set, optional, required};
+use super::volume::Volumes;
 use super::{
-    Faults, chosen, environment, keyed, one_of, port_name, port_number, probe, resources, unique,
-    volume,
+    Faults, chosen, environment, ephemeral, keyed, mount, port_name, probe, resources, security,
+    unique,
 };
+use crate::amounts::COMPUTE;
 use crate::json::At;
-use quorate_resources::FieldReason;
-use quorate_types::name;
+use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// What the rules for containers need to know about the pod.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(super) struct Pod<'v> {
+    pub(super) spec: &'v Value,
+    pub(super) is_template: bool,
     /// Whether its containers are host processes, which need no image.
     pub(super) is_process: bool,
-    /// The names of its volumes.
-    pub(super) volumes: &'v [String],
+    pub(super) volumes: Volumes<'v>,
+    /// The names of its resource claims.
+    pub(super) claims: BTreeSet<&'v str>,
 }
 
-pub(super) fn container(at: &At<'_>, pod: Pod<'_>, faults: &mut Faults) {
-    let label = at.field("name");
-    if label.text().is_empty() {
-        faults.push(label.required("must be set"));
-    } else if let Err(error) = name::check_dns_label(label.text()) {
-        faults.push(label.invalid(error.to_string()));
+const CONTAINER: Rules = &[
+    required("name", DNS_LABEL),
+    required("imagePullPolicy", OneOf(&["Always", "IfNotPresent", "Never"])),
+    required("terminationMessagePolicy", OneOf(&["File", "FallbackToLogsOnError"])),
+    optional("ports", Each(PORTS)),
+    optional("ports", With(|ports, faults| unique(keyed(ports, "name"), faults))),
+    optional("env", With(environment::variables)),
+    optional("envFrom", With(environment::sources)),
+];
+const PORTS: Rules = &[
+    optional("name", With(port_name)),
+    required("containerPort", PORT),
+    optional("hostPort", PORT),
+    required("protocol", OneOf(&["SCTP", "TCP", "UDP"])),
+];
+
+const NOT_A_SIDECAR: &str = "may not be set for init containers without restartPolicy=Always";
+/// For init containers that end before the other containers start.
+const RUNS_TO_COMPLETION: Rules = &[
+    if_set("lifecycle", Forbidden(NOT_A_SIDECAR)),
+    if_set("livenessProbe", Forbidden(NOT_A_SIDECAR)),
+    if_set("readinessProbe", Forbidden(NOT_A_SIDECAR)),
+    if_set("startupProbe", Forbidden(NOT_A_SIDECAR)),
+];
+
+/// The containers of all three lists of a spec.
+pub(super) fn all<'v>(spec: &At<'v>) -> impl Iterator<Item = At<'v>> + use<'v> {
+    let lists = ["containers", "initContainers", "ephemeralContainers"].map(|it| spec.field(it));
+    lists.into_iter().flat_map(|list| list.items())
+}
+
+/// Validates all containers of a spec.
+pub(super) fn containers(spec: &At<'_>, pod: &Pod<'_>, faults: &mut Faults) {
+    let (main, init) = (spec.field("containers"), spec.field("initContainers"));
+    if main.is_empty() {
+        faults.push(main.required("must have at least one container"));
     }
-    image(at, pod, faults);
-    one_of(&at.field("imagePullPolicy"), &["Always", "IfNotPresent", "Never"], faults);
-    let messages = ["File", "FallbackToLogsOnError"];
-    one_of(&at.field("terminationMessagePolicy"), &messages, faults);
-    restarts(at, faults);
-    ports(&at.field("ports"), faults);
-    environment::environment(at, faults);
-    volume::mounts(&at.field("volumeMounts"), pod.volumes, faults);
-    resources::resources(&at.field("resources"), faults);
-    privileges(&at.field("securityContext"), faults);
-    for name in ["livenessProbe", "readinessProbe", "startupProbe"] {
-        probe::probe(&at.field(name), faults);
-        if name != "readinessProbe" {
-            probe::single_success(&at.field(name), faults);
+    let mut names = BTreeSet::new();
+    for at in all(spec) {
+        container(&at, pod, faults);
+        let name = at.field("name");
+        if !names.insert(name.text()) {
+            faults.push(duplicate(&name, name.text()));
         }
     }
-    for name in ["postStart", "preStop"] {
-        probe::hook(&at.field("lifecycle").field(name), faults);
+    let grace = pod.spec["terminationGracePeriodSeconds"].as_i64().unwrap_or_default();
+    for at in main.items() {
+        probe::probes_and_hooks(&at, grace, faults);
+        if pod.spec["hostNetwork"] == true {
+            same_ports(&at, faults);
+        }
     }
+    unique(main.items().flat_map(|at| host_ports(&at)), faults);
+    for at in init.items() {
+        match at.field("restartPolicy").text() {
+            "Always" => probe::probes_and_hooks(&at, grace, faults),
+            _ => follow(&at, RUNS_TO_COMPLETION, faults),
+        }
+        // Kubernetes reports these under the first init container, whichever has them.
+        if let Some(first) = init.items().next() {
+            unique(host_ports(&first.holding(at.value)), faults);
+        }
+    }
+    ephemeral::containers(spec, faults);
 }
 
-/// Validates a container's own restart policy and its rules.
-fn restarts(at: &At<'_>, faults: &mut Faults) {
-    let (policy, rules) = (at.field("restartPolicy"), at.field("restartPolicyRules"));
-    one_of(&policy, &["Always", "OnFailure", "Never"], faults);
-    if !rules.is_empty() && policy.is_empty() {
-        faults.push(policy.required("must be set when restartPolicyRules are used"));
-    }
-    for rule in rules.items() {
-        chosen(&rule.field("action"), &["Restart"], faults);
-        chosen(&rule.field("exitCodes").field("operator"), &["In", "NotIn"], faults);
-    }
-}
-
-/// Rejects hooks and probes of init containers that end before the other containers start.
-pub(super) fn first(at: &At<'_>, faults: &mut Faults) {
-    if at.field("restartPolicy").text() == "Always" {
-        return;
-    }
-    let names = ["lifecycle", "livenessProbe", "readinessProbe", "startupProbe"];
-    for field in names.iter().map(|name| at.field(name)).filter(At::is_set) {
-        let message = "may not be set for init containers without restartPolicy=Always";
-        faults.push(field.fault(FieldReason::Forbidden, message));
-    }
-}
-
-fn privileges(at: &At<'_>, faults: &mut Faults) {
-    let is = |name: &str, wanted: bool| at.field(name).value.as_bool() == Some(wanted);
-    if is("allowPrivilegeEscalation", false) && is("privileged", true) {
-        faults.push(
-            at.invalid("cannot set `allowPrivilegeEscalation` to false and `privileged` to true"),
-        );
-    }
+/// The rules that hold for every type of container.
+fn container(at: &At<'_>, pod: &Pod<'_>, faults: &mut Faults) {
+    follow(at, CONTAINER, faults);
+    image(at, pod, faults);
+    mount::mounts_and_devices(at, &pod.volumes, faults);
+    resources::of_container(&at.field("resources"), &pod.claims, faults);
+    resize_policy(&at.field("resizePolicy"), pod, faults);
+    security::of_container(at, pod.spec, faults);
 }
 
 /// Requires an image or, for processes, an absolute path to a program.
-fn image(at: &At<'_>, pod: Pod<'_>, faults: &mut Faults) {
+fn image(at: &At<'_>, pod: &Pod<'_>, faults: &mut Faults) {
     let image = at.field("image");
     if !image.text().is_empty() {
-        if image.text().trim() != image.text() {
-            faults.push(image.invalid("must not begin or end with a space"));
+        // Some tools put a space into templates, and the image later.
+        if !pod.is_template && image.text().trim() != image.text() {
+            faults.push(image.invalid("must not have leading or trailing whitespace"));
         }
         return;
     }
@@ -105,26 +127,24 @@ fn image(at: &At<'_>, pod: Pod<'_>, faults: &mut Faults) {
     }
 }
 
-fn ports(at: &At<'_>, faults: &mut Faults) {
-    for port in at.items() {
-        let number = port.field("containerPort");
-        if number.integer().unwrap_or(0) == 0 {
-            faults.push(number.required("must be between 1 and 65535"));
-        } else {
-            port_number(&number, faults);
+fn resize_policy(policies: &At<'_>, pod: &Pod<'_>, faults: &mut Faults) {
+    let mut seen = BTreeSet::new();
+    for policy in policies.items() {
+        let [name, restart] =
+            ["resourceName", "restartPolicy"].map(|field| policies.holding(&policy.value[field]));
+        if !seen.insert(name.text()) {
+            faults.push(duplicate(&policy, name.text()));
         }
-        let host = port.field("hostPort");
-        if host.integer() != Some(0) {
-            port_number(&host, faults);
+        chosen(&name, &COMPUTE, faults);
+        chosen(&restart, &["NotRequired", "RestartContainer"], faults);
+        if pod.spec["restartPolicy"] == "Never" && restart.text() != "NotRequired" {
+            faults.push(restart.invalid("must be 'NotRequired' when `restartPolicy` is 'Never'"));
         }
-        port_name(&port.field("name"), faults);
-        one_of(&port.field("protocol"), &["TCP", "UDP", "SCTP"], faults);
     }
-    unique(keyed(at, "name"), faults);
 }
 
 /// Checks the ports of a container in the host network.
-pub(super) fn same_ports(at: &At<'_>, faults: &mut Faults) {
+fn same_ports(at: &At<'_>, faults: &mut Faults) {
     for port in at.field("ports").items() {
         let (own, host) = (port.field("containerPort"), port.field("hostPort"));
         if !host.is_empty() && host.value != own.value {
@@ -134,12 +154,10 @@ pub(super) fn same_ports(at: &At<'_>, faults: &mut Faults) {
 }
 
 /// The host ports of a container, each with protocol and address as the key that must be unique.
-pub(super) fn host_ports<'v>(at: &At<'v>) -> impl Iterator<Item = (At<'v>, String)> + use<'v> {
+fn host_ports<'v>(at: &At<'v>) -> impl Iterator<Item = (At<'v>, String)> + use<'v> {
     at.field("ports").items().filter_map(|port| {
         let number = port.field("hostPort").integer().filter(|number| *number != 0)?;
-        let address = port.field("hostIP").text();
-        let address = if address.is_empty() { "0.0.0.0" } else { address };
-        let key = format!("{}/{address}/{number}", port.field("protocol").text());
-        Some((port.field("hostPort"), key))
+        let (protocol, address) = (port.field("protocol").text(), port.field("hostIP").text());
+        Some((port.field("hostPort"), format!("{protocol}/{address}/{number}")))
     })
 }

@@ -1,64 +1,52 @@
 //! Validates ephemeral containers, which are added to a running pod for debugging.
 
-use super::{Faults, container, keyed};
-use crate::json::{At, same};
-use quorate_resources::FieldReason;
+use super::Faults;
+use super::rule::Check::{Each, Forbidden};
+use super::rule::{Check, Rules, follow, if_set, not_found, optional, texts};
+use crate::equivalent::equivalent;
+use crate::json::At;
+use std::collections::BTreeMap;
 
-/// Fields that ephemeral containers cannot have.
-const FORBIDDEN: &[&str] = &[
-    "lifecycle",
-    "livenessProbe",
-    "ports",
-    "readinessProbe",
-    "resizePolicy",
-    "resources",
-    "restartPolicy",
-    "restartPolicyRules",
-    "startupProbe",
+const NO: Check = Forbidden("cannot be set for an Ephemeral Container");
+const LIMITED: Rules = &[
+    optional("ports", NO),
+    optional("resources", NO),
+    optional("resizePolicy", NO),
+    if_set("lifecycle", NO),
+    if_set("livenessProbe", NO),
+    if_set("readinessProbe", NO),
+    if_set("startupProbe", NO),
+    optional("volumeMounts", Each(&[optional("subPath", NO), optional("subPathExpr", NO)])),
 ];
 
-/// Validates the containers of a pod's spec.
-pub(super) fn containers(spec: &At<'_>, pod: container::Pod<'_>, faults: &mut Faults) {
-    let lists = ["initContainers", "containers"].map(|list| spec.field(list));
-    let names: Vec<String> =
-        lists.iter().flat_map(|list| keyed(list, "name")).map(|it| it.1).collect();
-    for at in spec.field("ephemeralContainers").items() {
-        container::container(&at, pod, faults);
-        let set = FORBIDDEN.iter().map(|name| at.field(name)).filter(|field| !field.is_empty());
-        let mounts = at.field("volumeMounts");
-        let parts =
-            mounts.items().flat_map(|mount| ["subPath", "subPathExpr"].map(|it| mount.field(it)));
-        for field in set.chain(parts.filter(|part| !part.is_empty())) {
-            let message = "cannot be set for an Ephemeral Container";
-            faults.push(field.fault(FieldReason::Forbidden, message));
-        }
-        let target = at.field("targetContainerName");
-        if !target.is_empty() && !names.iter().any(|name| name == target.text()) {
-            let message = format!("{:?} is not a container of the pod", target.text());
-            faults.push(target.invalid(message));
-        }
+/// Checks what holds only for the ephemeral containers of a spec.
+pub(super) fn containers(spec: &At<'_>, faults: &mut Faults) {
+    let list = spec.field("ephemeralContainers");
+    if list.is_empty() {
+        return;
     }
-}
-
-/// Rejects ephemeral containers in objects that are not running pods.
-pub(super) fn none(spec: &At<'_>, reason: &str, faults: &mut Faults) {
-    let field = spec.field("ephemeralContainers");
-    if !field.is_empty() {
-        faults.push(field.fault(FieldReason::Forbidden, reason));
+    let others = ["initContainers", "containers"].map(|list| texts(&spec.field(list), "name"));
+    for at in list.items() {
+        follow(&at, LIMITED, faults);
+        let target = at.field("targetContainerName");
+        if !target.is_empty() && !others.iter().any(|names| names.contains(target.text())) {
+            faults.push(not_found(&target, target.text(), "is not a container of the pod"));
+        }
     }
 }
 
 /// Checks that the existing ephemeral containers of a pod are unchanged.
 pub(super) fn kept(new: &At<'_>, old: &At<'_>, faults: &mut Faults) {
-    let field = new.field("ephemeralContainers");
+    let list = new.field("ephemeralContainers");
+    let by_name: BTreeMap<_, _> = list.items().map(|it| (it.field("name").text(), it)).collect();
     for before in old.field("ephemeralContainers").items() {
         let name = before.field("name").text();
-        let change = match field.items().find(|one| one.field("name").text() == name) {
+        let change = match by_name.get(name) {
             None => "removed",
-            Some(one) if !same(one.value, before.value) => "changed",
+            Some(one) if !equivalent(one.value, before.value) => "changed",
             Some(_) => continue,
         };
         let message = format!("existing ephemeral containers {name:?} may not be {change}");
-        faults.push(field.fault(FieldReason::Forbidden, message));
+        faults.push(list.forbidden(message));
     }
 }

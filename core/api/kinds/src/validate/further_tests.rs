@@ -236,7 +236,7 @@ fn every_rule_names_its_field() {
             "spec.behavior.scaleDown.stabilizationWindowSeconds",
             Invalid,
         ),
-        ("ResourceQuota", "hard/pods", json!("-1"), "spec.hard.pods", Invalid),
+        ("ResourceQuota", "hard/pods", json!("-1"), "spec.hard[pods]", Invalid),
         ("ResourceQuota", "hard/pod", json!("1"), "spec.hard.pod", Invalid),
         ("ResourceQuota", "scopes", json!(["Sometimes"]), "spec.scopes[0]", NotSupported),
         ("LimitRange", "limits/0/min/cpu", json!("3"), "spec.limits[0].min.cpu", Invalid),
@@ -266,14 +266,8 @@ fn immutable_fields_cannot_be_updated() {
     let cases: Vec<(&str, &str, Value, &str, FieldReason)> = vec![
         ("Job", "completions", json!(2), "spec.completions", Immutable),
         ("Job", "template/spec/containers/0/image", json!("web:2"), "spec.template", Immutable),
-        ("StatefulSet", "serviceName", json!("db"), "spec.serviceName", Forbidden),
-        (
-            "StatefulSet",
-            "podManagementPolicy",
-            json!("Parallel"),
-            "spec.podManagementPolicy",
-            Forbidden,
-        ),
+        ("StatefulSet", "serviceName", json!("db"), "spec", Forbidden),
+        ("StatefulSet", "podManagementPolicy", json!("Parallel"), "spec", Forbidden),
         (
             "PersistentVolumeClaim",
             "resources/requests/storage",

@@ -5,27 +5,37 @@
 
 mod access;
 mod admission;
+mod annotations;
 mod autoscaler;
 mod batch;
 mod certificate;
 mod container;
 mod custom;
+mod dns;
 mod environment;
 mod ephemeral;
+mod job_policy;
+mod mount;
 mod network;
 mod placement;
 mod pod;
+mod pod_update;
 mod policy;
 mod probe;
 mod quota;
+mod resize;
 mod resources;
+mod rule;
 mod secret;
+mod security;
 mod selector;
 mod service;
 mod set;
 mod small;
+mod status;
 mod storage;
 mod volume;
+mod volume_source;
 mod workload;
 
 pub(crate) use access::{cluster_role, cluster_role_binding, role, role_binding};
@@ -34,6 +44,8 @@ pub(crate) use autoscaler::autoscaler;
 pub(crate) use batch::{cron_job, job};
 pub(crate) use certificate::signing_request;
 pub(crate) use custom::definition;
+#[cfg(feature = "schemas")]
+pub(crate) use dns::address;
 pub(crate) use network::{ingress, ingress_class, network_policy};
 pub(crate) use pod::pod;
 pub(crate) use policy::{disruption_budget, priority_class};
@@ -114,32 +126,29 @@ fn positive(at: &At<'_>, faults: &mut Faults) {
     }
 }
 
-/// Parses a count or a percentage; 1 if it is missing.
-fn share(at: &At<'_>) -> Result<i64, String> {
-    let fail = || "must be a number or a percentage such as 25%, and not negative".to_owned();
-    match (at.integer(), at.value.as_str()) {
-        (Some(count), _) => Ok(count),
-        (None, Some(text)) => {
-            text.strip_suffix('%').and_then(|number| number.parse().ok()).ok_or_else(fail)
-        }
-        (None, None) => Ok(1),
-    }
-    .and_then(|number| if number < 0 { Err(fail()) } else { Ok(number) })
+/// The number of a percentage such as `25%`.
+fn percent(at: &At<'_>) -> Option<i64> {
+    let digits = at.text().strip_suffix('%')?;
+    let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+    is_number.then(|| digits.parse().unwrap_or(i64::MAX))
 }
 
-/// Like [`share`], but adds an error and returns 1 if the value is invalid.
-fn checked_share(at: &At<'_>, faults: &mut Faults) -> i64 {
-    match share(at) {
-        Ok(number) if at.value.is_string() && number > 100 => {
-            faults.push(at.invalid("must not be more than 100%"));
-            number
-        }
-        Ok(number) => number,
-        Err(message) => {
-            faults.push(at.invalid(message));
-            1
-        }
+/// Checks a count or a percentage, and returns its number.
+fn share(at: &At<'_>, faults: &mut Faults) -> i64 {
+    not_negative(at, faults);
+    if at.value.is_string() && percent(at).is_none() {
+        let rule = "must be a number or a percentage such as 25%";
+        faults.push(at.invalid(format!("{:?}: {rule}", at.text())));
     }
+    percent(at).or_else(|| at.integer()).or_else(|| at.text().parse().ok()).unwrap_or(0)
+}
+
+/// Like [`share`], for at most 100 %.
+fn checked_share(at: &At<'_>, faults: &mut Faults) -> i64 {
+    if percent(at) > Some(100) {
+        faults.push(at.invalid("must not be greater than 100%"));
+    }
+    share(at, faults)
 }
 
 /// Checks that the keys of the items are unique.
@@ -188,5 +197,7 @@ fn fixed(at: &At<'_>) -> FieldError {
 
 #[cfg(test)]
 mod further_tests;
+#[cfg(test)]
+mod pod_tests;
 #[cfg(test)]
 mod tests;

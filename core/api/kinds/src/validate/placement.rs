@@ -1,121 +1,168 @@
-//! Validates where pods may run: affinity and topology spread constraints.
+//! Validates where pods may run: affinity, topology spread constraints and tolerations.
 //!
 //! To the scheduler, an invalid term matches nothing. A misspelt anti-affinity would have no effect.
 
-use super::{Faults, chosen, one_of, positive, selector, unique};
+use super::rule::Check::{Any, Between, Each, Fields, Items, OneOf, With};
+use super::rule::{
+    Check, DNS_LABEL, LABEL_VALUE, POSITIVE, QUALIFIED_NAME, Rules, SUBDOMAIN, duplicate, follow,
+    if_set, optional, required,
+};
+use super::{Faults, one_of, selector, unsupported};
 use crate::json::At;
-use quorate_types::name;
+use std::collections::{BTreeMap, BTreeSet};
 
-const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
+pub(super) const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
 
-/// Validates these fields in the spec of a pod or template.
-pub(super) fn placement(spec: &At<'_>, faults: &mut Faults) {
-    let affinity = spec.field("affinity");
-    if affinity.is_set() {
-        nodes(&affinity.field("nodeAffinity"), faults);
-        pods(&affinity.field("podAffinity"), faults);
-        pods(&affinity.field("podAntiAffinity"), faults);
-    }
-    spread(&spec.field("topologySpreadConstraints"), faults);
-}
+const WEIGHT: Check = Between(1, 100);
+const AFFINITY: Rules =
+    &[if_set("nodeAffinity", NODES), if_set("podAffinity", PODS), if_set("podAntiAffinity", PODS)];
+const NODES: Check = Fields(&[
+    if_set(REQUIRED, Fields(&[required("nodeSelectorTerms", Each(NODE_TERM))])),
+    optional(PREFERRED, Each(&[required("weight", WEIGHT), optional("preference", PREFERENCE)])),
+]);
+const NODE_TERM: Rules = &[
+    optional("matchExpressions", Items(&With(node_operator))),
+    optional("matchExpressions", Each(selector::REQUIREMENT)),
+    optional("matchFields", Items(&With(node_field))),
+];
+/// Unlike a required term, it may have values that no label can have.
+const PREFERENCE: Check = Fields(&[
+    optional("matchExpressions", Items(&With(node_operator))),
+    optional("matchExpressions", Each(&[required("key", QUALIFIED_NAME)])),
+    optional("matchFields", Items(&With(node_field))),
+]);
+const PODS: Check = Fields(&[
+    optional(REQUIRED, Items(&With(pod_term))),
+    optional(PREFERRED, Items(&With(weighted_pod_term))),
+]);
+const POD_TERM: Rules = &[
+    required("topologyKey", QUALIFIED_NAME),
+    optional("labelSelector", With(selector::check)),
+    optional("namespaceSelector", With(selector::check)),
+];
 
-fn nodes(at: &At<'_>, faults: &mut Faults) {
-    let required = at.field(REQUIRED);
-    let terms = required.field("nodeSelectorTerms");
-    if required.is_set() && terms.is_empty() {
-        faults.push(terms.required("must have at least one node selector term"));
-    }
-    terms.items().for_each(|term| node_term(&term, faults));
-    for term in at.field(PREFERRED).items() {
-        weight(&term, faults);
-        node_term(&term.field("preference"), faults);
-    }
-}
+const POLICY: Check = OneOf(&["Honor", "Ignore"]);
+const CONSTRAINT: Rules = &[
+    required("maxSkew", POSITIVE),
+    // Kubernetes accepts any text here, unlike in affinity terms.
+    required("topologyKey", Any),
+    required("whenUnsatisfiable", OneOf(&["DoNotSchedule", "ScheduleAnyway"])),
+    if_set("minDomains", POSITIVE),
+    if_set("nodeAffinityPolicy", POLICY),
+    if_set("nodeTaintsPolicy", POLICY),
+    optional("labelSelector", With(selector::check)),
+];
 
-fn node_term(term: &At<'_>, faults: &mut Faults) {
-    for requirement in term.field("matchExpressions").items() {
-        label_key(&requirement.field("key"), faults);
-        operator(&requirement, faults);
-    }
-    for requirement in term.field("matchFields").items() {
-        chosen(&requirement.field("key"), &["metadata.name"], faults);
-        operator(&requirement, faults);
-    }
+pub(super) fn affinity(at: &At<'_>, faults: &mut Faults) {
+    follow(at, AFFINITY, faults);
 }
 
 /// Checks the operator of a requirement for nodes, and that it has the values that it needs.
-fn operator(requirement: &At<'_>, faults: &mut Faults) {
-    let (operator, values) = (requirement.field("operator"), requirement.field("values"));
-    match operator.text() {
-        "Gt" | "Lt" if values.items().count() == 1 => {}
+fn node_operator(requirement: &At<'_>, faults: &mut Faults) {
+    let values = requirement.field("values");
+    match requirement.field("operator").text() {
+        "Gt" | "Lt" if values.count() == 1 => {}
         "Gt" | "Lt" => {
             faults.push(values.required("must be a single value when `operator` is 'Lt' or 'Gt'"));
         }
-        _ => faults.extend(selector::well_formed(&operator, &values).err()),
+        _ => selector::operator(requirement, faults),
     }
 }
 
-fn pods(at: &At<'_>, faults: &mut Faults) {
-    at.field(REQUIRED).items().for_each(|term| pod_term(&term, faults));
-    for term in at.field(PREFERRED).items() {
-        weight(&term, faults);
-        pod_term(&term.field("podAffinityTerm"), faults);
+/// Checks a requirement for the name of a node.
+fn node_field(requirement: &At<'_>, faults: &mut Faults) {
+    let [key, operator, values] = ["key", "operator", "values"].map(|it| requirement.field(it));
+    if !matches!(operator.text(), "In" | "NotIn") {
+        faults.push(unsupported(&operator, &["In", "NotIn"]));
+    } else if values.count() != 1 {
+        faults.push(values.required("must be a single value for a field of nodes"));
     }
+    match key.text() {
+        "metadata.name" => Items(&SUBDOMAIN).apply(&values, faults),
+        _ => faults.push(unsupported(&key, &["metadata.name"])),
+    }
+}
+
+fn weighted_pod_term(term: &At<'_>, faults: &mut Faults) {
+    WEIGHT.apply(&term.field("weight"), faults);
+    pod_term(&term.field("podAffinityTerm"), faults);
 }
 
 fn pod_term(term: &At<'_>, faults: &mut Faults) {
-    label_key(&term.field("topologyKey"), faults);
-    for field in ["labelSelector", "namespaceSelector"] {
-        faults.extend(selector::parse(&term.field(field)).err());
+    follow(term, POD_TERM, faults);
+    for namespace in term.field("namespaces").items() {
+        DNS_LABEL.apply(&term.field("namespace").holding(namespace.value), faults);
+    }
+    label_keys(term, faults);
+}
+
+/// Checks `matchLabelKeys` and `mismatchLabelKeys`, which pods have merged into their selector.
+fn label_keys(term: &At<'_>, faults: &mut Faults) {
+    let (alike, unlike) = (term.field("matchLabelKeys"), term.field("mismatchLabelKeys"));
+    let selector = term.field("labelSelector");
+    for keys in [&alike, &unlike].into_iter().filter(|keys| !keys.is_empty()) {
+        match selector.is_set() {
+            true => Items(&QUALIFIED_NAME).apply(keys, faults),
+            false => faults.push(keys.forbidden("must not be set without a labelSelector")),
+        }
+    }
+    if alike.is_empty() {
+        return;
+    }
+    let by_key: BTreeMap<_, _> =
+        term.holding(alike.value).items().map(|it| (it.text(), it)).collect();
+    let mut selected: BTreeSet<&str> = selector.field("matchLabels").keys().collect();
+    for key in selector.field("matchExpressions").items().map(|it| it.field("key").text()) {
+        if let (false, Some(at)) = (selected.insert(key), by_key.get(key)) {
+            let rule = "exists in both matchLabelKeys and labelSelector";
+            faults.push(at.invalid(format!("{key:?}: {rule}")));
+        }
+    }
+    let others: BTreeSet<&str> = unlike.items().map(|key| key.text()).collect();
+    for key in alike.items().filter(|key| others.contains(key.text())) {
+        let rule = "exists in both matchLabelKeys and mismatchLabelKeys";
+        faults.push(key.invalid(format!("{:?}: {rule}", key.text())));
     }
 }
 
-fn weight(term: &At<'_>, faults: &mut Faults) {
-    let weight = term.field("weight");
-    if !(1..=100).contains(&weight.integer().unwrap_or(0)) {
-        faults.push(weight.invalid("must be in the range 1-100"));
-    }
-}
-
-fn label_key(at: &At<'_>, faults: &mut Faults) {
-    if at.text().is_empty() {
-        faults.push(at.required("can not be empty"));
-    } else if let Err(error) = name::check_label_key(at.text()) {
-        faults.push(at.invalid(error.to_string()));
-    }
-}
-
-fn spread(constraints: &At<'_>, faults: &mut Faults) {
+pub(super) fn spread(constraints: &At<'_>, faults: &mut Faults) {
+    let mut latest = BTreeMap::new();
     for constraint in constraints.items() {
-        let skew = constraint.field("maxSkew");
-        if skew.integer().unwrap_or(0) < 1 {
-            faults.push(skew.invalid("must be greater than zero"));
-        }
-        let key = constraint.field("topologyKey");
-        // Kubernetes accepts any other text here, unlike in affinity terms.
-        if key.is_empty() {
-            faults.push(key.required("can not be empty"));
-        }
-        let action = constraint.field("whenUnsatisfiable");
-        chosen(&action, &["DoNotSchedule", "ScheduleAnyway"], faults);
+        follow(&constraint, CONSTRAINT, faults);
+        label_keys(&constraint, faults);
+        let [key, action] =
+            ["topologyKey", "whenUnsatisfiable"].map(|it| constraint.field(it).text());
         let domains = constraint.field("minDomains");
-        positive(&domains, faults);
-        if domains.is_set() && action.text() == "ScheduleAnyway" {
+        if domains.is_set() && action != "DoNotSchedule" {
             faults.push(domains.invalid("needs whenUnsatisfiable=DoNotSchedule"));
         }
-        for policy in ["nodeAffinityPolicy", "nodeTaintsPolicy"] {
-            one_of(&constraint.field(policy), &["Honor", "Ignore"], faults);
+        if let Some(earlier) = latest.insert((key, action), constraint) {
+            let at = earlier.dotted("{topologyKey, whenUnsatisfiable}");
+            faults.push(duplicate(&at, &format!("{{{key}, {action}}}")));
         }
-        faults.extend(selector::parse(&constraint.field("labelSelector")).err());
     }
-    let identified = constraints.items().map(|constraint| {
-        let (key, action) =
-            (constraint.field("topologyKey"), constraint.field("whenUnsatisfiable"));
-        let identity = format!("{}, {}", key.text(), action.text());
-        (key, identity)
-    });
-    unique(identified, faults);
+}
+
+pub(super) fn toleration(at: &At<'_>, faults: &mut Faults) {
+    let [key, operator, effect] = ["key", "operator", "effect"].map(|name| at.field(name));
+    if !key.is_empty() {
+        QUALIFIED_NAME.apply(&key, faults);
+    } else if operator.text() != "Exists" {
+        faults.push(operator.invalid("operator must be Exists when `key` is empty"));
+    }
+    if at.field("tolerationSeconds").is_set() && effect.text() != "NoExecute" {
+        faults.push(effect.invalid("effect must be 'NoExecute' when `tolerationSeconds` is set"));
+    }
+    // Kubernetes reports the value under the operator.
+    let value = operator.holding(&at.value["value"]);
+    match operator.text() {
+        "" | "Equal" => LABEL_VALUE.apply(&value, faults),
+        "Exists" if value.is_empty() => {}
+        "Exists" => faults.push(value.invalid("value must be empty when `operator` is 'Exists'")),
+        _ => faults.push(unsupported(&operator, &["Equal", "Exists"])),
+    }
+    one_of(&effect, &["NoSchedule", "PreferNoSchedule", "NoExecute"], faults);
 }
 
 #[cfg(test)]
@@ -151,7 +198,7 @@ mod tests {
         let mut misspelt = near.clone();
         misspelt["labelSelector"] =
             json!({ "matchExpressions": [{ "key": "a", "operator": "in" }] });
-        let light = json!([{ "weight": 0, "podAffinityTerm": near }]);
+        let light = json!([{ "weight": 101, "podAffinityTerm": near }]);
         let nowhere = json!([{ "labelSelector": {} }]);
         for (kind, when, rules, path, reason) in [
             ("podAntiAffinity", REQUIRED, nowhere, "[0].topologyKey", Required),
@@ -202,7 +249,7 @@ mod tests {
         assert_eq!(faults(spread("nodeTaintsPolicy", json!("Honor")), None), []);
         assert_eq!(faults(spread("topologyKey", json!("any text")), None), []);
         for (field, value, reason) in [
-            ("maxSkew", json!(0), Invalid),
+            ("maxSkew", json!(-1), Invalid),
             ("topologyKey", json!(""), Required),
             ("whenUnsatisfiable", json!("Never"), NotSupported),
             ("minDomains", json!(2), Invalid),
@@ -213,12 +260,17 @@ mod tests {
         }
         let one = spread("maxSkew", json!(1))["spec"]["topologySpreadConstraints"][0].clone();
         let twice = pod("topologySpreadConstraints", json!([one, one]));
-        expect(twice, None, ("spec.topologySpreadConstraints[1].topologyKey", Duplicate));
+        expect(
+            twice,
+            None,
+            ("spec.topologySpreadConstraints[0].{topologyKey, whenUnsatisfiable}", Duplicate),
+        );
     }
 
     #[test]
     fn templates_have_the_same_rules_and_existing_pods_can_still_be_changed() {
-        let mut bad = pod("topologySpreadConstraints", json!([{ "topologyKey": "zone" }]));
+        let mut bad =
+            pod("topologySpreadConstraints", json!([{ "topologyKey": "zone", "maxSkew": -1 }]));
         bad["spec"]["nodeName"] = json!("n1");
         let metadata = json!({ "name": "web", "namespace": "shop" });
         let template = json!({ "apiVersion": "v1", "kind": "PodTemplate", "metadata": metadata,

@@ -1,56 +1,54 @@
-//! Validates the label selectors of workloads.
+//! Validates label selectors.
 
-use super::Faults;
+use super::rule::Check::{Each, Items, With};
+use super::rule::{LABEL_VALUE, QUALIFIED_NAME, Rules, follow, optional, required};
+use super::{Faults, pod};
 use crate::json::At;
-use quorate_resources::{FieldError, FieldReason, Object};
+use quorate_resources::FieldError;
 use quorate_types::Selector;
-use std::collections::BTreeMap;
 
-/// Checks that the selector is set and valid, and matches the labels of the template.
-pub(super) fn matches_template(selector: &At<'_>, template: &At<'_>, faults: &mut Faults) {
-    let parsed = match parse(selector) {
-        Ok(parsed) => parsed,
-        Err(fault) => {
-            faults.push(fault);
-            return;
-        }
-    };
-    if parsed.is_empty() {
-        let rule = "must have matchLabels or matchExpressions";
-        faults.push(match selector.is_set() {
-            true => selector.invalid(format!("empty selector is invalid: {rule}")),
-            false => selector.required(rule),
-        });
-        return;
-    }
-    let labels = template.field("metadata").field("labels");
-    let map: BTreeMap<&str, &str> = labels.entries().map(|(key, at)| (key, at.text())).collect();
-    if !parsed.matches(map) {
-        faults.push(unmatched(&labels));
-    }
+const SELECTOR: Rules = &[
+    optional("matchLabels", With(pod::labels)),
+    optional("matchExpressions", Items(&With(operator))),
+    optional("matchExpressions", Each(REQUIREMENT)),
+];
+/// The key and the values of a requirement for labels.
+pub(super) const REQUIREMENT: Rules =
+    &[required("key", QUALIFIED_NAME), optional("values", Items(&LABEL_VALUE))];
+
+/// Checks a selector, which may be missing.
+pub(super) fn check(at: &At<'_>, faults: &mut Faults) {
+    follow(at, SELECTOR, faults);
 }
 
-/// The error of labels that their own workload's selector does not match.
-pub(super) fn unmatched(labels: &At<'_>) -> FieldError {
-    labels.invalid("`selector` does not match template `labels`")
+/// Checks the operator of a requirement, and that it has values if and only if it needs them.
+pub(super) fn operator(requirement: &At<'_>, faults: &mut Faults) {
+    let (operator, values) = (requirement.field("operator"), requirement.field("values"));
+    faults.push(match (operator.text(), values.is_empty()) {
+        ("In" | "NotIn", false) | ("Exists" | "DoesNotExist", true) => return,
+        ("In" | "NotIn", true) => {
+            values.required("must be specified when `operator` is 'In' or 'NotIn'")
+        }
+        ("Exists" | "DoesNotExist", false) => {
+            values.forbidden("may not be specified when `operator` is 'Exists' or 'DoesNotExist'")
+        }
+        (other, _) => operator.invalid(format!("{other:?}: not a valid selector operator")),
+    });
 }
 
 /// Parses a selector. An empty one matches everything.
 pub(super) fn parse(at: &At<'_>) -> Result<Selector, FieldError> {
-    let labels = at.field("matchLabels");
-    let pairs: Vec<(&str, &str)> =
-        labels.entries().map(|(key, value)| (key, value.text())).collect();
     let mut faults = Vec::new();
-    super::pod::labels(&labels, &mut faults);
-    if let Some(fault) = faults.pop() {
+    check(at, &mut faults);
+    if let Some(fault) = faults.into_iter().next() {
         return Err(fault);
     }
-    let mut selector = Selector::from_labels(pairs);
+    let labels = at.field("matchLabels");
+    let mut selector = Selector::from_labels(labels.entries().map(|(key, it)| (key, it.text())));
     for expression in at.field("matchExpressions").items() {
         let values: Vec<String> =
             expression.field("values").items().map(|value| value.text().to_owned()).collect();
         let (key, operator) = (expression.field("key"), expression.field("operator"));
-        well_formed(&operator, &expression.field("values"))?;
         selector = selector
             .and_expression(key.text(), operator.text(), &values)
             .map_err(|error| expression.invalid(error.to_string()))?;
@@ -58,25 +56,21 @@ pub(super) fn parse(at: &At<'_>) -> Result<Selector, FieldError> {
     Ok(selector)
 }
 
-/// Checks that an operator has values if and only if it needs them.
-pub(super) fn well_formed(operator: &At<'_>, values: &At<'_>) -> Result<(), FieldError> {
-    match (operator.text(), values.is_empty()) {
-        ("In" | "NotIn", false) | ("Exists" | "DoesNotExist", true) => Ok(()),
-        ("In" | "NotIn", true) => {
-            Err(values.required("must be specified when `operator` is 'In' or 'NotIn'"))
-        }
-        ("Exists" | "DoesNotExist", false) => {
-            let message = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'";
-            Err(values.fault(FieldReason::Forbidden, message))
-        }
-        (other, _) => Err(operator.invalid(format!("{other:?}: not a valid selector operator"))),
+/// Checks the selector in the spec of a workload, and that it matches the labels of the template.
+/// Returns it if it is valid.
+pub(super) fn of_template(spec: &At<'_>, faults: &mut Faults) -> Option<Selector> {
+    let at = spec.field("selector");
+    check(&at, faults);
+    let selector = parse(&at).ok()?;
+    let labels = spec.field("template").field("metadata").field("labels");
+    let pairs = labels.entries().map(|(key, value)| (key, value.text()));
+    if !at.is_set() || !(selector.is_empty() || selector.matches(pairs)) {
+        faults.push(unmatched(&labels));
     }
+    Some(selector)
 }
 
-/// Checks that the selector of an existing workload has not changed.
-pub(super) fn unchanged(object: &Object, old: Option<&Object>, faults: &mut Faults) {
-    if let Some(old) = old {
-        let selector = |object| At::top(object, "spec").field("selector");
-        super::immutable(&selector(object), &At { path: String::new(), ..selector(old) }, faults);
-    }
+/// The error of labels that their own workload's selector does not match.
+pub(super) fn unmatched(labels: &At<'_>) -> FieldError {
+    labels.invalid(format!("{}: `selector` does not match template `labels`", labels.value))
 }

@@ -2,32 +2,33 @@
 
 use super::small;
 use crate::json::At;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) fn containers(spec: &At<'_>, found: &mut Vec<String>) {
+pub(super) fn containers(spec: &At<'_>, is_template: bool, found: &mut Vec<String>) {
     let lists = ["initContainers", "containers"].map(|list| spec.field(list));
     let all: Vec<At<'_>> = lists.iter().flat_map(At::items).collect();
     for container in &all {
-        amounts(&container.field("resources"), found);
+        amounts(&container.field("resources"), is_template, found);
         variables(&container.field("env"), found);
     }
     for name in ["memory", "ephemeral-storage"] {
         small::fraction(&spec.field("overhead").entry(name), found);
     }
-    ports(&all, found);
+    ports(&all, !is_template && spec.field("hostNetwork").is_true(), found);
     port_names(&all, found);
 }
 
 /// Warns of a variable that replaces one of the same name, unless its value refers to that one.
 fn variables(env: &At<'_>, found: &mut Vec<String>) {
-    let mut seen: Vec<&str> = Vec::new();
+    let mut seen = BTreeSet::new();
     for variable in env.items() {
         let (name, value) = (variable.field("name").text(), variable.field("value").text());
+        if seen.insert(name) {
+            continue;
+        }
         let reference = format!("$({name})");
         let builds_on = value.contains(&reference) && value != reference;
-        if !seen.contains(&name) {
-            seen.push(name);
-        } else if variable.field("valueFrom").is_set() || !builds_on {
+        if variable.field("valueFrom").is_set() || !builds_on {
             found.push(format!(
                 "{}: hides previous definition of {name:?}, which may be dropped when using apply",
                 variable.path
@@ -39,7 +40,8 @@ fn variables(env: &At<'_>, found: &mut Vec<String>) {
 /// Address and number of a host port.
 type HostPort<'v> = (&'v str, i64);
 
-fn ports(containers: &[At<'_>], found: &mut Vec<String>) {
+/// In a pod that is `on_host`, every port is a host port by default.
+fn ports(containers: &[At<'_>], on_host: bool, found: &mut Vec<String>) {
     let mut seen: BTreeMap<String, Vec<(String, HostPort<'_>)>> = BTreeMap::new();
     for port in containers.iter().flat_map(|container| container.field("ports").items()) {
         let number = port.field("containerPort").integer().unwrap_or_default();
@@ -47,8 +49,9 @@ fn ports(containers: &[At<'_>], found: &mut Vec<String>) {
             "" => "TCP",
             protocol => protocol,
         };
+        let given = port.field("hostPort").integer().filter(|number| *number != 0);
         let place =
-            (port.field("hostIP").text(), port.field("hostPort").integer().unwrap_or_default());
+            (port.field("hostIP").text(), given.unwrap_or(if on_host { number } else { 0 }));
         if !place.0.is_empty() && place.1 == 0 {
             found.push(format!(
                 "{}: hostIP set without hostPort: {{Name:{} HostPort:0 ContainerPort:{number} \
@@ -101,10 +104,12 @@ fn port_names(containers: &[At<'_>], found: &mut Vec<String>) {
 }
 
 /// Warns of fractions of a byte.
-fn amounts(resources: &At<'_>, found: &mut Vec<String>) {
-    for list in ["limits", "requests"] {
-        for name in ["memory", "ephemeral-storage"] {
-            small::fraction(&resources.field(list).entry(name), found);
-        }
+fn amounts(resources: &At<'_>, is_template: bool, found: &mut Vec<String>) {
+    for name in ["memory", "ephemeral-storage"] {
+        let [limit, request] = ["limits", "requests"].map(|list| resources.field(list).entry(name));
+        small::fraction(&limit, found);
+        // In a pod, the limit is the default of the request.
+        let wanted = if request.is_set() || is_template { request.value } else { limit.value };
+        small::fraction(&request.holding(wanted), found);
     }
 }

@@ -18,6 +18,7 @@ const RENAMED: &[(&str, &str)] = &[
         "beta.kubernetes.io/instance-type",
         "deprecated since v1.17; use \"node.kubernetes.io/instance-type\" instead",
     ),
+    ("node-role.kubernetes.io/master", "use \"node-role.kubernetes.io/control-plane\" instead"),
 ];
 
 /// The warning for a renamed label.
@@ -39,5 +40,20 @@ pub(super) fn terms(terms: &At<'_>, found: &mut Vec<String>) {
 pub(super) fn term(term: &At<'_>, found: &mut Vec<String>) {
     for expression in term.field("matchExpressions").items() {
         key(&expression.field("key"), found);
+    }
+}
+
+/// Warns of values in a term that no label can have.
+pub(super) fn values(term: &At<'_>, found: &mut Vec<String>) {
+    const FORM: &str = "a valid label must be an empty string or consist of alphanumeric \
+        characters, '-', '_' or '.', and must start and end with an alphanumeric character (e.g. \
+        'MyValue',  or 'my_value',  or '12345', regex used for validation is \
+        '(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?')";
+    for value in term.field("matchExpressions").items().flat_map(|it| it.field("values").items()) {
+        let text = value.text();
+        if quorate_types::name::check_label_value(text).is_err() {
+            let rule = if text.len() > 63 { "must be no more than 63 characters" } else { FORM };
+            found.push(format!("{}: {text} is invalid, {rule}", value.path));
+        }
     }
 }

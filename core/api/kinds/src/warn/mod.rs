@@ -10,6 +10,7 @@ mod pod;
 mod service;
 mod small;
 mod volume;
+mod workload;
 
 use crate::json::At;
 use quorate_resources::Object;
@@ -61,14 +62,17 @@ fn pods(object: &Object, path: &[&str], found: &mut Vec<String>) {
     if !matches!(object.kind.as_str(), "DaemonSet" | "PodTemplate" | "StatefulSet") {
         small::host_name(object, found);
     }
+    workload::workload(object, found);
     let [first, rest @ ..] = path else {
-        return pod::pod(&At::top(object, "spec"), &annotations(object), found);
+        let annotations = annotations(object);
+        let of_spec = |spec: &At<'_>, found: &mut _| pod::pod(spec, &annotations, false, found);
+        return At::top(object, "spec").inspect(found, of_spec);
     };
     let top = At::top(object, first);
     let template = rest.iter().fold(top, |at, name| at.field(name));
     let annotations = template.field("metadata").field("annotations");
-    let keys: Vec<(&str, String)> = annotations.entries().map(|(key, at)| (key, at.path)).collect();
-    pod::pod(&template.field("spec"), &keys, found);
+    let all: Vec<_> = annotations.entries().map(|(key, at)| (key, at.text(), at.path)).collect();
+    template.field("spec").inspect(found, |spec, found| pod::pod(spec, &all, true, found));
 }
 
 /// Warnings for an object of a kind that is defined at run time.
@@ -80,10 +84,10 @@ pub fn custom_warnings(object: &Object) -> Vec<String> {
 }
 
 /// The annotations of an object with their paths.
-fn annotations(object: &Object) -> Vec<(&str, String)> {
-    let keys = object.metadata.annotations.keys();
+fn annotations(object: &Object) -> Vec<pod::Annotation<'_>> {
+    let all = object.metadata.annotations.iter();
     let path = |key| quorate_resources::field::child("metadata.annotations", key);
-    keys.map(|key| (key.as_str(), path(key))).collect()
+    all.map(|(key, value)| (key.as_str(), value.as_str(), path(key))).collect()
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use super::{containers, labels, volume};
 use crate::json::At;
+use crate::{app_armor, validate};
 use std::collections::BTreeSet;
 
 /// Annotations that were replaced by a field.
@@ -28,12 +29,20 @@ const OF_POD: &str = "seccomp.security.alpha.kubernetes.io/pod";
 /// warning.
 const PROFILES: &[(&str, &str, &str)] = &[
     ("container.seccomp.security.alpha.kubernetes.io/", "seccompProfile", SECCOMP),
-    ("container.apparmor.security.beta.kubernetes.io/", "appArmorProfile", APP_ARMOR),
+    (app_armor::PREFIX, app_armor::FIELD, APP_ARMOR),
 ];
 
 const NO_POD: &str = "a null labelSelector results in matching no pod";
 
-pub(super) fn pod(spec: &At<'_>, annotations: &[(&str, String)], found: &mut Vec<String>) {
+/// The key, the value and the path of an annotation.
+pub(super) type Annotation<'v> = (&'v str, &'v str, String);
+
+pub(super) fn pod(
+    spec: &At<'_>,
+    annotations: &[Annotation<'_>],
+    is_template: bool,
+    found: &mut Vec<String>,
+) {
     for (key, at) in spec.field("nodeSelector").entries() {
         found.extend(labels::renamed(key).map(|message| format!("{}: {message}", at.path)));
     }
@@ -42,9 +51,9 @@ pub(super) fn pod(spec: &At<'_>, annotations: &[(&str, String)], found: &mut Vec
         labels::key(&constraint.field("topologyKey"), found);
         selects(&constraint, found);
     }
-    for (key, path) in annotations {
+    for (key, value, path) in annotations {
         let known = ANNOTATIONS.iter().find(|(name, _)| key == name).map(|(_, message)| *message);
-        let message = known.or_else(|| profile(spec, key));
+        let message = known.or_else(|| profile(spec, key, value));
         found.extend(message.map(|message| format!("{path}: {message}")));
     }
     volume::volumes(spec, found);
@@ -56,15 +65,33 @@ pub(super) fn pod(spec: &At<'_>, annotations: &[(&str, String)], found: &mut Vec
         }
     }
     let grace = spec.field("terminationGracePeriodSeconds");
-    if grace.integer().is_some_and(|seconds| seconds < 0) {
+    if is_template && grace.integer().is_some_and(|seconds| seconds < 0) {
         let message = "must be >= 0; negative values are invalid and will be treated as 1";
         found.push(format!("{}: {message}", grace.path));
     }
-    containers::containers(spec, found);
+    containers::containers(spec, is_template, found);
+    spec.field("dnsConfig").field("nameservers").items().for_each(|it| address(&it, found));
+    spec.field("hostAliases").items().for_each(|alias| address(&alias.field("ip"), found));
+}
+
+/// Warns of an IP address that is not in its canonical form.
+fn address(at: &At<'_>, found: &mut Vec<String>) {
+    let (path, text) = (&at.path, at.text());
+    let Some(address) = validate::address(text).map(|it| it.to_canonical()) else { return };
+    match address.to_string() {
+        canonical if canonical == text => {}
+        canonical if address.is_ipv4() => found.push(format!(
+            "{path}: non-standard IP address {text:?} will be considered invalid in a future \
+             Kubernetes release: use {canonical:?}"
+        )),
+        canonical => found.push(format!(
+            "{path}: IPv6 address {text:?} should be in RFC 5952 canonical format ({canonical:?})"
+        )),
+    }
 }
 
 /// The warning for an annotation with a security profile that no field sets.
-fn profile(spec: &At<'_>, key: &str) -> Option<&'static str> {
+fn profile(spec: &At<'_>, key: &str, value: &str) -> Option<&'static str> {
     let has = |at: &At<'_>, field: &str| at.field("securityContext").field(field).is_set();
     if key == OF_POD {
         return (!has(spec, "seccompProfile")).then_some(SECCOMP);
@@ -76,7 +103,9 @@ fn profile(spec: &At<'_>, key: &str) -> Option<&'static str> {
     let lists = ["initContainers", "containers"].map(|list| spec.field(list));
     let mut containers = lists.iter().flat_map(At::items);
     let is_bare = containers.any(|one| one.field("name").text() == name && !has(&one, field));
-    let of_pod = message == APP_ARMOR && has(spec, field);
+    let inherited = spec.value["securityContext"].get(field);
+    let of_pod = field == app_armor::FIELD
+        && inherited.is_some_and(|it| Some(it) == app_armor::profile(value).as_ref());
     (is_bare && !of_pod).then_some(message)
 }
 
@@ -87,6 +116,7 @@ fn affinity(at: &At<'_>, found: &mut Vec<String>) {
     labels::terms(&nodes.field(REQUIRED).field("nodeSelectorTerms"), found);
     for term in nodes.field(PREFERRED).items() {
         labels::term(&term.field("preference"), found);
+        labels::values(&term.field("preference"), found);
     }
     for pods in ["podAffinity", "podAntiAffinity"].map(|name| at.field(name)) {
         pods.field(REQUIRED).items().for_each(|term| selects(&term, found));

@@ -57,7 +57,7 @@ fn deprecated_fields_cause_warnings_in_templates_too() {
 #[test]
 fn fractional_bytes_cause_a_warning() {
     let told = container(json!({ "resources": { "limits": { "memory": "512m" } } }));
-    assert_eq!(told.len(), 1, "{told:?}");
+    assert_eq!(told.len(), 2, "the limit, and the request that follows from it: {told:?}");
     assert!(told[0].contains("fractional byte value \"512m\""), "{told:?}");
     assert_eq!(container(json!({ "resources": { "limits": { "memory": "512M" } } })), [""; 0]);
 }

@@ -1,9 +1,28 @@
-//! Warnings about volumes with conflicting files, of which only one can be created.
+//! Warnings about volumes: deprecated sources, and conflicting files, of which only one can be
+//! created.
 
+use super::small;
 use crate::json::At;
+
+/// Sources that Kubernetes has given up: the field, its name in the warning, and since when.
+const DEPRECATED: &[(&str, &str, &str)] = &[
+    ("cephfs", "cephfs", "v1.28, non-functional in v1.31+"),
+    ("flocker", "flocker", "v1.22, non-functional in v1.25+"),
+    ("gitRepo", "gitRepo", "v1.11, and disabled by default in v1.33+"),
+    ("glusterfs", "glusterfs", "v1.25, non-functional in v1.26+"),
+    ("photonPersistentDisk", "photonPersistentDisk", "v1.11, non-functional in v1.16+"),
+    ("quobyte", "quobyte", "v1.22, non-functional in v1.25+"),
+    ("rbd", "rbd", "v1.28, non-functional in v1.31+"),
+    ("scaleIO", "scaleIO", "v1.16, non-functional in v1.22+"),
+    ("storageos", "storageOS", "v1.22, non-functional in v1.25+"),
+];
 
 pub(super) fn volumes(spec: &At<'_>, found: &mut Vec<String>) {
     for volume in spec.field("volumes").items() {
+        for (_, name, since) in DEPRECATED.iter().filter(|it| volume.field(it.0).is_set()) {
+            found.push(format!("{}.{name}: deprecated in {since}", volume.path));
+        }
+        claim(&volume.field("ephemeral").field("volumeClaimTemplate").field("spec"), found);
         let name = volume.field("name").text();
         let sources = volume.field("projected").field("sources");
         let (title, files): (String, Vec<File<'_>>) = match volume.field("projected").is_set() {
@@ -20,6 +39,13 @@ pub(super) fn volumes(spec: &At<'_>, found: &mut Vec<String>) {
         found.extend(
             overlaps.map(|both| format!("volume {name:?} ({title}): overlapping paths: {both}")),
         );
+    }
+}
+
+/// Warns of fractions of a byte in the spec of a claim's template.
+pub(super) fn claim(spec: &At<'_>, found: &mut Vec<String>) {
+    for list in ["requests", "limits"] {
+        small::fraction(&spec.field("resources").field(list).entry("storage"), found);
     }
 }
 

@@ -10,6 +10,7 @@ mod attempt;
 mod change;
 mod defined;
 mod handle;
+mod inherited;
 mod memo;
 mod namespace;
 mod pack;

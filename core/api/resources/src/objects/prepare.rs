@@ -36,9 +36,12 @@ pub(super) struct PreparedGroup<'i> {
 }
 
 impl<'i> PreparedChange<'i> {
-    /// Validates the change, and encodes what it writes. `stored` is what it replaces, if its kind evolves.
-    fn new(mut planned: PlannedChange<'i>, stored: Option<&KeyValue>) -> Result<Self, Error> {
-        let mut effect = plan::finish(&mut planned)?;
+    /// Encodes what a change writes. `stored` is what it replaces, if its kind evolves.
+    fn new(
+        mut planned: PlannedChange<'i>,
+        mut effect: Effect,
+        stored: Option<&KeyValue>,
+    ) -> Result<Self, Error> {
         let key = Bytes::from(planned.info.storage_key(&planned.next.key()));
         let write = match effect {
             Effect::Put if planned.info.evolves() => {
@@ -101,7 +104,7 @@ impl Objects {
     /// which have to be kept.
     pub(super) async fn encode<'i>(
         &self,
-        planned: PlannedChange<'i>,
+        mut planned: PlannedChange<'i>,
     ) -> Result<PreparedChange<'i>, Error> {
         let stored = match planned.old.as_deref() {
             Some(old) if planned.info.evolves() && *old != planned.next => {
@@ -109,7 +112,11 @@ impl Objects {
             }
             _ => None,
         };
-        PreparedChange::new(planned, stored.as_ref())
+        let effect = match plan::finish(&mut planned) {
+            Err(error) if Box::pin(self.is_inherited(&planned, &error)).await => Effect::Put,
+            finished => finished?,
+        };
+        PreparedChange::new(planned, effect, stored.as_ref())
     }
 
     /// Runs admission for a request to a subresource.

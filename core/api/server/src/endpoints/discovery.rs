@@ -144,6 +144,7 @@ fn parts(info: &KindInfo, group: &str, version: &str) -> Vec<Part> {
         parts.push(part("log", "", "v1", "Pod", &["get"]));
         parts.push(part("portforward", "", "v1", "PodPortForwardOptions", STREAM_VERBS));
         parts.push(part("proxy", "", "v1", "PodProxyOptions", PROXY_VERBS));
+        parts.push(own("resize", PART_VERBS));
     }
     if info.group.is_empty() && info.kind == "Node" {
         parts.push(part("proxy", "", "v1", "NodeProxyOptions", &["get"]));

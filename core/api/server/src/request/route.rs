@@ -76,7 +76,7 @@ pub(crate) enum Route<'r> {
 }
 
 /// The known subresources.
-const PARTS: [&str; 13] = [
+const PARTS: [&str; 14] = [
     "approval",
     "attach",
     "binding",
@@ -87,6 +87,7 @@ const PARTS: [&str; 13] = [
     "log",
     "portforward",
     "proxy",
+    "resize",
     "scale",
     "status",
     "token",

@@ -105,9 +105,12 @@ pub(super) async fn store(
     call: &Call,
     info: &KindInfo,
     part: &str,
-    object: Object,
+    mut object: Object,
     live: &Object,
 ) -> Result<Object, Failure> {
+    if part != "status" {
+        quorate_kinds::count_template_generation(&mut object, live);
+    }
     may_write(&call.caller, info, &object, Some(live)).await?;
     let dry_run = call.dry_run()?;
     let objects = call.writing(api, part, dry_run);

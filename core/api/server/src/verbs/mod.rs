@@ -14,6 +14,7 @@ mod namespace;
 mod patch;
 mod pods;
 mod render;
+mod resize;
 mod review;
 mod scale;
 mod streaming_list;
@@ -73,6 +74,7 @@ async fn answer(api: &Served, call: &Call, target: &Target<'_>) -> Result<Reply,
         Some(ephemeral::PART) if is_pod(target) => {
             part(api, call, target, &key, ephemeral::PART).await
         }
+        Some(resize::PART) if is_pod(target) => part(api, call, target, &key, resize::PART).await,
         Some(_) => Err(Failure::NoSuchPath),
     }
 }

@@ -240,6 +240,49 @@ async fn pages_are_of_the_version_that_was_asked_for() {
 }
 
 #[tokio::test]
+async fn resources_change_only_through_the_resize_subresource() {
+    let (_world, mut client) = Client::with_world().await;
+    let with = |name: &str, image: &str, resources: Value| {
+        let containers = json!([{ "name": name, "image": image, "resources": resources }]);
+        json!({ "metadata": { "name": "a" }, "spec": { "containers": containers } })
+    };
+    let cpu = |amount: &str| json!({ "requests": { "cpu": amount } });
+    assert_eq!(client.json("POST", PODS, with("a", "a:1", cpu("1"))).await.0, 201);
+    let (one, resize) = (format!("{PODS}/a"), format!("{PODS}/a/resize"));
+    let (code, resized) = client.json("PATCH", &resize, with("a", "a:2", cpu("2"))).await;
+    let container = &resized["spec"]["containers"][0];
+    assert_eq!((code, &container["resources"]), (200, &cpu("2")), "{resized}");
+    assert_eq!(
+        (&container["image"], &resized["metadata"]["generation"]),
+        (&json!("a:1"), &json!(2))
+    );
+    assert_eq!(client.json("PUT", &one, with("a", "a:1", cpu("2000m"))).await.0, 200);
+    let guaranteed = json!({ "limits": { "cpu": "1", "memory": "1Gi" } });
+    for (path, pod, words) in [
+        (&one, with("a", "a:1", cpu("3")), "subresource resize"),
+        (&resize, with("b", "a:1", cpu("3")), "may not be renamed"),
+        (&resize, with("a", "a:1", guaranteed), "QOS Class may not change"),
+    ] {
+        let (code, status) = client.json("PATCH", path, pod).await;
+        assert!(code == 422 && status["message"].as_str().unwrap().contains(words), "{status}");
+    }
+}
+
+#[tokio::test]
+async fn a_daemon_set_counts_its_templates() {
+    let (_world, mut client) = Client::with_world().await;
+    let (sets, mut set) = ("/apis/apps/v1/namespaces/default/daemonsets", body("DaemonSet"));
+    set["metadata"] = json!({ "name": "a" });
+    let count = |set: Value| {
+        set["metadata"]["annotations"]["deprecated.daemonset.template.generation"].clone()
+    };
+    assert_eq!(count(client.json("POST", sets, set.clone()).await.1), "1");
+    assert_eq!(count(client.json("PUT", &format!("{sets}/a"), set.clone()).await.1), "1");
+    set["spec"]["template"]["spec"]["hostname"] = json!("other");
+    assert_eq!(count(client.json("PUT", &format!("{sets}/a"), set).await.1), "2");
+}
+
+#[tokio::test]
 async fn ephemeral_containers_are_added_through_their_subresource() {
     let (_world, mut client) = Client::with_world().await;
     let with = |container: Value| json!({ "spec": { "ephemeralContainers": [container] } });

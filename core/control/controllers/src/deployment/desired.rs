@@ -3,10 +3,12 @@
 use super::rollout::Limits;
 use crate::objects::canonical;
 use crate::workload::share::{Round, resolve};
+use quorate_kinds::ReplicaSet;
 use quorate_kinds::k8s_openapi::api::apps::v1::DeploymentSpec;
 use quorate_kinds::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use quorate_resources::{Metadata, Object};
+use quorate_resources::{Metadata, Object, Typed};
 use serde_json::{Value, json};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// The label that distinguishes the pods of different templates.
@@ -57,6 +59,34 @@ pub(super) fn template_hash(deployment: &Object, collisions: i64) -> String {
     let template = deployment.pointer("/spec/template").cloned().unwrap_or(Value::Null);
     let value = if collisions == 0 { template } else { json!([template, collisions]) };
     canonical::short_name(canonical::hash(&value), HASH_LENGTH)
+}
+
+/// The hash under which the deployment's template runs. A template that was stored by another
+/// version may be spelled differently and lack defaults; its replica set is still the current one.
+pub(super) fn current_hash(
+    deployment: &Object,
+    collisions: i64,
+    sets: &[Typed<ReplicaSet>],
+) -> String {
+    let own = template_hash(deployment, collisions);
+    let mut newest_first: Vec<&Object> = sets.iter().map(|set| &*set.object).collect();
+    newest_first.sort_by_key(|set| Reverse(revision_of(set)));
+    let found = newest_first.into_iter().find_map(|set| {
+        let hash = set.metadata.labels.get(TEMPLATE_HASH)?;
+        (*hash == own || has_template_of(set, deployment)).then(|| hash.clone())
+    });
+    found.unwrap_or(own)
+}
+
+fn has_template_of(set: &Object, deployment: &Object) -> bool {
+    let [one, other] = [set, deployment].map(|object| {
+        let mut template = object.pointer("/spec/template").cloned().unwrap_or_default();
+        if let Some(Value::Object(labels)) = template.pointer_mut("/metadata/labels") {
+            labels.remove(TEMPLATE_HASH);
+        }
+        template
+    });
+    quorate_kinds::same_template(&one, &other)
 }
 
 /// The replica set for the deployment's template.

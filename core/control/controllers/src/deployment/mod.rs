@@ -166,7 +166,7 @@ impl Rollout {
     fn new(deployment: Typed<Deployment>, sets: Vec<Typed<ReplicaSet>>) -> Self {
         let status = deployment.status.as_ref();
         let collisions = i64::from(status.and_then(|s| s.collision_count).unwrap_or(0));
-        let hash = desired::template_hash(&deployment.object, collisions);
+        let hash = desired::current_hash(&deployment.object, collisions, &sets);
         let limits = desired::limits(&deployment.spec);
         Self { hash: hash.clone(), collisions, limits, sets: Sets::sort(sets, &hash), deployment }
     }

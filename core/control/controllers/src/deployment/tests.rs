@@ -427,6 +427,22 @@ fn the_template_hash_is_stable_and_distinguishes_templates() {
 }
 
 #[test]
+fn a_template_in_another_form_keeps_its_replica_set() {
+    let sets = ["web:1", "web:2"].into_iter().zip(1..).map(|(image, revision)| {
+        let set = desired::replica_set(&deployment(image), &format!("h{revision}"), revision, 1);
+        Typed::<ReplicaSet>::decode(set).unwrap()
+    });
+    let sets: Vec<_> = sets.collect();
+    let hash = |image: &str| {
+        let mut deployment = deployment(image);
+        deployment.body["spec"]["template"]["spec"]["dnsPolicy"] = json!("ClusterFirst");
+        (desired::current_hash(&deployment, 0, &sets), desired::template_hash(&deployment, 0))
+    };
+    assert_eq!((hash("web:1").0, hash("web:2").0), ("h1".into(), "h2".into()));
+    assert_eq!(hash("web:3").0, hash("web:3").1);
+}
+
+#[test]
 fn the_replica_set_carries_the_hash_wherever_pods_are_selected() {
     let set = desired::replica_set(&deployment("web:1"), "hash", 7, 2);
     assert_eq!(set.metadata.name, "web-hash");

@@ -42,7 +42,12 @@ pub(crate) fn history(snapshot: &Snapshot, workload: &Object, selector: &Selecto
     let stored = stored.unwrap_or_default();
     let data = data(workload);
     let highest = stored.iter().map(|one| number(one)).max().unwrap_or(0);
-    if let Some(same) = stored.iter().rev().find(|one| one.body.get("data") == Some(&data)) {
+    // A revision that another version has stored may be spelled differently and lack defaults.
+    let is_same = |one: &&Arc<Object>| {
+        let template = one.pointer("/data/spec/template");
+        template.is_some_and(|it| quorate_kinds::same_template(it, &data["spec"]["template"]))
+    };
+    if let Some(same) = stored.iter().rev().find(is_same) {
         let changes = made_current(same, highest, workload);
         let (current, hash) = (same.metadata.name.clone(), hash_of(same).to_owned());
         return History { current, hash, changes: changes.into_iter().collect(), stored };
@@ -102,9 +107,10 @@ impl History {
     }
 }
 
-/// How many old revisions a workload keeps; ten by default, as in Kubernetes.
+/// How many old revisions a workload keeps; ten by default, and all for a negative number, as in
+/// Kubernetes.
 pub(crate) fn limit(wanted: Option<i32>) -> usize {
-    usize::try_from(wanted.unwrap_or(10)).unwrap_or(0)
+    usize::try_from(wanted.unwrap_or(10)).unwrap_or(usize::MAX)
 }
 
 /// The hash in an object's labels.

@@ -67,7 +67,11 @@ pub(crate) fn class(name: &str, provisioner: &str, mode: &str) -> Value {
 
 /// The containers of a pod that requests this.
 pub(crate) fn requests(amounts: Value) -> Value {
-    json!([{ "name": "main", "image": "app:1", "resources": { "requests": amounts } }])
+    // An extended resource needs an equal limit.
+    let mut limits = amounts.as_object().cloned().unwrap_or_default();
+    limits.retain(|name, _| name.contains('/'));
+    let resources = json!({ "requests": amounts, "limits": limits });
+    json!([{ "name": "main", "image": "app:1", "resources": resources }])
 }
 
 /// A pod that requests this much CPU.

@@ -167,7 +167,8 @@ async fn an_agent_that_stops_waits_for_no_image_and_no_hook() {
     world.pod("pulling", json!({"containers": [{"name": "main", "image": "endless"}]})).await;
     let hooks = json!({"postStart": {"sleep": {"seconds": 100_000}}});
     let warm = json!({"name": "main", "image": "app", "lifecycle": hooks});
-    let uid = world.pod("warming", json!({"containers": [warm]})).await;
+    let spec = json!({"containers": [warm], "terminationGracePeriodSeconds": 100_000});
+    let uid = world.pod("warming", spec).await;
     let began = || world.executor.state().starts.contains_key(&task(&uid, 0));
     world.eventually("its hook runs", began).await;
     let stopped = timeout(&*world.real, secs(60), agent.stop(StopMode::LeaveTasks)).await;
