@@ -54,7 +54,7 @@ pub fn keep_given(object: &mut Value, present: &Value) {
     let Some((_, _, names)) = GIVEN.iter().find(is) else { return };
     let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) else { return };
     for name in *names {
-        let given = present["spec"].get(name).filter(|given| !is_empty(given));
+        let given = present["spec"].get(name).filter(|given| given.is_number() || !is_empty(given));
         if let Some(given) = given.filter(|_| !spec.contains_key(*name)) {
             spec.insert((*name).to_owned(), given.clone());
         }

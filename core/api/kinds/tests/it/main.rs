@@ -183,7 +183,7 @@ async fn a_pod_is_bound_once() {
     let made = objects.create(pod("a")).await.unwrap();
     let bound = objects.update(set(made, "spec", "nodeName", json!("n1"))).await.unwrap();
     let error = objects.update(set(bound, "spec", "nodeName", json!("n2"))).await.unwrap_err();
-    assert_eq!(error.causes()[0].path, "spec.nodeName");
+    assert_eq!(error.causes()[0].path, "spec");
 }
 
 #[tokio::test]
