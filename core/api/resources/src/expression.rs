@@ -10,27 +10,17 @@
 //! # Ok::<(), String>(())
 //! ```
 
-use crate::expression_limits::{self, Depth};
-use crate::steps;
-use kube_cel::KubeCelExt;
-use kube_cel::cel::objects::{Key, Map};
-use kube_cel::cel::{Context, Program, Value as Cel};
+use quorate_cel::{Activation, Budget, Program};
 use serde_json::Value;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 
 /// The variable with the values that [`Scope::define`] adds.
 const DEFINED: &str = "variables";
 
-/// A compiled expression.
-pub struct Expression {
-    text: String,
-    program: Program,
-    /// Depth of the nested loops.
-    loops: u32,
-    depth: Depth,
-}
+/// A compiled expression. Its types are not checked before it is evaluated.
+#[derive(Debug)]
+pub struct Expression(Program);
 
 impl Expression {
     /// Compiles a text.
@@ -38,124 +28,69 @@ impl Expression {
     /// # Errors
     /// What is wrong with it.
     pub fn compile(text: &str) -> Result<Self, String> {
-        expression_limits::compile(text.len(), || {
-            let program = Program::compile(text).map_err(|error| error.to_string())?;
-            let depth = Depth::of(&program)?;
-            let loops = steps::loops(&program.expression().expr);
-            Ok(Self { text: text.to_owned(), program, loops, depth })
-        })?
+        Program::parse(text).map(Self).map_err(|error| error.to_string())
     }
 
     /// Whether the expression is true.
     ///
     /// # Errors
-    /// It refers to something that does not exist, is not a boolean, or would take too long with
-    /// lists of this length.
+    /// It refers to something that does not exist, is not a boolean, or exceeds the cost limit.
     pub fn is_true(&self, scope: &Scope) -> Result<bool, String> {
-        match self.value(scope)? {
-            Cel::Bool(holds) => Ok(holds),
-            other => Err(format!("must be true or false, is {other:?}")),
-        }
+        let value = self.value(scope)?;
+        value.as_bool().ok_or_else(|| format!("must be true or false, is a {}", value.type_name()))
     }
 
     /// The value of the expression, if it is a string.
     #[must_use]
     pub fn text(&self, scope: &Scope) -> Option<String> {
-        match self.value(scope) {
-            Ok(Cel::String(text)) => Some((*text).clone()),
-            _ => None,
-        }
+        self.value(scope).ok()?.as_str().map(str::to_owned)
     }
 
-    fn value(&self, scope: &Scope) -> Result<Cel, String> {
-        if steps::most(scope.longest, self.loops) > steps::MAX_STEPS {
-            return Err(steps::TOO_MANY.to_owned());
-        }
-        let value = self.depth.evaluate(|| self.program.execute(&scope.context))?;
-        value.map_err(|error| error.to_string())
+    fn value(&self, scope: &Scope) -> Result<quorate_cel::Value, String> {
+        let mut budget = Budget::VALIDATION;
+        self.0.evaluate(&scope.activation, &mut budget).map_err(|error| error.to_string())
     }
 }
 
 impl fmt::Display for Expression {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
-    }
-}
-
-impl fmt::Debug for Expression {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Expression({:?})", self.text)
+        fmt::Display::fmt(&self.0, f)
     }
 }
 
 /// The variables that expressions can use.
+#[derive(Default)]
 pub struct Scope {
-    context: Context<'static>,
-    defined: HashMap<Key, Cel>,
-    /// The length of the longest list in any variable.
-    longest: u64,
-}
-
-impl Default for Scope {
-    fn default() -> Self {
-        Self::new()
-    }
+    activation: Activation,
+    defined: BTreeMap<String, quorate_cel::Value>,
 }
 
 impl Scope {
     /// A scope without variables.
     #[must_use]
     pub fn new() -> Self {
-        let context = Context::default().with_all();
-        let mut scope = Self { context, defined: HashMap::new(), longest: 1 };
-        scope.publish();
-        scope
+        Self::default()
     }
 
     /// Sets a variable.
     pub fn set(&mut self, name: &str, value: &Value) {
-        self.longest = self.longest.max(steps::longest(value));
-        self.context.add_variable_from_value(name, convert(value));
+        self.activation.bind(name, quorate_cel::Value::from_json(value));
     }
 
     /// Makes the value of an expression available as `variables.name`. If it has no value,
     /// expressions that use the name fail.
     pub fn define(&mut self, name: &str, expression: &Expression) {
         if let Ok(value) = expression.value(self) {
-            self.defined.insert(Key::String(Arc::new(name.to_owned())), value);
-            self.publish();
+            self.defined.insert(name.to_owned(), value);
+            let all = self.defined.iter().map(|(name, value)| (name.as_str(), value.clone()));
+            self.activation.bind(DEFINED, quorate_cel::Value::from_fields(all));
         }
-    }
-
-    fn publish(&mut self) {
-        let map = Arc::new(self.defined.clone());
-        self.context.add_variable_from_value(DEFINED, Cel::Map(Map { map }));
     }
 }
 
 impl fmt::Debug for Scope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Scope").finish_non_exhaustive()
-    }
-}
-
-fn convert(value: &Value) -> Cel {
-    match value {
-        Value::Null => Cel::Null,
-        Value::Bool(flag) => Cel::Bool(*flag),
-        Value::Number(number) => match (number.as_i64(), number.as_u64()) {
-            (Some(number), _) => Cel::Int(number),
-            (None, Some(number)) => Cel::UInt(number),
-            (None, None) => Cel::Float(number.as_f64().unwrap_or(f64::NAN)),
-        },
-        Value::String(text) => Cel::String(Arc::new(text.clone())),
-        Value::Array(items) => Cel::List(Arc::new(items.iter().map(convert).collect())),
-        Value::Object(fields) => {
-            let entry = |(name, value): (&String, &Value)| {
-                (Key::String(Arc::new(name.clone())), convert(value))
-            };
-            Cel::Map(Map { map: Arc::new(fields.iter().map(entry).collect()) })
-        }
     }
 }
 
@@ -191,20 +126,9 @@ mod tests {
         let judge_long = |text: &str| Expression::compile(text).unwrap().is_true(&scope);
         assert_eq!(judge_long("object.list.all(a, a == 1)"), Ok(true));
         let squared = judge_long("object.list.all(a, object.list.all(b, a == b))").unwrap_err();
-        assert!(squared.contains("cost budget"), "{squared}");
+        assert!(squared.contains("cost limit"), "{squared}");
         for text in ["object.spec.replicas", "variables.broken == 1", "object.spec.x > 1", "1 +"] {
             assert!(judge(text).is_err(), "{text}");
-        }
-    }
-
-    #[test]
-    fn deep_expressions_are_evaluated_or_refused() {
-        for (text, refusal) in expression_limits::tests::deep_expressions() {
-            let judged = judge(&text);
-            match refusal {
-                Some(refusal) => assert!(judged.unwrap_err().contains(refusal), "{refusal}"),
-                None => assert_eq!(judged, Ok(true), "{text}"),
-            }
         }
     }
 }

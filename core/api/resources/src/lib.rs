@@ -46,8 +46,6 @@ mod error;
 mod evolution;
 #[cfg(feature = "rules")]
 pub mod expression;
-#[cfg(feature = "rules")]
-mod expression_limits;
 pub mod field;
 mod has_schema;
 mod hint;
@@ -63,11 +61,10 @@ mod objects;
 pub mod ownership;
 pub mod patch;
 pub mod pod;
+pub mod policy;
 mod registry;
 mod request;
 pub mod schema;
-#[cfg(feature = "rules")]
-mod steps;
 mod storage;
 pub mod timestamp;
 mod typed;

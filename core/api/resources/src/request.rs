@@ -2,6 +2,7 @@
 
 use quorate_seams::sync::Mutex;
 use serde_json::Value;
+use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
@@ -16,6 +17,7 @@ pub struct Request {
     /// Whether this is a dry run, which stores nothing.
     pub dry_run: bool,
     warnings: Arc<Mutex<Vec<String>>>,
+    extension: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 impl Request {
@@ -23,6 +25,18 @@ impl Request {
     #[must_use]
     pub fn of(user: Value) -> Self {
         Self { user, ..Self::default() }
+    }
+
+    /// With a value that the server passes to its own admission plugins.
+    #[must_use]
+    pub fn with_extension(self, value: Arc<dyn Any + Send + Sync>) -> Self {
+        Self { extension: Some(value), ..self }
+    }
+
+    /// The value from [`Request::with_extension`], if it has this type.
+    #[must_use]
+    pub fn extension<T: Any>(&self) -> Option<&T> {
+        self.extension.as_ref()?.downcast_ref()
     }
 
     /// Adds a warning to the response, unless it has the same one already.

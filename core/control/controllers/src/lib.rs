@@ -18,6 +18,8 @@
 //! ```
 
 mod admission;
+#[cfg(feature = "policies")]
+mod admissionpolicy;
 mod autoscaler;
 mod budget;
 mod clusterrole;
@@ -106,6 +108,8 @@ pub fn all(options: ControllerOptions) -> Vec<Arc<dyn Reconciler>> {
         Arc::new(definition::Definitions),
         Arc::new(serviceaccount::ServiceAccounts),
         Arc::new(clusterrole::ClusterRoles),
+        #[cfg(feature = "policies")]
+        Arc::new(admissionpolicy::PolicyStatus),
         Arc::new(job::Jobs::default()),
         Arc::new(cronjob::CronJobs),
         Arc::new(daemonset::DaemonSets::default()),

@@ -34,7 +34,8 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("k8s-openapi", &["quorate-kinds", "quorate-resources", "operator"]),
     // The benches only set its features, see there.
     ("kube", &["quorate-server", "quorate-testing", "quorate-benches", "operator"]),
-    ("kube-cel", &["quorate-resources"]),
+    // Optional in `resources`, so that a control plane without an API server is built without it.
+    ("quorate-cel", &["quorate-resources", "quorate-server"]),
 ];
 
 /// A package of the workspace.

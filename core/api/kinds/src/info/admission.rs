@@ -4,13 +4,14 @@
 use super::short;
 use crate::{column, default, merge, types, validate};
 use quorate_resources::KindInfo;
+use quorate_resources::policy::expression_faults;
 
 pub(super) fn kinds() -> Vec<KindInfo> {
     vec![
         KindInfo {
             status: false,
             default: default::mutating_webhooks,
-            validate: validate::webhooks,
+            validate: |it, old| [validate::webhooks(it, old), expression_faults(it)].concat(),
             merge_keys: merge::WEBHOOKS,
             categories: short(&["api-extensions"]),
             columns: column::admission::WEBHOOKS,
@@ -19,7 +20,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
         KindInfo {
             status: false,
             default: default::validating_webhooks,
-            validate: validate::webhooks,
+            validate: |it, old| [validate::webhooks(it, old), expression_faults(it)].concat(),
             merge_keys: merge::WEBHOOKS,
             categories: short(&["api-extensions"]),
             columns: column::admission::WEBHOOKS,
@@ -27,7 +28,9 @@ pub(super) fn kinds() -> Vec<KindInfo> {
         },
         KindInfo {
             default: default::admission_policy,
-            validate: validate::admission_policy,
+            validate: |it, old| {
+                [validate::admission_policy(it, old), expression_faults(it)].concat()
+            },
             categories: short(&["api-extensions"]),
             columns: column::admission::POLICIES,
             ..KindInfo::of::<types::ValidatingAdmissionPolicy>()

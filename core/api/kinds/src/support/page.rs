@@ -23,7 +23,7 @@ CustomResourceDefinitions add further kinds, with any number of served versions 
 
 Admission webhooks and ValidatingAdmissionPolicies apply to every write of these kinds, including those of controllers, and to
 connections to pods and evictions, but not to status updates. For a change through `scale`, they receive the whole object.
-CEL expressions have no variable `authorizer`, and optional values such as `object.?spec` or `oldSelf.hasValue()` do not work.
+[CEL](cel.md) has the functions, the type checking and the cost limits of Kubernetes.
 
 A Secret of type `kubernetes.io/service-account-token` receives a token that is valid for as long as the Secret exists.
 `nodes/proxy` supports `pods`, `stats/summary` and `healthz`.

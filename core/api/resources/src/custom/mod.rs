@@ -148,26 +148,25 @@ impl CustomKind {
         default::drop_nulls(&self.schema, &mut object.body);
     }
 
-    /// All differences between an object and the schema. If there are none, the violated CEL rules,
-    /// some of which compare the object with its former state.
+    /// All differences between an object and the schema, and the violated CEL rules, some of which
+    /// compare the object with its former state.
     #[must_use]
     #[cfg_attr(not(feature = "rules"), allow(unused_variables, reason = "only rules read `old`"))]
     pub fn faults(&self, object: &Object, old: Option<&Object>) -> Vec<FieldError> {
-        match validate::object(&self.schema, object, &self.compiled.patterns) {
-            #[cfg(feature = "rules")]
-            faults if faults.is_empty() => self.compiled.rules.faults(&self.schema, object, old),
-            faults => faults,
-        }
+        let faults = validate::object(&self.schema, object, &self.compiled.patterns);
+        #[cfg(feature = "rules")]
+        let faults = self.compiled.rules.complete(faults, &self.schema, object, old);
+        faults
     }
 }
 
-/// What is wrong with a CEL expression. This is always `None` without the feature `rules`, which
+/// What is wrong with the syntax of a CEL expression. This is always `None` without the feature `rules`, which
 /// checks expressions.
 #[must_use]
 #[cfg_attr(not(feature = "rules"), allow(unused_variables, reason = "nothing can check it"))]
 pub fn expression_fault(expression: &str) -> Option<String> {
     #[cfg(feature = "rules")]
-    return rules::fault_in(expression);
+    return crate::expression::Expression::compile(expression).err();
     #[cfg(not(feature = "rules"))]
     None
 }

@@ -1,217 +1,286 @@
 //! CEL rules (`x-kubernetes-validations`), which concern several values of an object, or a change.
+//!
+//! Invariants: a rule that is stored is evaluated even if [`malformed`] would refuse it now; a rule that does not
+//! compare with `oldSelf` is not applied to a value that an update leaves as it was (ratcheting).
 
-mod names;
+mod definition;
+mod field_path;
 
-use crate::expression_limits::{self, Depth};
-use crate::schema::drop_nulls;
-use crate::{FieldError, FieldReason, Object, field, steps};
-use kube_cel::{
-    CompilationError, CompilationResult, CompiledSchema, ValidationError, Validator, compile_schema,
-};
-use serde_json::Value;
-use std::fmt;
-use std::sync::{LazyLock, OnceLock};
+pub(super) use definition::malformed;
+
+use crate::{FieldError, FieldReason, Object, field};
+use quorate_cel::{Activation, Budget, CompileError, Environment, Error, Program, Schema, Type};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 const RULES: &str = "x-kubernetes-validations";
-
-/// The functions that rules can call.
-static VALIDATOR: LazyLock<Validator> = LazyLock::new(Validator::new);
+const OLD_SELF: &str = "oldSelf";
+/// The longest result of a `messageExpression` that is shown.
+const MAX_MESSAGE_BYTES: usize = 5 << 10;
 
 /// The rules of a schema, compiled when they are first needed; `None` if there are none.
-#[derive(Default)]
-pub(super) struct Rules(OnceLock<Option<Result<Compiled, String>>>);
-
-struct Compiled {
-    schema: CompiledSchema,
-    /// That of its deepest expression.
-    depth: Depth,
-}
+#[derive(Debug, Default)]
+pub(super) struct Rules(OnceLock<Option<Node>>);
 
 impl Rules {
-    /// Every rule that an object violates. A rule that cannot be evaluated counts as violated.
-    pub(super) fn faults(
+    /// Adds the rules that an object violates to its differences from the schema. A rule that cannot be evaluated
+    /// counts as violated. None is evaluated if the object lacks the fields, types or sizes on which rules rely.
+    pub(super) fn complete(
         &self,
+        mut faults: Vec<FieldError>,
         schema: &Value,
         object: &Object,
         old: Option<&Object>,
     ) -> Vec<FieldError> {
-        let escaped = || {
-            let mut compiled = compile(schema)?;
-            names::escape_schema(&mut compiled.schema);
-            Ok(compiled)
-        };
-        let (compiled, depth) = match self.0.get_or_init(|| has_rules(schema).then(escaped)) {
-            Some(Ok(Compiled { schema, depth })) => (schema, depth),
-            Some(Err(reason)) => return vec![FieldError::invalid("", reason)],
-            None => return Vec::new(),
-        };
-        // Rules see fields that are null as missing ones.
-        let value = |object: &Object| {
-            let mut value = serde_json::to_value(object).unwrap_or_default();
-            drop_nulls(&mut value);
-            names::escape_value(compiled, &mut value);
-            value
-        };
-        let new = value(object);
-        if cost(compiled, &new) > steps::MAX_STEPS {
-            return vec![FieldError::invalid("", steps::TOO_MANY)];
+        use FieldReason::{Duplicate, Forbidden, Invalid};
+        let Some(root) = self.0.get_or_init(|| Node::compile(schema, true)) else { return faults };
+        if faults.iter().all(|fault| matches!(fault.reason, Invalid | Duplicate | Forbidden)) {
+            faults.extend(root.faults("", &json!(object), old.map(|old| json!(old)).as_ref()));
+        } else {
+            let message = "some validation rules were not checked because the object was invalid; \
+                           correct the existing errors to complete validation";
+            faults.push(FieldError::invalid("", message));
         }
-        let old = old.map(value);
-        match depth.evaluate(|| VALIDATOR.validate_compiled(compiled, &new, old.as_ref())) {
-            Ok(judged) => judged.err().into_iter().flatten().map(fault).collect(),
-            Err(reason) => vec![FieldError::invalid("", reason)],
+        faults
+    }
+}
+
+/// A part of a schema with rules in it or below it.
+#[derive(Debug)]
+struct Node {
+    /// That of `self`; `None` if there are no rules here, or the schema gives no type.
+    schema: Option<Schema>,
+    rules: Vec<Rule>,
+    properties: BTreeMap<String, Node>,
+    /// For the items of a list or the values of a map.
+    elements: Option<Box<Node>>,
+    /// The fields that identify an item; without them, items have no former value.
+    list_keys: Vec<String>,
+    all_of: Vec<Node>,
+}
+
+#[derive(Debug)]
+struct Rule {
+    program: Result<Program, CompileError>,
+    is_transition: bool,
+    has_optional_old: bool,
+    message: Option<String>,
+    message_program: Option<Program>,
+    reason: FieldReason,
+    /// What `fieldPath` adds to the path of a violation.
+    field_path: String,
+}
+
+impl Node {
+    fn compile(schema: &Value, is_root: bool) -> Option<Self> {
+        let inner = |schema: &Value| schema.is_object().then(|| Self::compile(schema, false))?;
+        let declared = items(&schema[RULES]);
+        let own = declared.first().and_then(|_| Schema::from_openapi(schema, is_root));
+        let ty = own.as_ref().map_or(Type::DYN, Schema::cel_type);
+        let properties = schema["properties"].as_object().into_iter().flatten();
+        let keys = items(&schema["x-kubernetes-list-map-keys"]).iter().filter_map(Value::as_str);
+        let node = Self {
+            schema: own,
+            rules: declared.iter().map(|rule| Rule::compile(rule, schema, &ty)).collect(),
+            properties: properties
+                .filter_map(|(name, it)| Some((name.clone(), inner(it)?)))
+                .collect(),
+            elements: inner(&schema["items"])
+                .or_else(|| inner(&schema["additionalProperties"]))
+                .map(Box::new),
+            list_keys: keys.map(str::to_owned).collect(),
+            all_of: items(&schema["allOf"]).iter().filter_map(inner).collect(),
+        };
+        let is_empty =
+            node.rules.is_empty() && node.properties.is_empty() && node.all_of.is_empty();
+        (!is_empty || node.elements.is_some()).then_some(node)
+    }
+
+    fn faults(&self, path: &str, new: &Value, old: Option<&Value>) -> Vec<FieldError> {
+        let mut run = Run { budget: Budget::VALIDATION, faults: Vec::new() };
+        let fatal = run.visit(self, path, new, old, false).err();
+        run.faults.extend(fatal);
+        run.faults
+    }
+
+    fn value(&self, json: &Value) -> quorate_cel::Value {
+        self.schema
+            .as_ref()
+            .map_or_else(|| quorate_cel::Value::from_json(json), |it| it.value(json))
+    }
+
+    /// What identifies an item of a list of the type map.
+    fn identity(&self, item: &Value) -> Option<String> {
+        let keys: Vec<&Value> = self.list_keys.iter().map(|key| &item[key]).collect();
+        (!keys.is_empty()).then(|| json!(keys).to_string())
+    }
+}
+
+impl Rule {
+    fn compile(rule: &Value, schema: &Value, ty: &Type) -> Self {
+        let environment = environment(rule, ty);
+        let compile =
+            |source: &str| environment.compile(source).or_else(|_| Program::parse(source));
+        let program = compile(text(rule, "rule").unwrap_or("true"));
+        Self {
+            is_transition: program.as_ref().is_ok_and(|program| program.mentions(OLD_SELF)),
+            program,
+            has_optional_old: rule["optionalOldSelf"] == true,
+            message: text(rule, "message").map(str::to_owned),
+            message_program: text(rule, "messageExpression")
+                .and_then(|source| compile(source).ok()),
+            reason: match rule["reason"].as_str() {
+                Some("FieldValueForbidden") => FieldReason::Forbidden,
+                Some("FieldValueRequired") => FieldReason::Required,
+                Some("FieldValueDuplicate") => FieldReason::Duplicate,
+                _ => FieldReason::Invalid,
+            },
+            field_path: text(rule, "fieldPath")
+                .and_then(|it| field_path::resolve(it, schema))
+                .unwrap_or_default(),
         }
     }
 }
 
-/// Compiles all rules of a schema. One that cannot be evaluated safely becomes an error in its place.
-fn compile(schema: &Value) -> Result<Compiled, String> {
-    expression_limits::compile(longest_expression(schema), || {
-        let mut schema = compile_schema(schema);
-        let depth = limit(&mut schema);
-        Compiled { schema, depth }
-    })
+/// The validation of one object. Its functions fail with the fault after which no further rule is evaluated.
+struct Run {
+    budget: Budget,
+    faults: Vec<FieldError>,
 }
 
-/// The length in bytes of the longest expression in a schema.
-fn longest_expression(schema: &Value) -> usize {
-    let longest = match schema {
-        Value::Object(fields) => {
-            let rules = schema[RULES].as_array().into_iter().flatten();
-            let texts = rules.flat_map(|rule| [&rule["rule"], &rule["messageExpression"]]);
-            let own = texts.filter_map(Value::as_str).map(str::len);
-            own.chain(fields.values().map(longest_expression)).max()
+impl Run {
+    fn visit(
+        &mut self,
+        node: &Node,
+        path: &str,
+        new: &Value,
+        old: Option<&Value>,
+        is_parent_unchanged: bool,
+    ) -> Result<(), FieldError> {
+        if new.is_null() {
+            return Ok(());
         }
-        Value::Array(items) => items.iter().map(longest_expression).max(),
-        _ => None,
-    };
-    longest.unwrap_or(0)
-}
+        let old = old.filter(|old| !old.is_null());
+        let is_unchanged = is_parent_unchanged || old == Some(new);
+        self.apply(node, path, new, old, is_unchanged)?;
+        for inner in &node.all_of {
+            self.visit(inner, path, new, old, is_unchanged)?;
+        }
+        for (name, value) in new.as_object().into_iter().flatten() {
+            let (inner, path) = match (node.properties.get(name), &node.elements) {
+                (Some(inner), _) => (inner, join(path, &format!(".{name}"))),
+                (None, Some(inner)) => (&**inner, format!("{path}[{name}]")),
+                (None, None) => continue,
+            };
+            self.visit(inner, &path, value, old.and_then(|old| old.get(name)), is_unchanged)?;
+        }
+        let Some(inner) = &node.elements else { return Ok(()) };
+        let former =
+            old.into_iter().flat_map(items).filter_map(|it| Some((node.identity(it)?, it)));
+        let former: BTreeMap<String, &Value> = former.collect();
+        for (index, item) in items(new).iter().enumerate() {
+            let old = node.identity(item).and_then(|identity| former.get(&identity).copied());
+            self.visit(inner, &field::item(path, index), item, old, is_unchanged)?;
+        }
+        Ok(())
+    }
 
-/// Replaces rules that are beyond the limits by errors, and returns the depth of the deepest other one.
-fn limit(schema: &mut CompiledSchema) -> Depth {
-    let mut deepest = Depth::default();
-    for rule in &mut schema.validations {
-        let Ok(compiled) = rule else { continue };
-        match depth_of(compiled) {
-            Ok(depth) => deepest = deepest.max(depth),
-            Err(reason) => {
-                let text = compiled.rule.rule.clone();
-                *rule = Err(CompilationError::Parse { rule: text, source: reason.into() });
+    /// Evaluates the rules of a node itself.
+    fn apply(
+        &mut self,
+        node: &Node,
+        path: &str,
+        new: &Value,
+        old: Option<&Value>,
+        is_unchanged: bool,
+    ) -> Result<(), FieldError> {
+        let applies = |rule: &&Rule| match rule.is_transition {
+            true => old.is_some() || rule.has_optional_old,
+            false => !is_unchanged,
+        };
+        let mut values = None;
+        for rule in node.rules.iter().filter(applies) {
+            let (new, old) =
+                values.get_or_insert_with(|| (node.value(new), old.map(|old| node.value(old))));
+            let mut activation = Activation::new();
+            activation.bind("self", new.clone());
+            match (rule.has_optional_old, old.clone()) {
+                (true, old) => activation.bind(OLD_SELF, quorate_cel::Value::optional(old)),
+                (false, Some(old)) => activation.bind(OLD_SELF, old),
+                (false, None) => {}
             }
+            let fault = self.fault(rule, path, &activation)?;
+            self.faults.extend(fault);
         }
+        Ok(())
     }
-    names::inner(schema).map(limit).fold(deepest, Depth::max)
-}
 
-fn depth_of(rule: &CompilationResult) -> Result<Depth, String> {
-    let message = rule.message_program.as_ref().map(Depth::of).transpose()?;
-    Ok(Depth::of(&rule.program)?.max(message.unwrap_or_default()))
-}
-
-/// The most evaluation steps that the rules of a schema may take with a value.
-fn cost(schema: &CompiledSchema, value: &Value) -> u64 {
-    let rules = schema.validations.iter().flatten();
-    let own = rules.map(|rule| match steps::loops(&rule.program.expression().expr) {
-        0 => 1,
-        loops => steps::most(steps::longest(value), loops),
-    });
-    let inner: Vec<(&CompiledSchema, &Value)> = match value {
-        Value::Object(fields) => {
-            let any = schema.additional_properties.as_deref();
-            let of = |name: &String| schema.properties.get(name).or(any);
-            fields.iter().filter_map(|(name, value)| Some((of(name)?, value))).collect()
-        }
-        Value::Array(items) => {
-            let schema = schema.items.as_deref();
-            schema.into_iter().flat_map(|schema| items.iter().map(move |it| (schema, it))).collect()
-        }
-        _ => Vec::new(),
-    };
-    let inner = inner.into_iter().map(|(schema, value)| cost(schema, value));
-    own.chain(inner).fold(0, u64::saturating_add)
-}
-
-fn has_rules(schema: &Value) -> bool {
-    match schema {
-        Value::Object(fields) => fields.contains_key(RULES) || fields.values().any(has_rules),
-        Value::Array(items) => items.iter().any(has_rules),
-        _ => false,
-    }
-}
-
-fn fault(error: ValidationError) -> FieldError {
-    let reason = match error.reason.as_deref() {
-        Some("FieldValueForbidden") => FieldReason::Forbidden,
-        Some("FieldValueRequired") => FieldReason::Required,
-        Some("FieldValueDuplicate") => FieldReason::Duplicate,
-        _ => FieldReason::Invalid,
-    };
-    FieldError::new(names::unescape(&error.field_path), reason, error.message)
-}
-
-/// The invalid rules of a schema, with their paths.
-pub(super) fn malformed(schema: &Value, path: &str) -> Vec<FieldError> {
-    let mut faults = Vec::new();
-    match has_rules(schema).then(|| compile(schema)) {
-        Some(Ok(compiled)) => collect(&compiled.schema, path, &mut faults),
-        Some(Err(reason)) => faults.push(FieldError::invalid(path, reason)),
-        None => {}
-    }
-    faults
-}
-
-fn collect(schema: &CompiledSchema, path: &str, faults: &mut Vec<FieldError>) {
-    for (index, rule) in schema.validations.iter().enumerate() {
-        let Err(error) = rule else { continue };
-        let message = match error {
-            CompilationError::Parse { rule, source } => format!("{rule:?}: {source}"),
-            other => other.to_string(),
+    fn fault(
+        &mut self,
+        rule: &Rule,
+        path: &str,
+        activation: &Activation,
+    ) -> Result<Option<FieldError>, FieldError> {
+        let invalid = |message: String| FieldError::invalid(path, message);
+        let program = match &rule.program {
+            Ok(program) => program,
+            Err(error) => return Ok(Some(invalid(format!("rule compile error: {error}")))),
         };
-        faults.push(FieldError::invalid(format!("{path}.{RULES}[{index}].rule"), message));
-    }
-    for (name, schema) in &schema.properties {
-        collect(schema, &field::child(&format!("{path}.properties"), name), faults);
-    }
-    if let Some(items) = &schema.items {
-        collect(items, &format!("{path}.items"), faults);
-    }
-    if let Some(entry) = &schema.additional_properties {
-        collect(entry, &format!("{path}.additionalProperties"), faults);
+        let name = || rule.message.clone().unwrap_or_else(|| program.to_string());
+        match program.evaluate(activation, &mut self.budget) {
+            Ok(value) if value.as_bool() == Some(true) => return Ok(None),
+            Ok(_) => {}
+            Err(error @ Error::OutOfBudget) => return Err(invalid(error.to_string())),
+            Err(error @ Error::CostLimit) => {
+                return Err(invalid(format!(
+                    "'{error}': no further validation rules will be run due to call cost exceeds limit for rule: {}",
+                    name()
+                )));
+            }
+            Err(error) => return Ok(Some(invalid(format!("{error} evaluating rule: {}", name())))),
+        }
+        let composed = rule
+            .message_program
+            .as_ref()
+            .and_then(|it| it.evaluate(activation, &mut self.budget).ok());
+        let composed = composed.as_ref().and_then(quorate_cel::Value::as_str).map(str::trim);
+        let composed =
+            composed.filter(|it| (1..=MAX_MESSAGE_BYTES).contains(&it.len()) && !it.contains('\n'));
+        let message = composed.or(rule.message.as_deref());
+        let message = message.map_or_else(|| format!("failed rule: {program}"), str::to_owned);
+        Ok(Some(FieldError::new(join(path, &rule.field_path), rule.reason, message)))
     }
 }
 
-/// What is wrong with an expression.
-pub(super) fn fault_in(expression: &str) -> Option<String> {
-    crate::expression::Expression::compile(expression).err()
+/// The variables of a rule for values of a type.
+fn environment(rule: &Value, ty: &Type) -> Environment {
+    let mut environment = Environment::new();
+    environment.declare("self", ty.clone());
+    environment.declare(
+        OLD_SELF,
+        if rule["optionalOldSelf"] == true { ty.clone().optional() } else { ty.clone() },
+    );
+    environment
 }
 
-impl fmt::Debug for Rules {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Rules").finish_non_exhaustive()
+/// Appends steps such as `.a[b]` to a path.
+fn join(path: &str, steps: &str) -> String {
+    if path.is_empty() {
+        steps.trim_start_matches('.').to_owned()
+    } else {
+        format!("{path}{steps}")
     }
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// A field of a rule, unless it is blank.
+fn text<'r>(rule: &'r Value, name: &str) -> Option<&'r str> {
+    rule[name].as_str().map(str::trim).filter(|text| !text.is_empty())
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn deep_rules_are_evaluated_or_refused() {
-        let object = json!({ "apiVersion": "example.com/v1", "kind": "Tool", "spec": {} });
-        let object = Object::from_value(object).unwrap();
-        for (text, refusal) in expression_limits::tests::deep_expressions() {
-            let rules = json!([{ "rule": text }]);
-            let schema = json!({ "properties": { "spec": { "type": "object", RULES: rules } } });
-            // Definitions that were stored earlier have not been checked.
-            let stored = Rules::default().faults(&schema, &object, None);
-            for faults in [malformed(&schema, "schema"), stored] {
-                let faults = format!("{faults:?}");
-                assert!(faults.contains(refusal.unwrap_or("[]")), "{refusal:?}: {faults:.300}");
-            }
-        }
-        let rules = json!([{ "rule": "false", "messageExpression": "Text{}" }]);
-        assert_eq!(malformed(&json!({ RULES: rules }), "schema").len(), 1);
-    }
-}
+mod tests;

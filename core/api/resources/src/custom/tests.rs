@@ -172,7 +172,7 @@ fn rules_name_fields_as_in_kubernetes() {
 
 #[cfg(feature = "rules")]
 #[test]
-fn a_list_that_is_too_long_for_the_rules_is_refused_at_once() {
+fn a_list_that_is_too_long_for_the_rules_is_refused_at_the_cost_limit() {
     let mut definition = definition();
     let version = &mut definition.body["spec"]["versions"][0];
     let spec = &mut version["schema"]["openAPIV3Schema"]["properties"]["spec"];
@@ -188,5 +188,5 @@ fn a_list_that_is_too_long_for_the_rules_is_refused_at_once() {
     assert_eq!(faults(vec!["a".into(), "b".into()]), [""; 0]);
     assert_eq!(faults(vec!["a".into(), "a".into()]), ["names are unique"]);
     let refused = faults((0..100_000).map(|number| number.to_string()).collect());
-    assert!(refused.len() == 1 && refused[0].contains("cost budget"), "{refused:?}");
+    assert!(refused.len() == 1 && refused[0].contains("cost limit exceeded"), "{refused:?}");
 }

@@ -11,7 +11,7 @@ pub(crate) struct Notes(Arc<Mutex<Noted>>);
 #[derive(Debug, Default)]
 struct Noted {
     warnings: Vec<String>,
-    annotations: BTreeMap<&'static str, String>,
+    annotations: BTreeMap<String, String>,
 }
 
 impl Notes {
@@ -24,9 +24,9 @@ impl Notes {
         self.noted().warnings.push(text);
     }
 
-    /// Adds an annotation to the audit log, with the name that Kubernetes uses.
-    pub(super) fn annotate(&self, name: &'static str, text: String) {
-        self.noted().annotations.insert(name, text);
+    /// Adds an annotation to the audit log, with the name that Kubernetes uses, unless it has that one already.
+    pub(crate) fn annotate(&self, name: impl Into<String>, text: String) {
+        self.noted().annotations.entry(name.into()).or_insert(text);
     }
 
     /// Takes the warnings for the user.
@@ -35,7 +35,7 @@ impl Notes {
     }
 
     /// Takes the annotations for the audit log.
-    pub(crate) fn annotations(&self) -> BTreeMap<&'static str, String> {
+    pub(crate) fn annotations(&self) -> BTreeMap<String, String> {
         std::mem::take(&mut self.noted().annotations)
     }
 }

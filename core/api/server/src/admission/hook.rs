@@ -1,11 +1,11 @@
 //! A webhook: the changes for which it is called, and how.
 
 use super::Change;
+use super::condition::Condition;
 use super::review::{self, Answer};
 use super::rule::{Labelled, Rule, Subject};
 use crate::outbound::WebhookClient;
-use quorate_kinds::{MatchCondition, MutatingWebhook};
-use quorate_resources::expression::{Expression, Scope};
+use quorate_kinds::MutatingWebhook;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -26,46 +26,6 @@ pub(super) struct Hook {
     pub(super) ignores_failure: bool,
     /// Whether it is called again if later webhooks have changed the object.
     pub(super) again: bool,
-}
-
-/// A condition in CEL.
-#[derive(Debug)]
-pub(super) struct Condition {
-    name: String,
-    expression: Result<Expression, String>,
-}
-
-impl Condition {
-    pub(super) fn all(conditions: Option<Vec<MatchCondition>>) -> Vec<Self> {
-        let read = |condition: MatchCondition| Self {
-            expression: Expression::compile(&condition.expression),
-            name: condition.name,
-        };
-        conditions.into_iter().flatten().map(read).collect()
-    }
-
-    /// Whether all conditions hold. A condition that is false takes precedence over one that fails.
-    pub(super) fn hold(conditions: &[Self], scope: &Scope) -> Result<bool, String> {
-        let mut fault = None;
-        for Self { name, expression } in conditions {
-            let judged = expression.as_ref().map_err(Clone::clone);
-            match judged.and_then(|expression| expression.is_true(scope)) {
-                Ok(true) => {}
-                Ok(false) => return Ok(false),
-                Err(reason) => fault = Some(format!("match condition {name:?}: {reason}")),
-            }
-        }
-        fault.map_or(Ok(true), Err)
-    }
-}
-
-/// The variables that match conditions and policies have in common.
-pub(super) fn scope(request: &Value) -> Scope {
-    let mut scope = Scope::new();
-    scope.set("object", &request["object"]);
-    scope.set("oldObject", &request["oldObject"]);
-    scope.set("request", request);
-    scope
 }
 
 impl Hook {
@@ -108,7 +68,7 @@ impl Hook {
         };
         let uid = change.uid();
         let request = review::request(subject, change.objects.request(), version, &uid);
-        if !self.conditions.is_empty() && !Condition::hold(&self.conditions, &scope(&request))? {
+        if !Condition::match_request(&self.conditions, change, &request).await? {
             return Ok(None);
         }
         let question = json!({

@@ -6,11 +6,13 @@
 //! Invariants: without webhooks and policies, a write only checks their number; the objects that configure them are
 //! never subject to them; mutating webhooks are called one after the other, then all validating ones at once.
 
+mod condition;
 mod configured;
 mod hook;
 mod policy;
 mod review;
 mod rule;
+mod validations;
 
 use crate::outbound::PodReach;
 use async_trait::async_trait;

@@ -1,35 +1,32 @@
-//! Validates changes with CEL expressions: `ValidatingAdmissionPolicy`.
+//! Applies a `ValidatingAdmissionPolicy` through its bindings: to which changes, with which parameters, and with what
+//! effect.
 
-use super::hook::{Condition, scope};
+use super::condition::Scope;
 use super::rule::{Labelled, Rule, Subject};
+use super::validations::{INVALID, Validations, Violation};
 use super::{Change, review};
 use quorate_kinds::{
     MatchResources, NamedRuleWithOperations, ParamRef, ValidatingAdmissionPolicy,
     ValidatingAdmissionPolicyBinding, label_selector,
 };
-use quorate_resources::expression::{Expression, Scope};
-use quorate_resources::{Error, GroupKind, Object, ObjectKey};
+use quorate_resources::{Error, GroupKind, Object, ObjectKey, Objects, decode_stored};
+use quorate_store::{Consistency, RangeRequest};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The audit annotation for a violation whose binding has the action `Audit`.
+const AUDITED: &str = "validation.policy.admission.k8s.io/validation_failure";
+const NAMESPACE_OBJECT: &str = "namespaceObject";
 
 /// A policy with its bindings.
 #[derive(Debug)]
 pub(super) struct Policy {
     name: String,
-    ignores_failure: bool,
     constraints: Matched,
-    conditions: Vec<Condition>,
-    variables: Vec<(String, Expression)>,
-    validations: Vec<Validation>,
+    validations: Validations,
+    reads_namespace: bool,
     parameters: Option<GroupKind>,
     bindings: Vec<Binding>,
-}
-
-#[derive(Debug)]
-struct Validation {
-    expression: Expression,
-    message: Option<String>,
-    composed: Option<Expression>,
-    code: u16,
 }
 
 #[derive(Debug)]
@@ -37,8 +34,7 @@ struct Binding {
     name: String,
     matched: Option<Matched>,
     parameters: Option<ParamRef>,
-    denies: bool,
-    warns: bool,
+    actions: Vec<String>,
 }
 
 /// The resources to which a policy or binding applies.
@@ -70,43 +66,23 @@ impl Matched {
 }
 
 impl Policy {
-    /// Reads a policy with its bindings; `None` if there are none. Expressions that do not compile were rejected when
-    /// the policy was written.
+    /// Reads a policy with its bindings; `None` if there are none.
     pub(super) fn read(policy: &Object, bindings: &[Object]) -> Option<Self> {
         let name = policy.metadata.name.clone();
         let bindings: Vec<Binding> =
             bindings.iter().filter_map(|binding| Binding::read(binding, &name)).collect();
-        let spec = policy.decode::<ValidatingAdmissionPolicy>().ok()?.spec?;
-        let variables = spec.variables.into_iter().flatten();
-        let validations = spec.validations.into_iter().flatten();
-        let parameters = spec.param_kind.map(|kind| {
+        let policy =
+            policy.decode::<ValidatingAdmissionPolicy>().ok().filter(|_| !bindings.is_empty())?;
+        let spec = policy.spec.as_ref()?;
+        let parameters = spec.param_kind.clone().map(|kind| {
             let version = kind.api_version.unwrap_or_default();
             let group = version.split_once('/').map_or("", |(group, _)| group);
             GroupKind::new(group, kind.kind.unwrap_or_default())
         });
-        (!bindings.is_empty()).then_some(Self {
-            name,
-            ignores_failure: spec.failure_policy.as_deref() == Some("Ignore"),
-            constraints: Matched::read(spec.match_constraints.unwrap_or_default()).ok()?,
-            conditions: Condition::all(spec.match_conditions),
-            variables: variables
-                .filter_map(|one| Some((one.name, Expression::compile(&one.expression).ok()?)))
-                .collect(),
-            validations: validations
-                .filter_map(|one| {
-                    Some(Validation {
-                        expression: Expression::compile(&one.expression).ok()?,
-                        message: one.message.filter(|text| !text.is_empty()),
-                        composed: one
-                            .message_expression
-                            .and_then(|it| Expression::compile(&it).ok()),
-                        code: code(one.reason.as_deref()),
-                    })
-                })
-                .collect(),
-            parameters,
-            bindings,
-        })
+        let constraints = Matched::read(spec.match_constraints.clone().unwrap_or_default()).ok()?;
+        let validations = Validations::read(policy)?;
+        let reads_namespace = validations.mention(NAMESPACE_OBJECT);
+        Some(Self { name, constraints, validations, reads_namespace, parameters, bindings })
     }
 
     /// Validates a change.
@@ -119,51 +95,105 @@ impl Policy {
         subject: &Subject<'_>,
     ) -> Result<(), Error> {
         let Some(version) = self.constraints.version(subject) else { return Ok(()) };
+        let applies = |binding: &&Binding| {
+            binding.matched.as_ref().is_none_or(|it| it.version(subject).is_some())
+        };
+        let bindings: Vec<&Binding> = self.bindings.iter().filter(applies).collect();
+        if bindings.is_empty() {
+            return Ok(());
+        }
         let request = review::request(subject, change.objects.request(), version, &change.uid());
-        for binding in &self.bindings {
-            if binding.matched.as_ref().is_some_and(|matched| matched.version(subject).is_none()) {
-                continue;
+        let mut scope = Scope::new(change, &request);
+        if let Some(name) =
+            subject.object.metadata.namespace.as_deref().filter(|_| self.reads_namespace)
+        {
+            let namespace = namespace(change.objects, name, subject.namespace).await?;
+            scope.activation.bind(NAMESPACE_OBJECT, quorate_cel::Value::from_json(&namespace));
+        }
+        let mut outcome = Outcome::default();
+        for binding in bindings {
+            self.apply(binding, change, subject, &scope, &mut outcome).await?;
+        }
+        for (key, values) in outcome.annotations {
+            annotate(&scope, format!("{}/{key}", self.name), values.join(", "));
+        }
+        let Some((binding, code, reason)) = outcome.denial else { return Ok(()) };
+        let (policy, plural, name) =
+            (&self.name, subject.info.qualified_plural(), &subject.object.metadata.name);
+        Err(change.rejected(
+            code,
+            format!(
+                "{plural} {name:?} is forbidden: ValidatingAdmissionPolicy '{policy}' with binding \
+             '{binding}' denied request: {reason}"
+            ),
+        ))
+    }
+
+    /// Evaluates the policy with each set of parameters of a binding.
+    async fn apply(
+        &self,
+        binding: &Binding,
+        change: &Change<'_>,
+        subject: &Subject<'_>,
+        scope: &Scope<'_>,
+        outcome: &mut Outcome,
+    ) -> Result<(), Error> {
+        let all = self.parameters(change, subject, binding).await?.unwrap_or_else(|reason| {
+            if !self.validations.ignores_failure {
+                outcome.deny(binding, INVALID, format!("failed to configure binding: {reason}"));
             }
-            let faults: Vec<(u16, String)> = match self.parameters(change, subject, binding).await?
-            {
-                Ok(all) => all.iter().filter_map(|one| self.fault(&request, change, one)).collect(),
-                Err(reason) => vec![(422, reason)],
-            };
-            for (code, reason) in faults {
-                self.act(change, subject, binding, code, &reason)?;
+            Vec::new()
+        });
+        for parameters in all {
+            let mut own = scope.clone();
+            own.activation.bind("params", quorate_cel::Value::from_json(&parameters));
+            let findings = self.validations.evaluate(own).await;
+            for violation in findings.violations {
+                self.report(binding, change, scope, &violation);
+                if binding.does("Deny") {
+                    outcome.deny(binding, violation.code, violation.message);
+                }
+            }
+            if let Some(reason) = findings.failure {
+                outcome.deny(binding, INVALID, reason);
+            }
+            for (key, value) in findings.annotations {
+                let values = outcome.annotations.entry(key).or_default();
+                if !values.contains(&value) {
+                    values.push(value);
+                }
             }
         }
         Ok(())
     }
 
-    fn act(
+    /// Carries out the actions `Warn` and `Audit`.
+    fn report(
         &self,
-        change: &Change<'_>,
-        subject: &Subject<'_>,
         binding: &Binding,
-        code: u16,
-        reason: &str,
-    ) -> Result<(), Error> {
-        let (policy, bound) = (&self.name, &binding.name);
-        if binding.denies {
-            let (plural, name) = (subject.info.qualified_plural(), &subject.object.metadata.name);
-            return Err(change.rejected(code, format!(
-                "{plural} {name:?} is forbidden: ValidatingAdmissionPolicy '{policy}' with binding \
-                 '{bound}' denied request: {reason}"
-            )));
-        }
-        if let Some(request) = change.objects.request().filter(|_| binding.warns) {
+        change: &Change<'_>,
+        scope: &Scope<'_>,
+        violation: &Violation,
+    ) {
+        let (policy, bound, reason) = (&self.name, &binding.name, &violation.message);
+        if let Some(request) = change.objects.request().filter(|_| binding.does("Warn")) {
             request.warn(format!(
                 "Validation failed for ValidatingAdmissionPolicy '{policy}' with binding '{bound}': {reason}"
             ));
         }
-        tracing::info!(
-            policy,
-            binding = bound,
-            reason,
-            "a change violates a ValidatingAdmissionPolicy whose binding does not deny it"
-        );
-        Ok(())
+        if binding.does("Audit") {
+            let failures = json!([{ "message": reason, "policy": policy, "binding": bound,
+                "expressionIndex": violation.index, "validationActions": binding.actions }]);
+            annotate(scope, AUDITED.to_owned(), failures.to_string());
+        }
+        if !binding.does("Deny") {
+            tracing::info!(
+                policy,
+                binding = bound,
+                reason,
+                "a change violates a ValidatingAdmissionPolicy whose binding does not deny it"
+            );
+        }
     }
 
     /// The parameters for the expressions: the objects to which a binding refers, or null.
@@ -176,10 +206,12 @@ impl Policy {
         let (Some(kind), Some(reference)) = (&self.parameters, &binding.parameters) else {
             return Ok(Ok(vec![Value::Null]));
         };
-        let info = change.objects.registry().kind(kind).filter(|info| info.namespaced);
+        let Some(info) = change.objects.registry().kind(kind) else {
+            return Ok(Err(format!("failed to find resource referenced by paramKind: '{kind}'")));
+        };
         let own = reference.namespace.clone().filter(|it| !it.is_empty());
         let namespace = own.or_else(|| subject.object.metadata.namespace.clone());
-        let namespace = namespace.filter(|_| info.is_some());
+        let namespace = namespace.filter(|_| info.namespaced);
         let found = match reference.name.clone().filter(|name| !name.is_empty()) {
             Some(name) => match change.objects.get(kind, &ObjectKey { namespace, name }).await {
                 Err(error) if error.is_not_found() => Vec::new(),
@@ -197,71 +229,58 @@ impl Policy {
         }
         Ok(Ok(found.iter().map(|object| json!(object)).collect()))
     }
-
-    /// The violation that the policy finds, with its status code.
-    fn fault(
-        &self,
-        request: &Value,
-        change: &Change<'_>,
-        parameters: &Value,
-    ) -> Option<(u16, String)> {
-        let mut scope = scope(request);
-        scope.set("params", parameters);
-        let space =
-            json!({ "metadata": { "name": request["namespace"], "labels": change.namespace } });
-        scope.set(
-            "namespaceObject",
-            if request["namespace"].is_null() { &Value::Null } else { &space },
-        );
-        let failed = |reason: String| (!self.ignores_failure).then_some((422, reason));
-        match Condition::hold(&self.conditions, &scope) {
-            Ok(true) => {}
-            Ok(false) => return None,
-            Err(reason) => return failed(reason),
-        }
-        for (name, expression) in &self.variables {
-            scope.define(name, expression);
-        }
-        self.validations.iter().find_map(|one| match one.expression.is_true(&scope) {
-            Ok(true) => None,
-            Ok(false) => Some((one.code, one.text(&scope))),
-            Err(reason) => {
-                failed(format!("expression '{}' resulted in error: {reason}", one.expression))
-            }
-        })
-    }
 }
 
-impl Validation {
-    fn text(&self, scope: &Scope) -> String {
-        let composed = self.composed.as_ref().and_then(|composed| composed.text(scope));
-        let composed = composed.filter(|text| !text.trim().is_empty());
-        composed
-            .or_else(|| self.message.clone())
-            .unwrap_or_else(|| format!("failed expression: {}", self.expression.to_string().trim()))
+/// What the bindings of a policy have found.
+#[derive(Default)]
+struct Outcome {
+    /// The first binding that denies the change, with the status code and the reason.
+    denial: Option<(String, u16, String)>,
+    /// The distinct values of each audit annotation.
+    annotations: BTreeMap<String, Vec<String>>,
+}
+
+impl Outcome {
+    fn deny(&mut self, binding: &Binding, code: u16, reason: String) {
+        self.denial.get_or_insert_with(|| (binding.name.clone(), code, reason));
     }
 }
 
 impl Binding {
     fn read(binding: &Object, policy: &str) -> Option<Self> {
         let spec = binding.decode::<ValidatingAdmissionPolicyBinding>().ok()?.spec;
-        let does = |action: &str| spec.validation_actions.iter().any(|own| own == action);
         (spec.policy_name == policy).then(|| Self {
             name: binding.metadata.name.clone(),
-            denies: does("Deny"),
-            warns: does("Warn"),
-            matched: spec.match_resources.clone().and_then(|it| Matched::read(it).ok()),
-            parameters: spec.param_ref.clone(),
+            actions: spec.validation_actions,
+            matched: spec.match_resources.and_then(|it| Matched::read(it).ok()),
+            parameters: spec.param_ref,
         })
+    }
+
+    fn does(&self, action: &str) -> bool {
+        self.actions.iter().any(|own| own == action)
     }
 }
 
-/// The status code for a reason.
-fn code(reason: Option<&str>) -> u16 {
-    match reason {
-        Some("Unauthorized") => 401,
-        Some("Forbidden") => 403,
-        Some("RequestEntityTooLarge") => 413,
-        _ => 422,
+fn annotate(scope: &Scope<'_>, key: String, value: String) {
+    if let Some(caller) = scope.caller {
+        caller.notes.annotate(key, value);
     }
+}
+
+/// The value of `namespaceObject`, from this server's own member of the store.
+async fn namespace(
+    objects: &Objects,
+    name: &str,
+    labels: &BTreeMap<String, String>,
+) -> Result<Value, Error> {
+    let info = objects.registry().require(&GroupKind::new("", "Namespace"))?;
+    let mut request = RangeRequest::key(info.storage_key(&ObjectKey::cluster(name)));
+    request.consistency = Consistency::Serializable;
+    let found = objects.store().range(request).await?;
+    let found = found.kvs.first().map(decode_stored).transpose()?;
+    let mut namespace =
+        found.map_or_else(|| json!({ "metadata": { "name": name } }), |it| json!(it));
+    namespace["metadata"]["labels"] = json!(labels);
+    Ok(namespace)
 }

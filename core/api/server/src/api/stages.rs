@@ -265,6 +265,7 @@ impl Api {
             _ => None,
         };
         let request = quorate_resources::Request::of(caller.user.info());
+        let request = request.with_extension(Arc::new(caller.clone()));
         let reach = self.inner.providers.reach.clone();
         (Call { head, body, decoded, caller, flow, reach, request, served_version }, route)
     }

@@ -143,7 +143,7 @@ impl Trail {
         }
         let decision = if self.allowed { "allow" } else { "forbid" };
         let mut annotations = self.notes.annotations();
-        annotations.insert("authorization.k8s.io/decision", decision.to_owned());
+        annotations.insert("authorization.k8s.io/decision".to_owned(), decision.to_owned());
         self.event.insert("annotations".to_owned(), json!(annotations));
         let code = reply.status().as_u16();
         self.event.insert("responseStatus".to_owned(), json!({ "metadata": {}, "code": code }));

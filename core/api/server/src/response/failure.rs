@@ -345,7 +345,9 @@ fn cause(cause: &FieldError) -> Value {
     };
     let text = cause_text(cause);
     let message = text.split_once(": ").map_or(text.as_str(), |(_, rest)| rest);
-    json!({ "reason": reason, "message": message, "field": cause.path })
+    // Kubernetes' name for the path of the whole object.
+    let field = if cause.path.is_empty() { "<nil>" } else { &cause.path };
+    json!({ "reason": reason, "message": message, "field": field })
 }
 
 fn object_details(error: &Error, registry: &Registry) -> Map<String, Value> {

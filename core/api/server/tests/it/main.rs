@@ -19,6 +19,7 @@ mod kubectl;
 mod leader;
 mod lists;
 mod node_restriction;
+mod policies;
 mod proxy;
 mod rate_limit;
 mod refused;

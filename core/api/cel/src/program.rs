@@ -1,0 +1,135 @@
+//! Expressions that are ready to be evaluated, and the declarations against which they are checked.
+
+use crate::ast::Expr;
+use crate::library::authorizer::{AUTHORIZER, RESOURCE_CHECK};
+use crate::types::{Form, LIST, MAP};
+use crate::{Activation, Budget, CompileError, Error, Schema, Type, Value};
+use crate::{check, estimate, interpret, literals, parser};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+/// The name under which a policy's own variables are found.
+pub(crate) const VARIABLES: &str = "variables";
+
+/// The variables that expressions may use, with their types.
+#[derive(Clone, Debug, Default)]
+pub struct Environment {
+    variables: BTreeMap<String, Type>,
+}
+
+impl Environment {
+    /// Without variables.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Declares a variable.
+    pub fn declare(&mut self, name: &str, ty: Type) {
+        self.variables.insert(name.to_owned(), ty);
+    }
+
+    /// Declares `authorizer` and `authorizer.requestResource`, or takes them away.
+    pub fn declare_authorizer(&mut self, is_available: bool) {
+        for (name, ty) in
+            [("authorizer", AUTHORIZER), ("authorizer.requestResource", RESOURCE_CHECK)]
+        {
+            if is_available {
+                self.declare(name, Type::simple(ty));
+            } else {
+                self.variables.remove(name);
+            }
+        }
+    }
+
+    /// Declares `variables.name`. As in Kubernetes, it keeps its type only as far as that consists of scalars, lists
+    /// and maps.
+    pub fn define(&mut self, name: &str, ty: &Type) {
+        fn plain(ty: &Type) -> Type {
+            match ty.name() {
+                LIST | MAP => ty.map_parameters(plain),
+                name if name.starts_with("google.") || !ty.is_nullable() => ty.clone(),
+                _ => Type::DYN,
+            }
+        }
+        let all = self.variables.entry(VARIABLES.to_owned());
+        if let Form::Object(all) = &mut all.or_insert_with(|| Type::object(BTreeMap::new())).0 {
+            Arc::make_mut(all).fields.insert(name.to_owned(), plain(ty));
+        }
+    }
+
+    /// Parses and checks an expression, as Kubernetes does with a new one.
+    ///
+    /// # Errors
+    /// The mistakes in its syntax, its types or its literals.
+    pub fn compile(&self, source: &str) -> Result<Program, CompileError> {
+        let mut program = Program::parse(source)?;
+        let mut issues = check::check(&mut program.tree, self);
+        if issues.is_empty() {
+            issues = literals::check(&program.tree);
+        }
+        if issues.is_empty() { Ok(program) } else { Err(CompileError::new(source, issues)) }
+    }
+
+    pub(crate) fn variable(&self, name: &str) -> Option<&Type> {
+        self.variables.get(name)
+    }
+}
+
+/// An expression that can be evaluated.
+pub struct Program {
+    source: String,
+    pub(crate) tree: Expr,
+}
+
+impl Program {
+    /// Parses an expression without checking its types, as for one that is stored already. Unlike
+    /// [`Environment::compile`], this allows the functions on lists that Kubernetes 1.34 evaluates, but does not yet
+    /// accept in new expressions.
+    ///
+    /// # Errors
+    /// A mistake in its syntax.
+    pub fn parse(source: &str) -> Result<Self, CompileError> {
+        let tree = parser::parse(source).map_err(|issue| CompileError::new(source, vec![issue]))?;
+        Ok(Self { source: source.to_owned(), tree })
+    }
+
+    /// The type of its value; `dyn` if it was only parsed.
+    #[must_use]
+    pub fn result_type(&self) -> &Type {
+        &self.tree.ty
+    }
+
+    /// Whether it refers to a variable.
+    #[must_use]
+    pub fn mentions(&self, variable: &str) -> bool {
+        self.tree.mentions(variable)
+    }
+
+    /// The most that a compiled expression may cost, by Kubernetes' estimate, if all its variables have this schema.
+    #[must_use]
+    pub fn estimated_cost(&self, schema: &Schema) -> u64 {
+        estimate::cost(&self.tree, schema)
+    }
+
+    /// Evaluates it, and takes its cost from the budget.
+    ///
+    /// # Errors
+    /// An operation failed, it cost too much, or it needs a decision of the authorizer.
+    pub fn evaluate(&self, activation: &Activation, budget: &mut Budget) -> Result<Value, Error> {
+        interpret::evaluate(&self.tree, activation, budget)
+    }
+}
+
+impl fmt::Display for Program {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.source)
+    }
+}
+
+impl fmt::Debug for Program {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Program({:?})", self.source)
+    }
+}

@@ -1,0 +1,182 @@
+//! Compiles the expressions of policies and webhooks, each with the variables that it may use.
+
+use super::types;
+use crate::schema::Schemas;
+use crate::{FieldError, KindInfo, Object, Registry};
+use quorate_cel::{Environment, Type};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// The most kinds against which a policy is checked.
+const MAX_KINDS: usize = 10;
+
+pub(super) fn faults(object: &Object) -> Vec<FieldError> {
+    let spec = object.body.get("spec").unwrap_or(&Value::Null);
+    let params = spec["paramKind"].is_object().then_some(Type::DYN);
+    let mut check =
+        Check { environment: types::environment(&Type::DYN, params.as_ref()), faults: Vec::new() };
+    for (index, hook) in object.body.get("webhooks").into_iter().flat_map(items).enumerate() {
+        check.all(
+            hook,
+            &format!("webhooks[{index}]"),
+            "matchConditions",
+            "expression",
+            &[Type::BOOL],
+        );
+    }
+    check.all(spec, "spec", "matchConditions", "expression", &[Type::BOOL]);
+    check.variables(spec);
+    check.all(spec, "spec", "validations", "expression", &[Type::BOOL]);
+    check.all(spec, "spec", "auditAnnotations", "valueExpression", &[Type::STRING, Type::NULL]);
+    check.environment.declare_authorizer(false);
+    check.all(spec, "spec", "validations", "messageExpression", &[Type::STRING]);
+    check.faults
+}
+
+pub(super) fn warnings(policy: &Object, registry: &Registry, schemas: &Schemas) -> Vec<FieldError> {
+    let spec = policy.body.get("spec").unwrap_or(&Value::Null);
+    let params = spec.get("paramKind").map(|kind| {
+        let api_version = kind["apiVersion"].as_str().unwrap_or_default();
+        let version = api_version.rsplit('/').next().unwrap_or_default();
+        let info = registry.resolve(api_version, kind["kind"].as_str().unwrap_or_default());
+        info.map_or(Type::DYN, |info| types::of_kind(info, version, schemas))
+    });
+    let mut warnings = BTreeMap::<String, String>::new();
+    for ((group, version, kind), info) in matched_kinds(spec, registry).into_iter().take(MAX_KINDS)
+    {
+        let environment =
+            types::environment(&types::of_kind(info, version, schemas), params.as_ref());
+        let mut check = Check { environment, faults: Vec::new() };
+        check.variables(spec);
+        check.faults.clear();
+        check.all(spec, "spec", "validations", "expression", &[]);
+        check.all(spec, "spec", "validations", "messageExpression", &[]);
+        for FieldError { path, message, .. } in check.faults {
+            let message = message.trim_start_matches(COMPILATION_FAILED);
+            let warning = warnings.entry(path).or_default();
+            let separator = if warning.is_empty() { "" } else { "\n" };
+            *warning += &format!("{separator}{group}/{version}, Kind={kind}: {message}\n");
+        }
+    }
+    warnings.into_iter().map(|(path, warning)| FieldError::invalid(path, warning)).collect()
+}
+
+/// The kinds that the rules of a policy name, by group, version and kind.
+fn matched_kinds<'a>(
+    spec: &'a Value,
+    registry: &'a Registry,
+) -> BTreeMap<(&'a str, &'a str, &'a str), &'a KindInfo> {
+    let mut kinds = BTreeMap::new();
+    for rule in items(&spec["matchConstraints"]["resourceRules"]) {
+        let names = |list: &str, name: &str| items(&rule[list]).iter().any(|it| it == name);
+        for info in registry
+            .kinds()
+            .filter(|it| names("apiGroups", &it.group) && names("resources", &it.plural))
+        {
+            let versions = items(&rule["apiVersions"]).iter().filter_map(Value::as_str);
+            for version in versions.filter(|it| info.version == *it || info.is_served_in(it)) {
+                kinds.insert((info.group.as_str(), version, info.kind.as_str()), info);
+            }
+        }
+    }
+    kinds
+}
+
+const COMPILATION_FAILED: &str = "compilation failed: ";
+
+struct Check {
+    environment: Environment,
+    faults: Vec<FieldError>,
+}
+
+impl Check {
+    /// Checks a field of all items of a list. It must have one of the wanted types, unless there are none.
+    fn all(&mut self, parent: &Value, path: &str, list: &str, field: &str, wanted: &[Type]) {
+        for (index, item) in items(&parent[list]).iter().enumerate() {
+            self.one(&item[field], format!("{path}.{list}[{index}].{field}"), wanted);
+        }
+    }
+
+    /// Checks and declares the variables; each may use those before it.
+    fn variables(&mut self, spec: &Value) {
+        for (index, variable) in items(&spec["variables"]).iter().enumerate() {
+            let ty = self.one(
+                &variable["expression"],
+                format!("spec.variables[{index}].expression"),
+                &[],
+            );
+            self.environment
+                .define(variable["name"].as_str().unwrap_or_default(), &ty.unwrap_or(Type::DYN));
+        }
+    }
+
+    fn one(&mut self, expression: &Value, path: String, wanted: &[Type]) -> Option<Type> {
+        let source = expression.as_str().filter(|source| !source.trim().is_empty())?;
+        let message = match self.environment.compile(source).map(|it| it.result_type().clone()) {
+            Ok(ty) if wanted.is_empty() || wanted.contains(&ty) => return Some(ty),
+            Ok(ty) => {
+                let names: Vec<String> = wanted.iter().map(ToString::to_string).collect();
+                format!("must evaluate to {} but got {ty}", names.join(" or "))
+            }
+            Err(error) => format!("{COMPILATION_FAILED}{error}"),
+        };
+        self.faults.push(FieldError::invalid(path, message));
+        None
+    }
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn paths(mut object: Value) -> Vec<String> {
+        object["apiVersion"] = json!("admissionregistration.k8s.io/v1");
+        object["kind"] = json!("Any");
+        faults(&Object::from_value(object).unwrap()).into_iter().map(|fault| fault.path).collect()
+    }
+
+    #[test]
+    fn each_expression_has_its_own_variables_and_type() {
+        let ask = "authorizer.requestResource.check('get').reason()";
+        let variables = json!([{ "name": "n", "expression": "size(object.data)" }]);
+        for (list, field, expression, is_valid) in [
+            (
+                "validations",
+                "expression",
+                "variables.n < 5 && request.userInfo.username != ''",
+                true,
+            ),
+            (
+                "validations",
+                "expression",
+                "namespaceObject.metadata.labels['a'] == object.?a.orValue('')",
+                true,
+            ),
+            ("validations", "expression", "variables.n == 'a'", false),
+            ("validations", "expression", "variables.other == 1", false),
+            ("validations", "expression", "request.nome == ''", false),
+            ("validations", "expression", "object.spec.paused", false),
+            ("validations", "expression", "params.a == 1", false),
+            ("validations", "messageExpression", "string(variables.n)", true),
+            ("validations", "messageExpression", ask, false),
+            ("auditAnnotations", "valueExpression", ask, true),
+            ("auditAnnotations", "valueExpression", "null", true),
+            ("auditAnnotations", "valueExpression", "1", false),
+            ("matchConditions", "expression", "variables.n < 5", false),
+        ] {
+            let found =
+                paths(json!({ "spec": { "variables": variables, list: [{ field: expression }] } }));
+            let wanted = (!is_valid).then(|| format!("spec.{list}[0].{field}"));
+            assert_eq!(found, wanted.as_slice(), "{expression}");
+        }
+        let conditions =
+            json!([{ "expression": format!("{ask} == ''") }, { "expression": "other" }]);
+        let hooks = json!({ "webhooks": [{ "matchConditions": conditions }] });
+        assert_eq!(paths(hooks), ["webhooks[0].matchConditions[1].expression"]);
+    }
+}

@@ -1,0 +1,108 @@
+//! What the expressions of a ValidatingAdmissionPolicy see of a request, and what its bindings do.
+
+use crate::client::{MAPS, map};
+use crate::world::{self, create};
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use hyper::Request;
+use quorate_resources::Objects;
+use quorate_seams::Seams;
+use quorate_server::access::{Access, Rbac, Tokens, User};
+use quorate_server::audit::{Audit, AuditLog, AuditPolicy};
+use quorate_server::{Api, Webhooks};
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+const VERSION: &str = "admissionregistration.k8s.io/v1";
+
+/// A server at which `root` may do everything, and `alice` may create ConfigMaps.
+async fn server() -> (Objects, Api) {
+    let objects =
+        world::objects(Seams::system()).await.with_admission(Arc::new(Webhooks::default()));
+    let (group, version) = ("rbac.authorization.k8s.io", "rbac.authorization.k8s.io/v1");
+    let rule = json!({ "verbs": ["create"], "apiGroups": [""], "resources": ["configmaps"] });
+    let role = json!({ "apiVersion": version, "kind": "ClusterRole", "metadata": { "name": "maps" }, "rules": [rule] });
+    let binding = json!({ "apiVersion": version, "kind": "ClusterRoleBinding", "metadata": { "name": "maps" },
+        "roleRef": { "apiGroup": group, "kind": "ClusterRole", "name": "maps" },
+        "subjects": [{ "apiGroup": group, "kind": "User", "name": "alice" }] });
+    create(&objects, role).await;
+    create(&objects, binding).await;
+    let tokens = Tokens::new().with("root", User::admin()).with("alice", User::new("alice"));
+    let access = Access::new().with_authenticator(Arc::new(tokens));
+    let api = Api::new(objects.clone())
+        .with_access(access.with_rbac(Arc::new(Rbac::new(objects.clone()))));
+    (objects, api)
+}
+
+/// Creates a policy for new ConfigMaps, with a binding.
+async fn bind(objects: &Objects, mut spec: Value, action: &str) {
+    spec["matchConstraints"] = json!({ "resourceRules": [{ "operations": ["CREATE"], "apiGroups": [""],
+        "apiVersions": ["v1"], "resources": ["configmaps"] }] });
+    let bound = json!({ "policyName": "maps", "validationActions": [action] });
+    for (kind, spec) in
+        [("ValidatingAdmissionPolicy", spec), ("ValidatingAdmissionPolicyBinding", bound)]
+    {
+        create(objects, json!({ "apiVersion": VERSION, "kind": kind, "metadata": { "name": "maps" }, "spec": spec })).await;
+    }
+}
+
+/// Creates a ConfigMap. Returns the status code and the message.
+async fn post(api: &Api, token: &str, name: &str) -> (u16, String) {
+    let request = Request::post(MAPS).header("content-type", "application/json");
+    let request = request.header("authorization", format!("Bearer {token}"));
+    let answer =
+        api.handle(request.body(Full::new(Bytes::from(map(name).to_string()))).unwrap()).await;
+    let code = answer.status().as_u16();
+    let body: Value =
+        serde_json::from_slice(&answer.into_body().collect().await.unwrap().to_bytes()).unwrap();
+    (code, body["message"].as_str().unwrap_or_default().to_owned())
+}
+
+#[tokio::test]
+async fn a_policy_asks_the_authorizer_about_the_user_of_the_request() {
+    let (objects, api) = server().await;
+    let spec = json!({
+        "matchConditions": [{ "name": "allowed", "expression": "authorizer.requestResource.check('create').allowed()" }],
+        "variables": [{ "name": "pods", "expression": "authorizer.group('').resource('pods').check('get')" }],
+        "validations": [{ "expression": "variables.pods.allowed()", "reason": "Forbidden", "messageExpression":
+            "request.userInfo.username + ' in ' + namespaceObject.metadata.name + ', which is ' + namespaceObject.status.phase" }],
+    });
+    bind(&objects, spec, "Deny").await;
+    let (code, message) = post(&api, "alice", "a").await;
+    assert!(
+        code == 403 && message.ends_with("denied request: alice in default, which is Active"),
+        "{message}"
+    );
+    assert_eq!(post(&api, "root", "a").await.0, 201);
+}
+
+#[tokio::test]
+async fn a_policy_annotates_the_audit_log() {
+    let ((objects, api), dir) = (server().await, tempfile::tempdir().unwrap());
+    let path = dir.path().join("audit.log");
+    let levels = json!({ "apiVersion": "audit.k8s.io/v1", "kind": "Policy", "rules": [{ "level": "Metadata" }] });
+    let audit = Audit::new(
+        AuditPolicy::parse(&levels).unwrap(),
+        AuditLog::new(&path),
+        objects.seams().clone(),
+    );
+    let api = api.with_audit(Arc::new(audit));
+    let spec = json!({
+        "validations": [{ "expression": "true" }, { "expression": "object.?data.?owner.hasValue()", "message": "no owner" }],
+        "auditAnnotations": [{ "key": "name", "valueExpression": "string(object.metadata.name)" },
+            { "key": "none", "valueExpression": "null" }],
+    });
+    bind(&objects, spec, "Audit").await;
+    assert_eq!(post(&api, "alice", "a").await.0, 201);
+    let written = std::fs::read_to_string(&path).unwrap();
+    let event: Value = serde_json::from_str(written.lines().last().unwrap()).unwrap();
+    let annotations = &event["annotations"];
+    assert_eq!((&annotations["maps/name"], &annotations["maps/none"]), (&json!("a"), &Value::Null));
+    let failures =
+        annotations["validation.policy.admission.k8s.io/validation_failure"].as_str().unwrap();
+    assert_eq!(
+        serde_json::from_str::<Value>(failures).unwrap(),
+        json!([{ "message": "no owner", "policy": "maps", "binding": "maps", "expressionIndex": 1,
+            "validationActions": ["Audit"] }])
+    );
+}
