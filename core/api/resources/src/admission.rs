@@ -89,6 +89,19 @@ pub trait Admission: Send + Sync + Debug + 'static {
         old: Option<&Object>,
     ) -> Result<Claims, Error>;
 
+    /// Handles a new status that a client of the API writes. The control plane's own are not subject to admission.
+    ///
+    /// # Errors
+    /// The status is rejected.
+    async fn admit_status(
+        &self,
+        _objects: &Objects,
+        _object: &mut Object,
+        _old: &Object,
+    ) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Checks a request to a subresource.
     ///
     /// # Errors

@@ -28,6 +28,7 @@
 
 pub mod access;
 mod admission;
+mod aggregation;
 mod api;
 pub mod audit;
 mod browser;
@@ -52,6 +53,7 @@ mod streams;
 mod verbs;
 
 pub use admission::Webhooks;
+pub use aggregation::{Aggregator, AggregatorError};
 pub use api::Api;
 pub use clients::kubeconfig::{Kubeconfig, KubeconfigUser};
 pub use endpoints::logs::{LogQuery, PodLogs};

@@ -18,8 +18,9 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use key::Key;
 use quorate_seams::WallTime;
+use ring::digest::{SHA256, digest};
 use serde::Serialize;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use std::time::Duration;
 use thiserror::Error;
 
@@ -86,11 +87,15 @@ pub struct Jwt {
     algorithm: Algorithm,
     key: Key,
     ttl: Duration,
+    /// The `kid` in the header of tokens.
+    key_id: Option<String>,
 }
 
 #[derive(Serialize)]
-struct Header {
+struct Header<'a> {
     alg: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    kid: Option<&'a str>,
     typ: &'static str,
 }
 
@@ -107,7 +112,35 @@ impl Jwt {
     /// # Errors
     /// The keys are missing, unreadable, of another kind, or not a pair.
     pub fn new(algorithm: Algorithm, files: KeyFiles<'_>, ttl: Duration) -> Result<Self, Error> {
-        Ok(Self { algorithm, key: Key::read(algorithm, files)?, ttl })
+        Ok(Self { algorithm, key: Key::read(algorithm, files)?, ttl, key_id: None })
+    }
+
+    /// The public key as a JSON Web Key, for others to verify tokens with; `None` unless the method is ES256 or ES384.
+    /// Its `kid` is its thumbprint according to RFC 7638.
+    #[must_use]
+    pub fn public_jwk(&self) -> Option<Value> {
+        let curve = match self.algorithm {
+            Algorithm::Es256 => "P-256",
+            Algorithm::Es384 => "P-384",
+            _ => return None,
+        };
+        // An uncompressed point: one byte, then both coordinates.
+        let point = self.key.public_bits()?.get(1..)?;
+        let (x, y) = point.split_at(point.len() / 2);
+        let (x, y) = (URL_SAFE_NO_PAD.encode(x), URL_SAFE_NO_PAD.encode(y));
+        let members = format!(r#"{{"crv":"{curve}","kty":"EC","x":"{x}","y":"{y}"}}"#);
+        let id = URL_SAFE_NO_PAD.encode(digest(&SHA256, members.as_bytes()));
+        let method = self.algorithm.name();
+        Some(
+            json!({ "use": "sig", "kty": "EC", "kid": id, "crv": curve, "alg": method, "x": x, "y": y }),
+        )
+    }
+
+    /// Names the key of [`Jwt::public_jwk`] in the header of tokens, which OpenID Connect clients look it up by.
+    #[must_use]
+    pub fn with_key_id(self) -> Self {
+        let key_id = self.public_jwk().and_then(|key| key["kid"].as_str().map(str::to_owned));
+        Self { key_id, ..self }
     }
 
     /// Signs a token for a user.
@@ -124,7 +157,7 @@ impl Jwt {
     /// # Errors
     /// There is no private key, or the claims cannot be written as JSON.
     pub fn sign_claims(&self, claims: &impl Serialize) -> Result<String, Error> {
-        let header = Header { alg: self.algorithm.name(), typ: "JWT" };
+        let header = Header { alg: self.algorithm.name(), kid: self.key_id.as_deref(), typ: "JWT" };
         let mut token = format!("{}.{}", encoded(&header)?, encoded(claims)?);
         let signature = self.key.sign(token.as_bytes())?;
         token.push('.');

@@ -10,6 +10,9 @@ use quorate_seams::SystemClock;
 use quorate_types::{ObjectKey, Quantity, Requirement, Selector};
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
 
 /// Characters that must be escaped in a path.
 const ESCAPED: &AsciiSet =
@@ -19,9 +22,18 @@ const ESCAPED: &AsciiSet =
 /// `custom.metrics.k8s.io/v1beta2` and `external.metrics.k8s.io/v1beta1`, such as the adapters of KEDA and Prometheus.
 ///
 /// CPU and memory are still measured by the nodes of the cluster. `quorate` has it with the feature `worker`.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct MetricsServer {
-    channel: Channel,
+    get: Arc<dyn Fn(String) -> Response + Send + Sync>,
+}
+
+/// The body of a successful response, or why there is none.
+type Response = Pin<Box<dyn Future<Output = Result<Vec<u8>, String>> + Send>>;
+
+impl fmt::Debug for MetricsServer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("MetricsServer").finish_non_exhaustive()
+    }
 }
 
 impl MetricsServer {
@@ -30,18 +42,31 @@ impl MetricsServer {
     /// # Errors
     /// The authority cannot be used.
     pub fn new(options: ClientOptions) -> Result<Self, OptionsError> {
-        Ok(Self { channel: Channel::new(options, SystemClock::shared())? })
+        let channel = Channel::new(options, SystemClock::shared())?;
+        Ok(Self::through(move |path| {
+            let channel = channel.clone();
+            Box::pin(async move {
+                let answer = channel.ask(&Call::get(path)).await;
+                let (status, body) = answer.map_err(|error| error.to_string())?;
+                if !status.is_success() {
+                    let text = String::from_utf8_lossy(&body);
+                    return Err(format!("the metrics server responded with {status}: {text}"));
+                }
+                Ok(body)
+            })
+        }))
+    }
+
+    /// Reads each path, with its query, by a function.
+    #[doc(hidden)]
+    pub fn through(get: impl Fn(String) -> Response + Send + Sync + 'static) -> Self {
+        Self { get: Arc::new(get) }
     }
 
     /// Requests the values at a path.
     async fn items(&self, what: &str, call: Call) -> Result<Vec<Value>, MetricsError> {
         let unavailable = |reason| MetricsError::Unavailable { what: what.to_owned(), reason };
-        let (status, body) =
-            self.channel.ask(&call).await.map_err(|error| unavailable(error.to_string()))?;
-        if !status.is_success() {
-            let text = String::from_utf8_lossy(&body);
-            return Err(unavailable(format!("the metrics server responded with {status}: {text}")));
-        }
+        let body = (self.get)(call.path().to_owned()).await.map_err(unavailable)?;
         let list = serde_json::from_slice::<Value>(&body);
         let mut list = list.map_err(|error| unavailable(error.to_string()))?;
         match list.get_mut("items").map(Value::take) {
@@ -65,7 +90,7 @@ impl Metrics for MetricsServer {
         let sample = |item: &Value| {
             let name = item["describedObject"]["name"].as_str()?.to_owned();
             let time = item["timestamp"].as_str().and_then(timestamp::parse)?;
-            let window = item["windowSeconds"].as_i64().unwrap_or(60);
+            let window = item["windowSeconds"].as_i64().or(item["window"].as_i64()).unwrap_or(60);
             Some((name, PodSample { value: value(item)?, time, window }))
         };
         Ok(items.iter().filter_map(sample).collect())

@@ -7,11 +7,13 @@ use crate::options::TlsSource;
 use crate::socket::Socket;
 use crate::{
     ApiService, Cause, Error, PodApi, RunningServer, ServeOptions, Servers, Storage, access, audit,
+    front_proxy,
 };
+use quorate_control_plane::MetricsServer;
 use quorate_seams::Seams;
 use quorate_server::access::{Access, Rbac};
 use quorate_server::audit::Audit;
-use quorate_server::{Api, Kubeconfig, KubeconfigUser, Server, ServerOptions};
+use quorate_server::{Aggregator, Api, Kubeconfig, KubeconfigUser, Server, ServerOptions};
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -32,6 +34,7 @@ pub struct BoundServer {
     keys: Option<Keys>,
     /// `None` unless servers join with a token.
     servers: Option<Servers>,
+    aggregator: Aggregator,
 }
 
 impl fmt::Debug for BoundServer {
@@ -69,7 +72,14 @@ impl BoundServer {
         let hosts = options.certified_hosts(socket.address());
         let keys = own_dir.map(|dir| Keys::of_directory(dir, &hosts, seams));
         let keys = keys.transpose().map_err(failed)?;
-        Ok(Self { options, dir, shared, socket, audit, given, keys, servers: None })
+        let aggregator = Aggregator::default();
+        Ok(Self { options, dir, shared, socket, audit, given, keys, servers: None, aggregator })
+    }
+
+    /// Custom and external metrics for autoscalers, from the servers that APIServices name.
+    #[must_use]
+    pub fn metrics(&self) -> MetricsServer {
+        front_proxy::metrics(self.aggregator.clone())
     }
 
     /// Tells nodes and the kubeconfig about the other servers, and writes the token for further ones.
@@ -86,8 +96,10 @@ impl BoundServer {
         api: impl FnOnce(Option<&NodeKeys>) -> Result<Api, Cause>,
     ) -> Result<RunningServer, Error> {
         let (address, audit) = (self.options.address.clone(), self.audit.clone());
-        let api =
-            |nodes: Option<&NodeKeys>| Ok(audit.into_iter().fold(api(nodes)?, Api::with_audit));
+        let aggregator = self.aggregator.clone();
+        let api = |nodes: Option<&NodeKeys>| {
+            Ok(audit.into_iter().fold(api(nodes)?.with_aggregator(aggregator), Api::with_audit))
+        };
         let running = match self.options.tls {
             Some(_) => self.secured(storage, api).await,
             None => self.plain(storage, api).await,
@@ -140,8 +152,7 @@ impl BoundServer {
         Rbac::new(reserve).bootstrap().await?;
         let access = access::access(objects, &keys, &options.authenticators)?;
         let api = api(Some(&keys.nodes))?;
-        let key = Some(keys.pki.account_key.as_str());
-        let pods = PodApi::open(storage, api.clone(), beside(at), key).await?;
+        let pods = PodApi::open(storage, api.clone(), beside(at), Some(&keys.pki)).await?;
         let service = ApiService::new(api.clone(), storage.clone(), options.authenticators.clone());
         let listed = self.servers.iter().map(|servers| Arc::new(servers.clone()) as _);
         let api = listed.fold(api, Api::with_paths).with_access(access);

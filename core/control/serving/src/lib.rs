@@ -22,6 +22,7 @@ mod bound;
 mod certificate;
 mod error;
 mod explain;
+mod front_proxy;
 mod keys;
 mod machine;
 mod network;
@@ -34,6 +35,7 @@ mod service;
 mod socket;
 mod storage;
 mod stored;
+mod system_objects;
 mod traffic;
 
 pub use bound::BoundServer;

@@ -6,11 +6,12 @@
 
 mod credentials;
 mod endpoint_lease;
-mod published;
+pub(crate) mod published;
 
 use crate::machine::AdvertiseAddress;
 use crate::renewal::Issued;
-use crate::{Cause, Error, Storage};
+use crate::system_objects::SystemObjects;
+use crate::{Cause, Error, Reserve, Storage, front_proxy};
 use credentials::Credentials;
 use endpoint_lease::{EndpointLease, remove_if_dead};
 use published::{Published, concerns, servers, service_address};
@@ -20,7 +21,7 @@ use quorate_reconcile::{Changes, Snapshot};
 use quorate_resources::{Error as ObjectError, Kind, Objects};
 use quorate_seams::{SharedClock, Task, spawn, timeout};
 use quorate_server::access::{Access, AccountTokens, Rbac, TokenError};
-use quorate_server::pki::Authority;
+use quorate_server::pki::{Authority, Pki};
 use quorate_server::{Api, Server, ServerOptions, ServerTls};
 use quorate_types::{GroupKind, ObjectKey};
 use std::io;
@@ -60,13 +61,14 @@ impl PodApi {
         self.address
     }
 
-    /// Serves `api` to the pods of a cluster. `beside` is the address of the main API server, and `account_key` its key
-    /// for tokens of service accounts, if it has one.
+    /// Serves `api` to the pods of a cluster. `beside` is the address of the main API server, and `pki` its
+    /// authority and its key for tokens of service accounts, if it has them. This also runs the aggregator of the API,
+    /// and keeps the objects that every cluster has.
     pub(crate) async fn open(
         storage: &Storage,
         api: Api,
         beside: SocketAddr,
-        account_key: Option<&str>,
+        pki: Option<&Pki>,
     ) -> Result<Self, Cause> {
         let (objects, cache) = (storage.objects.clone(), &storage.cache);
         let listener = listen(beside).await?;
@@ -74,8 +76,8 @@ impl PodApi {
         // Otherwise, a server could not start while the store is full, and nobody could make room.
         let reserve = storage.reserve.objects(&objects).await;
         let mut credentials = Credentials::renewed(&reserve).await?;
-        if let Some(key) = account_key {
-            credentials = credentials.signing_with(key, &reserve).await?;
+        if let Some(pki) = pki {
+            credentials = credentials.signing_with(&pki.account_key, &reserve).await?;
         }
         let reachable = AdvertiseAddress::new(address.ip());
         let (service, clock) = (service_address(&reserve).await?, objects.seams().clock.clone());
@@ -87,7 +89,11 @@ impl PodApi {
         // Nodes do not authenticate here, and nobody can gain their permissions by impersonating one.
         let rbac = Arc::new(Rbac::new(objects.clone()).without_node_roles());
         let access = Access::new().with_accounts(Arc::clone(&accounts)).with_anonymous();
-        let api = api.with_access(access.with_rbac(Arc::clone(&rbac)));
+        let api = api.with_access(access.with_rbac(rbac));
+        let (front_proxy_authority, front_renewal) =
+            front_proxy::certify(api.aggregator().clone(), &reserve).await?;
+        let client_authority = pki.map(|pki| pki.authority.clone());
+        let system = SystemObjects { client_authority, front_proxy_authority };
 
         let published = Published { authority: credentials.authority };
         let written = published.write(&reserve, &cache.snapshot()).await?;
@@ -95,13 +101,18 @@ impl PodApi {
         let (lease, listed) = EndpointLease::acquire(objects.clone(), &reserve, server).await?;
         // Pods that start from now on see the Service.
         cache.wait_for(written.max(listed)).await;
-        let publisher = Publisher { objects, published, rbac, accounts, changes: cache.changes() };
+        // If this fails, the server must start nevertheless. It is tried again, and reported then.
+        if let Ok(written) = system.write(&reserve, &cache.snapshot()).await {
+            cache.wait_for(written).await;
+        }
+        let (system_objects, system_changes) = (objects.clone(), cache.changes());
+        let publisher = Publisher { objects, published, accounts, changes: cache.changes() };
         let (reserve, (stop, stopped)) = (Arc::clone(&storage.reserve), oneshot::channel());
         let serving = spawn(async move {
-            let (_renewal, mut running) = (renewal, None);
+            let (_renewals, mut running) = ([renewal, front_renewal], None);
             let serve = async {
-                publisher.ensure_roles().await;
-                match Server::on(api, listener, ServerOptions::new().tls(tls)) {
+                publisher.ensure_roles(&*reserve).await;
+                match Server::on(api.clone(), listener, ServerOptions::new().tls(tls)) {
                     Ok(started) => running = Some(started),
                     Err(error) => return tracing::error!(%error, "cannot serve the API to pods"),
                 }
@@ -109,6 +120,8 @@ impl PodApi {
             };
             tokio::select! {
                 () = serve => {}
+                () = api.run_aggregator() => {}
+                () = system.keep(&system_objects, system_changes) => {}
                 () = lease.keep(&*reserve, reachable, server.port()) => {}
                 _ = stopped => {}
             }
@@ -203,7 +216,6 @@ async fn listen(beside: SocketAddr) -> io::Result<TcpListener> {
 struct Publisher {
     objects: Objects,
     published: Published,
-    rbac: Arc<Rbac>,
     accounts: Arc<AccountTokens>,
     changes: Changes,
 }
@@ -214,8 +226,8 @@ impl Publisher {
     }
 
     /// Without the built-in roles, clients in pods could not even discover the API's resources.
-    async fn ensure_roles(&self) {
-        while let Err(error) = self.rbac.bootstrap().await {
+    async fn ensure_roles(&self, reserve: &dyn Reserve) {
+        while let Err(error) = Rbac::new(reserve.objects(&self.objects).await).bootstrap().await {
             tracing::warn!(%error, "cannot create the built-in roles, retrying");
             self.clock().sleep(RETRY_INTERVAL).await;
         }

@@ -16,7 +16,8 @@ use std::sync::Arc;
 
 /// Keys in the store that hold signing keys for certificates and tokens. They are not objects, but encrypted like
 /// Secrets.
-const CREDENTIALS: [&str; 3] = [
+const CREDENTIALS: [&str; 4] = [
+    "/quorate/front-proxy/credentials",
     "/quorate/mini-kube/credentials",
     "/quorate/pod-api/credentials",
     quorate_embedded::SERVERS_KEY,

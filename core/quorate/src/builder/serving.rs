@@ -28,6 +28,8 @@ impl ClusterBuilder {
             Some(options) => Some(BoundServer::bind(options, dir, shared, seams).await?),
             None => None,
         };
+        self.metrics =
+            self.metrics.take().or_else(|| Some(Arc::new(bound.as_ref()?.metrics()) as _));
         let reach = PodReach::default();
         self.admission.push(Arc::new(Webhooks::new(reach.clone())));
         Ok(PendingServer {

@@ -53,7 +53,6 @@ impl ClusterBuilder {
         let seams = self.seams.clone().unwrap_or_else(Seams::system);
         let registry = Arc::new(self.registry()?);
         let addons = self.addons();
-        let reconcilers = self.reconcilers(addons.clone());
         let nodes_dir =
             self.data_dir.as_ref().map(|dir| Layout::new(dir).nodes()).unwrap_or_default();
         let (range, launcher) = self.launcher(&seams).await?;
@@ -61,6 +60,7 @@ impl ClusterBuilder {
         let launcher = self.encrypted(launcher, &seams).await?;
         #[cfg(feature = "server")]
         let server = self.bind_server(&*launcher, &seams).await?;
+        let reconcilers = self.reconcilers(addons.clone());
         self.node.pod_networks = self.pod_networks.unwrap_or_default();
         let executors = self.node.factories(self.agents, self.data_dir.as_deref());
         let tolerations = DefaultTolerationSeconds::new(self.node_lifecycle());

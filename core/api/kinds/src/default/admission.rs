@@ -60,22 +60,18 @@ fn resources(fields: &mut Fields) {
     }
 }
 
-/// The API group of resource usage, which this API server always serves itself.
-const METRICS: &str = "metrics.k8s.io";
-
-/// Sets the condition that says whether the API is available. Requests are not forwarded to other
-/// servers.
+/// Marks a local API as available. The aggregator reports on those with a Service.
 pub(crate) fn api_service(object: &mut Object) {
-    let is_elsewhere = object.pointer("/spec/service").is_some_and(Value::is_object);
-    let is_metrics = object.pointer("/spec/group").is_some_and(|group| group == METRICS);
-    let (status, reason, message) = match is_elsewhere && !is_metrics {
-        false => ("True", "Local", "Local APIServices are always available"),
-        true => ("False", "NotSupported", "requests are not passed on to other servers"),
-    };
+    let is_local = !object.pointer("/spec/service").is_some_and(Value::is_object);
+    if let Some(service) =
+        child_mut(&mut object.body, "spec").and_then(|it| child_mut(it, "service"))
+    {
+        fill(service, "port", PORT);
+    }
     let since = object.metadata.creation_timestamp.clone();
-    let condition = json!({ "type": "Available", "status": status, "reason": reason,
-        "message": message, "lastTransitionTime": since });
-    if let Some(status) = child_or_new(&mut object.body, "status") {
+    let condition = json!({ "type": "Available", "status": "True", "reason": "Local",
+        "message": "Local APIServices are always available", "lastTransitionTime": since });
+    if let Some(status) = child_or_new(&mut object.body, "status").filter(|_| is_local) {
         fill(status, "conditions", json!([condition]));
     }
 }

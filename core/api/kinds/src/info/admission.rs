@@ -49,6 +49,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             ..KindInfo::of::<types::CertificateSigningRequest>()
         },
         KindInfo {
+            name_rule: quorate_types::name::check_path_segment,
             default: default::api_service,
             validate: validate::api_service,
             categories: short(&["api-extensions"]),

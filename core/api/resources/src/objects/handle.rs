@@ -55,6 +55,14 @@ impl Objects {
         self
     }
 
+    /// The same objects, written without admission plugins: for what a server must create before webhooks can run.
+    #[must_use]
+    pub fn without_admission(&self) -> Self {
+        let mut objects = self.clone();
+        Arc::make_mut(&mut objects.inner).plugins.clear();
+        objects
+    }
+
     /// The same objects, with every write fenced by a leader's term: it is rejected once another leader is
     /// elected.
     #[must_use]

@@ -194,7 +194,14 @@ impl Objects {
         change: &mut PlannedChange<'_>,
         claims: &mut Claims,
     ) -> Result<(), Error> {
-        let Some(operation) = change.operation else { return Ok(()) };
+        let Some(operation) = change.operation else {
+            if let Some(old) = change.old.as_deref().filter(|_| self.request().is_some()) {
+                for plugin in &self.inner.plugins {
+                    plugin.admit_status(self, &mut change.next, old).await?;
+                }
+            }
+            return Ok(());
+        };
         for plugin in &self.inner.plugins {
             let old = change.old.as_deref();
             let added = if operation == Operation::Delete {

@@ -3,7 +3,10 @@
 //! The claims are those of Kubernetes: `sub` is the account's user name, and `kubernetes.io` holds the uids
 //! of the account and of the object that the token is bound to. A token is valid only while both exist.
 
+mod oidc;
 mod secrets;
+
+pub(crate) use oidc::{is_oidc_path, oidc_document};
 
 use super::{AuthenticateError, Authenticator, Credentials, Known, User};
 use async_trait::async_trait;
@@ -93,7 +96,7 @@ impl AccountTokens {
     /// The key cannot be read, or is not a P-256 key.
     pub fn new(objects: Objects, key: &[u8], issuer: impl Into<String>) -> Result<Self, JwtError> {
         let files = KeyFiles { private: Some(key), public: None };
-        let jwt = Jwt::new(Algorithm::Es256, files, Duration::ZERO)?;
+        let jwt = Jwt::new(Algorithm::Es256, files, Duration::ZERO)?.with_key_id();
         let issuer = issuer.into();
         Ok(Self { objects, jwt, audiences: vec![issuer.clone()], issuer })
     }

@@ -66,6 +66,7 @@ pub use rule::Rule;
 pub use tokens::{TokenFileError, Tokens};
 pub use user::User;
 
+pub(crate) use accounts::{is_oidc_path, oidc_document};
 pub(crate) use caller::Caller;
 pub(crate) use certificates::verifier;
 pub(crate) use credentials::PeerCertificates;

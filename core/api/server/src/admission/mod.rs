@@ -11,6 +11,9 @@ mod hook;
 mod policy;
 mod review;
 mod rule;
+mod subresource;
+
+pub(crate) use subresource::{admit_proxy, admit_token};
 
 use crate::outbound::PodReach;
 use async_trait::async_trait;
@@ -18,6 +21,7 @@ use configured::{Configured, Hooks};
 use futures::future::join_all;
 use hook::Hook;
 use quorate_resources::patch::json_patch;
+use quorate_resources::schema::{Schemas, prune};
 use quorate_resources::{
     Admission, Claims, Error, GroupKind, KindInfo, Object, ObjectKey, Objects, Operation,
     PartRequest, decode_stored,
@@ -26,6 +30,7 @@ use quorate_store::{Consistency, RangeRequest};
 use rule::Subject;
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 /// The group of the objects that configure admission.
 const GROUP: &str = "admissionregistration.k8s.io";
@@ -76,8 +81,9 @@ impl Admission for Webhooks {
         let hooks = self.configured.now(objects).await?;
         let kind = object.group_kind();
         let info = objects.registry().kind(&kind).filter(|info| info.group != GROUP);
-        let Some(info) = info.filter(|info| !hooks.is_empty() && !is_binding(info, object, old))
-        else {
+        let part = objects.request().map_or("", |request| request.subresource.as_str());
+        // An eviction has been admitted as such.
+        let Some(info) = info.filter(|_| !hooks.is_empty() && part != "eviction") else {
             return Ok(Claims::default());
         };
         let operation = match operation {
@@ -86,10 +92,32 @@ impl Admission for Webhooks {
             _ => "DELETE",
         };
         let (namespace, key) = (labels(objects, object).await?, object.key());
-        let part = objects.request().map_or("", |request| request.subresource.as_str());
         let change = Change { objects, reach: &self.reach, info, operation, key, part, namespace };
-        change.admit(&hooks, object, old).await?;
+        match old {
+            Some(old) if part == "scale" => change.admit_scale(&hooks, object, old).await?,
+            _ if part == "binding" || is_binding(info, object, old) => {
+                change.admit_binding(&hooks, object).await?;
+            }
+            _ => change.admit(&hooks, object, old).await?,
+        }
         Ok(Claims::default())
+    }
+
+    async fn admit_status(
+        &self,
+        objects: &Objects,
+        object: &mut Object,
+        old: &Object,
+    ) -> Result<(), Error> {
+        let part = objects.request().map_or("", |request| request.subresource.as_str());
+        let hooks = self.configured.now(objects).await?;
+        let info = objects.registry().kind(&object.group_kind()).filter(|it| it.group != GROUP);
+        // Other requests write a status only as a side effect, as an eviction does.
+        let is_meant = matches!(part, "status" | "approval") && !hooks.is_empty();
+        let Some(info) = info.filter(|_| is_meant) else { return Ok(()) };
+        let (namespace, key, operation) = (labels(objects, object).await?, object.key(), "UPDATE");
+        let change = Change { objects, reach: &self.reach, info, operation, key, part, namespace };
+        change.admit_status(&hooks, object, old).await
     }
 
     async fn admit_part(&self, objects: &Objects, request: &PartRequest) -> Result<(), Error> {
@@ -130,6 +158,20 @@ fn is_binding(info: &KindInfo, object: &Object, old: Option<&Object>) -> bool {
     bound.body.get("spec") == object.body.get("spec")
         && bound.metadata.labels == object.metadata.labels
         && bound.metadata.annotations == object.metadata.annotations
+}
+
+/// Removes the fields that a kind does not have, which a webhook may have added.
+fn prune_unknown(info: &KindInfo, object: &mut serde_json::Value) {
+    static BUILT_IN: LazyLock<Schemas> = LazyLock::new(quorate_kinds::schemas);
+    let mut own = Schemas::new();
+    if let Some(custom) = &info.custom {
+        own.add(info.kind.as_str(), custom.schema.clone());
+        own.root(info.group_kind(), info.kind.as_str());
+    }
+    let kind = info.group_kind();
+    if let Some(schema) = own.of(&kind).or_else(|| BUILT_IN.of(&kind)) {
+        prune(schema, object);
+    }
 }
 
 /// The labels of an object's namespace, from this server's own member of the store.
@@ -216,17 +258,24 @@ impl Change<'_> {
     ) -> Result<bool, Error> {
         let answer = self.ask(hook, &self.subject(object, old)).await?;
         let Some(patch) = answer else { return Ok(false) };
-        // Requests for subresources can be refused, but not changed.
-        let may_change = self.operation != "DELETE" && object.kind == self.info.kind;
+        let may_change = matches!(self.operation, "CREATE" | "UPDATE");
         let Some(patch) = patch.filter(|_| may_change) else { return Ok(true) };
+        // The object of a subresource may have another kind, such as `Scale`.
+        let is_own = object.kind == self.info.kind;
         let changed = json_patch(&json!(object), &patch).map_err(|error| error.to_string());
-        let changed = changed.and_then(|value| {
+        let changed = changed.and_then(|mut value| {
+            if is_own && object.api_version == self.info.api_version() {
+                prune_unknown(self.info, &mut value);
+            }
             let mut changed = Object::from_value(value).map_err(|fault| fault.to_string())?;
             changed.api_version.clone_from(&object.api_version);
             changed.metadata.uid.clone_from(&object.metadata.uid);
             changed.metadata.resource_version = object.metadata.resource_version;
-            (self.info.check)(&changed).map_err(|fault| fault.to_string())?;
-            self.info.fill(&mut changed);
+            changed.kind.clone_from(&object.kind);
+            if is_own {
+                (self.info.check)(&changed).map_err(|fault| fault.to_string())?;
+                self.info.fill(&mut changed);
+            }
             Ok(changed)
         });
         *object =
@@ -252,7 +301,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_pure_binding_skips_admission() {
+    fn only_a_change_of_the_node_alone_is_a_binding() {
         let registry = quorate_kinds::registry();
         let info = registry.by_name("pods").unwrap();
         let pod = |spec: serde_json::Value| {

@@ -34,7 +34,7 @@ pub(super) fn request(
         if is_part && subject.object.kind.ends_with("Options") {
             object.as_object_mut().and_then(|fields| fields.remove("metadata"));
         }
-        if let Some((group, _)) = subject.object.api_version.split_once('/') {
+        if let Some((group, _)) = subject.object.api_version.split_once('/').filter(|_| !is_part) {
             object["apiVersion"] = json!(format!("{group}/{version}"));
         }
         object

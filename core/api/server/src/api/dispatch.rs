@@ -8,7 +8,7 @@ use crate::request::route::route;
 use crate::request::{Call, Form, Route, media};
 use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
-use crate::{access, metrics, verbs};
+use crate::{access, admission, metrics, verbs};
 use hyper::Method;
 use serde_json::json;
 use tracing::Instrument;
@@ -32,12 +32,14 @@ impl Api {
             }
             Route::Objects(target) => {
                 access::may_request_token(call, &target).await?;
+                admission::admit_token(served, call, &target).await?;
                 verbs::objects(served, call, &target).await
             }
             Route::Review(target) => verbs::review(call, &target).await,
             Route::Usage(target) => usage::usage(served, call, &target).await,
             Route::Components(name) => components::answer(served, call, name.as_deref()).await,
             Route::Node(target) => node_proxy::answer(served, call, &target).await,
+            Route::Nothing if access::is_oidc_path(&call.path) => access::oidc_document(call),
             Route::Nothing => paths::answer(&self.inner.providers.paths, call).await,
             _ if call.method != Method::GET => Err(Failure::NoSuchVerb),
             Route::Metrics => {

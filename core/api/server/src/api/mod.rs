@@ -13,7 +13,7 @@ use crate::outbound::PodReach;
 use crate::response::Failure;
 use crate::served::Served;
 use crate::streams::Streams;
-use crate::{Paths, PodLogs, PodStreams};
+use crate::{Aggregator, Paths, PodLogs, PodStreams};
 use quorate_resources::Objects;
 use quorate_seams::SharedClock;
 use quorate_seams::sync::RwLock;
@@ -51,6 +51,7 @@ struct Providers {
     metrics: MoreMetrics,
     audit: Option<Arc<Audit>>,
     paths: Vec<Arc<dyn Paths>>,
+    aggregator: Aggregator,
 }
 
 impl Api {
@@ -147,6 +148,25 @@ impl Api {
         let mut providers = self.inner.providers.clone();
         providers.paths.push(paths);
         self.with_providers(providers)
+    }
+
+    /// Uses this aggregator, of which other parts of the application may have clones, in place of its own.
+    #[must_use]
+    pub fn with_aggregator(self, aggregator: Aggregator) -> Self {
+        let providers = Providers { aggregator, ..self.inner.providers.clone() };
+        self.with_providers(providers)
+    }
+
+    /// What passes requests on to the servers of APIServices.
+    #[must_use]
+    pub fn aggregator(&self) -> &Aggregator {
+        &self.inner.providers.aggregator
+    }
+
+    /// Follows the APIServices and checks their servers, for as long as it is polled. Without this, APIServices are only
+    /// stored. One call serves all instances that are derived from each other.
+    pub async fn run_aggregator(&self) {
+        self.aggregator().run(self.objects(), &self.inner.providers.reach).await;
     }
 
     /// The same API for the requests of one connection.

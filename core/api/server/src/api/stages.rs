@@ -3,7 +3,7 @@
 //! | function | stages |
 //! |---|---|
 //! | `identify` | check the host, authenticate, impersonate, parse, route, assign a flow |
-//! | `authorize` | authorize; from here on, streams into pods and proxied requests go their own ways |
+//! | `authorize` | authorize; from here on, streams into pods, proxied and aggregated requests go their own ways |
 //! | `execute` | read the body, wait for a permit, decode a large body, dispatch |
 //! | `handle` | turn a failure into a `Status`, audit, count, compress |
 //!
@@ -11,16 +11,19 @@
 
 use super::{Api, span};
 use crate::access::{self, Action, Caller, Credentials, User};
+use crate::aggregation::Backend;
 use crate::audit::Trail;
 use crate::flow_control::{Client, CpuPool, Flow, LARGE_BYTES, LargeBodyPermit};
 use crate::metrics::{self, InFlight, Labels};
-use crate::outbound::{self, ProxyTarget};
+use crate::outbound::{self, Forwarded, ProxyTarget};
 use crate::request::route::route;
-use crate::request::{Call, DecodedBody, Head, RequestBody, Route, Target, body};
+use crate::request::{Call, DecodedBody, Encoding, Form, Head, RequestBody, Route, Target, body};
 use crate::response::{Failure, Reply, ResponseBody, gzip, reply};
 use crate::served::Served;
+use crate::streams::{is_websocket, send_log};
 use bytes::Bytes;
 use hyper::body::Body;
+use hyper::header::{ACCEPT, IF_NONE_MATCH};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, Version};
 use std::error::Error;
@@ -37,6 +40,8 @@ struct Identified<'a> {
     caller: Caller,
     served: &'a Served,
     route: Route<'a>,
+    /// The aggregated server that answers it, if any.
+    backend: Option<Arc<Backend>>,
     action: Action,
     labels: Labels,
     flow: Flow,
@@ -101,7 +106,7 @@ impl Api {
     /// Finds out who asks for what. The further stages run within that user's share of the processors.
     async fn identify(
         &self,
-        parts: Parts,
+        mut parts: Parts,
         body: impl RequestBody,
         span: &Span,
         accounting: &mut Accounting,
@@ -110,9 +115,13 @@ impl Api {
         self.inner.access.check_host(&parts)?;
         let caller = self.authenticate(&parts).await?;
         span::record_user(span, &caller.user);
-        let head = Head::parse(&parts)?;
         let served = &self.current().await?;
-        let route = route(&head.path, served.registry());
+        let backend = self.aggregator().backend(parts.uri.path());
+        let route = match backend {
+            Some(_) => Route::Nothing,
+            None => route(parts.uri.path(), served.registry()),
+        };
+        let head = self.parse(&mut parts, &route, backend.is_some())?;
         let action = access::action(&head, &route);
         let labels = metrics::labels(&head, &action, route.is_served());
         let flow = self.flow_control().flow(parts.extensions.get(), &caller.user.name);
@@ -128,12 +137,32 @@ impl Api {
             trail.known(&caller, &action, labels.is_long_running());
         }
 
-        let request = Identified { head, caller, served, route, action, labels, flow };
+        let request = Identified { head, caller, served, route, backend, action, labels, flow };
         let rest = Box::pin(self.authorize(request, parts, body, trail));
         match &accounting.client {
             Some(client) => client.share().pace(rest).await,
             None => rest.await,
         }
+    }
+
+    /// Parses the head of a request, without the headers that do not apply to its route.
+    fn parse(
+        &self,
+        parts: &mut Parts,
+        route: &Route<'_>,
+        is_aggregated: bool,
+    ) -> Result<Head, Failure> {
+        if self.aggregator().extends(route) {
+            // The tag is that of the local document.
+            parts.headers.remove(IF_NONE_MATCH);
+        }
+        let has_own_types = is_aggregated
+            || matches!(route, Route::Proxy(_))
+            || access::is_oidc_path(parts.uri.path());
+        let accept = has_own_types.then(|| parts.headers.remove(ACCEPT)).flatten();
+        let head = Head::parse(parts);
+        parts.headers.extend(accept.map(|accept| (ACCEPT, accept)));
+        head
     }
 
     async fn authenticate(&self, parts: &Parts) -> Result<Caller, Failure> {
@@ -157,7 +186,16 @@ impl Api {
     ) -> Result<Reply, Failure> {
         request.caller.may_select(&request.action, &request.head.fields()).await?;
         trail.iter_mut().for_each(Trail::allowed);
+        if let Some(backend) = request.backend.clone() {
+            return Box::pin(self.aggregate(&backend, request, parts, body)).await;
+        }
         match &request.route {
+            route if request.head.method == Method::GET && self.aggregator().extends(route) => {
+                Box::pin(self.extend(request)).await
+            }
+            Route::Objects(target) if target.is_pod_log() && is_websocket(&parts.headers) => {
+                Box::pin(self.stream_log(request, parts)).await
+            }
             Route::Objects(target) if target.is_pod_stream() => {
                 Box::pin(self.stream(target.clone(), request, parts)).await
             }
@@ -229,11 +267,59 @@ impl Api {
         parts: Parts,
         body: impl RequestBody,
     ) -> Result<Reply, Failure> {
-        let (served, mut no_permit) = (request.served, LargeBodyPermit::default());
-        let body =
-            self.read_body(body, Transfer::of(&parts), &request.flow, &mut no_permit).await?;
-        let (call, _) = self.call(request, body, DecodedBody::default());
-        outbound::forward(served, &call, parts.uri.query(), &parts.headers, &target).await
+        let (served, forwarded) =
+            (request.served, self.forwarded(&request.flow, parts, body).await?);
+        let (call, _) = self.call(request, Bytes::new(), DecodedBody::default());
+        outbound::forward(served, &call, forwarded, &target).await
+    }
+
+    /// Forwards a request to an aggregated server, which has permits of its own.
+    async fn aggregate(
+        &self,
+        backend: &Backend,
+        request: Identified<'_>,
+        parts: Parts,
+        body: impl RequestBody,
+    ) -> Result<Reply, Failure> {
+        let forwarded = self.forwarded(&request.flow, parts, body).await?;
+        backend.answer(forwarded, &request.head.path, &request.caller.user).await
+    }
+
+    async fn forwarded(
+        &self,
+        flow: &Flow,
+        parts: Parts,
+        body: impl RequestBody,
+    ) -> Result<Forwarded, Failure> {
+        let mut no_permit = LargeBodyPermit::default();
+        let body = self.read_body(body, Transfer::of(&parts), flow, &mut no_permit).await?;
+        Forwarded::of(parts, body, &self.inner.providers.streams)
+    }
+
+    /// Answers with a document of discovery or OpenAPI to which the aggregated groups are added.
+    async fn extend(&self, request: Identified<'_>) -> Result<Reply, Failure> {
+        let served = request.served;
+        let (mut call, route) = self.call(request, Bytes::new(), DecodedBody::default());
+        // The local document is needed as plain JSON.
+        let form = call.accepted.form;
+        call.head.accepts_gzip = false;
+        call.head.accepted.encoding = Encoding::Json;
+        if form == Form::Document {
+            call.head.accepted.form = Form::Object;
+        }
+        let local = self.dispatch(served, &call, route.clone()).await;
+        self.aggregator().extend(&route, form, local, &call.flow.cpu_pool).await
+    }
+
+    /// Sends the log of a pod through a WebSocket.
+    async fn stream_log(&self, request: Identified<'_>, parts: Parts) -> Result<Reply, Failure> {
+        let (served, upgrade) = (request.served, self.inner.providers.streams.upgrade(parts)?);
+        let (call, route) = self.call(request, Bytes::new(), DecodedBody::default());
+        let log = self.dispatch(served, &call, route).await?;
+        match upgrade {
+            Some(upgrade) => send_log(upgrade, log, self.clock()),
+            None => Ok(log),
+        }
     }
 
     async fn read_body(

@@ -11,7 +11,7 @@ mod origin;
 mod token;
 mod watch;
 
-pub(crate) use origin::{is_same_origin, refusal};
+pub(crate) use origin::{drop_origin_of_program, is_same_origin, refusal};
 pub(crate) use token::read_token;
 pub(crate) use watch::{Connection, is_watch, watch};
 

@@ -5,10 +5,32 @@
 //! page.
 
 use super::refused;
+use crate::access::PeerCertificates;
 use crate::response::Reply;
-use hyper::header::{HOST, ORIGIN, UPGRADE};
+use crate::streams::is_websocket;
+use hyper::header::{AUTHORIZATION, HOST, ORIGIN, UPGRADE, USER_AGENT};
 use hyper::http::uri::Authority;
 use hyper::{HeaderMap, Method, Request};
+
+/// Headers that browsers add to the handshake of a WebSocket. A page cannot remove them.
+const OF_BROWSERS: [&str; 4] = ["accept-language", "cache-control", "pragma", "sec-fetch-mode"];
+
+/// Removes `Origin` from the handshake of a WebSocket that has credentials and is not from a browser: some libraries
+/// always send one, with any value. Call it before a token is taken from the subprotocols, which pages can set.
+pub(crate) fn drop_origin_of_program<B>(request: &mut Request<B>) {
+    let headers = request.headers();
+    if !headers.contains_key(ORIGIN) || !is_websocket(headers) {
+        return;
+    }
+    let certificates = request.extensions().get::<PeerCertificates>();
+    let has_credentials =
+        headers.contains_key(AUTHORIZATION) || certificates.is_some_and(|all| !all.0.is_empty());
+    let is_browser = OF_BROWSERS.iter().any(|name| headers.contains_key(*name))
+        || headers.get(USER_AGENT).is_some_and(|name| name.as_bytes().starts_with(b"Mozilla/"));
+    if has_credentials && !is_browser {
+        request.headers_mut().remove(ORIGIN);
+    }
+}
 
 /// Refuses a request of another site's page that would change something, or read through a WebSocket.
 pub(crate) fn refusal<B>(request: &Request<B>) -> Option<Reply> {
@@ -37,6 +59,30 @@ pub(crate) fn is_same_origin(headers: &HeaderMap, authority: Option<&Authority>)
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_programs_with_credentials_open_sockets_with_any_origin() {
+        let (token, go) = (("authorization", "Bearer a"), ("user-agent", "e2e.test/v1.34"));
+        for (headers, certificates, is_refused) in [
+            (&[token, go][..], 0, false),
+            (&[go], 1, false),
+            (&[go], 0, true),
+            (&[("sec-websocket-protocol", "a, base64url.bearer.authorization.k8s.io.YQ")], 0, true),
+            (&[("user-agent", "Mozilla/5.0")], 1, true),
+            (&[go, ("pragma", "no-cache")], 1, true),
+            (&[token, ("sec-fetch-mode", "websocket")], 0, true),
+        ] {
+            let request =
+                Request::get("/api").header(HOST, "api.test").header(UPGRADE, "websocket");
+            let request =
+                headers.iter().fold(request, |it, (name, value)| it.header(*name, *value));
+            let chain = PeerCertificates(vec![vec![0].into(); certificates].into());
+            let request = request.header(ORIGIN, "http://localhost").extension(chain);
+            let mut request = request.body(()).unwrap();
+            drop_origin_of_program(&mut request);
+            assert_eq!(refusal(&request).is_some(), is_refused, "{headers:?}");
+        }
+    }
 
     #[test]
     fn pages_of_other_sites_neither_write_nor_open_sockets() {

@@ -3,6 +3,7 @@
 //! Nodes have no HTTP server. These responses are derived from the pods in the store and from what agents have
 //! measured.
 
+use crate::admission::admit_proxy;
 use crate::request::Call;
 use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
@@ -29,6 +30,7 @@ pub(crate) async fn answer(
     let objects = served.objects(false);
     let node = ObjectKey::cluster(target.name.as_str());
     objects.get(&Node::group_kind(), &node).await?;
+    admit_proxy(served, call, "Node", &node, &format!("/{}", target.path)).await?;
     let found = match target.path.as_str() {
         "healthz" => return Ok(reply::text(200, "ok")),
         "pods" | "runningpods" => {

@@ -144,7 +144,7 @@ static SCHEMA: Message = Message {
 };
 
 /// Encodes a document.
-pub(super) fn encode(document: &Value) -> Vec<u8> {
+pub(crate) fn encode(document: &Value) -> Vec<u8> {
     message(&DOCUMENT, document)
 }
 

@@ -1,7 +1,7 @@
 //! The OpenAPI documents: version 3 has one for each group and version, version 2 has one for everything.
 //! They are generated once.
 
-mod gnostic;
+pub(crate) mod gnostic;
 mod paths;
 mod v2;
 

@@ -47,7 +47,7 @@ impl WebhookClient {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let bundle = STANDARD.decode(text(&config["caBundle"])).unwrap_or_default();
         let is_public = bundle.is_empty();
-        let tls = if is_public { trust::public() } else { trust::config(&bundle) };
+        let tls = trust::config(&bundle);
         let service = &config["service"];
         if service.is_object() {
             let (namespace, name) = (text(&service["namespace"]), text(&service["name"]));

@@ -1,14 +1,17 @@
-//! Outgoing requests of the API server: to webhooks, and to pods and Services on behalf of clients that cannot
-//! reach them.
+//! Outgoing requests of the API server: to webhooks, and to pods, Services and aggregated API servers on behalf of
+//! clients.
 //!
 //! Pods are reached through their nodes, so the pod network need not be accessible from this process.
 
 mod client;
+mod forward;
+mod links;
 mod proxy;
-mod service;
-mod trust;
+pub(crate) mod service;
+pub(crate) mod trust;
 
 pub(crate) use client::WebhookClient;
+pub(crate) use forward::{Forwarded, Upstream};
 pub(crate) use proxy::{ProxyTarget, forward};
 
 use crate::PodStreams;

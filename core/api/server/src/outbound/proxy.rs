@@ -1,26 +1,19 @@
-//! The subresource `proxy` of pods and Services: forwards HTTP requests.
-//!
-//! Invariants: the pod or Service does not receive the client's credentials; a page in a response cannot act as one
-//! of this server, because browsers treat it as a page without an origin.
+//! The subresource `proxy` of pods and Services: forwards HTTP requests, and rewrites the links and redirects in the
+//! responses.
 
-use super::service;
+use super::links::{Links, Page};
+use super::{Forwarded, Upstream, service};
 use crate::PodConnection;
+use crate::admission::admit_proxy;
 use crate::request::Call;
-use crate::response::{BodyError, Failure, Reply};
+use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
-use bytes::Bytes;
-use futures::stream::{StreamExt, unfold};
-use http_body_util::{BodyExt, Full, StreamBody};
-use hyper::body::Incoming;
-use hyper::header::{
-    ACCEPT_ENCODING, AUTHORIZATION, CONNECTION, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, COOKIE,
-    HOST, HeaderMap, HeaderName, HeaderValue, LOCATION, SET_COOKIE, TRANSFER_ENCODING, UPGRADE,
-};
-use hyper::{Request, Response};
-use quorate_http::Connection;
+use hyper::Method;
+use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderValue, LOCATION};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use quorate_kinds::Pod;
 use quorate_resources::{Error, GroupKind, Kind, ObjectKey};
-use quorate_seams::{Task, timeout};
+use quorate_seams::timeout;
 use quorate_tls::{AnyServer, client_config};
 use std::io;
 use std::sync::Arc;
@@ -28,19 +21,8 @@ use std::time::Duration;
 
 /// How long it may take until the response begins.
 const LIMIT: Duration = Duration::from_secs(60);
-/// Headers that are not forwarded, because they concern one connection or this server only.
-const OWN: [HeaderName; 8] = [
-    ACCEPT_ENCODING,
-    AUTHORIZATION,
-    CONNECTION,
-    CONTENT_LENGTH,
-    COOKIE,
-    HOST,
-    TRANSFER_ENCODING,
-    UPGRADE,
-];
-/// Allows a page to run scripts, but gives it no origin.
-const SANDBOX: &str = "sandbox allow-forms allow-scripts";
+/// Characters of a path that would end an attribute of HTML.
+const MARKUP: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'\'').add(b'<').add(b'>');
 
 /// A port of a pod or a Service, with the requested path.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,13 +56,14 @@ impl ProxyTarget {
             let rest = rest.trim_start_matches('/');
             &rest[rest.find('/').unwrap_or(rest.len())..]
         });
+        let prefix = whole[..whole.len() - path.len()].trim_start_matches('/');
         Some(Self {
             is_service,
             key: ObjectKey::namespaced(namespace, name),
             port: port.to_owned(),
             secure: scheme == "https",
-            prefix: whole[..whole.len() - path.len()].to_owned(),
-            path: if path.is_empty() { "/".to_owned() } else { path.to_owned() },
+            prefix: format!("/{}", utf8_percent_encode(prefix, MARKUP)),
+            path: path.to_owned(),
         })
     }
 
@@ -102,10 +85,23 @@ impl ProxyTarget {
         pods.connect(&self.key, port).await.map_err(io::Error::other)
     }
 
+    fn kind(&self) -> &'static str {
+        if self.is_service { "Service" } else { "Pod" }
+    }
+
     fn failed(&self, reason: impl ToString) -> Failure {
-        let kind = GroupKind::new("", if self.is_service { "Service" } else { "Pod" });
+        let kind = GroupKind::new("", self.kind());
         let message = format!("error trying to reach {}: {}", self.key.name, reason.to_string());
         Failure::Objects(Error::Rejected { kind, key: self.key.clone(), code: 503, message })
+    }
+
+    async fn ask(&self, api: &Served, call: &Call, request: Forwarded) -> io::Result<Upstream> {
+        let stream = self.connect(api, call).await?;
+        // As in Kubernetes, the certificates of pods are not verified: whoever may use the proxy chooses the destination.
+        let tls = self.secure.then(|| client_config(Arc::new(AnyServer::default()), &[]));
+        let tls = tls.transpose().map_err(io::Error::other)?.map(Arc::new);
+        let path = if self.path.is_empty() { "/" } else { &self.path };
+        request.send(stream, tls, &self.key.name, path).await
     }
 }
 
@@ -113,65 +109,37 @@ impl ProxyTarget {
 pub(crate) async fn forward(
     api: &Served,
     call: &Call,
-    query: Option<&str>,
-    headers: &HeaderMap,
+    request: Forwarded,
     target: &ProxyTarget,
 ) -> Result<Reply, Failure> {
+    admit_proxy(api, call, target.kind(), &target.key, &target.path).await?;
+    let reads = matches!(request.method, Method::GET | Method::HEAD);
+    if reads && target.path.is_empty() && !request.is_upgrade() {
+        // Relative links in the page need the slash.
+        let query = request.query.map(|query| format!("?{query}")).unwrap_or_default();
+        let location = HeaderValue::try_from(format!("{}/{query}", target.prefix));
+        let mut moved = reply::text(301, "");
+        moved.headers_mut().extend(location.ok().map(|location| (LOCATION, location)));
+        return Ok(moved);
+    }
     let clock = api.objects(false).seams().clock.clone();
-    let answered = timeout(&*clock, LIMIT, ask(api, call, query, headers, target)).await;
-    let (response, runs) = answered
+    let answered = timeout(&*clock, LIMIT, target.ask(api, call, request)).await;
+    let mut upstream = answered
         .unwrap_or_else(|| Err(io::ErrorKind::TimedOut.into()))
         .map_err(|error| target.failed(error))?;
-    let (mut head, body) = response.into_parts();
-    for name in [CONNECTION, CONTENT_LENGTH, SET_COOKIE, TRANSFER_ENCODING] {
-        head.headers.remove(name);
+    let links = Links { prefix: target.prefix.clone(), host: target.key.name.clone() };
+    let headers = upstream.response.headers_mut();
+    let moved = headers.get(LOCATION).map(|to| links.rewrite(to.as_bytes()));
+    if let Some(Ok(to)) = moved.map(HeaderValue::try_from) {
+        headers.insert(LOCATION, to);
     }
-    head.headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(SANDBOX));
-    let moved = head.headers.get(LOCATION).and_then(|to| to.to_str().ok());
-    if let Some(path) = moved.filter(|path| path.starts_with('/') && !path.starts_with("//"))
-        && let Ok(path) = HeaderValue::from_str(&format!("{}{path}", target.prefix))
-    {
-        head.headers.insert(LOCATION, path);
-    }
-    let frames = unfold((body, runs), |(mut body, runs)| async move {
-        let frame = body.frame().await?.map_err(io::Error::other);
-        Some((frame, (body, runs)))
-    });
-    let body_error = BodyError::default();
-    let frames = body_error.record(frames).map(Ok);
-    head.extensions.insert(body_error);
-    Ok(Response::from_parts(head, StreamBody::new(frames).boxed_unsync()))
-}
-
-async fn ask(
-    api: &Served,
-    call: &Call,
-    query: Option<&str>,
-    headers: &HeaderMap,
-    target: &ProxyTarget,
-) -> io::Result<(Response<Incoming>, Task<hyper::Result<()>>)> {
-    let stream = target.connect(api, call).await?;
-    let host = target.key.name.clone();
-    // As in Kubernetes, the certificates of pods are not verified: whoever may use the proxy chooses the destination.
-    let tls = target.secure.then(|| client_config(Arc::new(AnyServer::default()), &[]));
-    let tls = tls.transpose().map_err(io::Error::other)?;
-    let mut connection = Connection::open(stream, tls.map(|tls| (tls.into(), &*host))).await?;
-    let path = match query {
-        Some(query) => format!("{}?{query}", target.path),
-        None => target.path.clone(),
-    };
-    let mut request = Request::new(Full::new(Bytes::clone(&call.body)));
-    *request.method_mut() = call.method.clone();
-    *request.uri_mut() = path.parse().map_err(io::Error::other)?;
-    for (name, value) in headers {
-        let is_own = OWN.contains(name) || name.as_str().starts_with("impersonate-");
-        if !is_own {
-            request.headers_mut().append(name, value.clone());
-        }
-    }
-    request.headers_mut().insert(HOST, HeaderValue::from_str(&host).map_err(io::Error::other)?);
-    let response = connection.send(request).await.map_err(io::Error::other)?;
-    Ok((response, connection.task))
+    let media_type = headers.get(CONTENT_TYPE).map(|it| it.as_bytes().to_ascii_lowercase());
+    let is_page = media_type.is_some_and(|it| it.starts_with(b"text/html"));
+    let mut page = (is_page && !headers.contains_key(CONTENT_ENCODING)).then(|| Page::new(links));
+    Ok(upstream.into_reply(move |piece| match &mut page {
+        Some(page) => page.rewrite(&piece).into(),
+        None => piece,
+    }))
 }
 
 #[cfg(test)]
@@ -181,7 +149,7 @@ mod tests {
     #[test]
     fn the_rest_of_a_path_begins_behind_the_subresource_whatever_a_pod_is_called() {
         let start = "/api/v1/namespaces/proxies/pods/proxy-0/proxy";
-        for (rest, path) in [("", "/"), ("/", "/"), ("/a/proxy?", "/a/proxy?")] {
+        for (rest, path) in [("", ""), ("/", "/"), ("/a/proxy?", "/a/proxy?")] {
             let whole = format!("{start}{rest}");
             let target = ProxyTarget::parse("proxies", "pods", "proxy-0", &whole).unwrap();
             assert_eq!((&*target.prefix, &*target.path), (start, path));

@@ -6,10 +6,22 @@ use crate::PodConnection;
 use quorate_kinds::{EndpointSlice, Service, ServicePort};
 use quorate_resources::{Kind, ObjectKey, Objects, Selector};
 use std::io;
+use thiserror::Error;
 use tokio::net::TcpStream;
 
 /// The label that assigns EndpointSlices to a Service.
 const OWNER: &str = "kubernetes.io/service-name";
+
+/// Why a Service leads nowhere.
+#[derive(Debug, Error)]
+pub(crate) enum ServiceError {
+    #[error("service {0:?} not found")]
+    NotFound(String),
+    #[error("no service port {port} found for service {name:?}")]
+    NoPort { name: String, port: String },
+    #[error("no endpoints available for service {0:?}")]
+    NoEndpoints(String),
+}
 
 /// An address behind a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,7 +36,7 @@ struct Endpoint {
 ///
 /// # Errors
 /// There is no such Service or port, or no endpoint accepts the connection.
-pub(super) async fn connect(
+pub(crate) async fn connect(
     objects: &Objects,
     reach: &PodReach,
     service: &ObjectKey,
@@ -43,7 +55,7 @@ async fn endpoint(objects: &Objects, key: &ObjectKey, port: &str) -> Result<Endp
     let found = objects.get(&Service::group_kind(), key).await;
     let service: Service = match found {
         Err(error) if error.is_not_found() => {
-            return Err(format!("service {name:?} not found").into());
+            return Err(ServiceError::NotFound(name.clone()).into());
         }
         found => found.and_then(|found| found.decode())?,
     };
@@ -59,7 +71,7 @@ async fn endpoint(objects: &Objects, key: &ObjectKey, port: &str) -> Result<Endp
     let only = ports.first().filter(|_| port.is_empty() && ports.len() == 1);
     let wanted = ports.iter().find(is_wanted).or(only);
     let wanted =
-        wanted.ok_or_else(|| format!("no service port {port} found for service {name:?}"))?;
+        wanted.ok_or_else(|| ServiceError::NoPort { name: name.clone(), port: port.to_owned() })?;
     let all = Selector::everything();
     let slices = objects.list(&EndpointSlice::group_kind(), key.namespace.as_deref(), &all).await;
     let slices = slices?.items;
@@ -68,7 +80,7 @@ async fn endpoint(objects: &Objects, key: &ObjectKey, port: &str) -> Result<Endp
     let mut ready: Vec<Endpoint> = own.iter().flat_map(|slice| ready(slice, wanted)).collect();
     let chosen = objects.seams().random.below(ready.len() as u64);
     if ready.is_empty() {
-        return Err(format!("no endpoints available for service {name:?}").into());
+        return Err(ServiceError::NoEndpoints(name.clone()).into());
     }
     Ok(ready.swap_remove(usize::try_from(chosen).unwrap_or(0)))
 }

@@ -1,4 +1,4 @@
-//! Which certificates of webhooks are trusted.
+//! Which certificates of webhooks and aggregated API servers are trusted.
 
 use quorate_tls::{HTTP1, ca_verifier, client_config};
 use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
@@ -11,26 +11,27 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 /// A TLS client configuration that accepts servers whose certificate is in the bundle (in PEM format), or was signed
-/// by one in it.
+/// by one in it. An empty bundle stands for the system's authorities.
 pub(super) fn config(bundle: &[u8]) -> Result<Arc<ClientConfig>, String> {
+    client_config(verifier(bundle)?, &[HTTP1]).map(Arc::new).map_err(|error| error.to_string())
+}
+
+/// Verifies servers by a bundle, or by the system's authorities if it is empty.
+pub(crate) fn verifier(bundle: &[u8]) -> Result<Arc<dyn ServerCertVerifier>, String> {
+    if bundle.is_empty() {
+        let text = |error: &dyn Display| {
+            format!(
+                "caBundle is empty, and the certificate authorities of the system cannot be loaded: {error}"
+            )
+        };
+        let roots = quorate_tls::system_roots().map_err(|error| text(&error))?;
+        return Ok(ca_verifier(roots).map_err(|error| text(&error))?);
+    }
     let invalid = |error: &dyn Display| format!("caBundle: {error}");
     let roots = quorate_tls::roots_in_pem(bundle).map_err(|error| invalid(&error))?;
     let known = CertificateDer::pem_slice_iter(bundle).flatten().collect();
     let signed = ca_verifier(roots).map_err(|error| invalid(&error))?;
-    let config = client_config(Arc::new(CaBundleVerifier { known, signed }), &[HTTP1]);
-    config.map(Arc::new).map_err(|error| error.to_string())
-}
-
-/// The same for servers whose certificate was signed by one of the system's authorities.
-pub(super) fn public() -> Result<Arc<ClientConfig>, String> {
-    let text = |error: String| {
-        format!(
-            "caBundle is empty, and the certificate authorities of the system cannot be loaded: {error}"
-        )
-    };
-    let roots = quorate_tls::system_roots().map_err(|error| text(error.to_string()))?;
-    let config = ca_verifier(roots).and_then(|verifier| client_config(verifier, &[HTTP1]));
-    config.map(Arc::new).map_err(|error| text(error.to_string()))
+    Ok(Arc::new(CaBundleVerifier { known, signed }))
 }
 
 /// Accepts certificates by the usual rules. Also accepts a certificate authority that serves with its own

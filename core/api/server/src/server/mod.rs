@@ -425,11 +425,13 @@ async fn reply(api: &Api, mut request: Request<Incoming>, mut signals: Signals) 
     if let Some(reply) = crate::dashboard::answer(&request) {
         return reply;
     }
+    browser::drop_origin_of_program(&mut request);
     if let Some(reply) = browser::refusal(&request) {
         return reply;
     }
     browser::read_token(request.headers_mut());
-    match browser::is_watch(&request) {
+    // An aggregated server has WebSockets of its own.
+    match browser::is_watch(&request) && api.aggregator().backend(request.uri().path()).is_none() {
         // Boxed, so that the futures of other requests stay small.
         true => {
             let stops = async move {

@@ -14,6 +14,7 @@ mod command;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
 mod link;
+mod log;
 mod port_forward;
 mod source;
 mod spdy;
@@ -22,7 +23,8 @@ mod status;
 mod upgrade;
 mod websocket;
 
-pub(crate) use upgrade::{UpgradeSpawner, listed};
+pub(crate) use log::{is_websocket, send_log};
+pub(crate) use upgrade::{Upgrade, UpgradeSpawner, listed};
 pub(crate) use websocket::handshake;
 
 pub use source::{
@@ -45,7 +47,7 @@ use quorate_resources::ObjectKey;
 use quorate_seams::{SharedClock, TaskSet};
 use serde_json::Value;
 use std::sync::Arc;
-use upgrade::{Protocol, Upgrade, choose, switched, together};
+use upgrade::{Protocol, choose, switched, together};
 use websocket::Dialect;
 
 /// The header in which clients and servers negotiate the protocol of SPDY streams.
@@ -62,6 +64,13 @@ pub(crate) struct Streams {
 impl Streams {
     pub(crate) fn new(source: Arc<dyn PodStreams>) -> Self {
         Self { source: Some(source), tasks: Arc::default() }
+    }
+
+    /// The upgrade that a request asks for, if its connection can have it.
+    pub(crate) fn upgrade(&self, head: Parts) -> Result<Option<Upgrade>, Failure> {
+        let Ok(upgrade) = Upgrade::of(head, &self.tasks) else { return Ok(None) };
+        websocket::check_origin(&upgrade.headers)?;
+        Ok(Some(upgrade))
     }
 
     /// Handles a request for a stream into a pod.

@@ -15,10 +15,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// An upgraded connection.
-pub(super) type Io = TokioIo<Upgraded>;
+pub(crate) type Io = TokioIo<Upgraded>;
 
 /// Time limit for the end of a connection: remaining data is sent, and the client closes.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Where upgraded connections run: among the tasks of their server, with the permit of the connection.
 #[derive(Clone, Debug)]
@@ -48,7 +48,7 @@ pub(super) enum Protocol {
 
 /// A request whose connection can be upgraded.
 #[derive(Debug)]
-pub(super) struct Upgrade {
+pub(crate) struct Upgrade {
     pub(super) protocol: Protocol,
     pub(super) headers: HeaderMap,
     connection: OnUpgrade,
@@ -74,7 +74,7 @@ impl Upgrade {
     }
 
     /// Runs a function with the connection once the response was sent.
-    pub(super) fn then(self, talk: impl FnOnce(Io) -> BoxFuture<'static, ()> + Send + 'static) {
+    pub(crate) fn then(self, talk: impl FnOnce(Io) -> BoxFuture<'static, ()> + Send + 'static) {
         let UpgradeSpawner { tasks, permit } = self.spawner;
         let connection = self.connection;
         tasks.spawn(async move {

@@ -76,7 +76,7 @@ pub(super) fn accept(
 
 /// Browsers allow any page to open WebSockets to any address, including this machine, and send the page's
 /// origin.
-fn check_origin(headers: &HeaderMap) -> Result<(), Failure> {
+pub(super) fn check_origin(headers: &HeaderMap) -> Result<(), Failure> {
     match headers.get(ORIGIN) {
         // Only HTTP/1.1 has upgrades, with the host in a header.
         Some(origin) if !is_same_origin(headers, None) => {
@@ -103,15 +103,23 @@ pub(super) struct Dialect {
     ends: bool,
     /// Messages are text: the digit of the channel, then Base64.
     text: bool,
+    /// The status is a `Status` object. Before version 4, it is the message of a failure, and nothing after a success.
+    json_status: bool,
 }
 
 impl Dialect {
     /// The protocols for commands.
-    pub(super) const NAMES: [&'static str; 3] =
-        ["v5.channel.k8s.io", "v4.channel.k8s.io", "v4.base64.channel.k8s.io"];
+    pub(super) const NAMES: [&'static str; 5] = [
+        "v5.channel.k8s.io",
+        "v4.channel.k8s.io",
+        "v4.base64.channel.k8s.io",
+        "channel.k8s.io",
+        "base64.channel.k8s.io",
+    ];
 
     pub(super) fn of(name: &str) -> Self {
-        Self { ends: name.starts_with("v5."), text: name.contains("base64") }
+        let json_status = name.starts_with('v');
+        Self { ends: name.starts_with("v5."), text: name.contains("base64"), json_status }
     }
 
     pub(super) fn write(self, channel: u8, bytes: &[u8]) -> Message {
@@ -189,9 +197,13 @@ async fn send(
             None => Message::Ping(Bytes::new()),
             Some(Some(ClientMessage::Stdout(bytes))) => dialect.write(STDOUT, &bytes),
             Some(Some(ClientMessage::Stderr(bytes))) => dialect.write(STDERR, &bytes),
-            Some(Some(ClientMessage::Status(status))) => {
+            Some(Some(ClientMessage::Status(status))) if dialect.json_status => {
                 dialect.write(STATUS, status.to_string().as_bytes())
             }
+            Some(Some(ClientMessage::Status(status))) => match status["message"].as_str() {
+                Some(failure) => dialect.write(STATUS, failure.as_bytes()),
+                None => break,
+            },
             Some(None) => break,
         };
     }

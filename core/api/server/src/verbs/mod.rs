@@ -23,6 +23,7 @@ mod undecodable;
 mod watch;
 
 pub(crate) use review::{REVIEWS, Review, review};
+pub(crate) use scale::view as scale_of;
 
 use crate::request::{Call, Target};
 use crate::response::{Failure, Reply, reply};

@@ -42,7 +42,7 @@ fn of_value(live: &Value, paths: &ScalePaths) -> Result<Value, Failure> {
 }
 
 /// The `Scale` object for an object.
-fn view(object: &Object, paths: &ScalePaths) -> Value {
+pub(crate) fn view(object: &Object, paths: &ScalePaths) -> Value {
     let metadata = &object.metadata;
     let number = |pointer: &str| object.pointer(pointer).and_then(Value::as_i64).unwrap_or(0);
     json!({

@@ -49,7 +49,10 @@ async fn changes_arrive_one_by_one_for_whom_they_are_meant() {
         other => panic!("{headers:?}: {:?}", other.map(drop)),
     };
     assert_eq!(code(&[]).await, 401);
-    assert_eq!(code(&[with_token, ("origin", "https://example.com")]).await, 403);
+    assert_eq!(
+        code(&[with_token, ("origin", "https://example.com"), ("pragma", "no-cache")]).await,
+        403
+    );
     // A server that stops ends its watches.
     cluster.server.stop().await;
     while let Some(Ok(_)) = changes.next().await {}

@@ -8,6 +8,7 @@ use quorate_resources as resources;
 
 mod aborted_responses;
 mod access;
+mod aggregation;
 mod approval;
 mod captured_logs;
 mod client;
@@ -19,6 +20,7 @@ mod kubectl;
 mod leader;
 mod lists;
 mod node_restriction;
+mod oidc;
 mod proxy;
 mod rate_limit;
 mod refused;

@@ -55,7 +55,12 @@ impl PodStreams for Nodes {
 async fn mirror(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
     let has = |name: &str| request.headers().contains_key(name);
     let (method, path) = (request.method().to_string(), request.uri().to_string());
-    let (secret, own) = (has("authorization") || has("cookie"), has("x-own"));
+    if path == "/page" {
+        let page = Response::builder().header("content-type", "text/html; charset=utf-8");
+        return Ok(page.body(Full::from(r#"<a href="/a">a</a>"#)).unwrap());
+    }
+    let (secret, own) =
+        (has("authorization") || has("cookie") || has("x-remote-user"), has("x-own"));
     let body = request.into_body().collect().await.unwrap().to_bytes();
     let said = json!({ "method": method, "path": path, "secret": secret, "own": own,
         "body": String::from_utf8_lossy(&body) });
@@ -90,7 +95,8 @@ async fn proxied_requests_lose_the_headers_meant_for_the_server() {
         "spec": { "selector": { "app": "box" }, "ports": [{ "name": "web", "port": 80, "targetPort": "web" }] } })).await;
 
     let mut client = Client::to(server.address()).await;
-    let headers = [("authorization", "Bearer x"), ("cookie", "a=b"), ("x-own", "1")];
+    let headers =
+        [("authorization", "Bearer x"), ("cookie", "a=b"), ("x-remote-user", "a"), ("x-own", "1")];
     let path = format!("{POD}:web/proxy/a%2Fb/c?d=e");
     let response = client.send("POST", &path, &headers, "hello").await;
     assert_eq!(response.headers()["location"], format!("{POD}:web/proxy/there"));
@@ -98,6 +104,15 @@ async fn proxied_requests_lose_the_headers_meant_for_the_server() {
     assert!(!response.headers().contains_key("set-cookie"));
     let expected = json!({ "method": "POST", "path": "/a%2Fb/c?d=e", "secret": false, "own": true, "body": "hello" });
     assert_eq!(read(response).await, (200, expected));
+
+    let page = format!(r#"<a href="{POD}/proxy/a">a</a>"#);
+    assert_eq!(client.get(&format!("{POD}/proxy/page")).await, (200, json!(page)));
+    for (method, code) in [("GET", 301), ("HEAD", 301), ("POST", 200)] {
+        let response = client.send(method, &format!("{POD}/proxy?a=b"), &[], "").await;
+        let location = format!("{POD}/proxy/{}", if code == 301 { "?a=b" } else { "there" });
+        assert_eq!(response.headers()["location"], location);
+        assert_eq!(read(response).await.0, code);
+    }
 
     // The endpoints exist once the pod is ready.
     let answer = loop {

@@ -11,13 +11,13 @@ use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::stream::{BoxStream, StreamExt, once, select, unfold};
 use futures::{SinkExt, sink};
-use hyper::header::{AUTHORIZATION, SEC_WEBSOCKET_PROTOCOL};
+use hyper::header::{AUTHORIZATION, ORIGIN, SEC_WEBSOCKET_PROTOCOL};
 use quorate_resources::ObjectKey;
 use quorate_seams::{Task, spawn, spawn_detached};
 use quorate_server::access::{Access, Tokens};
 use quorate_server::{
-    Api, PodCommand, PodConnection, PodOutput, PodSession, PodStreamError, PodStreams, Server,
-    TerminalSize,
+    Api, LogQuery, PodCommand, PodConnection, PodLogs, PodOutput, PodSession, PodStreamError,
+    PodStreams, Server, TerminalSize,
 };
 use serde_json::{Value, json};
 use std::convert::Infallible;
@@ -71,6 +71,13 @@ impl PodStreams for Machine {
         }
         let stream = TcpStream::connect(self.echo).await.map_err(PodStreamError::of)?;
         Ok(Box::new(stream))
+    }
+}
+
+#[async_trait]
+impl PodLogs for Machine {
+    async fn read(&self, _: &ObjectKey, container: &str, _: &LogQuery) -> Result<String, String> {
+        Ok(format!("{container} is alive\n"))
     }
 }
 
@@ -133,7 +140,8 @@ impl Fixture {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let machine = Machine { echo: listener.local_addr().unwrap() };
         let api = Api::new(world.objects.clone()).with_access(access);
-        let api = api.with_streams(Arc::new(machine));
+        let machine = Arc::new(machine);
+        let api = api.with_streams(machine.clone()).with_logs(machine);
         let server = Server::start(api, "127.0.0.1:0").await.unwrap();
         let pod = json!({
             "apiVersion": "v1", "kind": "Pod",
@@ -190,6 +198,8 @@ impl Fixture {
         let mut request = url.into_client_request().unwrap();
         request.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, protocol.parse().unwrap());
         request.headers_mut().insert(AUTHORIZATION, "Bearer bob-token".parse().unwrap());
+        // Go's library always sends one.
+        request.headers_mut().insert(ORIGIN, "http://localhost".parse().unwrap());
         let stream = TcpStream::connect(address).await.unwrap();
         Ok(client_async(request, stream).await?.0)
     }
@@ -379,6 +389,33 @@ async fn websocket_channel_protocols_work() {
     assert_eq!(heard[2..4], [vec![1, 7, 0], vec![2, 8, 0]]);
     assert_eq!(heard[4], [3, 8, 0]);
     assert!(text(&heard[5]).ends_with("pod box: nobody listens"), "{heard:?}");
+}
+
+#[tokio::test]
+async fn the_first_channel_protocol_reports_only_failures() {
+    let fixture = Fixture::start(Access::open()).await;
+    for protocol in ["channel.k8s.io", "base64.channel.k8s.io"] {
+        let socket = fixture.websocket("exec?command=echo&command=a&stdout=1", protocol).await;
+        assert_eq!(channels(&mut socket.unwrap()).await, [(1, b"a\n".to_vec())]);
+        let socket = fixture.websocket("exec?command=false&stdout=1", protocol).await;
+        let failure = b"command terminated with non-zero exit code: exit status 1".to_vec();
+        assert_eq!(channels(&mut socket.unwrap()).await, [(1, Vec::new()), (3, failure)]);
+    }
+}
+
+#[tokio::test]
+async fn a_log_is_sent_through_a_websocket() {
+    let (fixture, log) = (Fixture::start(Access::open()).await, "main is alive\n");
+    for (protocol, expected) in [
+        ("binary.k8s.io", Message::binary(log.as_bytes())),
+        ("base64.binary.k8s.io", Message::text(STANDARD.encode(log))),
+    ] {
+        let mut socket = fixture.websocket("log", protocol).await.unwrap();
+        assert_eq!(socket.next().await.unwrap().unwrap(), expected);
+        assert!(socket.next().await.unwrap().unwrap().is_close());
+    }
+    let refused = fixture.websocket("log?container=none", "binary.k8s.io").await;
+    assert!(matches!(refused, Err(Error::Http(answer)) if answer.status() == 400));
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! Admission webhooks, conversion webhooks and policies, with servers on this machine.
 
 use crate::client::{Client, MAPS, map, read};
-use crate::world::{World, create};
+use crate::world::{self, World, create};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -11,9 +11,10 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
-use quorate_resources::{GroupKind, ObjectKey};
-use quorate_seams::{SystemClock, Task, spawn, spawn_detached};
+use quorate_resources::{GroupKind, ObjectKey, Objects};
+use quorate_seams::{Seams, SystemClock, Task, spawn, spawn_detached};
 use quorate_server::pki::Authority;
+use quorate_server::{Api, Server, Webhooks};
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -283,6 +284,138 @@ async fn a_policy_applies_to_pod_connections_and_evictions() {
         client.json("POST", &format!("{PODS}/{name}/eviction"), eviction).await.0
     };
     assert_eq!((evict(&mut client, "kept").await, evict(&mut client, "other").await), (422, 201));
+}
+
+fn rules(resources: &[&str]) -> Value {
+    json!({ "rules": [{ "operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": resources }] })
+}
+
+/// A server without controllers, so that only the test's requests are admitted, with a Deployment and a pod.
+async fn without_controllers() -> (Objects, Server, Client) {
+    let objects =
+        world::objects(Seams::system()).await.with_admission(Arc::new(Webhooks::default()));
+    let server = Server::start(Api::new(objects.clone()), "127.0.0.1:0").await.unwrap();
+    let mut client = Client::to(server.address()).await;
+    let labels = json!({ "app": "a" });
+    let pod = json!({ "metadata": { "name": "a", "labels": labels }, "spec": { "containers": [{ "name": "a", "image": "a:1" }] } });
+    let template = json!({ "metadata": { "labels": labels }, "spec": pod["spec"] });
+    let deployment = json!({ "metadata": { "name": "a" }, "spec": { "template": template, "selector": { "matchLabels": labels } } });
+    assert_eq!(client.json("POST", DEPLOYMENTS, deployment).await.0, 201);
+    assert_eq!(client.json("POST", PODS, pod).await.0, 201);
+    (objects, server, client)
+}
+
+#[tokio::test]
+async fn a_webhook_gets_each_subresource_with_its_own_kind() {
+    let (objects, _server, mut client) = without_controllers().await;
+    let hook = Hook::start(|request| json!({ "allowed": request["dryRun"] })).await;
+    create(
+        &objects,
+        configuration("ValidatingWebhookConfiguration", &hook.client, &rules(&["*/*"])),
+    )
+    .await;
+    let (pod, deployment) = (format!("{PODS}/a"), format!("{DEPLOYMENTS}/a"));
+    let (account, service) =
+        (pod.replace("pods", "serviceaccounts"), pod.replace("pods", "services"));
+    let named = json!({ "name": "a" });
+    let binding = json!({ "metadata": named, "target": { "kind": "Node", "name": "n" } });
+    for (method, path, part, body, operation, kind) in [
+        ("PATCH", &pod, "status", json!({ "status": { "message": "a" } }), "UPDATE", "v1 Pod"),
+        (
+            "PATCH",
+            &deployment,
+            "scale",
+            json!({ "spec": { "replicas": 3 } }),
+            "UPDATE",
+            "autoscaling/v1 Scale",
+        ),
+        ("POST", &pod, "binding", binding, "CREATE", "v1 Binding"),
+        ("POST", &pod, "eviction", json!({ "metadata": named }), "CREATE", "policy/v1 Eviction"),
+        (
+            "POST",
+            &account,
+            "token",
+            json!({ "spec": {} }),
+            "CREATE",
+            "authentication.k8s.io/v1 TokenRequest",
+        ),
+        ("GET", &pod, "attach", Value::Null, "CONNECT", "v1 PodAttachOptions"),
+        ("GET", &pod, "portforward", Value::Null, "CONNECT", "v1 PodPortForwardOptions"),
+        ("GET", &pod, "proxy", Value::Null, "CONNECT", "v1 PodProxyOptions"),
+        ("GET", &service, "proxy", Value::Null, "CONNECT", "v1 ServiceProxyOptions"),
+    ] {
+        let (_, status) = client.json(method, &format!("{path}/{part}"), body).await;
+        assert!(
+            status["message"].as_str().is_some_and(|it| it.contains("denied")),
+            "{part}: {status}"
+        );
+        let [asked] = &hook.asked()[..] else { panic!("it is asked once for {part}") };
+        let (version, kind) = kind.split_once(' ').unwrap();
+        assert_eq!(
+            json!([
+                asked["subResource"],
+                asked["operation"],
+                asked["kind"]["kind"],
+                asked["object"]["apiVersion"]
+            ]),
+            json!([part, operation, kind, version])
+        );
+        assert_eq!(asked["oldObject"].is_object(), operation == "UPDATE", "{part}");
+    }
+    let eviction = format!("{pod}/eviction?dryRun=All");
+    assert_eq!(client.json("POST", &eviction, json!({ "metadata": named })).await.0, 201);
+    assert_eq!(hook.asked().len(), 1, "the deletion is part of the eviction");
+}
+
+#[tokio::test]
+async fn a_webhook_changes_only_what_a_subresource_can() {
+    let (objects, _server, mut client) = without_controllers().await;
+    let hook = Hook::start(|request| match request["subResource"].as_str() {
+        Some("scale") => patched("/spec/replicas", json!(5)),
+        Some("binding") => patched("/metadata/annotations", json!({ "zone": "a" })),
+        _ if request["object"]["status"]["message"] == "spec" => {
+            patched("/spec/hostname", json!("b"))
+        }
+        _ => patched("/status/message", json!("changed")),
+    });
+    let (hook, parts) = (hook.await, rules(&["*/scale", "*/status", "pods/binding"]));
+    create(&objects, configuration("MutatingWebhookConfiguration", &hook.client, &parts)).await;
+    let (pod, deployment) = (format!("{PODS}/a"), format!("{DEPLOYMENTS}/a"));
+    client
+        .json("PATCH", &format!("{deployment}/scale"), json!({ "spec": { "replicas": 3 } }))
+        .await;
+    assert_eq!(client.get(&deployment).await.1["spec"]["replicas"], 5);
+    for (sent, expected) in [("a", "changed"), ("spec", "spec")] {
+        let status = json!({ "status": { "message": sent } });
+        let (_, pod) = client.json("PATCH", &format!("{pod}/status"), status).await;
+        assert_eq!(
+            json!([pod["status"]["message"], pod["spec"]["hostname"]]),
+            json!([expected, null])
+        );
+    }
+    let binding = json!({ "metadata": { "name": "a" }, "target": { "kind": "Node", "name": "n" } });
+    assert_eq!(client.json("POST", &format!("{pod}/binding"), binding).await.0, 201);
+    assert_eq!(client.get(&pod).await.1["metadata"]["annotations"]["zone"], "a");
+}
+
+#[tokio::test]
+async fn unknown_fields_that_a_webhook_adds_are_pruned() {
+    let (objects, _server, mut client) = without_controllers().await;
+    let hook = Hook::start(|_| patched("/unknown", json!(1))).await;
+    let mut definition = sites(&hook, "v2");
+    definition["spec"].as_object_mut().unwrap().remove("conversion");
+    create(&objects, definition).await;
+    create(&objects, configuration("MutatingWebhookConfiguration", &hook.client, &rules(&["*"])))
+        .await;
+    for path in [MAPS, "/apis/example.com/v2/sites"] {
+        let (code, created) =
+            client.json("POST", path, json!({ "metadata": { "name": "a" } })).await;
+        assert_eq!(
+            (code, &created["unknown"], hook.asked().len()),
+            (201, &Value::Null, 1),
+            "{created}"
+        );
+    }
 }
 
 /// Converts between two versions: the field is `size` in one, and `spec.size` in the other.

@@ -164,6 +164,13 @@ impl Key {
         Ok(Self::Pair(private, Public { verifier: family.verifier(), bits }))
     }
 
+    pub(super) fn public_bits(&self) -> Option<&[u8]> {
+        match self {
+            Self::Secret(_) => None,
+            Self::Pair(_, public) => Some(&public.bits),
+        }
+    }
+
     pub(super) fn sign(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
         // ring accepts no other source of randomness.
         let random = SystemRandom::new();

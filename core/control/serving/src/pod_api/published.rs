@@ -62,7 +62,7 @@ fn is_ours(slice: &Object) -> bool {
 }
 
 /// The EndpointSlices of the servers, with their addresses.
-pub(super) fn servers(snapshot: &Snapshot) -> Vec<(ObjectKey, Vec<SocketAddr>)> {
+pub(crate) fn servers(snapshot: &Snapshot) -> Vec<(ObjectKey, Vec<SocketAddr>)> {
     let named = Selector::from_labels([(SERVICE_NAME, SERVICE)]);
     let slices = snapshot.select::<EndpointSlice>(NAMESPACE, &named).into_iter();
     let addresses = slices.map(|slice| {
@@ -160,9 +160,9 @@ fn service() -> Result<Object, Error> {
     }))
 }
 
-fn object(value: Value) -> Result<Object, Error> {
+pub(crate) fn object(value: Value) -> Result<Object, Error> {
     Object::from_value(value).map_err(|fault| Error::Malformed {
-        what: "an object that publishes the API to pods".to_owned(),
+        what: "an object that every cluster has".to_owned(),
         message: fault.to_string(),
     })
 }
@@ -178,7 +178,7 @@ pub(super) fn differing(known: &Object, wanted: &Object) -> Option<Object> {
     (changed != *known).then_some(changed)
 }
 
-pub(super) fn is_transient(error: &Error) -> bool {
+pub(crate) fn is_transient(error: &Error) -> bool {
     let namespace =
         matches!(error, Error::NamespaceMissing { .. } | Error::NamespaceTerminating { .. });
     namespace || error.is_already_exists() || error.is_conflict() || error.is_not_found()

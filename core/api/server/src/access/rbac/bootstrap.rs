@@ -1,278 +1,17 @@
-//! The default roles and bindings.
-//!
-//! They are those of the Kubernetes documentation, and include resources that this server does not have.
+//! Creates the default roles and bindings, and restores what they lack.
 
-use super::GROUP;
+use super::defaults::{AUTOUPDATE, NAMESPACE, all};
 use super::policy::rules_of;
-use crate::access::Rule;
 use crate::access::rule::missing;
-use quorate_resources::{Error, Object, Objects};
+use futures::future::join_all;
+use quorate_kinds::Namespace;
+use quorate_resources::{Error, Kind, Object, ObjectKey, Objects};
 use serde_json::{Value, json};
 
-const AUTOUPDATE: &str = "rbac.authorization.kubernetes.io/autoupdate";
 /// The group of all nodes.
 const NODES: &str = "system:nodes";
 /// How often a write is repeated after conflicts with other processes.
 const ATTEMPTS: u32 = 8;
-
-const READ: &[&str] = &["get", "list", "watch"];
-const WRITE: &[&str] = &["create", "delete", "deletecollection", "patch", "update"];
-const MANAGE: &[&str] =
-    &["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
-
-/// Workloads and related resources, which `edit` may write and `view` may read.
-const WORKLOADS: &[(&str, &[&str])] = &[
-    (
-        "",
-        &[
-            "configmaps",
-            "endpoints",
-            "persistentvolumeclaims",
-            "pods",
-            "replicationcontrollers",
-            "replicationcontrollers/scale",
-            "serviceaccounts",
-            "services",
-        ],
-    ),
-    (
-        "apps",
-        &[
-            "daemonsets",
-            "deployments",
-            "deployments/scale",
-            "replicasets",
-            "replicasets/scale",
-            "statefulsets",
-            "statefulsets/scale",
-        ],
-    ),
-    ("autoscaling", &["horizontalpodautoscalers"]),
-    ("batch", &["cronjobs", "jobs"]),
-    ("networking.k8s.io", &["ingresses", "networkpolicies"]),
-    ("policy", &["poddisruptionbudgets"]),
-];
-
-/// Further resources that `view` may read.
-const VIEW_ONLY: &[(&str, &[&str])] = &[
-    (
-        "",
-        &[
-            "bindings",
-            "events",
-            "limitranges",
-            "namespaces",
-            "namespaces/status",
-            "persistentvolumeclaims/status",
-            "pods/log",
-            "pods/status",
-            "replicationcontrollers/status",
-            "resourcequotas",
-            "resourcequotas/status",
-            "services/status",
-        ],
-    ),
-    (
-        "apps",
-        &[
-            "controllerrevisions",
-            "daemonsets/status",
-            "deployments/status",
-            "replicasets/status",
-            "statefulsets/status",
-        ],
-    ),
-    ("autoscaling", &["horizontalpodautoscalers/status"]),
-    ("batch", &["cronjobs/status", "jobs/status"]),
-    ("discovery.k8s.io", &["endpointslices"]),
-    ("networking.k8s.io", &["ingresses/status"]),
-    ("metrics.k8s.io", &["nodes", "pods"]),
-    ("policy", &["poddisruptionbudgets/status"]),
-];
-
-fn rules(verbs: &[&str], table: &[(&str, &[&str])]) -> Vec<Rule> {
-    table.iter().map(|(group, resources)| Rule::new(verbs, group, resources)).collect()
-}
-
-fn view() -> Vec<Rule> {
-    [rules(READ, WORKLOADS), rules(READ, VIEW_ONLY)].concat()
-}
-
-fn edit() -> Vec<Rule> {
-    let reach = ["pods/attach", "pods/exec", "pods/portforward", "pods/proxy", "services/proxy"];
-    let own = vec![
-        Rule::new(READ, "", &reach),
-        Rule::new(READ, "", &["secrets"]),
-        Rule::new(&["impersonate"], "", &["serviceaccounts"]),
-        Rule::new(WRITE, "", &reach),
-        Rule::new(WRITE, "", &["secrets", "events"]),
-        Rule::new(&["create"], "", &["pods/eviction", "serviceaccounts/token"]),
-        Rule::new(
-            &["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"],
-            "coordination.k8s.io",
-            &["leases"],
-        ),
-    ];
-    [own, rules(WRITE, WORKLOADS)].concat()
-}
-
-fn admin() -> Vec<Rule> {
-    vec![
-        Rule::new(&["create"], "authorization.k8s.io", &["localsubjectaccessreviews"]),
-        Rule::new(MANAGE, GROUP, &["rolebindings", "roles"]),
-    ]
-}
-
-fn node() -> Vec<Rule> {
-    vec![
-        Rule::new(&["create"], "authentication.k8s.io", &["tokenreviews"]),
-        Rule::new(
-            &["create"],
-            "authorization.k8s.io",
-            &["localsubjectaccessreviews", "subjectaccessreviews"],
-        ),
-        Rule::new(READ, "", &["services", "configmaps", "secrets"]),
-        Rule::new(READ, "", &["persistentvolumeclaims", "persistentvolumes"]),
-        // An agent removes its finalizer after it has removed the directory of a local volume.
-        Rule::new(&["update"], "", &["persistentvolumes"]),
-        Rule::new(&["create", "get", "list", "watch", "update", "patch", "delete"], "", &["nodes"]),
-        Rule::new(&["patch", "update"], "", &["nodes/status", "pods/status"]),
-        Rule::new(&["create", "get", "patch", "update"], "", &["events"]),
-        Rule::new(&["get", "list", "watch", "create", "delete"], "", &["pods"]),
-        Rule::new(&["create"], "", &["pods/eviction", "serviceaccounts/token"]),
-        // A node identifies the cluster by the uid of a namespace.
-        Rule::new(&["get"], "", &["namespaces", "serviceaccounts"]),
-        Rule::new(
-            &["create", "delete", "get", "patch", "update"],
-            "coordination.k8s.io",
-            &["leases"],
-        ),
-        Rule::new(READ, "node.k8s.io", &["runtimeclasses"]),
-        Rule::new(&["create", "get", "patch", "update"], "quorate.dev", &["nodeusages"]),
-        Rule::new(&["create", "get", "patch", "update"], "storage.k8s.io", &["csinodes"]),
-    ]
-}
-
-fn node_proxier() -> Vec<Rule> {
-    vec![
-        Rule::new(&["list", "watch"], "", &["services", "endpoints"]),
-        Rule::new(READ, "", &["nodes"]),
-        Rule::new(&["create", "patch", "update"], "", &["events"]),
-        Rule::new(&["list", "watch"], "discovery.k8s.io", &["endpointslices"]),
-    ]
-}
-
-/// Join tokens may request the certificate of their node.
-fn node_bootstrapper() -> Vec<Rule> {
-    let verbs = ["create", "get", "list", "watch"];
-    vec![Rule::new(&verbs, "certificates.k8s.io", &["certificatesigningrequests"])]
-}
-
-fn basic_user() -> Vec<Rule> {
-    vec![
-        Rule::new(
-            &["create"],
-            "authorization.k8s.io",
-            &["selfsubjectaccessreviews", "selfsubjectrulesreviews"],
-        ),
-        Rule::new(&["create"], "authentication.k8s.io", &["selfsubjectreviews"]),
-    ]
-}
-
-fn discovery() -> Vec<Rule> {
-    vec![Rule::paths(&[
-        "/api",
-        "/api/*",
-        "/apis",
-        "/apis/*",
-        "/healthz",
-        "/livez",
-        "/openapi",
-        "/openapi/*",
-        "/readyz",
-        "/version",
-        "/version/",
-    ])]
-}
-
-fn public_info() -> Vec<Rule> {
-    vec![Rule::paths(&["/healthz", "/livez", "/readyz", "/version", "/version/"])]
-}
-
-fn monitoring() -> Vec<Rule> {
-    let paths =
-        ["/healthz", "/healthz/*", "/livez", "/livez/*", "/metrics", "/readyz", "/readyz/*"];
-    vec![Rule::paths(&paths)]
-}
-
-fn role(name: &str, rules: &[Rule], labels: &[(&str, &str)]) -> Value {
-    let mut role = json!({
-        "apiVersion": format!("{GROUP}/v1"), "kind": "ClusterRole",
-        "metadata": {
-            "name": name, "annotations": { (AUTOUPDATE): "true" },
-            "labels": { "kubernetes.io/bootstrapping": "rbac-defaults" },
-        },
-        "rules": rules,
-    });
-    for (key, value) in labels {
-        role["metadata"]["labels"][*key] = json!(value);
-    }
-    role
-}
-
-/// An aggregated role: it has the rules of all roles with its label.
-fn gathering(name: &str, also_in: &[(&str, &str)]) -> Value {
-    let mut role = role(name, &[], also_in);
-    let label = format!("{GROUP}/aggregate-to-{name}");
-    role["aggregationRule"] =
-        json!({ "clusterRoleSelectors": [{ "matchLabels": { (label): "true" } }] });
-    role
-}
-
-fn binding(role: &str, groups: &[&str]) -> Value {
-    let group = |name: &&str| json!({ "kind": "Group", "apiGroup": GROUP, "name": name });
-    json!({
-        "apiVersion": format!("{GROUP}/v1"), "kind": "ClusterRoleBinding",
-        "metadata": {
-            "name": role, "annotations": { (AUTOUPDATE): "true" },
-            "labels": { "kubernetes.io/bootstrapping": "rbac-defaults" },
-        },
-        "roleRef": { "apiGroup": GROUP, "kind": "ClusterRole", "name": role },
-        "subjects": groups.iter().map(group).collect::<Vec<_>>(),
-    })
-}
-
-/// All default roles and bindings.
-fn all() -> Vec<Value> {
-    let to_admin = ("rbac.authorization.k8s.io/aggregate-to-admin", "true");
-    let to_edit = ("rbac.authorization.k8s.io/aggregate-to-edit", "true");
-    let to_view = ("rbac.authorization.k8s.io/aggregate-to-view", "true");
-    vec![
-        role("cluster-admin", &Rule::everything(), &[]),
-        gathering("admin", &[]),
-        gathering("edit", &[to_admin]),
-        gathering("view", &[to_edit]),
-        role("system:aggregate-to-admin", &admin(), &[to_admin]),
-        role("system:aggregate-to-edit", &edit(), &[to_edit]),
-        role("system:aggregate-to-view", &view(), &[to_view]),
-        role("system:basic-user", &basic_user(), &[]),
-        role("system:discovery", &discovery(), &[]),
-        role("system:public-info-viewer", &public_info(), &[]),
-        role("system:monitoring", &monitoring(), &[]),
-        role("system:node", &node(), &[]),
-        role("system:node-bootstrapper", &node_bootstrapper(), &[]),
-        role("system:node-proxier", &node_proxier(), &[]),
-        binding("cluster-admin", &["system:masters"]),
-        binding("system:basic-user", &["system:authenticated"]),
-        binding("system:discovery", &["system:authenticated"]),
-        binding("system:public-info-viewer", &["system:authenticated", "system:unauthenticated"]),
-        binding("system:monitoring", &["system:monitoring"]),
-        binding("system:node", &[NODES]),
-        binding("system:node-bootstrapper", &["system:bootstrappers"]),
-        // The proxy of a node runs within its agent.
-        binding("system:node-proxier", &[NODES]),
-    ]
-}
 
 /// Removes the group of all nodes from a default binding.
 pub(super) fn unbind_nodes(binding: &mut Object) {
@@ -289,14 +28,19 @@ pub(super) fn unbind_nodes(binding: &mut Object) {
 
 /// Creates missing objects, and adds missing rules and subjects to existing ones.
 pub(super) async fn run(objects: &Objects) -> Result<(), Error> {
-    for wanted in all() {
+    // A webhook whose pods cannot run before the API does must not keep an upgraded server from starting.
+    let objects = &objects.without_admission();
+    if objects.registry().kind(&Namespace::group_kind()).is_some() {
+        ensure(objects, &Object::new::<Namespace>(ObjectKey::cluster(NAMESPACE))).await?;
+    }
+    let written = all().into_iter().map(|wanted| async move {
         let wanted = Object::from_value(wanted).map_err(|fault| Error::Malformed {
             what: "a role that every cluster has".to_owned(),
             message: fault.to_string(),
         })?;
-        ensure(objects, &wanted).await?;
-    }
-    Ok(())
+        ensure(objects, &wanted).await
+    });
+    join_all(written).await.into_iter().collect()
 }
 
 async fn ensure(objects: &Objects, wanted: &Object) -> Result<(), Error> {
@@ -328,13 +72,11 @@ fn extended(live: &Object, wanted: &Object) -> Option<Object> {
     let mut next = live.clone();
     let lacks = missing(&rules_of(live)?, &rules_of(wanted)?);
     if !lacks.is_empty() && !wanted.body.contains_key("aggregationRule") {
-        let rules = next.body.entry("rules").or_insert_with(|| json!([]));
-        rules.as_array_mut()?.extend(lacks.iter().map(|rule| json!(rule)));
+        list(&mut next, "rules")?.extend(lacks.iter().map(|rule| json!(rule)));
     }
     let wanted = wanted.body.get("subjects").and_then(Value::as_array).into_iter().flatten();
     for subject in wanted {
-        let subjects = next.body.entry("subjects").or_insert_with(|| json!([]));
-        let subjects = subjects.as_array_mut()?;
+        let subjects = list(&mut next, "subjects")?;
         if !subjects.contains(subject) {
             subjects.push(subject.clone());
         }
@@ -342,10 +84,25 @@ fn extended(live: &Object, wanted: &Object) -> Option<Object> {
     (next != *live).then_some(next)
 }
 
+/// A list of an object, which is created if it is missing or null.
+fn list<'o>(object: &'o mut Object, field: &str) -> Option<&'o mut Vec<Value>> {
+    let list = object.body.entry(field).or_insert(Value::Null);
+    if list.is_null() {
+        *list = json!([]);
+    }
+    list.as_array_mut()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::access::rbac::GROUP;
     use crate::access::{Action, Policy, User, Verdict};
+
+    fn default(kind: &str, name: &str) -> Object {
+        let is_meant = |it: &Value| it["kind"] == kind && it["metadata"]["name"] == name;
+        Object::from_value(all().into_iter().find(is_meant).unwrap()).unwrap()
+    }
 
     fn policy(more: &[Value]) -> Policy {
         let objects: Vec<Object> = all()
@@ -399,6 +156,48 @@ mod tests {
     }
 
     #[test]
+    fn system_users_have_their_permissions_and_no_others() {
+        let policy = policy(&[]);
+        let scheduler = User::new("system:kube-scheduler");
+        let account = User::service_account("shop", "robot");
+        let map = |name| Action::resource("get", "", "configmaps").in_namespace(NAMESPACE).on(name);
+        let leases = Action::resource("update", "coordination.k8s.io", "leases");
+        for (user, action, expected) in [
+            (&scheduler, Action::resource("watch", "resource.k8s.io", "resourceslices"), true),
+            (&scheduler, Action::resource("list", "apps", "replicasets"), true),
+            (&scheduler, Action::resource("patch", "", "persistentvolumes"), true),
+            (&scheduler, Action::resource("list", "", "secrets"), false),
+            (&scheduler, leases.clone().in_namespace("shop").on("kube-scheduler"), true),
+            (&scheduler, leases.in_namespace("shop").on("other"), false),
+            (&scheduler, map("extension-apiserver-authentication"), true),
+            (&scheduler, map("other"), false),
+            (&account, map("extension-apiserver-authentication"), false),
+            (&account, Action::path("get", "/openid/v1/jwks"), true),
+            (&User::anonymous(), Action::path("get", "/openid/v1/jwks"), false),
+        ] {
+            let is_allowed = matches!(policy.decide(user, &action), Verdict::Allow(_));
+            assert_eq!(is_allowed, expected, "{} {action}", user.name);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_cluster_of_an_earlier_release_gets_new_roles_and_rules_once() {
+        let (_, objects) = crate::access::tests::objects();
+        let mut old = default("ClusterRole", "system:aggregate-to-edit");
+        old.body["rules"].as_array_mut().unwrap().truncate(8);
+        objects.create(old).await.unwrap();
+        run(&objects).await.unwrap();
+        for wanted in all().into_iter().map(|it| Object::from_value(it).unwrap()) {
+            let live = objects.get(&wanted.group_kind(), &wanted.key()).await.unwrap();
+            let lacks = missing(&rules_of(&live).unwrap(), &rules_of(&wanted).unwrap());
+            assert_eq!(lacks, [], "{}", wanted.metadata.name);
+        }
+        let before = objects.store().status().revision;
+        run(&objects).await.unwrap();
+        assert_eq!(objects.store().status().revision, before);
+    }
+
+    #[test]
     fn nodes_have_roles_only_where_nobody_else_authorizes_them() {
         let node = User::new("system:node:a").with_group(NODES);
         let list = Action::resource("list", "", "secrets");
@@ -420,7 +219,7 @@ mod tests {
 
     #[test]
     fn default_roles_are_restored_unless_autoupdate_is_off() {
-        let wanted = Object::from_value(role("r", &basic_user(), &[])).unwrap();
+        let wanted = default("ClusterRole", "system:basic-user");
         assert_eq!(extended(&wanted, &wanted), None);
         let mut less = wanted.clone();
         less.body["rules"].as_array_mut().unwrap().remove(0);
@@ -428,7 +227,7 @@ mod tests {
         assert!(missing(&rules_of(&back).unwrap(), &rules_of(&wanted).unwrap()).is_empty());
         less.metadata.annotations.insert(AUTOUPDATE.to_owned(), "false".to_owned());
         assert_eq!(extended(&less, &wanted), None);
-        let wanted = Object::from_value(binding("r", &["a", "b"])).unwrap();
+        let wanted = default("ClusterRoleBinding", "system:public-info-viewer");
         let mut less = wanted.clone();
         less.body["subjects"].as_array_mut().unwrap().remove(0);
         assert_eq!(extended(&less, &wanted).unwrap().body["subjects"].as_array().unwrap().len(), 2);

@@ -8,6 +8,7 @@
 //! is refused because a new role has not arrived yet.
 
 mod bootstrap;
+mod defaults;
 mod escalation;
 mod policy;
 
@@ -67,8 +68,8 @@ impl Rbac {
         self
     }
 
-    /// Creates the default roles and bindings: `cluster-admin`, `admin`, `edit`, `view`, and those for discovery,
-    /// basic users and nodes. Adds rules that existing ones lack, unless they have the annotation
+    /// Creates the default roles and bindings: `cluster-admin`, `admin`, `edit`, `view`, the `system:` roles of
+    /// Kubernetes, and their namespace `kube-system`, all without admission. Adds rules that existing ones lack, unless they have the annotation
     /// `rbac.authorization.kubernetes.io/autoupdate: "false"`. It can run at every start, and in several processes at
     /// once.
     ///

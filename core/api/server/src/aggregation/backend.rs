@@ -1,0 +1,213 @@
+//! One aggregated server, and the requests to it. Each has a connection of its own.
+
+use super::discovery;
+use super::identity::{self, ClientCertificate};
+use crate::access::User;
+use crate::flow_control::FairSemaphore;
+use crate::outbound::{Forwarded, PodReach, Upstream, service, trust};
+use crate::request::Encoding;
+use crate::response::{Failure, Reply, reply};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use futures::StreamExt;
+use hyper::Method;
+use hyper::header::{ACCEPT, HeaderValue, LOCATION};
+use quorate_kinds::APIService;
+use quorate_kinds::k8s_openapi::apimachinery::pkg::apis::meta::v1::APIResource;
+use quorate_resources::{Error, Kind, ObjectKey, Objects};
+use quorate_seams::sync::{Mutex, RwLock};
+use quorate_seams::{Clock, timeout};
+use quorate_tls::{AnyServer, HTTP1};
+use rustls::ClientConfig;
+use rustls::client::danger::ServerCertVerifier;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Notify;
+
+/// How long it may take until the response to a client's request begins.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a request of this server itself may take, with its body.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
+/// The longest response to such a request.
+const MAX_FETCHED_BYTES: usize = 8 << 20;
+/// How much of an error response a message quotes.
+const MAX_QUOTED_BYTES: usize = 200;
+/// How many requests may wait for the server's response; one user gets at most half of them.
+const MAX_WAITING: usize = 256;
+
+/// The server of an APIService.
+#[derive(Debug)]
+pub(crate) struct Backend {
+    pub(super) group: String,
+    pub(super) version: String,
+    /// The `spec` of the APIService.
+    pub(super) spec: Value,
+    pub(super) objects: Objects,
+    reach: PodReach,
+    tls: Result<Arc<ClientConfig>, String>,
+    waiting: FairSemaphore,
+    /// What the server has said about itself, or why it is not available.
+    pub(super) state: RwLock<Result<Arc<Documents>, String>>,
+    /// Asks for an early check.
+    pub(super) failed: Notify,
+    /// Deleted namespaces in which the server may still have objects.
+    pub(super) deleted: Mutex<BTreeSet<String>>,
+    /// Tells that there are such namespaces, and that the server is available.
+    pub(super) cleanup: Notify,
+}
+
+/// What a server says about itself.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Documents {
+    pub(super) resources: Vec<APIResource>,
+    /// The paths and definitions for OpenAPI v2.
+    pub(super) v2: Option<Arc<Value>>,
+    pub(super) v3: Option<HashedDocument>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct HashedDocument {
+    pub(super) bytes: Bytes,
+    pub(super) hash: u64,
+}
+
+impl Backend {
+    /// Reads the `spec` of an APIService. It takes over from the backend for an earlier one, if any, so that requests
+    /// need not wait for a check.
+    pub(super) fn new(
+        spec: Value,
+        objects: &Objects,
+        reach: &PodReach,
+        certificate: &Arc<ClientCertificate>,
+        earlier: Option<&Self>,
+    ) -> Self {
+        let unchecked = || Err("it has not been checked yet".to_owned());
+        Self {
+            group: text(&spec["group"]).to_owned(),
+            version: text(&spec["version"]).to_owned(),
+            objects: objects.clone(),
+            reach: reach.clone(),
+            tls: tls(&spec, certificate),
+            waiting: FairSemaphore::new(MAX_WAITING),
+            state: RwLock::new(earlier.map_or_else(unchecked, |it| it.state.read().clone())),
+            failed: Notify::new(),
+            deleted: Mutex::new(earlier.map(|it| it.deleted.lock().clone()).unwrap_or_default()),
+            cleanup: Notify::new(),
+            spec,
+        }
+    }
+
+    /// The key of its APIService.
+    pub(super) fn key(&self) -> ObjectKey {
+        ObjectKey::cluster(format!("{}.{}", self.version, self.group))
+    }
+
+    /// The path under which it serves.
+    pub(super) fn root(&self) -> String {
+        format!("/apis/{}/{}", self.group, self.version)
+    }
+
+    pub(super) fn clock(&self) -> &dyn Clock {
+        &*self.objects.seams().clock
+    }
+
+    /// What the server says about itself. The error says why it is not available.
+    pub(super) fn documents(&self) -> Result<Arc<Documents>, String> {
+        let state = self.state.read().clone();
+        state.map_err(|reason| format!("APIService {} is not available: {reason}", self.key().name))
+    }
+
+    /// Answers the request of a user, who is authorized.
+    pub(crate) async fn answer(
+        &self,
+        mut request: Forwarded,
+        path: &str,
+        user: &User,
+    ) -> Result<Reply, Failure> {
+        let documents = self.documents().map_err(|reason| self.failure(503, reason))?;
+        let is_root = path.split('/').filter(|part| !part.is_empty()).count() == 3;
+        if is_root && matches!(request.method, Method::GET | Method::HEAD) {
+            // Clients ask every group for this before they do anything, so it must not wait.
+            return Ok(reply::value(200, &discovery::resources(self, &documents), Encoding::Json));
+        }
+        identity::describe(user, &mut request.headers).map_err(Failure::BadRequest)?;
+        let permit = self.waiting.acquire_in_time(self.clock(), &user.name).await;
+        let _permit = permit.ok_or(Failure::Busy)?;
+        let sent = timeout(self.clock(), RESPONSE_TIMEOUT, self.send(request, path)).await;
+        let upstream =
+            sent.unwrap_or_else(|| Err(io::ErrorKind::TimedOut.into())).map_err(|error| {
+                self.failed.notify_one();
+                self.failure(503, format!("error trying to reach service: {error}"))
+            })?;
+        let response = &upstream.response;
+        if response.status().is_redirection() && response.headers().contains_key(LOCATION) {
+            // The client would follow it with its credentials.
+            let message = "the backend attempted to redirect this request, which is not permitted";
+            return Err(self.failure(502, message.to_owned()));
+        }
+        Ok(upstream.into_reply(|piece| piece))
+    }
+
+    /// Sends a request of this server itself, and reads the body of a successful response.
+    pub(super) async fn fetch(&self, method: Method, path: &str) -> io::Result<Bytes> {
+        let mut request = Forwarded::own(method);
+        request.headers.insert(ACCEPT, HeaderValue::from_static("application/json"));
+        identity::describe(&identity::aggregator(), &mut request.headers)
+            .map_err(io::Error::other)?;
+        let fetched = async {
+            let upstream = self.send(request, path).await?;
+            let status = upstream.response.status();
+            let (mut pieces, mut body) = (upstream.into_body(), Vec::new());
+            while let Some(piece) = pieces.next().await {
+                body.extend_from_slice(&piece?);
+                if body.len() > MAX_FETCHED_BYTES {
+                    let message = format!("the response has more than {MAX_FETCHED_BYTES} bytes");
+                    return Err(io::Error::other(message));
+                }
+            }
+            if !status.is_success() {
+                let quote = String::from_utf8_lossy(&body[..body.len().min(MAX_QUOTED_BYTES)]);
+                return Err(io::Error::other(format!("the server returned {status}: {quote}")));
+            }
+            Ok(body.into())
+        };
+        let fetched = timeout(self.clock(), FETCH_TIMEOUT, fetched).await;
+        fetched.unwrap_or_else(|| Err(io::ErrorKind::TimedOut.into()))
+    }
+
+    async fn send(&self, request: Forwarded, path: &str) -> io::Result<Upstream> {
+        let named = &self.spec["service"];
+        let (namespace, name) = (text(&named["namespace"]), text(&named["name"]));
+        let (key, port) = (ObjectKey::namespaced(namespace, name), named["port"].as_i64());
+        let port = port.unwrap_or(443).to_string();
+        let stream = service::connect(&self.objects, &self.reach, &key, &port).await?;
+        let tls = self.tls.clone().map_err(io::Error::other)?;
+        request.send(stream, Some(tls), &format!("{name}.{namespace}.svc"), path).await
+    }
+
+    fn failure(&self, code: u16, message: String) -> Failure {
+        Error::Rejected { kind: APIService::group_kind(), key: self.key(), code, message }.into()
+    }
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+fn tls(spec: &Value, certificate: &Arc<ClientCertificate>) -> Result<Arc<ClientConfig>, String> {
+    let verifier: Arc<dyn ServerCertVerifier> = if spec["insecureSkipTLSVerify"] == true {
+        Arc::new(AnyServer::default())
+    } else {
+        let bundle = STANDARD.decode(text(&spec["caBundle"]));
+        trust::verifier(&bundle.map_err(|error| format!("caBundle: {error}"))?)?
+    };
+    let builder = quorate_tls::client_builder().map_err(|error| error.to_string())?;
+    let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
+    let mut config = builder.with_client_cert_resolver(Arc::clone(certificate) as _);
+    config.alpn_protocols = vec![HTTP1.to_vec()];
+    Ok(Arc::new(config))
+}
