@@ -110,7 +110,7 @@ impl Context {
         status: impl Serialize,
     ) -> Result<(), Error> {
         let status = serde_json::to_value(status).map_err(Error::failed)?;
-        if object.object.body.get("status") != Some(&status) {
+        if !quorate_resources::canonical::has_status(&object.object, &status) {
             let mut new = Object::clone(&object.object);
             new.body.insert("status".to_owned(), status);
             let old = Some(Arc::clone(&object.object));

@@ -36,6 +36,7 @@
 //! ```
 
 mod admission;
+pub mod canonical;
 mod column;
 pub mod confusable;
 pub mod custom;

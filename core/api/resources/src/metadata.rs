@@ -27,7 +27,8 @@ pub struct Metadata {
     /// The store's revision of the last change; a decimal string in JSON.
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "decimal")]
     pub resource_version: Option<Revision>,
-    /// Generation: increases whenever anything but metadata and status changes.
+    /// Generation: increases whenever anything but metadata and status changes, and when deletion is requested. As in
+    /// Kubernetes, built-in kinds such as ConfigMap, Service and Node have none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub generation: Option<i64>,
     /// Time of creation, in the format of RFC 3339 with whole seconds.
@@ -65,19 +66,28 @@ pub struct Metadata {
 #[serde(rename_all = "camelCase")]
 pub struct OwnerReference {
     /// Group and version of the owner: `apps/v1`.
+    #[serde(default)]
     pub api_version: String,
     /// Kind of the owner.
+    #[serde(default)]
     pub kind: String,
     /// Name of the owner.
+    #[serde(default)]
     pub name: String,
     /// Uid of the owner: another object of the same name is not the owner.
+    #[serde(default = "no_uid")]
     pub uid: Uid,
     /// Whether the owner is the object's controller. Only one owner can be.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub controller: bool,
     /// Whether the owner's deletion with the policy `Foreground` waits for this object.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub block_owner_deletion: bool,
+}
+
+/// Validation reports it.
+fn no_uid() -> Uid {
+    Uid::from_stored("")
 }
 
 /// The names of all metadata fields, for suggestions.
@@ -135,9 +145,9 @@ impl TryFrom<Map<String, Value>> for Metadata {
         let fields = &mut from;
         let mut metadata = Self {
             name: take(fields, "name")?.unwrap_or_default(),
-            generate_name: take(fields, "generateName")?,
-            namespace: take(fields, "namespace")?,
-            uid: take::<String>(fields, "uid")?.map(Uid::from_stored),
+            generate_name: text(fields, "generateName")?,
+            namespace: text(fields, "namespace")?,
+            uid: text(fields, "uid")?.map(Uid::from_stored),
             resource_version: version(fields)?,
             generation: take(fields, "generation")?,
             creation_timestamp: take(fields, "creationTimestamp")?,
@@ -169,6 +179,11 @@ fn take<T: serde::de::DeserializeOwned>(
     }
 }
 
+/// Like [`take`]; an empty text counts as missing, too.
+fn text(fields: &mut Map<String, Value>, name: &str) -> Result<Option<String>, FieldError> {
+    Ok(take::<String>(fields, name)?.filter(|text| !text.is_empty()))
+}
+
 fn strings(
     fields: &mut Map<String, Value>,
     name: &str,
@@ -191,10 +206,7 @@ fn strings(
 }
 
 fn version(fields: &mut Map<String, Value>) -> Result<Option<Revision>, FieldError> {
-    let Some(text) = take::<String>(fields, "resourceVersion")? else { return Ok(None) };
-    if text.is_empty() {
-        return Ok(None);
-    }
+    let Some(text) = text(fields, "resourceVersion")? else { return Ok(None) };
     text.parse().map(|number| Some(Revision(number))).map_err(|_| {
         let message = format!("must be a decimal number in a string, is {text:?}");
         FieldError::invalid("metadata.resourceVersion", message)

@@ -4,8 +4,8 @@ use crate::custom::CustomKind;
 use crate::kind::api_version;
 use crate::object::split_api_version;
 use crate::{
-    Column, Error, FieldError, GroupKind, Kind, Object, ObjectKey, ScalePaths, confusable, decode,
-    hint, storage,
+    Column, Error, FieldError, GroupKind, Kind, Object, ObjectKey, ScalePaths, canonical,
+    confusable, decode, hint, storage, validate,
 };
 use quorate_store::KeyValue;
 use quorate_types::name::{self, NameError};
@@ -127,12 +127,22 @@ impl KindInfo {
         self
     }
 
-    /// Sets all defaults.
+    /// Sets all defaults. Objects of built-in kinds also get their [canonical form](crate::canonical).
     pub fn fill(&self, object: &mut Object) {
         (self.default)(object);
         if let Some(custom) = self.schema_of(object) {
             custom.fill(object);
+        } else if self.custom.is_none() {
+            canonical::canonicalize(object);
         }
+    }
+
+    /// Gives an object the form and the defaults with which it would be stored now. It need not be valid.
+    pub fn normalize(&self, object: &mut Object) {
+        if let Some(message) = canonical::message(self, object) {
+            canonical::read(message, object);
+        }
+        self.fill_unchecked(object);
     }
 
     /// Whether the object is in another version than the one in which the kind is stored, and only the webhook
@@ -162,11 +172,16 @@ impl KindInfo {
     pub fn faults(&self, object: &Object, old: Option<&Object>) -> Vec<FieldError> {
         let mut faults = (self.validate)(object, old);
         if let Some(old) = old.filter(|_| !faults.is_empty()) {
-            let mut old = old.clone();
-            (self.default)(&mut old);
-            faults = (self.validate)(object, Some(&old));
-            let before = (self.validate)(&old, None);
-            faults.retain(|fault| !before.contains(fault));
+            let (mut new, mut old) = (object.clone(), old.clone());
+            if self.custom.is_none() {
+                // After a status update, the rest is as it was stored.
+                self.normalize(&mut new);
+                self.normalize(&mut old);
+            } else {
+                (self.default)(&mut old);
+            }
+            faults = (self.validate)(&new, Some(&old));
+            validate::ratchet(&mut faults, &(self.validate)(&old, None));
         }
         if let Some(custom) = self.schema_of(object) {
             let mut found = custom.faults(object, old);

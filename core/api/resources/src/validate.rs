@@ -1,26 +1,101 @@
-//! Validates the metadata of all kinds.
+//! Validates the metadata of all kinds, with the field paths of Kubernetes.
 
-use crate::{FieldError, FieldReason, KindInfo, Object, field, metadata};
+use crate::object::split_api_version;
+use crate::{FieldError, FieldReason, KindInfo, Object, canonical, field, metadata};
 use quorate_types::name;
+use std::collections::BTreeSet;
 
 /// The limit of Kubernetes for the sum of all annotations, in bytes.
 pub(crate) const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
 
-/// Validates what all kinds have in common.
-pub(crate) fn common(info: &KindInfo, object: &Object) -> Vec<FieldError> {
+/// The finalizers that need no domain.
+const STANDARD_FINALIZERS: [&str; 3] = ["kubernetes", "orphan", "foregroundDeletion"];
+/// The groups of built-in kinds in which other finalizers need none either.
+const LENIENT_GROUPS: [&str; 4] = [
+    "admissionregistration.k8s.io",
+    "apiextensions.k8s.io",
+    "apiregistration.k8s.io",
+    "coordination.k8s.io",
+];
+
+/// Validates what all kinds have in common. What `old` was stored with is accepted.
+pub(crate) fn common(info: &KindInfo, object: &Object, old: Option<&Object>) -> Vec<FieldError> {
+    let mut faults = metadata(info, object);
+    let Some(old) = old else {
+        finalizers(info, object, &[], &mut faults);
+        return faults;
+    };
+    if !faults.is_empty() {
+        ratchet(&mut faults, &metadata(info, old));
+    }
+    let before = &old.metadata.finalizers;
+    finalizers(info, object, before, &mut faults);
+    if old.metadata.is_deleting() {
+        let added = object.metadata.finalizers.iter().filter(|name| !before.contains(name));
+        faults.extend(added.map(|name| {
+            let message = format!(
+                "no new finalizers can be added if the object is being deleted, found {name:?}"
+            );
+            FieldError::new("metadata.finalizers", FieldReason::Forbidden, message)
+        }));
+    }
+    faults
+}
+
+/// Removes the faults that the stored object has, too: new rules must not block changes of old objects.
+pub(crate) fn ratchet(faults: &mut Vec<FieldError>, before: &[FieldError]) {
+    let known: BTreeSet<_> = before.iter().map(|fault| (&fault.path, &fault.message)).collect();
+    faults.retain(|fault| !known.contains(&(&fault.path, &fault.message)));
+}
+
+fn metadata(info: &KindInfo, object: &Object) -> Vec<FieldError> {
     let mut faults = Vec::new();
     unknown(info, object, &mut faults);
+    generate_name(info, object, &mut faults);
     name_and_namespace(info, object, &mut faults);
     labels(object, &mut faults);
     annotations(object, &mut faults);
     owners(object, &mut faults);
-    for (index, finalizer) in object.metadata.finalizers.iter().enumerate() {
-        if let Err(error) = name::check_label_key(finalizer) {
-            let path = field::item("metadata.finalizers", index);
+    faults
+}
+
+fn generate_name(info: &KindInfo, object: &Object, faults: &mut Vec<FieldError>) {
+    let Some(prefix) = &object.metadata.generate_name else { return };
+    // It may end with a dash, and is cut if it is too long for a suffix.
+    let mut prefix: String = prefix.chars().take(58).collect();
+    if prefix.ends_with(['-', '.']) {
+        prefix.push('a');
+    }
+    if let Err(error) = (info.name_rule)(&prefix) {
+        faults.push(FieldError::invalid("metadata.generateName", error.to_string()));
+    }
+}
+
+/// Checks the finalizers that are not among those `before`.
+fn finalizers(info: &KindInfo, object: &Object, before: &[String], faults: &mut Vec<FieldError>) {
+    let (path, all) = ("metadata.finalizers", &object.metadata.finalizers);
+    if all == before {
+        return;
+    }
+    let needs_domain = canonical::message(info, object).is_some()
+        && !LENIENT_GROUPS.contains(&info.group.as_str());
+    let before: BTreeSet<&String> = before.iter().collect();
+    for (index, name) in all.iter().enumerate().filter(|(_, name)| !before.contains(name)) {
+        if let Err(error) = name::check_label_key(name) {
             faults.push(FieldError::invalid(path, error.to_string()));
         }
+        if needs_domain && !name.contains('/') && !STANDARD_FINALIZERS.contains(&name.as_str()) {
+            let message = format!(
+                "{name:?}: name is neither a standard finalizer name nor is it fully qualified, as \
+                 example.com/cleanup is"
+            );
+            faults.push(FieldError::invalid(field::item(path, index), message));
+        }
     }
-    faults
+    if ["orphan", "foregroundDeletion"].iter().all(|name| all.iter().any(|it| it == name)) {
+        let message = "finalizer orphan and foregroundDeletion cannot be both set";
+        faults.push(FieldError::invalid(path, message));
+    }
 }
 
 fn unknown(info: &KindInfo, object: &Object, faults: &mut Vec<FieldError>) {
@@ -63,12 +138,12 @@ fn name_and_namespace(info: &KindInfo, object: &Object, faults: &mut Vec<FieldEr
 
 fn labels(object: &Object, faults: &mut Vec<FieldError>) {
     for (key, value) in &object.metadata.labels {
-        let path = field::child("metadata.labels", key);
+        let path = "metadata.labels";
         if let Err(error) = name::check_label_key(key) {
-            faults.push(FieldError::invalid(&path, format!("label key {error}")));
+            faults.push(FieldError::invalid(path, format!("label key {error}")));
         }
         if let Err(error) = name::check_label_value(value) {
-            faults.push(FieldError::invalid(&path, format!("label value {error}")));
+            faults.push(FieldError::invalid(path, format!("value of label {key:?}: {error}")));
         }
     }
 }
@@ -78,7 +153,7 @@ fn annotations(object: &Object, faults: &mut Vec<FieldError>) {
     for (key, value) in &object.metadata.annotations {
         bytes += key.len() + value.len();
         if let Err(error) = name::check_label_key(&key.to_lowercase()) {
-            let path = field::child("metadata.annotations", key);
+            let path = "metadata.annotations";
             faults.push(FieldError::invalid(path, format!("annotation key {error}")));
         }
     }
@@ -90,18 +165,21 @@ fn annotations(object: &Object, faults: &mut Vec<FieldError>) {
 
 fn owners(object: &Object, faults: &mut Vec<FieldError>) {
     let path = "metadata.ownerReferences";
-    for (index, owner) in object.metadata.owner_references.iter().enumerate() {
-        let item = field::item(path, index);
-        let uid = owner.uid.as_str();
+    for owner in &object.metadata.owner_references {
+        let version = split_api_version(&owner.api_version).1;
         for (name, value) in [
-            ("apiVersion", owner.api_version.as_str()),
+            ("apiVersion", if version.contains('/') { "" } else { version }),
             ("kind", &owner.kind),
             ("name", &owner.name),
-            ("uid", uid),
+            ("uid", owner.uid.as_str()),
         ] {
             if value.is_empty() {
-                faults.push(FieldError::required(field::child(&item, name), "must be set"));
+                let message = format!("must not be empty, in the reference to {:?}", owner.name);
+                faults.push(FieldError::invalid(field::child(path, name), message));
             }
+        }
+        if owner.api_version == "v1" && owner.kind == "Event" {
+            faults.push(FieldError::invalid(path, "an Event is disallowed from being an owner"));
         }
     }
     if object.metadata.owner_references.iter().filter(|owner| owner.controller).count() > 1 {

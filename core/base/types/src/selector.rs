@@ -16,6 +16,10 @@ pub enum Requirement {
     Exists(String),
     /// The label is absent.
     DoesNotExist(String),
+    /// The label is an integer above this one.
+    GreaterThan(String, i64),
+    /// The label is an integer below this one.
+    LessThan(String, i64),
 }
 
 /// A conjunction of requirements; the empty selector matches everything.
@@ -106,7 +110,7 @@ impl Selector {
         Ok(self)
     }
 
-    /// Reads the text form: `a=b,c!=d,e in (f,g),h notin (i),j,!k`.
+    /// Reads the text form: `a=b,c!=d,e in (f,g),h notin (i),j,!k,l>1,m<2`.
     ///
     /// # Errors
     /// Names the part that cannot be read.
@@ -150,7 +154,10 @@ fn holds<'l>(requirement: &Requirement, label: impl Fn(&str) -> Option<&'l str>)
     let one_of = |key: &str, values: &[String]| {
         label(key).is_some_and(|value| values.iter().any(|one| one == value))
     };
+    let number = |key: &str| label(key).and_then(|value| value.parse::<i64>().ok());
     match requirement {
+        Requirement::GreaterThan(key, bound) => number(key).is_some_and(|value| value > *bound),
+        Requirement::LessThan(key, bound) => number(key).is_some_and(|value| value < *bound),
         Requirement::In(key, values) => one_of(key, values),
         Requirement::NotIn(key, values) => !one_of(key, values),
         Requirement::Exists(key) => label(key).is_some(),
@@ -161,7 +168,10 @@ fn holds<'l>(requirement: &Requirement, label: impl Fn(&str) -> Option<&'l str>)
 fn checked(requirement: Requirement) -> Result<Requirement, SelectorError> {
     let (key, values): (&String, &[String]) = match &requirement {
         Requirement::In(key, values) | Requirement::NotIn(key, values) => (key, values),
-        Requirement::Exists(key) | Requirement::DoesNotExist(key) => (key, &[]),
+        Requirement::Exists(key)
+        | Requirement::DoesNotExist(key)
+        | Requirement::GreaterThan(key, _)
+        | Requirement::LessThan(key, _) => (key, &[]),
     };
     name::check_label_key(key).map_err(|source| SelectorError::Key { key: key.clone(), source })?;
     for value in values {
@@ -202,10 +212,17 @@ fn parse_requirement(part: &str) -> Result<Requirement, SelectorError> {
     if let Some(key) = part.strip_prefix('!') {
         return Ok(Requirement::DoesNotExist(key.trim().to_owned()));
     }
+    let fail = |reason| SelectorError::Syntax { text: part.to_owned(), reason };
+    if let Some((key, bound)) = part.split_once(['>', '<']) {
+        let bound =
+            bound.trim().parse().map_err(|_| fail("expected an integer after '>' or '<'"))?;
+        let compare =
+            if part.contains('>') { Requirement::GreaterThan } else { Requirement::LessThan };
+        return Ok(compare(key.trim().to_owned(), bound));
+    }
     let Some((head, list)) = part.split_once('(') else {
         return Ok(Requirement::Exists(part.to_owned()));
     };
-    let fail = |reason| SelectorError::Syntax { text: part.to_owned(), reason };
     let list = list.trim().strip_suffix(')').ok_or_else(|| fail("missing ')'"))?;
     let values: Vec<String> = list.split(',').map(|value| value.trim().to_owned()).collect();
     match head.split_whitespace().collect::<Vec<_>>()[..] {
@@ -235,11 +252,13 @@ mod tests {
         assert!(matches("zone!=a", &labels));
         assert!(matches("!zone", &labels));
         assert!(!matches("!app", &labels));
+        assert!(matches("n>9,n < 11", &[("n", "10")]));
+        assert!(!matches("n>10", &[("n", "10")]) && !matches("app<1", &labels));
     }
 
     #[test]
     fn bad_text_names_the_part() {
-        for text in ["app=web,?=x", "app in web)", "app within (a)", "app=a b"] {
+        for text in ["app=web,?=x", "app in web)", "app within (a)", "app=a b", "n>a"] {
             let error = Selector::parse(text);
             assert!(error.is_err(), "{text} gave {error:?}");
         }

@@ -140,6 +140,8 @@ fn selector_text(selector: &Selector) -> String {
         Requirement::NotIn(key, values) => format!("{key} notin ({})", values.join(",")),
         Requirement::Exists(key) => key.clone(),
         Requirement::DoesNotExist(key) => format!("!{key}"),
+        Requirement::GreaterThan(key, bound) => format!("{key}>{bound}"),
+        Requirement::LessThan(key, bound) => format!("{key}<{bound}"),
         // There are no other operators so far.
         _ => String::new(),
     };

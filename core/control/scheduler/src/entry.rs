@@ -117,6 +117,7 @@ impl PodEntry {
         let (known, new) = (&self.info.object.metadata, &object.metadata);
         known.uid == new.uid
             && known.generation == new.generation
+            && node_name(&self.info.object) == node_name(object)
             && known.is_deleting() == new.is_deleting()
             && known.labels == new.labels
             && known.annotations == new.annotations
@@ -140,10 +141,16 @@ fn version(pod: &Object) -> Signature {
     let mut signer = Signer::new();
     signer.optional(metadata.uid.as_ref().map(Uid::as_str));
     signer.number(metadata.generation.unwrap_or(-1));
+    signer.optional(node_name(pod));
     signer.number(i64::from(metadata.is_deleting()));
     signer.texts(&metadata.labels);
     signer.texts(&metadata.annotations);
     signer.signature()
+}
+
+/// The only part of the spec that changes without a new generation.
+fn node_name(pod: &Object) -> Option<&str> {
+    text(pod, "spec", "nodeName")
 }
 
 fn started(pod: &Object) -> i64 {

@@ -234,7 +234,7 @@ fn with_status(current: &Object, uid: &Uid, status: &PodStatus) -> Option<Object
         return None;
     }
     let shown = current.body.get("status").cloned().unwrap_or(Value::Null);
-    let before: PodStatus = serde_json::from_value(shown.clone()).unwrap_or_default();
+    let before: PodStatus = serde_json::from_value(shown).unwrap_or_default();
     // A static pod may run again under the same mirror pod.
     if is_terminal(&before) && before.phase != status.phase && mirrors().is_none() {
         return None;
@@ -242,7 +242,7 @@ fn with_status(current: &Object, uid: &Uid, status: &PodStatus) -> Option<Object
     let mut status = status.clone();
     status.conditions = status.conditions.map(|conditions| merge_conditions(conditions, &before));
     let status = serde_json::to_value(status).ok()?;
-    if status == shown {
+    if quorate_resources::canonical::has_status(current, &status) {
         return None;
     }
     let mut object = current.clone();

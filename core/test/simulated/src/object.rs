@@ -57,7 +57,7 @@ pub(crate) fn readiness(node: Arc<Object>, now: WallTime) -> Change {
         "capacity": amounts, "allocatable": amounts, "addresses": addresses(&node),
         "nodeInfo": {
             "architecture": "amd64", "operatingSystem": "linux", "osImage": "simulated",
-            "kernelVersion": "0", "kubeletVersion": "v1.32.0", "kubeProxyVersion": "",
+            "kernelVersion": "0", "kubeletVersion": "v1.34.0", "kubeProxyVersion": "",
             "containerRuntimeVersion": "simulated://0", "machineID": "", "systemUUID": "", "bootID": "",
         },
     });

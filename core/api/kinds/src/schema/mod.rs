@@ -18,7 +18,7 @@ use crate::types::{
     StorageClass, ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
     ValidatingWebhookConfiguration, VolumeAttachment,
 };
-use k8s_openapi::api::{autoscaling, events};
+use k8s_openapi::api::{authentication, authorization, autoscaling, events};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{DeleteOptions, ListMeta, Patch, Status};
 use quorate_resources::schema::{REFERENCE, Schemas};
 use quorate_resources::{GroupKind, Kind};
@@ -72,11 +72,17 @@ fn generate() -> Schemas {
     collect(generator.take_definitions(false), &kinds, &others)
 }
 
-/// Kinds in API versions other than the stored one.
+/// Kinds in API versions other than the stored one, and reviews, which are not stored.
 fn older(found: &mut SchemaGenerator) -> Vec<Root> {
     let mut kinds = Vec::new();
     add::<autoscaling::v1::HorizontalPodAutoscaler>(found, &mut kinds);
     add::<events::v1::Event>(found, &mut kinds);
+    add::<authentication::v1::SelfSubjectReview>(found, &mut kinds);
+    add::<authentication::v1::TokenReview>(found, &mut kinds);
+    add::<authorization::v1::LocalSubjectAccessReview>(found, &mut kinds);
+    add::<authorization::v1::SelfSubjectAccessReview>(found, &mut kinds);
+    add::<authorization::v1::SelfSubjectRulesReview>(found, &mut kinds);
+    add::<authorization::v1::SubjectAccessReview>(found, &mut kinds);
     kinds
 }
 

@@ -8,7 +8,7 @@ use std::path::Path;
 
 const HEAD: &str = "# Compatibility with Kubernetes
 
-The API is that of Kubernetes 1.32, so `kubectl`, Helm and client libraries work unchanged. This page lists the differences,
+The API is that of Kubernetes 1.34, so `kubectl`, Helm and client libraries work unchanged. This page lists the differences,
 field by field. A test in `core/api/kinds` generates it; run it with `UPDATE=1` to update the page.
 
 **Manifests for container images need `runtimeClassName: docker`** in every pod template, and a node with the Docker executor.

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod former;
+
 use quorate_kinds::{Deployment, Namespace, Pod, registry};
 use quorate_resources::{
     Action, Api, DeleteOptions, Error, Kind, Object, ObjectKey, Objects, Selector, manifest,

@@ -17,7 +17,7 @@ pub use apply::{apply, apply_in, create};
 pub use encoding::text;
 pub use error::{Fault, ManifestError};
 pub use files::{PathError, apply_path};
-pub use parse::{Document, parse, value};
+pub use parse::{Document, lenient_value, parse, value};
 
 #[cfg(test)]
 mod tests;

@@ -5,8 +5,11 @@ use super::{Fault, ManifestError};
 use crate::{FieldError, Object, confusable};
 use quorate_types::limits::MAX_MANIFEST_BYTES;
 use serde_json::Value;
+use serde_saphyr::DuplicateKeyPolicy;
 use std::borrow::Cow;
 
+/// The end of the message for a duplicate key, as in Kubernetes.
+const DUPLICATE: &str = "already set in map";
 /// Most nodes of one document, aliases expanded.
 const MAX_NODES: usize = 200_000;
 /// Deepest nesting of one document.
@@ -44,9 +47,27 @@ pub fn parse(file: &str, text: &str) -> Vec<Result<Document, ManifestError>> {
 /// # Errors
 /// The reason in words.
 pub fn value(text: &str) -> Result<Value, String> {
+    match lenient_value(text)? {
+        (value, None) => Ok(value),
+        (_, Some(duplicate)) => Err(duplicate),
+    }
+}
+
+/// Like [`value`], but of duplicate keys the last one counts. The first of them is reported beside the value.
+///
+/// # Errors
+/// The reason in words.
+pub fn lenient_value(text: &str) -> Result<(Value, Option<String>), String> {
+    let describe = |(line, message): (usize, String)| format!("line {line}: {message}");
     match split(&plain(text))[..] {
-        [] => Ok(Value::Null),
-        [only] => yaml(only).map_err(|(line, message)| format!("line {line}: {message}")),
+        [] => Ok((Value::Null, None)),
+        [only] => match yaml(only, DuplicateKeyPolicy::Error) {
+            Err(error) if error.1.ends_with(DUPLICATE) => {
+                let value = yaml(only, DuplicateKeyPolicy::LastWins).map_err(describe)?;
+                Ok((value, Some(describe(error))))
+            }
+            read => Ok((read.map_err(describe)?, None)),
+        },
         [_, next, ..] => Err(format!("line {}: a second document begins, send one", next.line)),
     }
 }
@@ -77,7 +98,7 @@ fn refuse(file: &str, document: usize, line: usize, fault: Fault) -> ManifestErr
 }
 
 fn document(file: &str, index: usize, chunk: Chunk<'_>) -> Vec<Result<Document, ManifestError>> {
-    let value = match yaml(chunk) {
+    let value = match yaml(chunk, DuplicateKeyPolicy::Error) {
         Ok(Value::Null) => return Vec::new(),
         Ok(value) => value,
         Err((line, message)) => return vec![Err(refuse(file, index, line, Fault::Yaml(message)))],
@@ -125,19 +146,23 @@ fn expand(value: Value) -> Vec<(Option<usize>, Result<Value, FieldError>)> {
 
 /// Parses one document as Kubernetes does, as YAML 1.1: `0400` is octal, `yes` is true. An error
 /// has its line in the file.
-fn yaml(chunk: Chunk<'_>) -> Result<Value, (usize, String)> {
+fn yaml(chunk: Chunk<'_>, duplicates: DuplicateKeyPolicy) -> Result<Value, (usize, String)> {
     let options = serde_saphyr::options! {
         budget: serde_saphyr::budget! {
             max_nodes: MAX_NODES,
             max_depth: MAX_DEPTH,
             max_aliases: MAX_ALIASES,
         },
+        duplicate_keys: duplicates,
         legacy_octal_numbers: true,
         with_snippet: false,
     };
     let parsed = serde_saphyr::from_str_with_options(chunk.text, options).map_err(|error| {
         let within = error.location().and_then(|at| usize::try_from(at.line()).ok());
         let line = chunk.line + within.filter(|line| *line > 0).map_or(0, |line| line - 1);
+        if let serde_saphyr::Error::DuplicateMappingKey { key, .. } = &error {
+            return (line, format!("key {:?} {DUPLICATE}", key.as_deref().unwrap_or_default()));
+        }
         let culprit = confusable::culprit(chunk.text, line - chunk.line);
         let culprit = culprit.map(|(at, found)| format!("; line {} has {found}", chunk.line + at));
         (line, reason(&error) + &culprit.unwrap_or_default())

@@ -9,6 +9,8 @@ mod apply;
 mod attempt;
 mod change;
 mod defined;
+mod former;
+mod generation;
 mod handle;
 mod memo;
 mod namespace;

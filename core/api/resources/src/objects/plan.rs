@@ -3,11 +3,11 @@
 //! There are two steps, with admission in between: `create`, `update`, `status` and [`remove::delete`] build
 //! the new object; [`finish`] validates it and decides what is written.
 
-use super::remove;
+use super::{former, generation, remove};
 use crate::schema::drop_nulls;
 use crate::{
-    Error, FieldError, FieldReason, KindInfo, Metadata, Object, Operation, Uid, metadata, nesting,
-    validate,
+    Error, FieldError, FieldReason, KindInfo, Metadata, Object, Operation, Uid, canonical,
+    metadata, nesting, validate,
 };
 use serde_json::{Map, Value};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -33,6 +33,10 @@ pub(super) struct PlannedChange<'i> {
     pub(super) operation: Option<Operation>,
     /// The object before; `None` for creations.
     pub(super) old: Option<Arc<Object>>,
+    /// The object as it is stored, if `old` differs from that because it has today's form and defaults.
+    pub(super) stored: Option<Arc<Object>>,
+    /// Whether a status update comes from a client. It is then validated, and may change metadata.
+    pub(super) is_requested: bool,
     /// The object after the change; for a deletion its last state.
     pub(super) next: Object,
     /// Whether the caller has given the version that the change is based on, so that a later change is a
@@ -40,6 +44,19 @@ pub(super) struct PlannedChange<'i> {
     pub(super) pinned: bool,
     /// Whether the name was generated, so that another name is tried if it exists.
     pub(super) generated: bool,
+}
+
+impl<'i> PlannedChange<'i> {
+    pub(super) fn new(
+        info: &'i KindInfo,
+        operation: Option<Operation>,
+        old: Option<Arc<Object>>,
+        next: Object,
+        pinned: bool,
+    ) -> Self {
+        let (stored, is_requested, generated) = (None, false, false);
+        Self { info, operation, old, stored, is_requested, next, pinned, generated }
+    }
 }
 
 /// The generated values of a new object.
@@ -57,6 +74,7 @@ pub(super) fn create(
     info: &KindInfo,
     mut object: Object,
     drawn: Generated,
+    is_requested: bool,
 ) -> Result<PlannedChange<'_>, Error> {
     if object.metadata.resource_version.is_some() {
         let message = "must not be set on objects to be created";
@@ -67,16 +85,18 @@ pub(super) fn create(
     let generated = generate_name(&mut object.metadata, &drawn.suffix);
     object.metadata.uid = Some(drawn.uid);
     object.metadata.creation_timestamp = Some(drawn.now);
-    object.metadata.generation = Some(1);
     object.metadata.deletion_timestamp = None;
     object.metadata.deletion_grace_period_seconds = None;
-    if info.status {
+    // A kubelet registers its node together with the status.
+    let registers = is_requested && info.group.is_empty() && info.kind == "Node";
+    if info.status && !registers {
         object.body.remove("status");
     }
     let mut object = info.to_own_version(object, None)?;
+    object.metadata.generation = generation::first(info, &object);
     complete(info, &mut object)?;
-    let operation = Some(Operation::Create);
-    Ok(PlannedChange { info, operation, old: None, next: object, pinned: true, generated })
+    let planned = PlannedChange::new(info, Some(Operation::Create), None, object, true);
+    Ok(PlannedChange { generated, ..planned })
 }
 
 fn generate_name(metadata: &mut Metadata, suffix: &str) -> bool {
@@ -122,10 +142,16 @@ pub(super) fn update<'i>(
         drop_transient(&mut object);
     } else {
         object = info.to_own_version(object, None)?;
-        complete(info, &mut object)?;
+        complete_after(info, &mut object, Some(&old))?;
     }
-    let operation = Some(Operation::Update);
-    Ok(PlannedChange { info, operation, old: Some(old), next: object, pinned, generated: false })
+    // Bindings are the most frequent updates, and nothing runs yet that a new form could disturb.
+    let is_binding = given_old && generation::is_binding(&object, &old);
+    let (old, stored) = match (!is_binding).then(|| former::renewed(info, &old)).flatten() {
+        Some(renewed) => (renewed, Some(old)),
+        None => (old, None),
+    };
+    let planned = PlannedChange::new(info, Some(Operation::Update), Some(old), object, pinned);
+    Ok(PlannedChange { stored, ..planned })
 }
 
 pub(super) fn status<'i>(
@@ -133,6 +159,7 @@ pub(super) fn status<'i>(
     object: &Object,
     old: Arc<Object>,
     given_old: bool,
+    is_requested: bool,
 ) -> Result<PlannedChange<'i>, Error> {
     let pinned = given_old || object.metadata.resource_version.is_some();
     same_version(object, &old)?;
@@ -145,6 +172,14 @@ pub(super) fn status<'i>(
     if !object.metadata.managed_fields.is_empty() {
         next.metadata.managed_fields.clone_from(&object.metadata.managed_fields);
     }
+    if is_requested {
+        // The API server has reset what the kind does not allow.
+        let (new, given) = (&mut next.metadata, &object.metadata);
+        new.labels.clone_from(&given.labels);
+        new.annotations.clone_from(&given.annotations);
+        new.finalizers.clone_from(&given.finalizers);
+        new.owner_references.clone_from(&given.owner_references);
+    }
     if info.status {
         set_status(&mut next.body, object.body.get("status"));
     } else {
@@ -152,8 +187,9 @@ pub(super) fn status<'i>(
         return Err(Error::invalid(object, vec![FieldError::invalid("status", message)]));
     }
     let mut next = info.to_own_version(next, None)?;
-    complete_status(info, &mut next)?;
-    Ok(PlannedChange { info, operation: None, old: Some(old), next, pinned, generated: false })
+    complete_status(info, &mut next, &old)?;
+    former::restore_spec(info, &mut next, &old);
+    Ok(PlannedChange { is_requested, ..PlannedChange::new(info, None, Some(old), next, pinned) })
 }
 
 fn set_status(body: &mut Map<String, Value>, status: Option<&Value>) {
@@ -200,14 +236,25 @@ pub(super) fn check_api_version(
 /// Converts an object from a user to its stored form: removes nulls and fields that are not stored, and sets
 /// defaults. Fails for unknown fields and wrong types.
 pub(crate) fn complete(info: &KindInfo, object: &mut Object) -> Result<(), Error> {
+    complete_after(info, object, None)
+}
+
+/// Like [`complete`], for an object that may replace another one.
+fn complete_after(info: &KindInfo, object: &mut Object, old: Option<&Object>) -> Result<(), Error> {
     complete_head(info, object);
     // First, because decoding a recursive type, such as a schema, takes much stack for each level.
     nesting::check(object)?;
-    prune_nulls(info, &mut object.body);
-    let Err(fault) = (info.check)(object) else {
+    if let Some(fault) = read(info, object, old) {
+        return Err(Error::invalid(object, vec![fault]));
+    }
+    let Err(mut fault) = (info.check)(object) else {
         info.fill(object);
         return Ok(());
     };
+    if fault.reason == FieldReason::Invalid && canonical::message(info, object).is_some() {
+        // Such as bad base64, or a number that is too large: Kubernetes cannot decode these either.
+        fault.reason = FieldReason::Type;
+    }
     *object = filled(info, object, fault).map_err(|fault| Error::invalid(object, vec![fault]))?;
     Ok(())
 }
@@ -228,19 +275,23 @@ fn drop_transient(object: &mut Object) {
 
 /// Like [`complete`], for a stored object with a new status. Usually it is enough to check the
 /// status by itself, which saves time: most writes are the status updates of agents.
-fn complete_status(info: &KindInfo, object: &mut Object) -> Result<(), Error> {
+fn complete_status(info: &KindInfo, object: &mut Object, old: &Object) -> Result<(), Error> {
     complete_head(info, object);
     let (api_version, kind) = (object.api_version.clone(), object.kind.clone());
     let mut alone = Object { api_version, kind, ..Object::default() };
     alone.body.extend(object.body.remove_entry("status"));
-    prune_nulls(info, &mut alone.body);
-    let is_fine = (info.check)(&alone).is_ok();
+    let is_fine = read(info, &mut alone, None).is_none() && (info.check)(&alone).is_ok();
     object.body.append(&mut alone.body);
     if !is_fine {
         // The type requires more than a status, or the status is invalid.
-        return complete(info, object);
+        return complete_after(info, object, Some(old));
     }
-    info.fill(object);
+    let Some(message) = canonical::message(info, object) else {
+        info.fill(object);
+        return Ok(());
+    };
+    (info.default)(object);
+    canonical::complete_status(message, object.body.entry("status").or_insert(Map::new().into()));
     Ok(())
 }
 
@@ -257,81 +308,69 @@ fn filled(info: &KindInfo, object: &Object, fault: FieldError) -> Result<Object,
     Ok(filled)
 }
 
-/// Removes all nulls, unless the kind's schema decides about them.
-fn prune_nulls(info: &KindInfo, body: &mut Map<String, Value>) {
-    if !info.keeps_nulls() {
-        body.retain(|_, value| !value.is_null());
-        body.values_mut().for_each(drop_nulls);
+/// Removes what stands for a missing field: nulls, unless the kind's schema decides about them, and zeros in built-in
+/// kinds. Returns the first value that cannot be read, unless `old` was stored with it.
+fn read(info: &KindInfo, object: &mut Object, old: Option<&Object>) -> Option<FieldError> {
+    let Some(message) = canonical::message(info, object) else {
+        if !info.keeps_nulls() {
+            object.body.retain(|_, value| !value.is_null());
+            object.body.values_mut().for_each(drop_nulls);
+        }
+        return None;
+    };
+    let mut faults = canonical::read(message, object);
+    if let Some(old) = old.filter(|_| !faults.is_empty()) {
+        validate::ratchet(&mut faults, &canonical::read(message, &mut old.clone()));
     }
+    faults.into_iter().next()
 }
 
 /// Validates the object and decides what is written.
 pub(super) fn finish(step: &mut PlannedChange<'_>) -> Result<Effect, Error> {
-    let effect = match (step.operation, &step.old) {
-        (Some(Operation::Delete), Some(old)) => {
-            return Ok(remove::effect(step.info, old, &step.next));
-        }
-        (Some(_), Some(old)) => {
-            let old = old.clone();
-            finish_update(step.info, &mut step.next, &old)
-        }
-        (None, Some(old)) if step.next == **old => Effect::Keep,
+    let (info, old) = (step.info, step.old.clone());
+    if let (Some(Operation::Delete), Some(old)) = (step.operation, &old) {
+        return Ok(remove::effect(info, old, &step.next));
+    }
+    if step.operation.is_some() && info.custom.is_none() {
+        // Admission may have added fields.
+        canonical::canonicalize(&mut step.next);
+    }
+    let sets_metadata = step.operation.is_some() || step.is_requested;
+    let effect = match &old {
+        Some(_) if sets_metadata && remove::may_go(info, &step.next) => Effect::Remove,
+        Some(old) if step.next == **old => Effect::Keep,
         _ => Effect::Put,
     };
     if effect == Effect::Put {
         // A new status, defaults and admission may have added levels.
         nesting::check(&step.next)?;
-    }
-    if effect == Effect::Put && step.operation.is_some() {
-        let faults = faults(step);
+        if let Some(old) = old.as_deref().filter(|_| step.operation.is_some()) {
+            step.next.metadata.generation = generation::next(info, &step.next, old);
+        }
+        let faults = if sets_metadata { faults(step) } else { Vec::new() };
         if !faults.is_empty() {
             return Err(Error::invalid(&step.next, faults));
         }
     }
+    if let (Some(old), Some(stored)) = (&old, &step.stored) {
+        former::restore(info, &mut step.next, old, stored);
+    }
     Ok(effect)
 }
 
-fn finish_update(info: &KindInfo, next: &mut Object, old: &Object) -> Effect {
-    if remove::may_go(info, next) {
-        return Effect::Remove;
-    }
-    if next == old {
-        return Effect::Keep;
-    }
-    if desired(info, next).ne(desired(info, old)) {
-        next.metadata.generation = Some(old.metadata.generation.unwrap_or(0) + 1);
-    }
-    Effect::Put
-}
-
-/// The body without the status.
-fn desired<'o>(
-    info: &KindInfo,
-    object: &'o Object,
-) -> impl Iterator<Item = (&'o String, &'o Value)> + use<'o> {
-    let status = info.status;
-    object.body.iter().filter(move |(key, _)| !(status && *key == "status"))
-}
-
 fn faults(step: &PlannedChange<'_>) -> Vec<FieldError> {
-    let old = step.old.as_deref();
-    let mut faults = validate::common(step.info, &step.next);
-    match old.filter(|old| step.info.check_decodable(old).is_err()) {
-        None => faults.extend(step.info.faults(&step.next, old)),
+    let (info, next, old) = (step.info, &step.next, step.old.as_deref());
+    let mut faults = validate::common(info, next, old);
+    let own = match old.filter(|old| info.check_decodable(old).is_err()) {
+        // Nodes report on pods all the time, and the API server checks those reports itself.
+        None if step.is_requested && info.group.is_empty() && info.kind == "Pod" => Vec::new(),
+        None => info.faults(next, old),
         // The kind's rules rely on its type.
-        Some(undecodable) if undecodable.body == step.next.body => {}
-        Some(_) => faults.extend(step.info.faults(&step.next, None)),
-    }
-    if let Some(old) = old.filter(|old| old.metadata.is_deleting()) {
-        let before = &old.metadata.finalizers;
-        let added = step.next.metadata.finalizers.iter().filter(|name| !before.contains(name));
-        faults.extend(added.map(|name| {
-            let message = format!(
-                "no new finalizers can be added if the object is being deleted, found {name:?}"
-            );
-            FieldError::new("metadata.finalizers", FieldReason::Forbidden, message)
-        }));
-    }
+        Some(undecodable) if undecodable.body == next.body => Vec::new(),
+        Some(_) => info.faults(next, None),
+    };
+    let concerns = |fault: &FieldError| !step.is_requested || fault.path.starts_with("status");
+    faults.extend(own.into_iter().filter(concerns));
     faults
 }
 

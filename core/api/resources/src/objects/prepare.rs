@@ -128,7 +128,7 @@ impl Objects {
         match change {
             Change::Create(object) => {
                 let info = self.info_of(object)?;
-                plan::create(info, object.clone(), self.draw())
+                plan::create(info, object.clone(), self.draw(), self.request().is_some())
             }
             Change::Update { object, old } => {
                 let info = self.info_of(object)?;
@@ -138,7 +138,8 @@ impl Objects {
             Change::UpdateStatus { object, old } => {
                 let info = self.info_of(object)?;
                 let (old, given) = self.old(info, &object.key(), old.as_ref()).await?;
-                plan::status(info, object, old, given)
+                let part = self.request().map(|request| request.subresource.as_str());
+                plan::status(info, object, old, given, matches!(part, Some("status" | "approval")))
             }
             Change::Delete { kind, key, options, old } => {
                 let info = self.registry().require(kind)?;

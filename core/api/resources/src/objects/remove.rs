@@ -1,7 +1,7 @@
 //! How objects are deleted: marks, grace periods and finalizers. Pure.
 
 use super::plan::{Effect, PlannedChange};
-use super::{DeleteOptions, Propagation};
+use super::{DeleteOptions, Propagation, former};
 use crate::{Error, KindInfo, Object, Operation, timestamp};
 use quorate_seams::WallTime;
 use std::sync::Arc;
@@ -24,14 +24,18 @@ pub(super) fn delete<'i>(
     let mut next = Object::clone(&old);
     finalizers(&mut next, options.propagation);
     let shorter = next.metadata.deletion_grace_period_seconds.is_none_or(|before| grace < before);
+    if !next.metadata.is_deleting() {
+        // Controllers that watch only the generation have to learn of the deletion.
+        next.metadata.generation = next.metadata.generation.map(|it| it.saturating_add(1));
+    }
     if !next.metadata.is_deleting() || shorter {
         next.metadata.deletion_timestamp = Some(timestamp::from_unix(now.as_secs() + grace));
         next.metadata.deletion_grace_period_seconds = Some(grace);
     }
     info.fill_unchecked(&mut next);
+    former::restore_spec(info, &mut next, &old);
     let pinned = given_old || options.resource_version.is_some();
-    let operation = Some(Operation::Delete);
-    Ok(PlannedChange { info, operation, old: Some(old), next, pinned, generated: false })
+    Ok(PlannedChange::new(info, Some(Operation::Delete), Some(old), next, pinned))
 }
 
 fn preconditions(options: &DeleteOptions, old: &Object) -> Result<(), Error> {

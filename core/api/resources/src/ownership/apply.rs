@@ -4,7 +4,7 @@ use super::FieldSet;
 use super::compare::compare;
 use super::entry::{self, ManagedFields, Manager};
 use super::extract::{child, element, extract, granular, list_type};
-use super::write::owned_part;
+use super::write::{ownable, owned_part};
 use crate::schema::{ListType, Schema};
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
@@ -40,9 +40,7 @@ pub fn apply(
     manager: &Manager,
     force: bool,
 ) -> Result<(Value, Vec<ManagedFields>), Vec<Conflict>> {
-    let mut wanted = extract(&owned_part(config, manager), schema);
-    // The object itself has no owner.
-    wanted.here = false;
+    let wanted = ownable(extract(&owned_part(config, manager), schema));
     let (own, others): (Vec<_>, Vec<_>) =
         entries.iter().cloned().partition(|entry| entry.is_of(manager, APPLY));
     let last = own.first().map(ManagedFields::set).unwrap_or_default();

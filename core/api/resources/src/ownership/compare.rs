@@ -1,7 +1,7 @@
 //! Compares two values by field.
 
 use super::FieldSet;
-use super::extract::{child, element, extract, granular, list_type};
+use super::extract::{child, element, granular, list_type, whole};
 use crate::schema::{ListType, Schema};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -26,7 +26,12 @@ impl Changes {
 pub(super) fn compare(old: &Value, new: &Value, schema: Option<Schema<'_>>) -> Changes {
     match (old, new) {
         _ if old == new => Changes::default(),
-        (Value::Null, _) => pair(None, Some(new), schema),
+        // The field was there before, so only what is in it counts as added or removed.
+        (Value::Null, _) => Changes { set: contents(new, schema), removed: FieldSet::default() },
+        (_, Value::Null) => match contents(old, schema) {
+            removed if removed.here => replaced(),
+            removed => Changes { set: FieldSet::default(), removed },
+        },
         (Value::Object(before), Value::Object(after)) if granular(schema) => {
             let mut changes = Changes::default();
             let gone = before.keys().filter(|name| !after.contains_key(*name));
@@ -44,6 +49,11 @@ pub(super) fn compare(old: &Value, new: &Value, schema: Option<Schema<'_>>) -> C
     }
 }
 
+fn contents(value: &Value, schema: Option<Schema<'_>>) -> FieldSet {
+    let set = whole(value, schema);
+    FieldSet { here: set.below.is_empty(), ..set }
+}
+
 fn replaced() -> Changes {
     Changes { set: FieldSet::leaf(), removed: FieldSet::default() }
 }
@@ -51,21 +61,25 @@ fn replaced() -> Changes {
 fn pair(old: Option<&Value>, new: Option<&Value>, schema: Option<Schema<'_>>) -> Changes {
     match (old, new) {
         (Some(old), Some(new)) => compare(old, new, schema),
-        (None, Some(new)) => Changes { set: extract(new, schema), removed: FieldSet::default() },
-        (Some(old), None) => Changes { set: FieldSet::default(), removed: extract(old, schema) },
+        (None, Some(new)) => Changes { set: whole(new, schema), removed: FieldSet::default() },
+        (Some(old), None) => Changes { set: FieldSet::default(), removed: whole(old, schema) },
         (None, None) => Changes::default(),
     }
 }
 
-fn lists(list: &ListType, old: &[Value], new: &[Value], item: Option<Schema<'_>>) -> Changes {
-    let named = |items: &[Value]| -> BTreeMap<String, Value> {
-        items.iter().map(|value| (element(list, item, value), value.clone())).collect()
-    };
-    let (before, after) = (named(old), named(new));
+fn lists<'v>(
+    list: &ListType,
+    old: &'v [Value],
+    new: &'v [Value],
+    item: Option<Schema<'_>>,
+) -> Changes {
+    let named = |value: &'v Value| (element(list, item, value), value);
+    let before: BTreeMap<String, &Value> = old.iter().map(named).collect();
+    let after: BTreeMap<String, &Value> = new.iter().map(named).collect();
     let mut changes = Changes::default();
     let gone = before.keys().filter(|name| !after.contains_key(*name));
     for name in after.keys().chain(gone) {
-        let (old, new) = (before.get(name), after.get(name));
+        let (old, new) = (before.get(name).copied(), after.get(name).copied());
         let mut below = match list {
             ListType::Map(_) => pair(old, new, item),
             _ => Changes::default(),

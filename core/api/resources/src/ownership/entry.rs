@@ -88,6 +88,12 @@ pub(super) fn store(
         fields,
         subresource: manager.subresource.clone(),
     };
+    entries.sort_by(|one, other| order(one).cmp(&order(other)));
+}
+
+/// The order of entries in Kubernetes.
+fn order(entry: &ManagedFields) -> impl Ord + '_ {
+    (&entry.operation, &entry.time, &entry.manager, &entry.api_version, &entry.subresource)
 }
 
 /// Removes fields from all managers that the filter does not exclude.

@@ -4,34 +4,45 @@ use super::FieldSet;
 use crate::schema::{ListType, Schema};
 use serde_json::{Map, Value};
 
-/// All fields of a value.
+/// The fields that a configuration applies. As in Kubernetes, an object that the schema declares belongs to nobody
+/// unless it is empty, and neither does a list whose items have owners.
 pub(super) fn extract(value: &Value, schema: Option<Schema<'_>>) -> FieldSet {
+    collect(value, schema, false)
+}
+
+/// All fields of a value, with the objects and lists that contain them.
+pub(super) fn whole(value: &Value, schema: Option<Schema<'_>>) -> FieldSet {
+    collect(value, schema, true)
+}
+
+fn collect(value: &Value, schema: Option<Schema<'_>>, containers: bool) -> FieldSet {
+    let mut set = FieldSet { here: containers, ..FieldSet::default() };
     match value {
         Value::Object(fields) if granular(schema) => {
-            let mut set = FieldSet { here: fields.is_empty(), ..FieldSet::default() };
+            set.here |= fields.is_empty();
             for (name, value) in fields {
-                set.add(format!("f:{name}"), extract(value, child(schema, name)));
+                let mut below = collect(value, child(schema, name), containers);
+                below.here |= !schema.is_some_and(|schema| schema.declares(name));
+                set.add(format!("f:{name}"), below);
             }
-            set
         }
-        Value::Array(items) => match (list_type(schema), items.is_empty()) {
-            (ListType::Atomic, _) | (_, true) => FieldSet::leaf(),
-            (list, false) => {
-                let item = schema.and_then(Schema::item);
-                let mut set = FieldSet::default();
-                for value in items {
-                    let mut below = match list {
-                        ListType::Map(_) => extract(value, item),
-                        _ => FieldSet::default(),
-                    };
-                    below.here = true;
-                    set.add(element(&list, item, value), below);
-                }
-                set
+        Value::Array(items) => {
+            let (list, item) = (list_type(schema), schema.and_then(Schema::item));
+            if list == ListType::Atomic {
+                return FieldSet::leaf();
             }
-        },
-        _ => FieldSet::leaf(),
+            for value in items {
+                let mut below = match list {
+                    ListType::Map(_) => collect(value, item, containers),
+                    _ => FieldSet::default(),
+                };
+                below.here = true;
+                set.add(element(&list, item, value), below);
+            }
+        }
+        _ => set.here = true,
     }
+    set
 }
 
 /// Whether the fields of an object have separate owners, which is the default.

@@ -9,6 +9,7 @@
 //! that the object does not have.
 
 mod apply;
+mod check;
 mod compare;
 mod entry;
 mod extract;
@@ -16,6 +17,7 @@ mod set;
 mod write;
 
 pub use apply::{Conflict, apply};
+pub use check::check;
 pub use entry::{ManagedFields, Manager};
 pub use set::FieldSet;
 pub use write::write;

@@ -117,7 +117,7 @@ impl FieldSet {
     }
 }
 
-fn readable(element: &str) -> String {
+pub(super) fn readable(element: &str) -> String {
     match element.split_at_checked(2) {
         Some(("f:", name)) => format!(".{name}"),
         Some(("k:", keys)) => {

@@ -119,11 +119,11 @@ fn updates_take_changed_fields_and_release_removed_ones() {
     let entries = write(Vec::new(), &Value::Null, &old, of(&schemas), &by("one"));
     assert_eq!(
         entries[0].set().paths(),
-        [".spec.size", ".spec.tags[=\"a\"]", ".spec.tags[=\"b\"]"]
+        [".spec", ".spec.size", ".spec.tags", ".spec.tags[=\"a\"]", ".spec.tags[=\"b\"]"]
     );
     let new = json!({ "spec": { "size": 2, "tags": ["b"] } });
     let entries = write(entries, &old, &new, of(&schemas), &by("two"));
-    assert_eq!(entries[0].set().paths(), [".spec.tags[=\"b\"]"]);
+    assert_eq!(entries[0].set().paths(), [".spec", ".spec.tags", ".spec.tags[=\"b\"]"]);
     assert_eq!(entries[1].set().paths(), [".spec.size"]);
     let again = write(entries.clone(), &new, &new, of(&schemas), &by("two"));
     assert_eq!(again, entries, "a write that changes nothing changes no entry");
@@ -135,4 +135,30 @@ fn the_stored_form_reads_back() {
         "f:size": {}, "f:parts": { "k:{\"name\":\"a\"}": { ".": {}, "f:image": {} } },
     } });
     assert_eq!(FieldSet::from_json(&json).to_json(), json);
+}
+
+#[test]
+fn an_apply_owns_undeclared_objects_and_nulls_but_no_empty_list() {
+    let schemas = schemas();
+    let config = json!({ "spec": { "size": null, "tags": [], "probe": { "own": { "a": 1 } } } });
+    let (_, entries) =
+        apply(Vec::new(), &Value::Null, &config, of(&schemas), &by("one"), false).unwrap();
+    assert_eq!(entries[0].set().paths(), [".spec.probe.own", ".spec.probe.own.a", ".spec.size"]);
+}
+
+#[test]
+fn a_configuration_is_checked_for_duplicates_and_types() {
+    let schemas = schemas();
+    let parts = json!([{ "name": "a" }, { "name": "a", "image": 1 }]);
+    assert_eq!(
+        check(
+            &json!({ "spec": { "parts": parts, "words": ["a", "a"] } }),
+            of(&schemas).unwrap(),
+            true
+        ),
+        [
+            r#".spec.parts[name="a"].image: expected string, got number"#,
+            r#".spec.parts: duplicate entries for key [name="a"]"#
+        ]
+    );
 }

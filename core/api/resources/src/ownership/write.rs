@@ -1,5 +1,6 @@
 //! Writes other than apply take ownership of the fields that they change.
 
+use super::FieldSet;
 use super::compare::compare;
 use super::entry::{self, ManagedFields, Manager};
 use crate::schema::Schema;
@@ -20,20 +21,26 @@ pub fn write(
     let changes = compare(&owned_part(old, manager), &owned_part(new, manager), schema);
     let own = entries.iter().find(|entry| entry.is_of(manager, UPDATE));
     let before = own.map(ManagedFields::set).unwrap_or_default();
-    let mut after = before.union(&changes.set).difference(&changes.removed);
-    // The object itself has no owner.
-    after.here = false;
+    let after = ownable(before.union(&changes.set).difference(&changes.removed));
     let lost = changes.set.union(&changes.removed);
     entry::take(&mut entries, &lost, |entry| entry.is_of(manager, UPDATE));
     entry::store(&mut entries, manager, UPDATE, &after);
     entries
 }
 
+/// A set without the object itself and its metadata as a whole, which have no owner.
+pub(super) fn ownable(mut set: FieldSet) -> FieldSet {
+    set.here = false;
+    if let Some(metadata) = set.below.remove("f:metadata") {
+        set.add("f:metadata".to_owned(), FieldSet { here: false, ..metadata });
+    }
+    set
+}
+
 /// Metadata fields that the system sets.
 const SYSTEM: &[&str] = &[
     "name",
     "namespace",
-    "generateName",
     "uid",
     "resourceVersion",
     "generation",
@@ -51,8 +58,8 @@ pub(super) fn owned_part(object: &Value, manager: &Manager) -> Value {
     let Some(fields) = object.as_object_mut() else { return object };
     fields.remove("apiVersion");
     fields.remove("kind");
-    if manager.subresource == "status" {
-        fields.retain(|name, _| name == "status");
+    if matches!(manager.subresource.as_str(), "status" | "approval") {
+        fields.retain(|name, _| name == "status" || name == "metadata");
     } else {
         fields.remove("status");
     }

@@ -10,7 +10,7 @@
 mod prune;
 mod texts;
 
-pub use prune::{drop_nulls, prune};
+pub use prune::{drop_nulls, prune, prune_structural};
 pub use texts::fill_texts;
 
 use crate::GroupKind;
@@ -20,6 +20,9 @@ use std::sync::Arc;
 
 /// The prefix of references between schemas.
 pub const REFERENCE: &str = "#/components/schemas/";
+
+/// The name of the schema of all metadata.
+const METADATA: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
 
 /// The schemas of kinds, and those that they refer to. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -77,7 +80,13 @@ impl Schemas {
     /// The kind's schema.
     #[must_use]
     pub fn of(&self, kind: &GroupKind) -> Option<Schema<'_>> {
-        let node = self.components.get(self.root_name(kind)?)?;
+        self.named(self.root_name(kind)?)
+    }
+
+    /// The schema with this name.
+    #[must_use]
+    pub fn named(&self, name: &str) -> Option<Schema<'_>> {
+        let node = self.components.get(name)?;
         Some(Schema { all: self, node, outer: node })
     }
 }
@@ -117,6 +126,9 @@ impl<'s> Schema<'s> {
     /// The schema of a field, or of any entry of a map.
     #[must_use]
     pub fn field(self, name: &str) -> Option<Self> {
+        if name == "metadata" && self.is_resource() {
+            return self.all.named(METADATA);
+        }
         let declared = self.node.get("properties").and_then(|fields| fields.get(name));
         let entry = || self.node.get("additionalProperties").filter(|node| node.is_object());
         declared.or_else(entry).map(|node| self.at(node))
@@ -126,6 +138,18 @@ impl<'s> Schema<'s> {
     #[must_use]
     pub fn declares(self, name: &str) -> bool {
         self.node.get("properties").is_some_and(|fields| fields.get(name).is_some())
+            || (matches!(name, "apiVersion" | "kind" | "metadata") && self.is_resource())
+    }
+
+    /// Whether the value is a whole object, which has a kind and metadata whatever its schema says.
+    fn is_resource(self) -> bool {
+        self.node.get("x-kubernetes-group-version-kind").is_some()
+            || self.extension("x-kubernetes-embedded-resource") == Some(&Value::Bool(true))
+    }
+
+    /// The JSON type of the value, if it has only one.
+    pub(crate) fn type_name(self) -> Option<&'s str> {
+        self.node.get("type").and_then(Value::as_str)
     }
 
     /// The schema of the items of a list.
@@ -137,8 +161,12 @@ impl<'s> Schema<'s> {
     /// Whether undeclared fields are allowed.
     #[must_use]
     pub fn is_open(self) -> bool {
-        self.node.get("properties").is_none()
-            || self.extension("x-kubernetes-preserve-unknown-fields") == Some(&Value::Bool(true))
+        self.node.get("properties").is_none() || self.preserves_unknown_fields()
+    }
+
+    fn preserves_unknown_fields(self) -> bool {
+        self.extension("x-kubernetes-preserve-unknown-fields") == Some(&Value::Bool(true))
+            || self.node.get("additionalProperties") == Some(&Value::Bool(true))
     }
 
     /// Names of the declared fields.

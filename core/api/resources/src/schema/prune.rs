@@ -16,24 +16,44 @@ pub fn drop_nulls(value: &mut Value) {
     }
 }
 
-/// Removes every field that is not in the schema, and returns their paths in order.
+/// Removes every field that is not in the schema, and returns their paths in order. An object whose schema names no
+/// fields at all may have any.
 pub fn prune(schema: Schema<'_>, value: &mut Value) -> Vec<String> {
     let mut unknown = Vec::new();
-    walk(schema, value, "", &mut unknown);
+    walk(schema, value, "", false, &mut unknown);
     unknown
 }
 
-fn walk(schema: Schema<'_>, value: &mut Value, path: &str, unknown: &mut Vec<String>) {
+/// Like [`prune`], by the rule of CustomResourceDefinitions: an object whose schema names no fields has none, unless
+/// it preserves unknown ones.
+pub fn prune_structural(schema: Schema<'_>, value: &mut Value) -> Vec<String> {
+    let mut unknown = Vec::new();
+    walk(schema, value, "", true, &mut unknown);
+    unknown
+}
+
+fn walk(
+    schema: Schema<'_>,
+    value: &mut Value,
+    path: &str,
+    is_structural: bool,
+    unknown: &mut Vec<String>,
+) {
     match value {
         Value::Object(fields) => {
-            let open = schema.is_open();
+            let is_closed = is_structural && schema.type_name() == Some("object");
+            let open = if is_closed { schema.preserves_unknown_fields() } else { schema.is_open() };
             fields.retain(|name, value| {
-                let path = field::child(path, name);
                 match schema.field(name) {
-                    Some(schema) => walk(schema, value, &path, unknown),
-                    None if open => {}
+                    Some(_) if !value.is_object() && !value.is_array() => {}
+                    Some(inner) => {
+                        let is_metadata = name == "metadata" && schema.is_resource();
+                        let path = field::child(path, name);
+                        walk(inner, value, &path, is_structural && !is_metadata, unknown);
+                    }
+                    None if open || schema.declares(name) => {}
                     None => {
-                        unknown.push(path);
+                        unknown.push(field::child(path, name));
                         return false;
                     }
                 }
@@ -41,9 +61,10 @@ fn walk(schema: Schema<'_>, value: &mut Value, path: &str, unknown: &mut Vec<Str
             });
         }
         Value::Array(items) => {
+            let is_structural = is_structural && !schema.preserves_unknown_fields();
             let Some(schema) = schema.item() else { return };
             for (index, item) in items.iter_mut().enumerate() {
-                walk(schema, item, &field::item(path, index), unknown);
+                walk(schema, item, &field::item(path, index), is_structural, unknown);
             }
         }
         _ => {}

@@ -171,7 +171,7 @@ async fn create_refuses_a_name_that_is_taken() {
 const BAD: &[(&str, &str, Option<&str>, &[&str])] = &[
     ("malformed YAML", "kind: [Widget\nmetadata: x\n", None, &["malformed YAML"]),
     ("tabs", "kind: Widget\nspec:\n\t- x\n", None, &["malformed YAML"]),
-    ("duplicate key", "kind: Widget\nkind: Widget\n", None, &["malformed YAML", "uplicate"]),
+    ("duplicate key", "kind: Widget\nkind: Widget\n", None, &["malformed YAML", "already set"]),
     ("no object", "- a\n- b\n", Some(""), &["must be an object", "a list"]),
     ("no kind", "apiVersion: v1\nmetadata: {}\n", Some("kind"), &["must be set"]),
     (

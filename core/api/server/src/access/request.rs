@@ -20,6 +20,7 @@ pub(crate) fn action(head: &Head, route: &Route<'_>) -> Action {
         // For requests without stored objects, the path is enough. Unknown paths are checked as if they
         // existed.
         Route::Nothing
+        | Route::Bindings(_)
         | Route::Components(_)
         | Route::Node(_)
         | Route::Proxy(_)

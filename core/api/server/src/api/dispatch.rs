@@ -4,6 +4,7 @@ use super::{Api, Inner};
 use crate::endpoints::health::health;
 use crate::endpoints::{components, discovery, logs, node_proxy, paths, usage};
 use crate::flow_control::offload;
+use crate::openapi::Document;
 use crate::request::route::route;
 use crate::request::{Call, Form, Route, media};
 use crate::response::{Failure, Reply, reply};
@@ -14,7 +15,13 @@ use serde_json::json;
 use tracing::Instrument;
 
 /// The minor version of Kubernetes whose API this is.
-const MINOR: &str = "32";
+const MINOR: &str = "34";
+
+/// The commit that the program was built from. Git's name for none is all zeros; clients expect hexadecimal digits.
+const COMMIT: &str = match option_env!("QUORATE_COMMIT") {
+    Some(commit) => commit,
+    None => "0000000000000000000000000000000000000000",
+};
 
 impl Api {
     pub(super) async fn dispatch(
@@ -27,6 +34,10 @@ impl Api {
             return access::sign(call).await;
         }
         match route {
+            Route::Nothing if self.is_root(call) => {
+                Ok(reply::value(200, &discovery::root(served.registry()), call.accepted.encoding))
+            }
+            Route::Bindings(namespace) => verbs::bindings(served, call, &namespace).await,
             Route::Objects(target) if target.is_pod_log() => {
                 logs::log(self.inner.providers.logs.clone(), served, call, &target).await
             }
@@ -56,6 +67,12 @@ impl Api {
         }
     }
 
+    /// Whether a request reads `/`, and the application does not serve that itself.
+    fn is_root(&self, call: &Call) -> bool {
+        let is_taken = || self.inner.providers.paths.iter().any(|paths| paths.contains("/"));
+        call.path == "/" && call.method == Method::GET && !is_taken()
+    }
+
     /// Handles a request with a large body on the threads for long work: decoding and validation cost far more time
     /// than reading.
     pub(super) async fn dispatch_on_worker(
@@ -79,6 +96,9 @@ impl Api {
 fn document(served: &Served, call: &Call, route: Route<'_>) -> Result<Reply, Failure> {
     let registry = served.registry();
     let value = |value| Ok(reply::value(200, &value, call.accepted.encoding));
+    let tagged = |media_type, it: &Document| {
+        Ok(reply::tagged(media_type, it.bytes.clone(), it.tag, call.cached))
+    };
     match (route, call.accepted.form) {
         (Route::Version, _) => value(version()),
         (Route::Core, Form::Groups(version)) => Ok(discovery::aggregated(registry, true, version)),
@@ -95,13 +115,13 @@ fn document(served: &Served, call: &Call, route: Route<'_>) -> Result<Reply, Fai
             found.ok_or(Failure::NoSuchPath).and_then(value)
         }
         (Route::OpenApiV2, Form::Document) => {
-            Ok(reply::bytes(media::DOCUMENT[1], served.documents().v2_protobuf()))
+            tagged(media::DOCUMENT[1], served.documents().v2_protobuf())
         }
-        (Route::OpenApiV2, _) => Ok(reply::bytes("application/json", served.documents().v2())),
+        (Route::OpenApiV2, _) => tagged("application/json", served.documents().v2()),
         (Route::OpenApiIndex, _) => value(served.documents().index()),
         (Route::OpenApi(group, version), _) => {
             let found = served.documents().of(&group, &version).ok_or(Failure::NoSuchPath)?;
-            Ok(reply::bytes("application/json", found))
+            tagged("application/json", found)
         }
         _ => Err(Failure::NoSuchPath),
     }
@@ -111,7 +131,8 @@ fn version() -> serde_json::Value {
     json!({
         "major": "1", "minor": MINOR,
         "gitVersion": format!("v1.{MINOR}.0+quorate-{}", env!("CARGO_PKG_VERSION")),
-        "gitCommit": "", "gitTreeState": "clean", "buildDate": "2026-01-01T00:00:00Z",
+        "emulationMajor": "1", "emulationMinor": MINOR,
+        "gitCommit": COMMIT, "gitTreeState": "clean", "buildDate": "2026-01-01T00:00:00Z",
         "goVersion": "", "compiler": "rustc",
         "platform": format!("{}/{}", std::env::consts::OS, std::env::consts::ARCH),
     })

@@ -8,10 +8,11 @@ use bytes::Bytes;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use quorate_resources::{KindInfo, Registry};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const ALL_VERBS: &[&str] =
     &["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
+const NAMESPACE_VERBS: &[&str] = &["create", "delete", "get", "list", "patch", "update", "watch"];
 const PART_VERBS: &[&str] = &["get", "patch", "update"];
 const CREATE: &[&str] = &["create"];
 const STREAM_VERBS: &[&str] = &["create", "get"];
@@ -64,7 +65,7 @@ fn table(registry: &Registry) -> Table {
         table.insert(key, vec![of_usage("nodes", "NodeMetrics"), of_usage("pods", "PodMetrics")]);
     }
     if let Some(core) = table.get_mut(&(String::new(), "v1".to_owned())) {
-        core.push(of_components());
+        core.extend([of_components(), of_bindings()]);
     }
     for resources in table.values_mut() {
         resources.sort_by(|a, b| a.name.cmp(&b.name));
@@ -74,12 +75,13 @@ fn table(registry: &Registry) -> Table {
 
 /// A kind in one of its versions.
 fn resource(info: &KindInfo, group: &str, version: &str) -> Resource {
+    let is_namespace = info.group.is_empty() && info.kind == "Namespace";
     Resource {
         name: info.plural.clone(),
         singular: info.singular(),
         kind: info.kind.clone(),
         namespaced: info.namespaced,
-        verbs: ALL_VERBS,
+        verbs: if is_namespace { NAMESPACE_VERBS } else { ALL_VERBS },
         short_names: info.short_names.clone(),
         categories: info.categories.clone(),
         parts: parts(info, group, version),
@@ -110,6 +112,15 @@ fn of_usage(plural: &str, kind: &str) -> Resource {
         categories: Vec::new(),
         parts: Vec::new(),
     }
+}
+
+fn of_bindings() -> Resource {
+    of_review(&crate::verbs::Review {
+        group: "",
+        plural: "bindings",
+        kind: "Binding",
+        namespaced: true,
+    })
 }
 
 fn of_components() -> Resource {
@@ -167,6 +178,17 @@ fn parts(info: &KindInfo, group: &str, version: &str) -> Vec<Part> {
         parts.push(own("status", PART_VERBS));
     }
     parts
+}
+
+/// `/`: the paths of the API.
+pub(crate) fn root(registry: &Registry) -> Value {
+    let fixed = "/api /apis /healthz /livez /metrics /openapi/v2 /openapi/v3 /readyz /version";
+    let mut paths: BTreeSet<String> = fixed.split(' ').map(str::to_owned).collect();
+    for (group, version) in table(registry).into_keys() {
+        let prefix = if group.is_empty() { "/api".to_owned() } else { format!("/apis/{group}") };
+        paths.extend([format!("{prefix}/{version}"), prefix]);
+    }
+    json!({ "paths": paths })
 }
 
 /// `/api`.

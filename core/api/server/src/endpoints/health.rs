@@ -23,6 +23,8 @@ pub(crate) async fn health(
 ) -> Result<Reply, Failure> {
     let checks = checks(path);
     if let Some(check) = check {
+        // Kubernetes' name for the check of its store.
+        let check = if check == "etcd" { "store" } else { check };
         let known = checks.iter().find(|name| **name == check).ok_or(Failure::NoSuchPath)?;
         let ok = holds(served, known).await;
         return Ok(if ok { reply::text(200, "ok") } else { reply::text(500, "failed") });

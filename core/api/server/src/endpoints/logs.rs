@@ -100,6 +100,10 @@ pub(crate) async fn log(
     let pod = serde_json::to_value(&pod).unwrap_or_default();
     let container = container(&key, &pod, call.query.text("container"))?;
     let mut query = query(call, api.objects(false).seams())?;
+    if pod["spec"]["nodeName"].as_str().is_none_or(str::is_empty) {
+        // There is no output yet.
+        return Ok(reply::text(204, ""));
+    }
     let follows = call.query.flag("follow")?;
     let output = source.output(&key, &container, &query, follows).await;
     if let Some(output) = output.map_err(Failure::BadRequest)? {

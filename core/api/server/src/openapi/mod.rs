@@ -6,6 +6,7 @@ mod paths;
 mod v2;
 
 use crate::served::{ServedVersion, served_version};
+use crate::verbs::{REVIEWS, Review};
 use bytes::Bytes;
 use quorate_resources::schema::{REFERENCE, Schemas};
 use quorate_resources::{KindInfo, Registry};
@@ -17,9 +18,25 @@ use std::sync::OnceLock;
 #[derive(Debug)]
 pub(crate) struct Documents {
     /// By path: `api/v1`, `apis/apps/v1`.
-    documents: BTreeMap<String, Bytes>,
-    /// Version 2 in protobuf format, generated when an older client requests it.
-    v2: OnceLock<Bytes>,
+    documents: BTreeMap<String, Document>,
+    /// Version 2 in JSON and in protobuf format, generated when an older client requests it.
+    v2: OnceLock<Document>,
+    v2_protobuf: OnceLock<Document>,
+}
+
+/// An encoded document.
+#[derive(Debug)]
+pub(crate) struct Document {
+    pub(crate) bytes: Bytes,
+    /// Its entity tag, which changes with the bytes.
+    pub(crate) tag: u64,
+}
+
+impl Document {
+    fn new(bytes: impl Into<Bytes>) -> Self {
+        let bytes = bytes.into();
+        Self { tag: hash(&bytes), bytes }
+    }
 }
 
 impl Documents {
@@ -28,27 +45,31 @@ impl Documents {
         for info in registry.kinds() {
             kinds.entry(place(&info.group, &info.version)).or_default().push(info);
         }
-        let served: Vec<KindInfo> =
-            served_version::listed(registry).filter_map(|it| in_version(registry, &it)).collect();
+        let served = served_version::listed(registry).filter_map(|it| in_version(registry, &it));
+        let reviews = REVIEWS.iter().filter_map(|review| of_review(registry, review));
+        let served: Vec<KindInfo> = served.chain(reviews).collect();
         for info in &served {
             kinds.entry(place(&info.group, &info.version)).or_default().push(info);
         }
         let documents = kinds.into_iter().map(|(place, kinds)| {
             let document = document(&place, &kinds, schemas);
-            (place, Bytes::from(document.to_string()))
+            (place, Document::new(document.to_string()))
         });
-        Self { documents: documents.collect(), v2: OnceLock::new() }
+        Self { documents: documents.collect(), v2: OnceLock::new(), v2_protobuf: OnceLock::new() }
     }
 
     /// `/openapi/v2` in JSON format.
-    pub(crate) fn v2(&self) -> Bytes {
-        v2::document(self.documents.values()).to_string().into()
+    pub(crate) fn v2(&self) -> &Document {
+        self.v2.get_or_init(|| Document::new(self.combined().to_string()))
     }
 
     /// `/openapi/v2` in protobuf format.
-    pub(crate) fn v2_protobuf(&self) -> Bytes {
-        let made = || gnostic::encode(&v2::document(self.documents.values())).into();
-        self.v2.get_or_init(made).clone()
+    pub(crate) fn v2_protobuf(&self) -> &Document {
+        self.v2_protobuf.get_or_init(|| Document::new(gnostic::encode(&self.combined())))
+    }
+
+    fn combined(&self) -> Value {
+        v2::document(self.documents.values().map(|document| &document.bytes))
     }
 
     /// `/openapi/v3`.
@@ -56,8 +77,8 @@ impl Documents {
         let paths: Map<String, Value> = self
             .documents
             .iter()
-            .map(|(place, bytes)| {
-                let url = format!("/openapi/v3/{place}?hash={:016X}", hash(bytes));
+            .map(|(place, document)| {
+                let url = format!("/openapi/v3/{place}?hash={:016X}", document.tag);
                 (place.clone(), json!({ "serverRelativeURL": url }))
             })
             .collect();
@@ -65,8 +86,8 @@ impl Documents {
     }
 
     /// The document of a group and version.
-    pub(crate) fn of(&self, group: &str, version: &str) -> Option<Bytes> {
-        self.documents.get(&place(group, version)).cloned()
+    pub(crate) fn of(&self, group: &str, version: &str) -> Option<&Document> {
+        self.documents.get(&place(group, version))
     }
 }
 
@@ -77,6 +98,13 @@ fn in_version(registry: &Registry, served: &ServedVersion) -> Option<KindInfo> {
     info.group = served.group.to_string();
     info.version = served.version.to_string();
     Some(info)
+}
+
+/// A review, described like a kind.
+fn of_review(registry: &Registry, review: &Review) -> Option<KindInfo> {
+    let (group, kind, plural) = (review.group.into(), review.kind.into(), review.plural.into());
+    let any = registry.by_plural("", "v1", "namespaces")?.clone();
+    Some(KindInfo { group, kind, plural, namespaced: review.namespaced, ..any })
 }
 
 fn place(group: &str, version: &str) -> String {

@@ -1,5 +1,6 @@
 //! The operations on a kind's objects, as far as clients use them: verbs, patch types and parameters.
 
+use crate::verbs::REVIEWS;
 use quorate_resources::KindInfo;
 use quorate_resources::schema::REFERENCE;
 use serde_json::{Map, Value, json};
@@ -39,6 +40,10 @@ pub(super) fn add(paths: &mut Map<String, Value>, place: &str, info: &KindInfo, 
     let of = |action, parameters| operation(info, action, parameters, schema);
     let namespace = info.namespaced.then(|| place_parameter("namespace"));
     let within: Vec<Value> = namespace.into_iter().collect();
+    if REVIEWS.iter().any(|review| review.group == info.group && review.kind == info.kind) {
+        paths.insert(all, json!({ "parameters": within, "post": of("post", WRITES) }));
+        return;
+    }
     paths.insert(
         all,
         json!({

@@ -9,8 +9,10 @@ use serde_json::{Map, Value, json};
 
 const DEFINITIONS: &str = "#/definitions/";
 
+const PRESERVES: &str = "x-kubernetes-preserve-unknown-fields";
+
 /// Keywords that version 2 does not have.
-const UNSUPPORTED: &[&str] = &["anyOf", "nullable", "not", "oneOf", "x-kubernetes-int-or-string"];
+const UNSUPPORTED: &[&str] = &["anyOf", "default", "nullable", "not", "oneOf"];
 
 /// Combines all documents.
 pub(super) fn document<'d>(documents: impl Iterator<Item = &'d Bytes>) -> Value {
@@ -23,7 +25,7 @@ pub(super) fn document<'d>(documents: impl Iterator<Item = &'d Bytes>) -> Value 
             _ => Map::new(),
         };
         for (name, schema) in part("/components/schemas") {
-            definitions.entry(name).or_insert_with(|| definition(schema));
+            definitions.entry(name).or_insert_with(|| named(schema));
         }
         paths.extend(part("/paths").into_iter().map(|(path, item)| (path, path_item(item))));
     }
@@ -34,17 +36,50 @@ pub(super) fn document<'d>(documents: impl Iterator<Item = &'d Bytes>) -> Value 
     })
 }
 
-/// Converts a schema with all its parts.
-fn definition(schema: Value) -> Value {
+/// Converts a schema that others refer to.
+fn named(schema: Value) -> Value {
     let Value::Object(mut fields) = schema else { return schema };
-    if fields.get("x-kubernetes-int-or-string") == Some(&Value::Bool(true)) {
+    let kind = "x-kubernetes-group-version-kind";
+    if fields.contains_key(kind) && says(&fields, PRESERVES) {
+        // Clients accept any fields in an object that lists none.
+        return json!({ "type": "object", kind: fields.remove(kind) });
+    }
+    if fields.remove("x-kubernetes-int-or-string").is_some() {
         fields.insert("type".to_owned(), json!("string"));
         fields.insert("format".to_owned(), json!("int-or-string"));
     }
-    if fields.get("x-kubernetes-preserve-unknown-fields") == Some(&Value::Bool(true)) {
-        // Otherwise clients would reject fields that are not listed.
+    definition(Value::Object(fields))
+}
+
+fn says(fields: &Map<String, Value>, keyword: &str) -> bool {
+    fields.get(keyword) == Some(&Value::Bool(true))
+}
+
+/// Removes what would make clients reject nulls or unknown fields where the schema allows them.
+fn loosen(fields: &mut Map<String, Value>) {
+    let (is_nullable, is_open) = (says(fields, "nullable"), says(fields, PRESERVES));
+    if is_nullable || is_open {
+        fields.remove("items");
         fields.remove("properties");
+        let is_container = |name: &Value| name == "array" || name == "object";
+        if is_nullable || fields.get("type").is_some_and(is_container) {
+            fields.remove("type");
+        }
     }
+    if let Some(Value::Array(mut required)) = fields.remove("required") {
+        let is_nullable = |name: &Value| {
+            let field = name.as_str().and_then(|name| fields.get("properties")?.get(name));
+            field.is_some_and(|field| field["nullable"] == true)
+        };
+        required.retain(|name| !is_nullable(name));
+        fields.extend((!required.is_empty()).then(|| ("required".to_owned(), required.into())));
+    }
+}
+
+/// Converts a schema with all its parts.
+fn definition(schema: Value) -> Value {
+    let Value::Object(mut fields) = schema else { return schema };
+    loosen(&mut fields);
     if let Some(reference) = fields.remove("allOf").as_ref().and_then(|all| all.pointer("/0/$ref"))
     {
         fields.insert("$ref".to_owned(), reference.clone());
@@ -126,12 +161,16 @@ mod tests {
             ),
             (
                 json!({ "type": "object", "properties": { "a": { "type": "string", "nullable": true } } }),
-                json!({ "type": "object", "properties": { "a": { "type": "string" } } }),
+                json!({ "type": "object", "properties": { "a": {} } }),
+            ),
+            (
+                json!({ "type": "object", "properties": {}, PRESERVES: true }),
+                json!({ PRESERVES: true }),
             ),
             (json!({ "oneOf": [{ "type": "string" }] }), json!({})),
         ];
         for (newer, older) in cases {
-            assert_eq!(definition(newer), older);
+            assert_eq!(named(newer), older);
         }
     }
 }

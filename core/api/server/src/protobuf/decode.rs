@@ -1,49 +1,18 @@
 //! Decodes messages to JSON.
 //!
-//! Clients written in Go send fields that would be missing in JSON. Empty texts are always dropped. Zero and
-//! false are dropped only in fields where they mean that the field is not set; elsewhere they matter, as in
-//! `replicas: 0`.
+//! Clients written in Go send zeros for fields that would be missing in JSON. These are dropped, except in optional
+//! fields, where they matter, as in `replicas: 0` and `storageClassName: ""`.
 
 use super::ProtobufError;
-use super::table::{self, Field, FieldType, Message, Shape};
 use super::wire::{Content, Fields};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use quorate_resources::canonical::table::{Field, FieldType, Message, Presence, Shape};
 use quorate_resources::timestamp;
 use serde_json::{Map, Value, json};
 
 /// Deepest nesting of messages.
 const MAX_DEPTH: usize = 64;
-
-/// Fields in which zero means that the field is not set.
-const OMIT_IF_ZERO: &[&str] = &[
-    "availableReplicas",
-    "count",
-    "failureThreshold",
-    "fullyLabeledReplicas",
-    "generation",
-    "hostIPC",
-    "hostNetwork",
-    "hostPID",
-    "hostPort",
-    "initialDelaySeconds",
-    "minReadySeconds",
-    "nodePort",
-    "observedGeneration",
-    "paused",
-    "periodSeconds",
-    "publishNotReadyAddresses",
-    "readOnly",
-    "readyReplicas",
-    "stdin",
-    "stdinOnce",
-    "successThreshold",
-    "timeoutSeconds",
-    "tty",
-    "unavailableReplicas",
-    "unschedulable",
-    "updatedReplicas",
-];
 
 /// Decodes the fields of a message.
 pub(super) fn message(
@@ -66,18 +35,19 @@ fn read(
     }
     let mut wire = Fields::new(message.name, bytes);
     while let Some((number, content)) = wire.next()? {
-        let Some(field) = message.fields.get(&number) else { continue };
+        let Some(field) = message.numbered(number) else { continue };
         let fault = || ProtobufError::Field {
             message: message.name.to_owned(),
             field: field.name.to_owned(),
         };
         match (field.shape, content) {
-            (Shape::One, Content::Bytes(bytes)) if field.name == "+" => {
-                inline(field, bytes, into, depth)?;
+            (Shape::One, Content::Bytes(bytes)) if field.presence == Presence::Inline => {
+                let FieldType::Message(inner) = field.kind else { return Err(fault()) };
+                read(inner.get(), bytes, into, depth + 1)?;
             }
             (Shape::One, content) => {
                 let value = value(field.kind, content, depth)?.ok_or_else(fault)?;
-                if !says_nothing(field.name, &value) {
+                if !value.is_null() && !field.omits(&value) {
                     into.insert(field.name.to_owned(), value);
                 }
             }
@@ -94,21 +64,6 @@ fn read(
         }
     }
     Ok(())
-}
-
-fn inline(
-    field: &Field,
-    bytes: &[u8],
-    into: &mut Map<String, Value>,
-    depth: usize,
-) -> Result<(), ProtobufError> {
-    match field.kind {
-        FieldType::Message(name) => match table::message(name) {
-            Some(message) => read(message, bytes, into, depth + 1),
-            None => Ok(()),
-        },
-        _ => Ok(()),
-    }
 }
 
 fn entry(
@@ -151,29 +106,23 @@ fn value(
             first(bytes)?.and_then(text).map(|it| json!(it))
         }
         (FieldType::IntOrString, Content::Bytes(bytes)) => Some(int_or_string(bytes)?),
-        (FieldType::Json, Content::Bytes(bytes)) => {
-            first(bytes)?.and_then(|bytes| serde_json::from_slice(bytes).ok())
-        }
+        (FieldType::Json, Content::Bytes(bytes)) => match first(bytes)? {
+            None | Some([]) => Some(Value::Null),
+            Some(bytes) => serde_json::from_slice(bytes).ok(),
+        },
         (FieldType::Texts, Content::Bytes(bytes)) => Some(texts(bytes)?),
-        (FieldType::Message(name), Content::Bytes(bytes)) => {
-            let mut fields = Map::new();
-            if let Some(message) = table::message(name) {
-                read(message, bytes, &mut fields, depth + 1)?;
-            }
-            Some(Value::Object(fields))
+        (FieldType::Message(id), Content::Bytes(bytes)) => {
+            let (message, mut fields) = (id.get(), Map::new());
+            read(message, bytes, &mut fields, depth + 1)?;
+            Some(if message.is_union { variant(message, fields) } else { Value::Object(fields) })
         }
         _ => None,
     })
 }
 
-fn says_nothing(name: &str, value: &Value) -> bool {
-    match value {
-        Value::Null => true,
-        Value::String(text) => text.is_empty(),
-        Value::Bool(false) => OMIT_IF_ZERO.contains(&name),
-        Value::Number(number) => number.as_i64() == Some(0) && OMIT_IF_ZERO.contains(&name),
-        _ => false,
-    }
+/// The JSON of a message that stands for one of its fields. Go sends the boolean beside the schema.
+fn variant(message: &Message, mut fields: Map<String, Value>) -> Value {
+    message.fields.iter().rev().find_map(|field| fields.remove(field.name)).unwrap_or_default()
 }
 
 fn text(bytes: &[u8]) -> Option<&str> {

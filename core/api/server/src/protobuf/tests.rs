@@ -50,3 +50,39 @@ fn bad_bytes_are_refused_by_name() {
         let _ = object(&whole[..end]);
     }
 }
+
+#[test]
+fn every_built_in_kind_has_a_message() {
+    for info in quorate_kinds::registry().kinds().filter(|info| info.group != "quorate.dev") {
+        assert!(of_kind(&info.api_version(), &info.kind).is_some(), "{}", info.kind);
+    }
+}
+
+#[test]
+fn objects_are_decoded_as_they_were_encoded() {
+    let schema = json!({ "minimum": 0.5, "default": { "a": null }, "additionalProperties": false,
+        "items": { "additionalProperties": { "type": "string" } } });
+    let probe = json!({ "httpGet": { "port": "web" }, "tcpSocket": { "port": 80 } });
+    for given in [
+        json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim",
+            "metadata": { "creationTimestamp": "2026-01-02T03:04:05Z", "labels": { "a": "" } },
+            "spec": { "storageClassName": "", "resources": { "requests": { "storage": "1Gi" } } } }),
+        json!({ "apiVersion": "v1", "kind": "Pod", "spec": { "priority": -1, "hostUsers": false,
+            "containers": [{ "name": "a", "livenessProbe": probe }] } }),
+        json!({ "apiVersion": "v1", "kind": "Secret", "data": { "a": "YQ==" } }),
+        json!({ "apiVersion": "events.k8s.io/v1", "kind": "Event", "note": "up",
+            "eventTime": "2026-01-02T03:04:05.000600Z" }),
+        json!({ "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+            "spec": { "versions": [{ "schema": { "openAPIV3Schema": schema } }] } }),
+    ] {
+        assert_eq!(object(&to_bytes(&given).unwrap()), Ok(given));
+    }
+}
+
+#[test]
+fn a_list_has_its_metadata_and_its_items() {
+    let list = json!({ "apiVersion": "v1", "kind": "ConfigMapList",
+        "metadata": { "resourceVersion": "7" }, "items": [{ "immutable": true }] });
+    let raw = [field(1, &field(2, b"7")), field(2, &number(4, 1))].concat();
+    assert_eq!(to_bytes(&list), Some(envelope("v1", "ConfigMapList", &raw)));
+}

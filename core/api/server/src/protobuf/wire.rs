@@ -112,3 +112,33 @@ impl<'b> Envelope<'b> {
         Ok(())
     }
 }
+
+/// Writes the fields of a message.
+#[derive(Debug, Default)]
+pub(super) struct Writer(pub(super) Vec<u8>);
+
+impl Writer {
+    fn push(&mut self, mut value: u64) {
+        while value >= 0x80 {
+            self.0.push(value.to_le_bytes()[0] | 0x80);
+            value >>= 7;
+        }
+        self.0.push(value.to_le_bytes()[0]);
+    }
+
+    pub(super) fn varint(&mut self, number: u32, value: u64) {
+        self.push(u64::from(number) << 3);
+        self.push(value);
+    }
+
+    pub(super) fn fixed64(&mut self, number: u32, bits: u64) {
+        self.push(u64::from(number) << 3 | 1);
+        self.0.extend(bits.to_le_bytes());
+    }
+
+    pub(super) fn bytes(&mut self, number: u32, bytes: &[u8]) {
+        self.push(u64::from(number) << 3 | 2);
+        self.push(bytes.len() as u64);
+        self.0.extend_from_slice(bytes);
+    }
+}

@@ -1,14 +1,15 @@
 //! Reads the bodies of requests, up to a limit.
 
+use super::duplicates;
 use crate::BoxError;
 use crate::flow_control::{Client, LARGE_BYTES, LargeBodyPermit, Reservation};
 use crate::protobuf::{self, ProtobufError};
 use crate::response::Failure;
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
-use hyper::HeaderMap;
 use hyper::body::{Body, Frame, SizeHint};
 use hyper::header::EXPECT;
+use hyper::{HeaderMap, Method};
 use quorate_resources::manifest;
 use quorate_types::limits::MAX_MANIFEST_BYTES;
 use serde_json::Value;
@@ -140,6 +141,29 @@ fn memory_for(length: usize) -> usize {
     if length < LARGE_BYTES { length * DECODED_SIZE_FACTOR } else { length }
 }
 
+/// The media type of an apply.
+pub(crate) const APPLY: &str = "application/apply-patch+yaml";
+
+/// An object or a patch as a client has sent it.
+#[derive(Debug)]
+pub(crate) struct Sent {
+    pub(crate) value: Value,
+    /// A message for each field that occurs twice. The last one counts.
+    pub(crate) duplicates: Vec<String>,
+}
+
+/// Decodes the body of a write.
+pub(crate) fn sent(method: &Method, media_type: &str, bytes: &[u8]) -> Result<Sent, Failure> {
+    match (method, media_type) {
+        (&Method::PATCH, APPLY) => lenient_yaml(bytes),
+        (&Method::PATCH, _) | (_, "application/json") => {
+            Ok(Sent { value: json(bytes)?, duplicates: duplicates::find(bytes) })
+        }
+        (_, "application/yaml") => lenient_yaml(bytes),
+        _ => Ok(Sent { value: object(media_type, bytes)?, duplicates: Vec::new() }),
+    }
+}
+
 /// The object in a body, in one of the supported formats.
 pub(crate) fn object(media_type: &str, bytes: &[u8]) -> Result<Value, Failure> {
     match media_type {
@@ -168,10 +192,15 @@ pub(crate) fn json(bytes: &[u8]) -> Result<Value, Failure> {
 
 /// YAML, which includes JSON, in the encodings in which editors save it.
 pub(crate) fn yaml(bytes: &[u8]) -> Result<Value, Failure> {
+    lenient_yaml(bytes).map(|sent| sent.value)
+}
+
+fn lenient_yaml(bytes: &[u8]) -> Result<Sent, Failure> {
     let text = manifest::text("the body", bytes.to_vec())
         .map_err(|error| Failure::bad(error.to_string()))?;
-    manifest::value(&text)
-        .map_err(|error| Failure::bad(format!("the body is not valid YAML: {error}")))
+    let (value, duplicate) = manifest::lenient_value(&text)
+        .map_err(|error| Failure::bad(format!("the body is not valid YAML: {error}")))?;
+    Ok(Sent { value, duplicates: duplicate.into_iter().collect() })
 }
 
 #[cfg(test)]

@@ -83,7 +83,16 @@ impl Call {
 
     /// Takes the object in the body to handle the request. A large one can be taken only once.
     pub(crate) fn object(&self) -> Result<Value, Failure> {
-        self.decoded.take().unwrap_or_else(|| body::object(&self.media_type, &self.body))
+        match self.decoded.take() {
+            Some(sent) => Ok(sent?.value),
+            None => body::object(&self.media_type, &self.body),
+        }
+    }
+
+    /// Like [`Call::object`], for an object or a patch whose fields are validated.
+    pub(crate) fn sent(&self) -> Result<body::Sent, Failure> {
+        let decode = || body::sent(&self.method, &self.media_type, &self.body);
+        self.decoded.take().unwrap_or_else(decode)
     }
 
     /// Reads the object in the body before the request is handled.

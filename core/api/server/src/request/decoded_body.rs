@@ -5,7 +5,6 @@ use crate::flow_control::{CpuPool, LARGE_BYTES};
 use crate::request::{Head, body};
 use crate::response::Failure;
 use bytes::Bytes;
-use hyper::Method;
 use quorate_seams::sync::Mutex;
 use serde_json::Value;
 use std::sync::Arc;
@@ -14,7 +13,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DecodedBody(Option<Arc<Mutex<Option<Decoded>>>>);
 
-type Decoded = Result<Value, Failure>;
+type Decoded = Result<body::Sent, Failure>;
 
 impl DecodedBody {
     /// Decodes the body of a request if it is large. If it is an object, the original bytes are dropped: nobody needs
@@ -30,7 +29,7 @@ impl DecodedBody {
         }
         let (method, media_type) = (head.method.clone(), head.media_type.clone());
         let bytes = body.clone();
-        let content = cpu_pool.run(move || decode(&method, &media_type, &bytes)).await;
+        let content = cpu_pool.run(move || body::sent(&method, &media_type, &bytes)).await;
         if is_object && matches!(content, Some(Ok(_))) {
             *body = Bytes::new();
         }
@@ -40,20 +39,11 @@ impl DecodedBody {
     /// A copy of the decoded body, for code that inspects it before the request is handled.
     pub(crate) fn copy(&self) -> Option<Value> {
         let content = self.0.as_ref()?.lock();
-        content.as_ref()?.as_ref().ok().cloned()
+        content.as_ref()?.as_ref().ok().map(|sent| sent.value.clone())
     }
 
     /// Takes the decoded body; `None` if it was taken before.
     pub(crate) fn take(&self) -> Option<Decoded> {
         self.0.as_ref()?.lock().take()
-    }
-}
-
-/// Decodes a body as the handler of such a request does.
-fn decode(method: &Method, media_type: &str, bytes: &[u8]) -> Decoded {
-    match (method, media_type) {
-        (&Method::PATCH, "application/apply-patch+yaml") => body::yaml(bytes),
-        (&Method::PATCH, _) => body::json(bytes),
-        _ => body::object(media_type, bytes),
     }
 }

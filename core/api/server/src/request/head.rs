@@ -6,8 +6,9 @@ use crate::access::FieldSelector;
 use crate::response::{Failure, gzip};
 use crate::server::leader::NoLeader;
 use hyper::Method;
-use hyper::header::USER_AGENT;
+use hyper::header::{IF_NONE_MATCH, USER_AGENT};
 use hyper::http::request::Parts;
+use quorate_resources::{FieldError, FieldReason, GroupKind};
 
 /// What to do with unknown fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +29,8 @@ pub(crate) struct Head {
     user_agent: String,
     /// Whether to compress a large response.
     pub(crate) accepts_gzip: bool,
+    /// The entity tag of the client's copy of a document.
+    pub(crate) cached: Option<u64>,
     /// Set if the store has no leader.
     no_leader: Option<NoLeader>,
 }
@@ -35,7 +38,9 @@ pub(crate) struct Head {
 impl Head {
     pub(crate) fn parse(parts: &Parts) -> Result<Self, Failure> {
         let agent = parts.headers.get(USER_AGENT).and_then(|value| value.to_str().ok());
+        let tag = parts.headers.get(IF_NONE_MATCH).and_then(|value| value.to_str().ok());
         Ok(Self {
+            cached: tag.and_then(|tag| u64::from_str_radix(tag.trim_matches('"'), 16).ok()),
             query: Query::parse(parts.uri.query().unwrap_or_default()),
             path: parts.uri.path().to_owned(),
             accepted: media::accepted(&parts.headers).ok_or(Failure::NotAcceptable)?,
@@ -63,10 +68,33 @@ impl Head {
         FieldSelector::new(self.query.text("fieldSelector").unwrap_or_default())
     }
 
+    /// The error for a parameter that does not go with the others.
+    pub(crate) fn forbidden(&self, name: &str, message: &str) -> Failure {
+        self.invalid(FieldError::new(name, FieldReason::Forbidden, message))
+    }
+
+    /// The error for a parameter that has none of its values.
+    pub(crate) fn unsupported(&self, name: &str, text: &str, supported: &[&str]) -> Failure {
+        let message = format!("{text:?}: supported values: \"{}\"", supported.join("\", \""));
+        self.invalid(FieldError::new(name, FieldReason::NotSupported, message))
+    }
+
+    /// Kubernetes validates the parameters of a request as an object.
+    pub(crate) fn invalid(&self, cause: FieldError) -> Failure {
+        let options = match self.method {
+            Method::POST => "CreateOptions",
+            Method::PUT => "UpdateOptions",
+            Method::PATCH => "PatchOptions",
+            Method::DELETE => "DeleteOptions",
+            _ => "ListOptions",
+        };
+        Failure::invalid(GroupKind::new("meta.k8s.io", options), "", cause)
+    }
+
     pub(crate) fn dry_run(&self) -> Result<bool, Failure> {
         let mut asked = self.query.all("dryRun").filter(|text| !text.is_empty());
         match asked.find(|text| *text != "All") {
-            Some(text) => Err(Failure::parameter("dryRun", text, "must be All")),
+            Some(text) => Err(self.unsupported("dryRun", text, &["All"])),
             None => Ok(self.query.text("dryRun").is_some()),
         }
     }
@@ -77,7 +105,7 @@ impl Head {
             Some("Ignore") => Ok(Validation::Ignore),
             Some("Strict") => Ok(Validation::Strict),
             Some(text) => {
-                Err(Failure::parameter("fieldValidation", text, "must be Ignore, Warn or Strict"))
+                Err(self.unsupported("fieldValidation", text, &["Ignore", "Strict", "Warn"]))
             }
         }
     }

@@ -16,6 +16,8 @@ pub(crate) enum Encoding {
     #[default]
     Json,
     Yaml,
+    /// Handlers write JSON, which is [converted](crate::protobuf::response).
+    Protobuf,
 }
 
 /// How objects are presented.
@@ -38,6 +40,8 @@ pub(crate) enum Form {
 pub(crate) struct Accepted {
     pub(crate) encoding: Encoding,
     pub(crate) form: Form,
+    /// Whether the client accepts tables and nothing else.
+    pub(crate) needs_table: bool,
 }
 
 /// Parses the `Accept` header; `None` if nothing in it is supported.
@@ -46,17 +50,21 @@ pub(crate) fn accepted(headers: &HeaderMap) -> Option<Accepted> {
     if text.trim().is_empty() {
         return Some(Accepted::default());
     }
-    text.split(',').find_map(clause)
+    let clauses = || text.split(',').filter_map(clause);
+    // Objects are stored as JSON.
+    let chosen = clauses().min_by_key(|one| one.encoding == Encoding::Protobuf)?;
+    Some(Accepted { needs_table: clauses().all(|one| one.needs_table), ..chosen })
 }
 
 fn clause(text: &str) -> Option<Accepted> {
     let (kind, parameters) = split(text);
     if DOCUMENT.contains(&kind) {
-        return Some(Accepted { encoding: Encoding::Json, form: Form::Document });
+        return Some(Accepted { form: Form::Document, ..Accepted::default() });
     }
     let encoding = match kind {
         "application/json" | "*/*" | "application/*" => Encoding::Json,
         "application/yaml" => Encoding::Yaml,
+        crate::protobuf::MEDIA_TYPE => Encoding::Protobuf,
         _ => return None,
     };
     let of = |name: &str| {
@@ -76,7 +84,9 @@ fn clause(text: &str) -> Option<Accepted> {
         ("APIGroupDiscoveryList", "apidiscovery.k8s.io", "v2beta1") => Form::Groups("v2beta1"),
         _ => return None,
     };
-    Some(Accepted { encoding, form })
+    let is_encodable =
+        encoding != Encoding::Protobuf || matches!(form, Form::Object | Form::Partial(_));
+    is_encodable.then_some(Accepted { encoding, form, needs_table: matches!(form, Form::Table(_)) })
 }
 
 fn split(text: &str) -> (&str, Vec<(&str, &str)>) {
@@ -114,6 +124,7 @@ mod tests {
             of("application/vnd.kubernetes.protobuf,application/json"),
             Some(Accepted::default())
         );
+        assert_eq!(of("application/vnd.kubernetes.protobuf").unwrap().encoding, Encoding::Protobuf);
         assert_eq!(of("text/html"), None);
     }
 }

@@ -62,6 +62,8 @@ pub(crate) enum Route<'r> {
     OpenApi(String, String),
     /// Objects.
     Objects(Target<'r>),
+    /// The bindings of the pods in a namespace.
+    Bindings(String),
     /// A review. Reviews are answered and not stored.
     Review(ReviewTarget),
     /// A port of a pod or Service.
@@ -135,6 +137,7 @@ pub(crate) fn route<'r>(path: &str, registry: &'r Registry) -> Route<'r> {
             let target = ProxyTarget::parse(namespace, plural, name, path);
             target.map_or(Route::Nothing, Route::Proxy)
         }
+        ["api", "v1", "namespaces", namespace, "bindings"] => Route::Bindings(owned(namespace)),
         ["api", "v1", components::PLURAL, name @ ..] if name.len() < 2 => {
             Route::Components(name.first().map(owned))
         }

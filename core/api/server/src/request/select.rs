@@ -1,7 +1,8 @@
 //! Label and field selectors of requests.
 
-use crate::request::Query;
+use crate::request::{Query, Target};
 use crate::response::Failure;
+use crate::served::ServedVersion;
 use quorate_resources::{KindInfo, Object, Selector};
 use serde_json::Value;
 
@@ -27,12 +28,28 @@ impl Requirement {
 
 impl Selection {
     pub(crate) fn parse(query: &Query, info: &KindInfo) -> Result<Self, Failure> {
+        Self::in_version(query, info, None)
+    }
+
+    /// The selection of a request for objects, whose fields have the names of the requested version.
+    pub(crate) fn of(query: &Query, target: &Target<'_>) -> Result<Self, Failure> {
+        Self::in_version(query, target.info, target.served_version.as_ref())
+    }
+
+    fn in_version(
+        query: &Query,
+        info: &KindInfo,
+        served_version: Option<&ServedVersion>,
+    ) -> Result<Self, Failure> {
         let text = query.text("labelSelector").unwrap_or_default();
         let labels = Selector::parse(text)
             .map_err(|error| Failure::bad(format!("unable to parse requirement: {error}")))?;
-        let fields = fields(query.text("fieldSelector").unwrap_or_default())?;
-        for field in fields.iter().map(|requirement| requirement.field.as_str()) {
-            let common = matches!(field, "metadata.name" | "metadata.namespace");
+        let mut fields = fields(query.text("fieldSelector").unwrap_or_default())?;
+        for Requirement { field, .. } in &mut fields {
+            if let Some(served_version) = served_version {
+                served_version.to_stored_path(field);
+            }
+            let common = matches!(field.as_str(), "metadata.name" | "metadata.namespace");
             if !common && !info.is_selectable(field) {
                 let message = format!("field label not supported: {field}");
                 return Err(Failure::BadRequest(message));
@@ -83,6 +100,9 @@ fn field(object: &Object, path: &str) -> String {
         "metadata.namespace" => return object.metadata.namespace.clone().unwrap_or_default(),
         _ => {}
     }
+    // Selectors for Jobs have a name of their own for this field.
+    let path =
+        if path == "status.successful" && object.kind == "Job" { "status.succeeded" } else { path };
     match object.pointer(&format!("/{}", path.replace('.', "/"))) {
         Some(Value::String(text)) => text.clone(),
         Some(Value::Object(source)) => {
@@ -90,6 +110,7 @@ fn field(object: &Object, path: &str) -> String {
         }
         None | Some(Value::Null) => match path {
             "spec.unschedulable" | "spec.hostNetwork" => "false".to_owned(),
+            "status.succeeded" if object.kind == "Job" => "0".to_owned(),
             _ => String::new(),
         },
         Some(other) => other.to_string(),

@@ -5,7 +5,7 @@
 use crate::access::{Action, Target};
 use quorate_resources::ownership::Conflict;
 use quorate_resources::patch::PatchError;
-use quorate_resources::{Error, FieldError, FieldReason, GroupKind, Registry};
+use quorate_resources::{Error, FieldError, FieldReason, GroupKind, ObjectKey, Registry};
 use serde_json::{Map, Value, json};
 use thiserror::Error as ThisError;
 
@@ -87,6 +87,9 @@ pub(crate) enum Failure {
     /// The stored state does not allow the request.
     #[error("{0}")]
     Internal(String),
+    /// An applied configuration does not fit the schema. Kubernetes reports that with code 500 and no reason.
+    #[error("failed to create typed patch object: {}", .0.join(", "))]
+    Untyped(Vec<String>),
     /// Applied fields are owned by other managers.
     #[error("{}", apply_message(.0))]
     Apply(Vec<Conflict>),
@@ -95,6 +98,11 @@ pub(crate) enum Failure {
 impl Failure {
     pub(crate) fn bad(message: impl Into<String>) -> Self {
         Self::BadRequest(message.into())
+    }
+
+    /// An invalid object that is not stored, such as the options of a request.
+    pub(crate) fn invalid(kind: GroupKind, name: &str, cause: FieldError) -> Self {
+        Self::Objects(Error::Invalid { kind, key: ObjectKey::cluster(name), causes: vec![cause] })
     }
 
     pub(crate) fn parameter(name: &str, text: &str, rule: &str) -> Self {
@@ -120,6 +128,7 @@ impl Failure {
             Self::Future { .. } => (504, "Timeout"),
             Self::Disruption { .. } | Self::Busy => (429, "TooManyRequests"),
             Self::Internal(_) => (500, "InternalError"),
+            Self::Untyped(_) => (500, ""),
             Self::Apply(_) => (409, "Conflict"),
             Self::Unauthorized => (401, "Unauthorized"),
             Self::Forbidden { .. } => (403, "Forbidden"),
@@ -143,6 +152,9 @@ impl Failure {
             "kind": "Status", "apiVersion": "v1", "metadata": metadata,
             "status": "Failure", "message": message, "reason": reason, "code": code,
         });
+        if let (Self::Untyped(_), Some(fields)) = (self, status.as_object_mut()) {
+            fields.remove("reason");
+        }
         if !details.is_empty() {
             status["details"] = Value::Object(details);
         }

@@ -8,7 +8,7 @@ use futures::StreamExt;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Frame;
-use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER, WARNING};
+use hyper::header::{CONTENT_TYPE, ETAG, HeaderName, HeaderValue, RETRY_AFTER, WARNING};
 use hyper::{Response, StatusCode};
 use quorate_resources::{Error, Registry};
 use serde::Serialize;
@@ -48,6 +48,21 @@ pub(crate) fn text(code: u16, text: impl Into<Bytes>) -> Reply {
 /// Bytes of a media type.
 pub(crate) fn bytes(media_type: &'static str, bytes: Bytes) -> Reply {
     with(200, media_type, Full::new(bytes).boxed_unsync())
+}
+
+/// A document with its entity tag; without a body if that is the tag of the client's copy.
+pub(crate) fn tagged(
+    media_type: &'static str,
+    bytes: Bytes,
+    tag: u64,
+    cached: Option<u64>,
+) -> Reply {
+    let (code, bytes) = if cached == Some(tag) { (304, Bytes::new()) } else { (200, bytes) };
+    let mut reply = with(code, media_type, Full::new(bytes).boxed_unsync());
+    if let Ok(tag) = HeaderValue::from_str(&format!("\"{tag:016X}\"")) {
+        reply.headers_mut().insert(ETAG, tag);
+    }
+    reply
 }
 
 /// A value as JSON, also if the client accepts only YAML, because JSON is valid YAML.
@@ -107,7 +122,7 @@ pub(crate) fn pieces(
 
 fn media_type(encoding: Encoding) -> &'static str {
     match encoding {
-        Encoding::Json => "application/json",
+        Encoding::Json | Encoding::Protobuf => "application/json",
         Encoding::Yaml => "application/yaml",
     }
 }

@@ -13,6 +13,7 @@ use crate::storage::{DryRun, RangeVersion, RangeVersionCache, WatchCache};
 use quorate_resources::custom::{definition_kind, extended};
 use quorate_resources::schema::Schemas;
 use quorate_resources::{Error, Objects, PageRequest, Registry};
+use serde_json::Value;
 use std::sync::{Arc, OnceLock};
 
 /// Kinds, schemas and documents at one moment. Cloning is cheap.
@@ -93,11 +94,11 @@ impl Served {
                 let Some(custom) = &info.custom else { continue };
                 let reversed: Vec<&str> = info.group.rsplit('.').collect();
                 let name = format!("{}.{}.{}", reversed.join("."), info.version, info.kind);
-                schemas.add(name.clone(), custom.schema.clone());
+                schemas.add(name.clone(), described(&custom.schema, &schemas));
                 schemas.root(info.group_kind(), name);
                 for version in &custom.versions {
                     let name = format!("{}.{}.{}", reversed.join("."), version.name, info.kind);
-                    schemas.add(name, version.schema.clone());
+                    schemas.add(name, described(&version.schema, &schemas));
                 }
             }
             schemas
@@ -107,4 +108,16 @@ impl Served {
     pub(crate) fn documents(&self) -> &Documents {
         self.0.documents.get_or_init(|| Documents::new(self.registry(), self.schemas()))
     }
+}
+
+/// A schema whose `apiVersion`, `kind` and `metadata` are described like those of the built-in kinds.
+fn described(schema: &Value, built_in: &Schemas) -> Value {
+    let mut schema = schema.clone();
+    let pod = built_in.components().get("io.k8s.api.core.v1.Pod");
+    if let (Some(Value::Object(fields)), Some(pod)) = (schema.get_mut("properties"), pod) {
+        for name in ["apiVersion", "kind", "metadata"] {
+            fields.insert(name.to_owned(), pod["properties"][name].clone());
+        }
+    }
+    schema
 }

@@ -1,15 +1,19 @@
 //! Server-side apply.
 
-use super::change::{MAX_ATTEMPTS, manager, store, told};
-use super::incoming::{self, Incoming};
-use super::{approval, ephemeral, namespace, render};
+use super::change::{MAX_ATTEMPTS, after_update, store, told};
+use super::incoming::Incoming;
+use super::managed::manager;
+use super::{approval, ephemeral, incoming, namespace, render, status};
 use crate::access::{self, may_write};
-use crate::request::{Call, Target, body};
+use crate::request::{Call, Target};
 use crate::response::{Failure, Reply, reply};
 use crate::served::{Served, conversion};
 use quorate_resources::schema::drop_nulls;
-use quorate_resources::{Error, FieldError, Object, ObjectKey, ownership};
+use quorate_resources::{Error, FieldError, KindInfo, Object, ObjectKey, confusable, ownership};
 use serde_json::{Value, json};
+
+/// The most unknown fields that an error names.
+const MAX_REPORTED: usize = 100;
 
 /// Creates an object, or merges the applied configuration into the existing one.
 pub(super) async fn apply(
@@ -19,7 +23,7 @@ pub(super) async fn apply(
     key: &ObjectKey,
     part: &str,
 ) -> Result<Reply, Failure> {
-    let (config, mut warnings) = config(api, call, target, key).await?;
+    let (config, Incoming { object: sent, mut warnings }) = config(api, call, target, key).await?;
     let force = call.query.flag("force")?;
     let mut attempts = 0;
     loop {
@@ -27,13 +31,15 @@ pub(super) async fn apply(
         let outcome = once(api, call, target, key, part, &config, force).await;
         match outcome {
             Err(Failure::Objects(Error::Conflict { .. } | Error::AlreadyExists { .. }))
-                if attempts < MAX_ATTEMPTS
-                    && config.pointer("/metadata/resourceVersion").is_none() => {}
+                if attempts < MAX_ATTEMPTS && sent.metadata.resource_version.is_none() => {}
             Err(failure) => return Err(failure),
-            Ok(Outcome { object, code, changed }) => {
-                if changed && let Ok(config) = Object::from_value(config) {
-                    warnings.extend(told(api, &config));
-                }
+            Ok(Outcome { object, live }) => {
+                let told = if part.is_empty() { told(api, &sent) } else { Vec::new() };
+                let code = if live.is_some() { 200 } else { 201 };
+                warnings.extend(match live {
+                    Some(live) => after_update(told, &object, &live),
+                    None => told,
+                });
                 let answer = render::answer(api, call, target.info, object, code).await?;
                 return Ok(reply::warn(answer, &warnings));
             }
@@ -44,40 +50,42 @@ pub(super) async fn apply(
 /// The object after an apply.
 struct Outcome {
     object: Object,
-    code: u16,
-    /// Whether more than metadata and status is new.
-    changed: bool,
+    /// The object before; `None` if it was created.
+    live: Option<Object>,
 }
 
-/// The applied configuration, validated, and without defaults.
+/// The applied configuration without defaults: with its nulls and empty maps, which have owners, and as an object.
 async fn config(
     api: &Served,
     call: &Call,
     target: &Target<'_>,
     key: &ObjectKey,
-) -> Result<(Value, Vec<String>), Failure> {
+) -> Result<(Value, Incoming), Failure> {
+    let info = target.info;
     if call.query.text("fieldManager").is_none() {
-        return Err(Failure::bad(
-            "PatchOptions.meta.k8s.io is invalid: fieldManager: Required value: is required for apply patch",
-        ));
+        return Err(
+            call.invalid(FieldError::required("fieldManager", "is required for apply patch"))
+        );
     }
-    let mut value = call.decoded.take().unwrap_or_else(|| body::yaml(&call.body))?;
-    if value.pointer("/metadata/managedFields").is_some_and(|it| !it.is_null()) {
+    let mut sent = call.sent()?;
+    if sent.value.pointer("/metadata/managedFields").is_some_and(|it| !it.is_null()) {
         return Err(Failure::bad("metadata.managedFields must be nil"));
     }
-    if !target.info.keeps_nulls() {
-        drop_nulls(&mut value);
+    if info.evolves() {
+        drop_nulls(&mut sent.value);
     }
-    let live = match conversion::is_typed(call, target.info) {
+    let live = match conversion::is_typed(call, info) || info.keeps_nulls() {
         true => find(api, target, key).await?,
         false => None,
     };
-    let value = conversion::stored(api, call, target.info, value, live.as_ref()).await?;
-    let Incoming { object, warnings } = incoming::object(api, call, target, value)?;
-    let mut object = object;
-    if let Some(custom) = &target.info.custom {
-        custom.drop_nulls(&mut object);
+    let mut config = conversion::stored(api, call, info, sent.value, live.as_ref()).await?;
+    let unknown = incoming::prune_unknown(api, call, info, &mut config, live.as_ref())?;
+    // Another release of the application may know the fields.
+    if !info.evolves() {
+        fits_schema(api, info, &config, &unknown)?;
     }
+    let warnings = incoming::field_validation(call, info, &sent.duplicates, &unknown)?;
+    let mut object = incoming::parse(target, config.clone())?;
     if object.metadata.name.is_empty() {
         object.metadata.name.clone_from(&key.name);
     }
@@ -86,7 +94,27 @@ async fn config(
         let fault = FieldError::invalid("metadata.name", message);
         return Err(Failure::bad(fault.to_string()));
     }
-    Ok((json!(object), warnings))
+    config["metadata"]["name"] = json!(key.name);
+    config["metadata"]["namespace"] = json!(object.metadata.namespace);
+    Ok((config, Incoming { object, warnings }))
+}
+
+/// Fails unless each field of a configuration can have an owner.
+fn fits_schema(
+    api: &Served,
+    info: &KindInfo,
+    config: &Value,
+    unknown: &[String],
+) -> Result<(), Failure> {
+    let undeclared = |path: &String| {
+        format!(".{path}: field not declared in schema{}", confusable::advice(path))
+    };
+    let mut faults: Vec<String> = unknown.iter().take(MAX_REPORTED).map(undeclared).collect();
+    if let Some(schema) = api.schemas().of(&info.group_kind()) {
+        // Some fields in the schemas of definitions have several types, which their own schema does not say.
+        faults.extend(ownership::check(config, schema, info.group != "apiextensions.k8s.io"));
+    }
+    if faults.is_empty() { Ok(()) } else { Err(Failure::Untyped(faults)) }
 }
 
 async fn find(api: &Served, target: &Target<'_>, key: &ObjectKey) -> Result<Option<Object>, Error> {
@@ -117,7 +145,11 @@ async fn once(
     };
     let before = upgraded.as_ref().or(live.as_ref()).map_or(Value::Null, |live| json!(live));
     let entries = live.as_ref().map(|it| it.metadata.managed_fields.clone()).unwrap_or_default();
-    let manager = manager(api, call, target.info, part);
+    let mut manager = manager(api, call, target.info, part);
+    if target.info.custom.is_none() {
+        // The configuration was converted, and its fields may have other names.
+        manager.api_version = target.info.api_version();
+    }
     let schema = api.schemas().of(&kind);
     let (merged, entries) = ownership::apply(entries, &before, config, schema, &manager, force)
         .map_err(Failure::Apply)?;
@@ -129,9 +161,9 @@ async fn once(
             namespace::confine(target.info, part, &mut object, &live);
             let now = api.objects(false).seams().clock.wall();
             approval::confine(target.info, part, call, &mut object, &live, now);
+            status::confine(target.info, part, &mut object, &live);
             let object = store(api, call, target.info, part, object, &live).await?;
-            let changed = object.metadata.generation != live.metadata.generation;
-            Ok(Outcome { object, code: 200, changed })
+            Ok(Outcome { object, live: Some(live) })
         }
         None => {
             call.caller.may(&creation(target, key)).await?;
@@ -142,7 +174,7 @@ async fn once(
             if dry_run {
                 created.metadata.resource_version = None;
             }
-            Ok(Outcome { object: created, code: 201, changed: true })
+            Ok(Outcome { object: created, live: None })
         }
     }
 }

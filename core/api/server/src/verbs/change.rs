@@ -1,15 +1,13 @@
 //! Changes objects: reads, edits, and writes them if they are unchanged since.
 
 use super::incoming::Incoming;
-use super::{approval, ephemeral, incoming, namespace, render, undecodable};
+use super::{approval, ephemeral, incoming, managed, namespace, render, status, undecodable};
 use crate::access::may_write;
 use crate::request::{Call, Target};
 use crate::response::{Failure, Reply, reply};
 use crate::served::{Served, conversion};
-use quorate_resources::ownership::{ManagedFields, Manager, write};
-use quorate_resources::{Change, Error, KindInfo, Object, ObjectKey, timestamp};
+use quorate_resources::{Change, Error, KindInfo, Object, ObjectKey};
 use serde_json::{Value, json};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 /// How often a change is attempted when others change the object at the same time.
@@ -23,13 +21,13 @@ pub(super) async fn put(
     key: &ObjectKey,
     part: &str,
 ) -> Result<Reply, Failure> {
-    let body = call.object()?;
+    let sent = call.sent()?;
     let replace = |present: &Value| {
-        let mut next = body.clone();
+        let mut next = sent.value.clone();
         quorate_kinds::keep_given(&mut next, present);
         Ok(next)
     };
-    let (object, warnings) = edit(api, call, target, key, part, replace).await?;
+    let (object, warnings) = edit(api, call, target, key, part, &sent.duplicates, replace).await?;
     let answer = render::answer(api, call, target.info, object, 200).await?;
     Ok(reply::warn(answer, &warnings))
 }
@@ -42,6 +40,7 @@ pub(super) async fn edit(
     target: &Target<'_>,
     key: &ObjectKey,
     part: &str,
+    duplicates: &[String],
     change: impl Fn(&Value) -> Result<Value, Failure>,
 ) -> Result<(Object, Vec<String>), Failure> {
     let kind = target.info.group_kind();
@@ -56,7 +55,7 @@ pub(super) async fn edit(
             Some(object) => Incoming { object, warnings: Vec::new() },
             None => {
                 let sent = conversion::received(api, call, target.info, changed, Some(&live));
-                incoming::object(api, call, target, sent.await?)?
+                incoming::object(api, call, target, sent.await?, duplicates, Some(&live))?
             }
         };
         let own = live.metadata.resource_version;
@@ -68,21 +67,18 @@ pub(super) async fn edit(
         namespace::confine(target.info, part, &mut object, &live);
         let now = api.objects(false).seams().clock.wall();
         approval::confine(target.info, part, call, &mut object, &live, now);
+        status::confine(target.info, part, &mut object, &live);
         let told = if part.is_empty() { told(api, &object) } else { Vec::new() };
         if given.is_none() {
             object.metadata.resource_version = own;
         }
-        let manager = manager(api, call, target.info, part);
-        let base = std::mem::take(&mut object.metadata.managed_fields);
-        let base = if base.is_empty() { live.metadata.managed_fields.clone() } else { base };
-        object.metadata.managed_fields = owned(api, target.info, base, &before, &object, &manager);
+        let owners = managed::owners(api, call, target.info, part, Some(&live), &object);
+        object.metadata.managed_fields = owners;
         match store(api, call, target.info, part, object, &live).await {
             Err(Failure::Objects(Error::Conflict { .. })) if !pinned && attempts < MAX_ATTEMPTS => {
             }
             Ok(stored) => {
-                if stored.metadata.generation != live.metadata.generation {
-                    warnings.extend(told);
-                }
+                warnings.extend(after_update(told, &stored, &live));
                 return Ok((stored, warnings));
             }
             Err(failure) => return Err(failure),
@@ -90,7 +86,18 @@ pub(super) async fn edit(
     }
 }
 
-/// Warnings about the content of an object. The client gets them only if the content has changed.
+/// Those of the warnings about the content of an object that the client gets after an update.
+pub(super) fn after_update(mut told: Vec<String>, stored: &Object, live: &Object) -> Vec<String> {
+    let generation = stored.metadata.generation;
+    let is_pod = stored.api_version == "v1" && stored.kind == "Pod";
+    if is_pod || (generation.is_some() && generation == live.metadata.generation) {
+        return Vec::new();
+    }
+    told.retain(|warning| !warning.starts_with("metadata.name:"));
+    told
+}
+
+/// Warnings about the content of an object.
 pub(super) fn told(api: &Served, object: &Object) -> Vec<String> {
     let kind = api.registry().kind(&object.group_kind());
     match kind.is_some_and(|info| info.custom.is_some()) {
@@ -134,30 +141,4 @@ fn same_name(object: &Object, key: &ObjectKey) -> Result<(), Failure> {
         "the name of the object ({name}) does not match the name on the URL ({})",
         key.name
     )))
-}
-
-/// The manager of the written fields.
-pub(super) fn manager(api: &Served, call: &Call, info: &KindInfo, part: &str) -> Manager {
-    Manager {
-        name: call.manager(),
-        api_version: info.api_version(),
-        subresource: part.to_owned(),
-        now: timestamp::format(api.objects(false).seams().clock.wall()),
-    }
-}
-
-/// The owners of fields after a write, including defaults.
-pub(super) fn owned(
-    api: &Served,
-    info: &KindInfo,
-    entries: Vec<ManagedFields>,
-    before: &Value,
-    after: &Object,
-    manager: &Manager,
-) -> Vec<ManagedFields> {
-    let mut after = after.clone();
-    // The function that sets the defaults relies on the kind's type. The write reports what does not fit it.
-    drop(catch_unwind(AssertUnwindSafe(|| info.fill(&mut after))));
-    let schema = api.schemas().of(&info.group_kind());
-    write(entries, before, &json!(after), schema, manager)
 }

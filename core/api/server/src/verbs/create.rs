@@ -1,12 +1,11 @@
 //! Creating objects.
 
-use super::change::{manager, owned, told};
-use super::{approval, incoming, render};
+use super::change::told;
+use super::{approval, incoming, managed, render};
 use crate::access::may_write;
 use crate::request::{Call, Target};
 use crate::response::{Failure, Reply, reply};
 use crate::served::{Served, conversion};
-use serde_json::Value;
 
 pub(super) async fn create(
     api: &Served,
@@ -14,8 +13,9 @@ pub(super) async fn create(
     target: &Target<'_>,
 ) -> Result<Reply, Failure> {
     let dry_run = call.dry_run()?;
-    let sent = conversion::received(api, call, target.info, call.object()?, None).await?;
-    let mut incoming = incoming::object(api, call, target, sent)?;
+    let sent = call.sent()?;
+    let value = conversion::received(api, call, target.info, sent.value, None).await?;
+    let mut incoming = incoming::object(api, call, target, value, &sent.duplicates, None)?;
     incoming.object.metadata.managed_fields.clear();
     // Accepts the manifest of an existing object: `kubectl get -o yaml | kubectl create -f -`.
     incoming.object.metadata.resource_version = None;
@@ -26,8 +26,7 @@ pub(super) async fn create(
         return Err(failure);
     }
     incoming.warnings.extend(told(api, &incoming.object));
-    let manager = manager(api, call, target.info, "");
-    let entries = owned(api, target.info, Vec::new(), &Value::Null, &incoming.object, &manager);
+    let entries = managed::owners(api, call, target.info, "", None, &incoming.object);
     incoming.object.metadata.managed_fields = entries;
     may_write(&call.caller, target.info, &incoming.object, None).await?;
     let mut created = call.writing(api, "", dry_run).create(incoming.object).await?;

@@ -104,12 +104,11 @@ pub(super) async fn collection(
     target: &Target<'_>,
 ) -> Result<Reply, Failure> {
     let options = options(call)?;
-    let selection = Selection::parse(&call.query, target.info)?;
+    let selection = Selection::of(&call.query, target)?;
     let kind = target.info.group_kind();
     let dry_run = is_dry(call)?;
     let (revision, found) = list::all(api, target, &selection).await?;
     for object in &found {
-        namespace::may_go(target.info, &object.key())?;
         match remove(api, call, &kind, &object.key(), options.clone(), dry_run).await {
             Ok(_) | Err(Failure::Objects(Error::NotFound { .. })) => {}
             Err(failure) => return Err(failure),
@@ -173,8 +172,8 @@ pub(super) fn from_value(value: &Value, call: &Call) -> Result<DeleteOptions, Fa
         Some("Foreground") => Propagation::Foreground,
         Some("Orphan") => Propagation::Orphan,
         Some(text) => {
-            let rule = "must be Background, Foreground or Orphan";
-            return Err(Failure::parameter("propagationPolicy", text, rule));
+            let supported = ["Foreground", "Background", "Orphan"];
+            return Err(call.unsupported("propagationPolicy", text, &supported));
         }
     };
     let condition =

@@ -1,12 +1,14 @@
 //! Reads objects from clients.
 
-use crate::request::{Call, Target, Validation};
+use crate::request::{Call, Target, Validation, body};
 use crate::response::Failure;
 use crate::served::Served;
-use quorate_resources::schema::{fill_texts, prune};
-use quorate_resources::{Error, KindInfo, Object, confusable};
+use hyper::Method;
+use quorate_resources::schema::{fill_texts, prune, prune_structural};
+use quorate_resources::{Error, FieldError, KindInfo, Object, confusable};
 use quorate_types::limits::MAX_OBJECT_BYTES;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// An object, and warnings for its sender.
 #[derive(Debug)]
@@ -15,20 +17,47 @@ pub(super) struct Incoming {
     pub(super) warnings: Vec<String>,
 }
 
-/// Checks kind, unknown fields and namespace.
+/// Checks kind, unknown and duplicate fields, and namespace. `live` is the object that it replaces.
 pub(super) fn object(
     api: &Served,
     call: &Call,
     target: &Target<'_>,
     mut value: Value,
+    duplicates: &[String],
+    live: Option<&Object>,
 ) -> Result<Incoming, Failure> {
-    let info = target.info;
-    if let Some(served_version) = &call.served_version {
-        served_version.to_stored(&mut value);
+    let unknown = prune_unknown(api, call, target.info, &mut value, live)?;
+    let mut warnings = field_validation(call, target.info, duplicates, &unknown)?;
+    let mut object = parse(target, value)?;
+    warnings.extend(distinct_owners(&mut object));
+    Ok(Incoming { object, warnings })
+}
+
+/// Removes repeated owner references, and returns a warning if there were any.
+fn distinct_owners(object: &mut Object) -> Option<String> {
+    let owners = &mut object.metadata.owner_references;
+    if owners.len() < 2 {
+        return None;
     }
-    identify(info, &mut value)?;
-    info.rename_fields(&mut value);
-    let warnings = known_fields(api, call, info, &mut value)?;
+    let (mut seen, mut uids) = (BTreeSet::new(), Vec::new());
+    owners.retain(|owner| {
+        let is_new = seen.insert(json!(owner).to_string());
+        uids.extend((!is_new).then(|| owner.uid.to_string()));
+        is_new
+    });
+    (!uids.is_empty()).then(|| {
+        format!(
+            ".metadata.ownerReferences contains duplicate entries; API server dedups owner references in \
+             1.20+, and may reject such requests as early as 1.24; please fix your requests; duplicate \
+             UID(s) observed: {}",
+            uids.join(", ")
+        )
+    })
+}
+
+/// The object in a value whose unknown fields are removed, in the namespace of the request.
+pub(super) fn parse(target: &Target<'_>, value: Value) -> Result<Object, Failure> {
+    let info = target.info;
     let bytes = least_bytes(&value);
     let mut object =
         Object::from_value(value).map_err(|fault| undecodable(info, &fault.to_string()))?;
@@ -48,7 +77,7 @@ pub(super) fn object(
     if !info.namespaced {
         object.metadata.namespace = None;
     }
-    Ok(Incoming { object, warnings })
+    Ok(object)
 }
 
 /// The minimum size of a value in the store.
@@ -100,28 +129,51 @@ fn identify(info: &KindInfo, value: &mut Value) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Removes unknown fields, and warns or fails as the client has requested.
-fn known_fields(
+/// Converts a value to the stored version, removes its unknown fields, and returns their paths.
+pub(super) fn prune_unknown(
     api: &Served,
     call: &Call,
     info: &KindInfo,
     value: &mut Value,
+    live: Option<&Object>,
 ) -> Result<Vec<String>, Failure> {
+    if let Some(served_version) = &call.served_version {
+        served_version.to_stored(value);
+    }
+    identify(info, value)?;
+    info.rename_fields(value);
     let Some(schema) = api.schemas().of(&info.group_kind()) else { return Ok(Vec::new()) };
     if info.custom.is_none() {
         fill_texts(schema, value);
     }
-    let unknown = prune(schema, value);
-    let texts =
+    // Earlier versions stored anything in objects whose schema names no fields. That is not taken away.
+    let is_pruned = |live: &Object| prune_structural(schema, &mut json!(live)).is_empty();
+    match info.keeps_nulls() && live.is_none_or(is_pruned) {
+        true => Ok(prune_structural(schema, value)),
+        false => Ok(prune(schema, value)),
+    }
+}
+
+/// Warns about duplicate and unknown fields, or fails, as the client has requested.
+pub(super) fn field_validation(
+    call: &Call,
+    info: &KindInfo,
+    duplicates: &[String],
+    unknown: &[String],
+) -> Result<Vec<String>, Failure> {
+    let unknown =
         unknown.iter().map(|path| format!("unknown field {path:?}{}", confusable::advice(path)));
+    let texts: Vec<String> = duplicates.iter().cloned().chain(unknown).collect();
     match call.validation()? {
         Validation::Ignore => Ok(Vec::new()),
-        Validation::Warn => Ok(texts.collect()),
-        Validation::Strict if unknown.is_empty() => Ok(Vec::new()),
-        Validation::Strict => {
-            let texts: Vec<String> = texts.collect();
-            Err(undecodable(info, &format!("strict decoding error: {}", texts.join(", "))))
+        Validation::Strict if !texts.is_empty() => {
+            let reason = format!("strict decoding error: {}", texts.join(", "));
+            Err(match call.method == Method::PATCH && call.media_type != body::APPLY {
+                true => call.invalid(FieldError::invalid("patch", reason)),
+                false => undecodable(info, &reason),
+            })
         }
+        Validation::Strict | Validation::Warn => Ok(texts),
     }
 }
 

@@ -94,7 +94,16 @@ async fn options(
 ) -> Result<ListOptions, Failure> {
     let rule = call.query.text("resourceVersionMatch");
     let version = version(call)?;
+    if call.query.text("sendInitialEvents").is_some() {
+        return Err(call.forbidden("sendInitialEvents", "sendInitialEvents is forbidden for list"));
+    }
+    let forbidden = |reason: &str| {
+        Err(call.forbidden("resourceVersionMatch", &format!("resourceVersionMatch {reason}")))
+    };
     if let Some(text) = call.query.text("continue") {
+        if rule.is_some() {
+            return forbidden("is forbidden when continue is provided");
+        }
         let token = Token::parse(text, prefix)?;
         if version.is_some_and(|version| version.0 > 0) {
             return Err(Failure::bad("resourceVersion and continue must not be given together"));
@@ -112,14 +121,10 @@ async fn options(
         consistency: Consistency::Linearizable,
     };
     match (version, rule) {
-        (None, Some(rule)) => {
-            let reason = "is not allowed without a resourceVersion";
-            Err(Failure::parameter("resourceVersionMatch", rule, reason))
-        }
+        (None, Some(_)) => forbidden("is forbidden unless resourceVersion is provided"),
         (None, None) => Ok(now),
         (Some(Revision(0)), Some("Exact")) => {
-            let reason = "must not be Exact for resourceVersion 0";
-            Err(Failure::parameter("resourceVersionMatch", "Exact", reason))
+            forbidden("\"exact\" is forbidden for resourceVersion \"0\"")
         }
         (Some(Revision(0)), _) => Ok(ListOptions { consistency: Consistency::Serializable, ..now }),
         (Some(version), Some("Exact")) => {
@@ -137,17 +142,17 @@ async fn options(
             Ok(now)
         }
         (Some(_), Some(text)) => {
-            Err(Failure::parameter("resourceVersionMatch", text, "must be Exact or NotOlderThan"))
+            Err(call.unsupported("resourceVersionMatch", text, &["Exact", "NotOlderThan"]))
         }
     }
 }
 
 /// Lists objects.
 pub(super) async fn list(api: &Served, call: &Call, target: &Target<'_>) -> Result<Reply, Failure> {
-    let selection = Selection::parse(&call.query, target.info)?;
+    let selection = Selection::of(&call.query, target)?;
     let limit = call.query.number("limit")?.unwrap_or(0);
-    let limit = usize::try_from(limit)
-        .map_err(|_| Failure::parameter("limit", &limit.to_string(), "must not be negative"))?;
+    // As in Kubernetes, a negative limit is none.
+    let limit = usize::try_from(limit).unwrap_or(0);
     let options = options(api, call, &prefix(target), limit).await?;
     if limit == 0 && one_key(target, &selection).is_none() {
         let whole =

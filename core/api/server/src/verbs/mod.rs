@@ -10,25 +10,32 @@ mod ephemeral;
 mod eviction;
 mod incoming;
 mod list;
+mod managed;
 mod namespace;
 mod patch;
 mod pods;
 mod render;
 mod review;
 mod scale;
+mod status;
 mod streaming_list;
 mod token;
 mod token_request;
 mod undecodable;
 mod watch;
 
+pub(crate) use pods::bindings;
 pub(crate) use review::{REVIEWS, Review, review};
 
-use crate::request::{Call, Target};
+use crate::protobuf;
+use crate::request::{Call, Encoding, Target};
 use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use hyper::Method;
 use quorate_resources::ObjectKey;
+
+const ENDPOINTS_DEPRECATED: &str =
+    "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice";
 
 /// Handles a request for objects, and warns about deprecated API versions.
 pub(crate) async fn objects(
@@ -36,12 +43,28 @@ pub(crate) async fn objects(
     call: &Call,
     target: &Target<'_>,
 ) -> Result<Reply, Failure> {
-    let answer = answer(api, call, target).await?;
+    if call.accepted.encoding == Encoding::Protobuf && target.info.custom.is_some() {
+        return Err(Failure::NotAcceptable);
+    }
+    let answer = encoded(call, answer(api, call, target).await?).await?;
     let version =
         target.served_version.as_ref().map_or(&*target.info.version, |served| &*served.version);
     let custom = target.info.custom.as_ref();
     let deprecation = custom.and_then(|custom| custom.deprecations.get(version)).cloned();
+    let is_endpoints = target.info.group.is_empty() && target.info.kind == "Endpoints";
+    let deprecation = deprecation.or_else(|| is_endpoints.then(|| ENDPOINTS_DEPRECATED.to_owned()));
     Ok(reply::warn(answer, deprecation.as_slice()))
+}
+
+/// A response in the encoding that the client has requested.
+async fn encoded(call: &Call, answer: Reply) -> Result<Reply, Failure> {
+    match call.accepted.encoding {
+        Encoding::Protobuf if call.method == Method::GET && call.query.flag("watch")? => {
+            Ok(protobuf::response::watch(answer))
+        }
+        Encoding::Protobuf => protobuf::response::whole(answer).await,
+        Encoding::Json | Encoding::Yaml => Ok(answer),
+    }
 }
 
 async fn answer(api: &Served, call: &Call, target: &Target<'_>) -> Result<Reply, Failure> {
@@ -91,7 +114,9 @@ async fn collection(api: &Served, call: &Call, target: &Target<'_>) -> Result<Re
         Method::GET if call.query.flag("watch")? => watch::watch(api, call, target, None).await,
         Method::GET => list::list(api, call, target).await,
         Method::POST if scoped => create::create(api, call, target).await,
-        Method::DELETE if scoped => delete::collection(api, call, target).await,
+        Method::DELETE if scoped && !namespace::is_one(target.info) => {
+            delete::collection(api, call, target).await
+        }
         _ => Err(Failure::NoSuchVerb),
     }
 }

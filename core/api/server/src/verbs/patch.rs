@@ -21,14 +21,18 @@ pub(super) enum Patch {
 }
 
 impl Patch {
-    pub(super) fn read(call: &Call) -> Result<Self, Failure> {
+    /// The patch in a request, and the messages about its duplicate fields.
+    pub(super) fn read(call: &Call) -> Result<(Self, Vec<String>), Failure> {
+        if call.query.text("force").is_some() && call.media_type != body::APPLY {
+            return Err(call.forbidden("force", "may not be specified for non-apply patch"));
+        }
         let form = match call.media_type.as_str() {
             "application/json-patch+json" => Self::Json,
             "application/merge-patch+json" => Self::Merge,
             "application/strategic-merge-patch+json" => Self::Strategic,
             _ => return Err(Failure::MediaType { accepted: PATCH_TYPES }),
         };
-        call.decoded.take().unwrap_or_else(|| body::json(&call.body)).map(form)
+        call.sent().map(|sent| (form(sent.value), sent.duplicates))
     }
 
     pub(super) fn apply(
@@ -58,17 +62,17 @@ pub(super) async fn patch(
     key: &ObjectKey,
     part: &str,
 ) -> Result<Reply, Failure> {
-    if call.media_type == "application/apply-patch+yaml" {
+    if call.media_type == body::APPLY {
         return apply::apply(api, call, target, key, part).await;
     }
-    let patch = Patch::read(call)?;
+    let (patch, duplicates) = Patch::read(call)?;
     let schema = api.schemas().of(&target.info.group_kind());
     let known = schema.is_some() && target.info.custom.is_none();
     if matches!(patch, Patch::Strategic(_)) && !known {
         return Err(Failure::MediaType { accepted: PATCH_TYPES });
     }
     let edit = |live: &Value| patch.apply(live, schema);
-    let (object, warnings) = change::edit(api, call, target, key, part, edit).await?;
+    let (object, warnings) = change::edit(api, call, target, key, part, &duplicates, edit).await?;
     let answer = render::answer(api, call, target.info, object, 200).await?;
     Ok(reply::warn(answer, &warnings))
 }

@@ -4,7 +4,8 @@ use super::change;
 use crate::request::{Call, Target};
 use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
-use quorate_resources::ObjectKey;
+use hyper::Method;
+use quorate_resources::{FieldError, GroupKind, ObjectKey};
 use serde_json::{Value, json};
 
 /// The response to a successful request.
@@ -21,10 +22,34 @@ pub(super) async fn bind(
     target: &Target<'_>,
     key: &ObjectKey,
 ) -> Result<Reply, Failure> {
+    assign(api, call, target, key, &call.object()?).await
+}
+
+/// Binds the pod that the body names: the older form of the request.
+pub(crate) async fn bindings(api: &Served, call: &Call, namespace: &str) -> Result<Reply, Failure> {
+    if call.method != Method::POST {
+        return Err(Failure::NoSuchVerb);
+    }
+    let info = api.registry().by_plural("", "v1", "pods").ok_or(Failure::NoSuchPath)?;
     let binding = call.object()?;
+    let name = binding["metadata"]["name"].as_str().unwrap_or_default();
+    let key = ObjectKey::namespaced(namespace, name);
+    let (namespace, name) = (key.namespace.clone(), Some(key.name.clone()));
+    let target = Target { info, namespace, name, subresource: None, served_version: None };
+    assign(api, call, &target, &key, &binding).await
+}
+
+async fn assign(
+    api: &Served,
+    call: &Call,
+    target: &Target<'_>,
+    key: &ObjectKey,
+    binding: &Value,
+) -> Result<Reply, Failure> {
     let node = binding.pointer("/target/name").and_then(Value::as_str).unwrap_or_default();
     if node.is_empty() {
-        return Err(Failure::bad("Binding is invalid: target.name: Required value: name the node"));
+        let cause = FieldError::required("target.name", "name the node");
+        return Err(Failure::invalid(GroupKind::new("", "Binding"), &key.name, cause));
     }
     let edit = |live: &Value| {
         if let Some(reason) = obstacle(live) {
@@ -38,7 +63,7 @@ pub(super) async fn bind(
         pod["spec"]["nodeName"] = json!(node);
         Ok(pod)
     };
-    change::edit(api, call, target, key, "", edit).await?;
+    change::edit(api, call, target, key, "", &[], edit).await?;
     Ok(reply::value(201, &done(), call.accepted.encoding))
 }
 

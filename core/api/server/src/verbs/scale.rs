@@ -6,7 +6,8 @@ use crate::request::{Call, Target};
 use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use hyper::Method;
-use quorate_resources::{Object, ObjectKey, ScalePaths};
+use quorate_resources::schema::drop_nulls;
+use quorate_resources::{FieldError, GroupKind, Object, ObjectKey, ScalePaths, canonical};
 use serde_json::{Map, Value, json};
 
 pub(super) async fn scale(
@@ -21,15 +22,15 @@ pub(super) async fn scale(
         Method::PUT => {
             let wanted = call.object()?;
             let edit = |live: &Value| scaled(live, &wanted, paths);
-            change::edit(api, call, target, key, "scale", edit).await?.0
+            change::edit(api, call, target, key, "scale", &[], edit).await?.0
         }
         Method::PATCH => {
-            let patch = Patch::read(call)?;
+            let (patch, _) = Patch::read(call)?;
             let edit = |live: &Value| {
                 let wanted = patch.apply(&of_value(live, paths)?, None)?;
                 scaled(live, &wanted, paths)
             };
-            change::edit(api, call, target, key, "scale", edit).await?.0
+            change::edit(api, call, target, key, "scale", &[], edit).await?.0
         }
         _ => return Err(Failure::NoSuchVerb),
     };
@@ -38,14 +39,17 @@ pub(super) async fn scale(
 
 fn of_value(live: &Value, paths: &ScalePaths) -> Result<Value, Failure> {
     let object = Object::from_value(live.clone()).map_err(|it| Failure::bad(it.to_string()))?;
-    Ok(view(&object, paths))
+    let mut scale = view(&object, paths);
+    // A JSON patch may replace the number, even if it is zero.
+    scale["spec"]["replicas"] = object.pointer(&paths.spec_replicas).cloned().unwrap_or(json!(0));
+    Ok(scale)
 }
 
 /// The `Scale` object for an object.
 fn view(object: &Object, paths: &ScalePaths) -> Value {
     let metadata = &object.metadata;
     let number = |pointer: &str| object.pointer(pointer).and_then(Value::as_i64).unwrap_or(0);
-    json!({
+    let mut scale = json!({
         "kind": "Scale", "apiVersion": "autoscaling/v1",
         "metadata": {
             "name": metadata.name, "namespace": metadata.namespace, "uid": metadata.uid,
@@ -57,7 +61,10 @@ fn view(object: &Object, paths: &ScalePaths) -> Value {
             "replicas": number(&paths.status_replicas),
             "selector": selector(object.pointer(&paths.selector)),
         },
-    })
+    });
+    canonical::canonicalize_value(&mut scale);
+    drop_nulls(&mut scale);
+    scale
 }
 
 /// A label selector as text: it may be a text already, a selector, or only labels.
@@ -92,11 +99,19 @@ fn expression(expression: &Value) -> String {
 /// The object with another number of replicas.
 fn scaled(live: &Value, wanted: &Value, paths: &ScalePaths) -> Result<Value, Failure> {
     let replicas = match wanted.pointer("/spec/replicas") {
-        None => 0,
-        Some(value) => value.as_i64().filter(|number| *number >= 0).ok_or_else(|| {
-            Failure::bad(format!("Scale is invalid: spec.replicas: Invalid value: {value}: must be a number and not negative"))
+        None | Some(Value::Null) => 0,
+        Some(value) => value.as_i64().ok_or_else(|| {
+            Failure::bad(format!(
+                "Scale cannot be handled: spec.replicas is {value}, not an integer"
+            ))
         })?,
     };
+    if replicas < 0 {
+        let message = format!("{replicas}: must be greater than or equal to 0");
+        let name = live["metadata"]["name"].as_str().unwrap_or_default();
+        let kind = GroupKind::new("autoscaling", "Scale");
+        return Err(Failure::invalid(kind, name, FieldError::invalid("spec.replicas", message)));
+    }
     let mut next = live.clone();
     if let Some(version) = wanted.pointer("/metadata/resourceVersion").filter(|it| !it.is_null()) {
         next["metadata"]["resourceVersion"] = version.clone();

@@ -61,12 +61,13 @@ impl Options {
         match (asked, rule) {
             (true, Some("NotOlderThan")) | (false, None) => {}
             (true, _) => {
-                let message = "resourceVersionMatch must be NotOlderThan with sendInitialEvents";
-                return Err(Failure::bad(message));
+                let message =
+                    "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan";
+                return Err(call.forbidden("resourceVersionMatch", message));
             }
             (false, Some(_)) => {
                 let message = "resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided";
-                return Err(Failure::bad(message));
+                return Err(call.forbidden("resourceVersionMatch", message));
             }
         }
         let now = version.is_none_or(|version| version == Revision::NONE);
@@ -92,7 +93,7 @@ pub(super) async fn watch(
 ) -> Result<Reply, Failure> {
     let options = Options::parse(call)?;
     call.require_leader()?;
-    let mut selection = Selection::parse(&call.query, target.info)?;
+    let mut selection = Selection::of(&call.query, target)?;
     if let Some(name) = name {
         selection = selection.with_name(name);
     }

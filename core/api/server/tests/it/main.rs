@@ -12,6 +12,7 @@ mod approval;
 mod captured_logs;
 mod client;
 mod compatibility;
+mod conventions;
 mod corpus;
 mod definitions;
 mod flow_control;

@@ -124,7 +124,7 @@ async fn node(objects: &Objects) {
         }],
         "addresses": [{ "type": "InternalIP", "address": "10.1.0.1" }],
         "nodeInfo": {
-            "kubeletVersion": "v1.32.0", "osImage": "Linux", "kernelVersion": "6.1",
+            "kubeletVersion": "v1.34.0", "osImage": "Linux", "kernelVersion": "6.1",
             "containerRuntimeVersion": "process://1", "architecture": "amd64", "bootID": "b",
             "kubeProxyVersion": "", "machineID": "m", "operatingSystem": "linux", "systemUUID": "s",
         },

@@ -239,9 +239,8 @@ impl Autoscalers {
 
 /// Whether the desired state of the autoscaler has changed.
 fn wants_something_else(change: &CacheChange) -> bool {
-    let generation =
-        |object: &Option<Arc<Object>>| object.as_ref().map(|it| it.metadata.generation);
-    generation(&change.old) != generation(&change.new)
+    let [old, new] = [&change.old, &change.new].map(|it| it.as_ref().map(|it| it.body.get("spec")));
+    old != new
 }
 
 /// Limits the result of the scaling behavior to the bounds, and reports what has limited it.

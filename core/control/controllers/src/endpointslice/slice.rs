@@ -36,7 +36,8 @@ impl Slice {
     /// A stored slice. The caller has to count its pods.
     pub(super) fn read(object: &Object) -> Self {
         let family = object.pointer("/addressType").and_then(Value::as_str).unwrap_or_default();
-        let ports = object.pointer("/ports").cloned().unwrap_or_default();
+        let ports = object.pointer("/ports").filter(|ports| ports.is_array());
+        let ports = ports.cloned().unwrap_or(Value::Array(Vec::new()));
         let mut slice = Self::new(Group { family: family.to_owned(), ports });
         slice.version = object.metadata.resource_version;
         slice.count(object);

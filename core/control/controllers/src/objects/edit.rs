@@ -1,6 +1,6 @@
 //! Edits fields of objects, and creates the writes for changed objects.
 
-use quorate_resources::{Change, DeleteOptions, Object};
+use quorate_resources::{Change, DeleteOptions, Object, canonical};
 use quorate_seams::bug;
 use serde_json::{Map, Value};
 use std::sync::Arc;
@@ -35,7 +35,7 @@ pub(crate) fn fields(value: Value) -> Map<String, Value> {
 
 /// The write of an object's status; `None` if it is unchanged.
 pub(crate) fn status(object: &Arc<Object>, status: Value) -> Option<Change> {
-    if object.body.get("status") == Some(&status) {
+    if canonical::has_status(object, &status) {
         return None;
     }
     let mut new = (**object).clone();
@@ -45,7 +45,8 @@ pub(crate) fn status(object: &Arc<Object>, status: Value) -> Option<Change> {
 
 /// The write of a changed object; `None` if it is unchanged.
 pub(crate) fn update(old: &Arc<Object>, new: Object) -> Option<Change> {
-    (**old != new).then(|| Change::Update { object: new, old: Some(Arc::clone(old)) })
+    (!canonical::same(old, &new))
+        .then(|| Change::Update { object: new, old: Some(Arc::clone(old)) })
 }
 
 /// The graceful deletion of exactly this version of an object.

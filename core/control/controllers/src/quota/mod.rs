@@ -254,10 +254,12 @@ fn concerned(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
     let counts = |object: Option<&Arc<Object>>| {
         object.map(|object| {
             let phase = object.pointer("/status/phase").cloned();
-            (phase, pods::is_stranded(object), object.metadata.generation.filter(|_| has_size))
+            (phase, pods::is_stranded(object))
         })
     };
-    let is_as_before = || counts(change.old.as_ref()) == counts(change.new.as_ref());
+    let [old, new] = [&change.old, &change.new].map(|it| it.as_ref().map(|it| it.body.get("spec")));
+    let is_as_before =
+        || counts(change.old.as_ref()) == counts(change.new.as_ref()) && !(has_size && old != new);
     if quotas.is_empty() || is_as_before() {
         return Vec::new();
     }

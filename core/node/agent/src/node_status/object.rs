@@ -114,7 +114,7 @@ impl NodeStatusManager {
             .unwrap_or_default();
         self.warn_of_duplicate(&current);
         let status = self.status(readiness, &before);
-        if status != before {
+        if !quorate_resources::canonical::has_status(&current, &json(&status)) {
             let mut object = current;
             object.body.insert("status".to_owned(), json(&status));
             self.node.objects.update_status(object).await?;

@@ -58,7 +58,7 @@ fn has_joined(node: &Object) -> bool {
 
 /// Whether a node is a separate process: it says so, or has only reserved its name yet.
 fn joins(node: &Object) -> bool {
-    let is_running = node.pointer("/status/nodeInfo").is_some();
+    let is_running = node.pointer("/status/nodeInfo/kubeletVersion").is_some_and(|it| it != "");
     has_joined(node) || !(is_running || node.metadata.labels.contains_key(SIMULATED))
 }
 

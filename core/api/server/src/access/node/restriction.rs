@@ -47,6 +47,9 @@ pub(crate) async fn may_write(
         }
         ("", "Node") => node_fault(new, old),
         ("", "Pod") if old.is_none() => pod_fault(nodes, node, new).await?,
+        ("", "Pod") if old.is_some_and(|old| old.metadata.labels != new.metadata.labels) => {
+            Some("cannot update labels through pod status".to_owned())
+        }
         ("", "PersistentVolume") if !old.is_some_and(|old| only_releases(new, old)) => {
             Some(format!("can only remove the finalizer {ON_NODE:?}"))
         }

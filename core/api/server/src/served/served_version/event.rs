@@ -30,6 +30,14 @@ pub(super) fn to_stored(event: &mut Value) {
     }
 }
 
+/// Converts the path of a field in a selector.
+pub(super) fn to_stored_path(path: &mut String) {
+    let first = path.split('.').next().unwrap_or_default();
+    if let Some((core, other)) = NAMES.iter().find(|(_, other)| *other == first) {
+        path.replace_range(..other.len(), core);
+    }
+}
+
 pub(super) fn to_served(event: &mut Value) {
     rename(event, NAMES.iter().copied());
 }

@@ -9,7 +9,7 @@
 mod autoscaler;
 mod event;
 
-use quorate_resources::{KindInfo, Registry};
+use quorate_resources::{KindInfo, Registry, canonical};
 use serde_json::{Value, json};
 use std::borrow::Cow;
 
@@ -144,6 +144,14 @@ impl ServedVersion {
     pub(crate) fn to_served(&self, object: &mut Value) {
         (self.to_served)(object);
         object["apiVersion"] = json!(self.api_version());
+        canonical::canonicalize_value(object);
+    }
+
+    /// Converts the path of a field in a selector to the stored version.
+    pub(crate) fn to_stored_path(&self, path: &mut String) {
+        if self.group == "events.k8s.io" {
+            event::to_stored_path(path);
+        }
     }
 }
 

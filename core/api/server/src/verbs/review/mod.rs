@@ -50,6 +50,9 @@ pub(crate) async fn review(call: &Call, target: &ReviewTarget) -> Result<Reply, 
     if call.method != Method::POST {
         return Err(Failure::NoSuchVerb);
     }
+    if call.accepted.needs_table {
+        return Err(Failure::NotAcceptable);
+    }
     let mut review = call.object()?;
     if !review.is_object() {
         return Err(Failure::bad("the body must be an object"));
@@ -68,7 +71,7 @@ pub(crate) async fn review(call: &Call, target: &ReviewTarget) -> Result<Reply, 
     if !review["metadata"].is_object() {
         review["metadata"] = json!({});
     }
-    Ok(reply::value(201, &review, call.accepted.encoding))
+    super::encoded(call, reply::value(201, &review, call.accepted.encoding)).await
 }
 
 /// An invalid review, and the field that is wrong.

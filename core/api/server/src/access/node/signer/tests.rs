@@ -100,7 +100,7 @@ async fn a_name_that_a_node_has_is_given_to_no_other() {
     create(&desk.objects, json!({ "apiVersion": "v1", "kind": "Node", "metadata": metadata }))
         .await;
     let mut server = desk.objects.get(&node_kind(), &ObjectKey::cluster("server")).await.unwrap();
-    server.body.insert("status".to_owned(), json!({ "nodeInfo": {} }));
+    server.body.insert("status".to_owned(), json!({ "nodeInfo": { "kubeletVersion": "v1.34.0" } }));
     desk.objects.update_status(server).await.unwrap();
     let error = desk.ask(&second, "system:node:server", &other).await.unwrap_err();
     assert!(error.contains("runs in the process of a server"), "{error}");

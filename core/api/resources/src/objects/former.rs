@@ -1,0 +1,46 @@
+//! Objects that earlier versions have stored in another form, or with fewer defaults. Pure.
+//!
+//! An update is compared with what the stored object would be today. Invariant: a write that means no change to the
+//! spec, or to the pod template in it, leaves that as it is stored. Controllers and nodes, also those of earlier
+//! versions, would otherwise replace running pods.
+
+use super::generation::desired;
+use crate::{KindInfo, Object};
+use std::sync::Arc;
+
+const TEMPLATE: &str = "template";
+
+/// What a stored object would be today; `None` if it is that already.
+pub(super) fn renewed(info: &KindInfo, stored: &Object) -> Option<Arc<Object>> {
+    crate::canonical::message(info, stored)?;
+    let mut renewed = stored.clone();
+    info.normalize(&mut renewed);
+    (renewed != *stored).then(|| Arc::new(renewed))
+}
+
+/// Gives `next` the stored form of the parts in which it does not differ from `renewed`.
+pub(super) fn restore(info: &KindInfo, next: &mut Object, renewed: &Object, stored: &Object) {
+    if next == renewed {
+        return next.clone_from(stored);
+    }
+    if desired(info, next).eq(desired(info, renewed)) {
+        return restore_spec(info, next, stored);
+    }
+    let before = stored.body.get("spec").and_then(|spec| spec.get(TEMPLATE));
+    let today = renewed.body.get("spec").and_then(|spec| spec.get(TEMPLATE));
+    let template = next.body.get_mut("spec").and_then(|spec| spec.get_mut(TEMPLATE));
+    if let (Some(template), Some(before)) = (template, before)
+        && today == Some(template)
+    {
+        template.clone_from(before);
+    }
+}
+
+/// Undoes what defaults have changed besides the status of a built-in kind.
+pub(super) fn restore_spec(info: &KindInfo, next: &mut Object, stored: &Object) {
+    if info.is_built_in() && desired(info, next).ne(desired(info, stored)) {
+        let status = next.body.remove_entry("status");
+        next.body.clone_from(&stored.body);
+        next.body.extend(status);
+    }
+}

@@ -1,0 +1,90 @@
+//! Finds the fields that occur twice in an object of a JSON text. Parsers keep the last one without a word.
+
+use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use std::collections::BTreeSet;
+use std::fmt::{self, Write};
+
+/// The most fields that are reported.
+const MAX_FOUND: usize = 100;
+/// The most characters of a path that are reported.
+const MAX_PATH: usize = 1024;
+
+/// A message for each duplicate field, up to the first error of syntax.
+pub(super) fn find(json: &[u8]) -> Vec<String> {
+    let mut scan = Scan::default();
+    drop((&mut scan).deserialize(&mut serde_json::Deserializer::from_slice(json)));
+    scan.found
+}
+
+#[derive(Default)]
+struct Scan {
+    path: String,
+    found: Vec<String>,
+}
+
+impl<'de> DeserializeSeed<'de> for &mut Scan {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<(), D::Error> {
+        json.deserialize_any(self)
+    }
+}
+
+macro_rules! skip {
+    ($($visit:ident $type:ty),*) => { $(
+        fn $visit<E: Error>(self, _: $type) -> Result<(), E> {
+            Ok(())
+        }
+    )* };
+}
+
+impl<'de> Visitor<'de> for &mut Scan {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("JSON")
+    }
+
+    skip!(visit_bool bool, visit_i64 i64, visit_u64 u64, visit_f64 f64, visit_str &str);
+
+    fn visit_unit<E: Error>(self) -> Result<(), E> {
+        Ok(())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
+        let length = self.path.len();
+        for index in 0_usize.. {
+            write!(self.path, "[{index}]").map_err(A::Error::custom)?;
+            let item = items.next_element_seed(&mut *self)?;
+            self.path.truncate(length);
+            if item.is_none() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<(), A::Error> {
+        let (length, mut seen) = (self.path.len(), BTreeSet::new());
+        while let Some(name) = fields.next_key::<String>()? {
+            self.path.extend([if length == 0 { "" } else { "." }, name.as_str()]);
+            if !seen.insert(name) && self.found.len() < MAX_FOUND {
+                let path: String = self.path.chars().take(MAX_PATH).collect();
+                self.found.push(format!("duplicate field {path:?}"));
+            }
+            fields.next_value_seed(&mut *self)?;
+            self.path.truncate(length);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn duplicates_are_named_by_their_path() {
+        let json =
+            br#"{"a": [1, {"b": null, "c": 0.5, "\u0062": "x"}], "d": {"a": true}, "a": -1}"#;
+        assert_eq!(super::find(json), [r#"duplicate field "a[1].b""#, r#"duplicate field "a""#]);
+    }
+}
