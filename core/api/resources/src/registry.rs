@@ -174,8 +174,10 @@ impl KindInfo {
         if let Some(old) = old.filter(|_| !faults.is_empty()) {
             let (mut new, mut old) = (object.clone(), old.clone());
             if self.custom.is_none() {
-                // After a status update, the rest is as it was stored.
-                self.normalize(&mut new);
+                if new.body.get("spec") == old.body.get("spec") {
+                    // After a status update, it is as it was stored.
+                    self.normalize(&mut new);
+                }
                 self.normalize(&mut old);
             } else {
                 (self.default)(&mut old);

@@ -180,6 +180,7 @@ fn endpoint_of(snapshot: &Snapshot, node: &str) -> Option<(String, Trust)> {
     let certificate = node.metadata().annotations.get(CERTIFICATE)?.parse().ok()?;
     let status = node.value.status.as_ref()?;
     let port = status.daemon_endpoints.as_ref()?.kubelet_endpoint.as_ref()?.port;
+    let port = Some(port).filter(|port| *port != 0)?;
     let mut addresses = status.addresses.iter().flatten();
     let address = &addresses.find(|address| address.type_ == "InternalIP")?.address;
     let host = if address.contains(':') { format!("[{address}]") } else { address.clone() };

@@ -152,7 +152,7 @@ impl Amount {
         let number: String = digits.chain((0..zeros).map(|_| '0')).collect();
         Some(match suffix {
             Suffix::Exponent(_) if exponent != 0 => format!("{number}e{exponent}"),
-            _ => number + DECIMAL.get(usize::try_from((exponent - NANO) / 3).ok()?)?,
+            _ => number + *DECIMAL.get(usize::try_from((exponent - NANO) / 3).ok()?)?,
         })
     }
 }

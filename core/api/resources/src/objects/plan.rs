@@ -362,8 +362,6 @@ fn faults(step: &PlannedChange<'_>) -> Vec<FieldError> {
     let (info, next, old) = (step.info, &step.next, step.old.as_deref());
     let mut faults = validate::common(info, next, old);
     let own = match old.filter(|old| info.check_decodable(old).is_err()) {
-        // Nodes report on pods all the time, and the API server checks those reports itself.
-        None if step.is_requested && info.group.is_empty() && info.kind == "Pod" => Vec::new(),
         None => info.faults(next, old),
         // The kind's rules rely on its type.
         Some(undecodable) if undecodable.body == next.body => Vec::new(),

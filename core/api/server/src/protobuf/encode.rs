@@ -57,7 +57,7 @@ fn value(out: &mut Writer, number: u32, kind: FieldType, json: &Value) {
         }
         (FieldType::Text, Value::String(text)) => return out.bytes(number, text.as_bytes()),
         (FieldType::Bytes, Value::String(text)) => {
-            inner.0 = STANDARD.decode(text).unwrap_or_default()
+            inner.0 = STANDARD.decode(text).unwrap_or_default();
         }
         (FieldType::Time | FieldType::MicroTime, Value::String(text)) => inner = time(text),
         (FieldType::Quantity, Value::String(text)) => inner.bytes(1, text.as_bytes()),

@@ -284,7 +284,9 @@ fn reason(code: u16) -> &'static str {
 
 /// Whether the object could not be decoded at all, rather than being invalid.
 fn undecodable(causes: &[FieldError]) -> bool {
-    matches!(causes, [one] if matches!(one.reason, FieldReason::Type | FieldReason::Unknown))
+    // The objects of definitions are decoded without types, and then validated against their schema.
+    let is_of_schema = |cause: &FieldError| cause.message.contains(" in body must be of type ");
+    matches!(causes, [one] if matches!(one.reason, FieldReason::Type | FieldReason::Unknown) && !is_of_schema(one))
 }
 
 /// Plural name and group of a kind: `deployments.apps`.

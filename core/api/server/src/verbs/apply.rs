@@ -96,6 +96,12 @@ async fn config(
     }
     config["metadata"]["name"] = json!(key.name);
     config["metadata"]["namespace"] = json!(object.metadata.namespace);
+    if let Some(metadata) = config["metadata"].as_object_mut() {
+        // An empty version must not replace that of the object which the configuration is merged into.
+        metadata.retain(|name, _| {
+            name != "resourceVersion" || object.metadata.resource_version.is_some()
+        });
+    }
     Ok((config, Incoming { object, warnings }))
 }
 
