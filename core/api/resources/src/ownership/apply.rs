@@ -60,7 +60,7 @@ pub fn apply(
     }
     let lost = changes.set.union(&changes.removed);
     entry::take(&mut entries, &lost, |entry| entry.is_of(manager, APPLY));
-    entry::store(&mut entries, manager, APPLY, &wanted);
+    entry::store(&mut entries, manager, APPLY, &wanted, merged != *live);
     Ok((merged, entries))
 }
 

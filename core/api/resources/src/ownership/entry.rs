@@ -57,12 +57,13 @@ impl ManagedFields {
     }
 }
 
-/// Stores the fields of a manager. The time changes only if the fields do.
+/// Stores the fields of a manager. The time changes only if the fields do, and `is_timed`.
 pub(super) fn store(
     entries: &mut Vec<ManagedFields>,
     manager: &Manager,
     operation: &str,
     set: &FieldSet,
+    is_timed: bool,
 ) {
     let place = entries.iter().position(|entry| entry.is_of(manager, operation));
     if set.is_empty() {
@@ -83,7 +84,7 @@ pub(super) fn store(
         manager: manager.name.clone(),
         operation: operation.to_owned(),
         api_version: manager.api_version.clone(),
-        time: Some(manager.now.clone()),
+        time: if is_timed { Some(manager.now.clone()) } else { entry.time.take() },
         fields_type: FORM.to_owned(),
         fields,
         subresource: manager.subresource.clone(),

@@ -24,7 +24,8 @@ pub fn write(
     let after = ownable(before.union(&changes.set).difference(&changes.removed));
     let lost = changes.set.union(&changes.removed);
     entry::take(&mut entries, &lost, |entry| entry.is_of(manager, UPDATE));
-    entry::store(&mut entries, manager, UPDATE, &after);
+    // Kubernetes records no time for scaling.
+    entry::store(&mut entries, manager, UPDATE, &after, manager.subresource != "scale");
     entries
 }
 

@@ -394,7 +394,7 @@ fn object_details(error: &Error, registry: &Registry) -> Map<String, Value> {
             );
             details
         }
-        Error::Invalid { kind, key, causes } => {
+        Error::Invalid { kind, key, causes } if !undecodable(causes) => {
             let mut details = of(kind, &key.name, false);
             let causes: Vec<Value> = causes.iter().map(cause).collect();
             details.insert("causes".to_owned(), json!(causes));

@@ -327,7 +327,7 @@ async fn tokens_are_given_out_reviewed_and_bound() {
     let bad: [(&str, &[&str]); 3] = [(&vault, &["bank"]), ("guessed", &[]), ("alice", &["vault"])];
     for (token, audiences) in bad {
         let told = review(token, audiences).await;
-        assert_eq!(told["authenticated"], false, "{token:.9}");
+        assert_eq!(told["authenticated"], Value::Null, "{token:.9}");
         assert!(told["error"].is_string());
     }
     assert_eq!(review("alice", &[]).await["user"]["username"], "alice");

@@ -34,7 +34,7 @@ async fn refusals_have_the_codes_and_fields_of_kubernetes() {
             422,
             "metadata.generateName",
         ),
-        ("POST", "", JSON, r#"{"binaryData": {"a": "other"}}"#, 400, "binaryData.a"),
+        ("POST", "", JSON, r#"{"binaryData": {"a": "other"}}"#, 400, ""),
         ("POST", "?fieldValidation=Strict", JSON, r#"{"data": {}, "data": {}}"#, 400, ""),
         ("PATCH", "/a?fieldValidation=Strict", MERGE, r#"{"dta": {}}"#, 422, "patch"),
         ("PATCH", "/a?force=true", MERGE, "{}", 422, "force"),

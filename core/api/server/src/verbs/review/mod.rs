@@ -6,6 +6,7 @@ mod identity;
 use crate::request::{Call, ReviewTarget};
 use crate::response::{Failure, Reply, reply};
 use hyper::Method;
+use quorate_resources::canonical::canonicalize_value;
 use quorate_resources::{Error, FieldError, GroupKind, ObjectKey};
 use serde_json::{Value, json};
 
@@ -71,6 +72,7 @@ pub(crate) async fn review(call: &Call, target: &ReviewTarget) -> Result<Reply, 
     if !review["metadata"].is_object() {
         review["metadata"] = json!({});
     }
+    canonicalize_value(&mut review);
     super::encoded(call, reply::value(201, &review, call.accepted.encoding)).await
 }
 
