@@ -72,6 +72,7 @@ fn further_versions(definition: &Object, group: &str, kind: &str) -> Vec<CustomV
         .map(|version| CustomVersion {
             name: version.get("name").and_then(Value::as_str).unwrap_or_default().to_owned(),
             schema: schema(version, group, kind),
+            selectable: selectable(version),
         })
         .collect()
 }

@@ -68,6 +68,8 @@ pub struct CustomVersion {
     pub name: String,
     /// The structural schema of its objects, for OpenAPI documents.
     pub schema: Value,
+    /// Its fields for field selectors.
+    pub selectable: Vec<String>,
 }
 
 impl CustomVersion {
@@ -106,7 +108,7 @@ impl CustomKind {
         let version = |Conversion { info: other, .. }: &Conversion| {
             let schema = other.custom.as_ref().map_or_else(define::open, |it| it.schema.clone());
             let schema = define::complete(schema, &info.group, &other.version, &info.kind);
-            CustomVersion { name: other.version.clone(), schema }
+            CustomVersion { name: other.version.clone(), schema, selectable: Vec::new() }
         };
         Self {
             columns,

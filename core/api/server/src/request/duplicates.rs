@@ -11,7 +11,12 @@ const MAX_PATH: usize = 1024;
 
 /// A message for each duplicate field, up to the first error of syntax.
 pub(super) fn find(json: &[u8]) -> Vec<String> {
-    let mut scan = Scan::default();
+    among(json, &[])
+}
+
+/// Like [`find`], with a message for each of the paths of unknown fields in between, in the order of the text.
+pub(crate) fn among(json: &[u8], unknown: &[String]) -> Vec<String> {
+    let mut scan = Scan { unknown: unknown.iter().cloned().collect(), ..Scan::default() };
     drop((&mut scan).deserialize(&mut serde_json::Deserializer::from_slice(json)));
     scan.found
 }
@@ -19,6 +24,7 @@ pub(super) fn find(json: &[u8]) -> Vec<String> {
 #[derive(Default)]
 struct Scan {
     path: String,
+    unknown: BTreeSet<String>,
     found: Vec<String>,
 }
 
@@ -68,6 +74,9 @@ impl<'de> Visitor<'de> for &mut Scan {
         let (length, mut seen) = (self.path.len(), BTreeSet::new());
         while let Some(name) = fields.next_key::<String>()? {
             self.path.extend([if length == 0 { "" } else { "." }, name.as_str()]);
+            if self.path.len() <= MAX_PATH && self.unknown.remove(&self.path) {
+                self.found.push(format!("unknown field {:?}", self.path));
+            }
             if !seen.insert(name) && self.found.len() < MAX_FOUND {
                 let path: String = self.path.chars().take(MAX_PATH).collect();
                 self.found.push(format!("duplicate field {path:?}"));
@@ -86,5 +95,6 @@ mod tests {
         let json =
             br#"{"a": [1, {"b": null, "c": 0.5, "\u0062": "x"}], "d": {"a": true}, "a": -1}"#;
         assert_eq!(super::find(json), [r#"duplicate field "a[1].b""#, r#"duplicate field "a""#]);
+        assert_eq!(super::among(json, &["d.a".to_owned()])[1], r#"unknown field "d.a""#);
     }
 }

@@ -3,7 +3,7 @@
 pub(crate) mod body;
 mod call;
 mod decoded_body;
-mod duplicates;
+pub(crate) mod duplicates;
 mod head;
 pub(crate) mod media;
 pub(crate) mod query;

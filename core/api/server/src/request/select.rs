@@ -11,6 +11,8 @@ use serde_json::Value;
 pub(crate) struct Selection {
     labels: Selector,
     fields: Vec<Requirement>,
+    /// Requirements for fields that objects may have only after a webhook has converted them.
+    converted: Box<[Requirement]>,
 }
 
 #[derive(Clone, Debug)]
@@ -21,6 +23,10 @@ struct Requirement {
 }
 
 impl Requirement {
+    fn holds(&self, object: &Object) -> bool {
+        (field(object, &self.field) == self.value) == self.equal
+    }
+
     fn is_name(&self) -> bool {
         self.equal && self.field == "metadata.name"
     }
@@ -45,17 +51,26 @@ impl Selection {
         let labels = Selector::parse(text)
             .map_err(|error| Failure::bad(format!("unable to parse requirement: {error}")))?;
         let mut fields = fields(query.text("fieldSelector").unwrap_or_default())?;
+        let mut versions = info.custom.iter().flat_map(|custom| &custom.versions);
+        let version = served_version.and_then(|it| versions.find(|own| own.name == it.version));
+        let is_selectable = |field: &String| match version.filter(|_| info.keeps_nulls()) {
+            Some(version) => version.selectable.contains(field),
+            None => info.is_selectable(field),
+        };
         for Requirement { field, .. } in &mut fields {
             if let Some(served_version) = served_version {
                 served_version.to_stored_path(field);
             }
             let common = matches!(field.as_str(), "metadata.name" | "metadata.namespace");
-            if !common && !info.is_selectable(field) {
+            if !common && !is_selectable(field) {
                 let message = format!("field label not supported: {field}");
                 return Err(Failure::BadRequest(message));
             }
         }
-        Ok(Self { labels, fields })
+        let has_webhook = info.custom.as_ref().is_some_and(|custom| custom.conversion.is_some());
+        let is_converted = |it: &Requirement| has_webhook && !it.field.starts_with("metadata.");
+        let (converted, fields): (Vec<_>, _) = fields.into_iter().partition(is_converted);
+        Ok(Self { labels, fields, converted: converted.into() })
     }
 
     pub(crate) fn with_name(mut self, name: &str) -> Self {
@@ -77,12 +92,22 @@ impl Selection {
     }
 
     pub(crate) fn is_everything(&self) -> bool {
-        self.labels.is_empty() && self.fields.is_empty()
+        self.labels.is_empty() && self.fields.is_empty() && !self.needs_conversion()
     }
 
+    /// Whether a stored object meets the requirements that need no conversion.
     pub(crate) fn matches(&self, object: &Object) -> bool {
-        let holds = |it: &Requirement| (field(object, &it.field) == it.value) == it.equal;
-        self.labels.matches_map(&object.metadata.labels) && self.fields.iter().all(holds)
+        self.labels.matches_map(&object.metadata.labels)
+            && self.fields.iter().all(|it| it.holds(object))
+    }
+
+    pub(crate) fn needs_conversion(&self) -> bool {
+        !self.converted.is_empty()
+    }
+
+    /// Whether an object in the requested version meets the other requirements.
+    pub(crate) fn matches_converted(&self, object: &Object) -> bool {
+        self.converted.iter().all(|it| it.holds(object))
     }
 }
 

@@ -3,7 +3,7 @@
 //! Without either, objects are the same in all versions, and this module does nothing.
 
 use crate::outbound::WebhookClient;
-use crate::request::{Call, Form};
+use crate::request::{Call, Form, Selection};
 use crate::response::Failure;
 use crate::served::Served;
 use quorate_resources::{KindInfo, Object};
@@ -39,6 +39,23 @@ pub(crate) async fn shown(
         Some(webhook) => convert(api, call, webhook, &call.api_version(info), objects).await,
         None => Ok(objects),
     }
+}
+
+/// Those of the stored objects whose fields match in the version that the client uses, if only a webhook can tell.
+pub(crate) async fn selected(
+    api: &Served,
+    call: &Call,
+    info: &KindInfo,
+    selection: &Selection,
+    objects: Vec<Object>,
+) -> Result<Vec<Object>, Failure> {
+    let Some(webhook) = webhook(info).filter(|_| selection.needs_conversion()) else {
+        return Ok(objects);
+    };
+    let version = call.api_version(info);
+    let converted = Box::pin(convert(api, call, webhook, &version, objects.clone())).await?;
+    let pairs = objects.into_iter().zip(converted);
+    Ok(pairs.filter(|(_, it)| selection.matches_converted(it)).map(|(stored, _)| stored).collect())
 }
 
 /// A stored object in the version in which its kind is stored now; `None` if it is in that already. Others stay in an

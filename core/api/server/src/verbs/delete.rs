@@ -3,7 +3,7 @@
 use super::{list, namespace, render};
 use crate::request::{Call, Selection, Target, body};
 use crate::response::{Failure, Reply, reply};
-use crate::served::Served;
+use crate::served::{Served, conversion};
 use quorate_resources::custom::{definition_kind, served_kind};
 use quorate_resources::{
     DeleteOptions, Deleted, Error, GroupKind, KindInfo, Object, ObjectKey, Objects, PageRequest,
@@ -108,6 +108,7 @@ pub(super) async fn collection(
     let kind = target.info.group_kind();
     let dry_run = is_dry(call)?;
     let (revision, found) = list::all(api, target, &selection).await?;
+    let found = conversion::selected(api, call, target.info, &selection, found).await?;
     for object in &found {
         match remove(api, call, &kind, &object.key(), options.clone(), dry_run).await {
             Ok(_) | Err(Failure::Objects(Error::NotFound { .. })) => {}

@@ -161,9 +161,16 @@ pub(super) fn field_validation(
     duplicates: &[String],
     unknown: &[String],
 ) -> Result<Vec<String>, Failure> {
-    let unknown =
-        unknown.iter().map(|path| format!("unknown field {path:?}{}", confusable::advice(path)));
-    let texts: Vec<String> = duplicates.iter().cloned().chain(unknown).collect();
+    let describe = |path: &String| format!("unknown field {path:?}{}", confusable::advice(path));
+    let mut texts: Vec<String> =
+        duplicates.iter().cloned().chain(unknown.iter().map(describe)).collect();
+    if call.method != Method::PATCH && !duplicates.is_empty() && !unknown.is_empty() {
+        // Kubernetes reports both in the order of the body.
+        let ordered = crate::request::duplicates::among(&call.body, unknown);
+        if ordered.len() == texts.len() {
+            texts = ordered;
+        }
+    }
     match call.validation()? {
         Validation::Ignore => Ok(Vec::new()),
         Validation::Strict if !texts.is_empty() => {

@@ -171,7 +171,8 @@ pub(super) async fn list(api: &Served, call: &Call, target: &Target<'_>) -> Resu
         metadata["continue"] = json!(token.to_text());
     }
     let warnings = undecodable::warnings(target.info, &page.items);
-    let items = conversion::shown(api, call, target.info, page.items).await?;
+    let items = conversion::selected(api, call, target.info, &selection, page.items).await?;
+    let items = conversion::shown(api, call, target.info, items).await?;
     let _permit = call.flow.cpu_pool.acquire().await;
     let render = || render::list(api, call, target.info, &items, &metadata);
     Ok(reply::warn(call.flow.cpu_pool.run_in_place(page.bytes, render)?, &warnings))

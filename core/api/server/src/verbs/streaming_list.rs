@@ -36,7 +36,7 @@ impl Reader {
         let memory = self.call.flow.reserve(self.chunks.expected()).await;
         let stored = self.chunks.next(usize::MAX, &self.call.flow.cpu_pool).await?;
         self.call.flow.throttle(cost(&stored)).await;
-        let mut text = match self.call.wants_as_stored(&self.info) && !self.info.evolves() {
+        let mut text = match self.copies() {
             true => {
                 let cpu_pool = self.call.flow.cpu_pool.clone();
                 let _permit = cpu_pool.acquire().await;
@@ -48,6 +48,12 @@ impl Reader {
             text.extend_from_slice(b"]}\n");
         }
         Ok((text, memory.filter(|_| self.call.accepts_gzip)))
+    }
+
+    /// Whether objects are sent as they are stored.
+    fn copies(&self) -> bool {
+        let is_read = self.info.evolves() || self.selection.needs_conversion();
+        self.call.wants_as_stored(&self.info) && !is_read
     }
 
     fn copied(&mut self, stored: &[KeyValue]) -> Result<Vec<u8>, Failure> {
@@ -73,7 +79,9 @@ impl Reader {
         if let Some(warnings) = &mut self.warnings {
             *warnings = undecodable::warnings(&self.info, &objects);
         }
-        let objects = conversion::shown(&self.api, &self.call, &self.info, objects).await?;
+        let (api, call, info) = (&self.api, &self.call, &*self.info);
+        let objects = conversion::selected(api, call, info, &self.selection, objects).await?;
+        let objects = conversion::shown(api, call, info, objects).await?;
         let _permit = cpu_pool.acquire().await;
         let render = || render::items(&self.api, &self.call, &self.info, &objects);
         let mut text = Vec::new();

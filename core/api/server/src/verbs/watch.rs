@@ -218,6 +218,7 @@ impl Lines {
             let found = selected(&self.info, &self.selection, &stored, &cpu_pool)?;
             drop(permit);
             let objects = found.into_iter().map(|(object, _)| object).collect();
+            let objects = self.converted_match(objects).await?;
             for object in conversion::shown(&self.api, &self.call, &self.info, objects).await? {
                 self.push("ADDED", &object);
             }
@@ -323,11 +324,37 @@ impl Lines {
             if self.is_over {
                 return;
             }
-            if let Some((event_type, object)) = self.event(event) {
+            if self.selection.needs_conversion() {
+                if let Err(failure) = Box::pin(self.converted_event(event)).await {
+                    self.refused(&failure);
+                }
+            } else if let Some((event_type, object)) = self.event(event) {
                 // Boxed, so that a waiting watch stays small.
                 Box::pin(self.tell(event_type.text(), *object)).await;
             }
         }
+    }
+
+    async fn converted_match(&self, objects: Vec<Object>) -> Result<Vec<Object>, Failure> {
+        conversion::selected(&self.api, &self.call, &self.info, &self.selection, objects).await
+    }
+
+    /// Adds the line for a change if a webhook has to convert the object before the selector applies.
+    async fn converted_event(&mut self, event: &Event) -> Result<(), Failure> {
+        let change = self.api.watch_cache().of(event);
+        let Some(object) = change.object(&self.info) else {
+            let key = String::from_utf8_lossy(&event.kv.key);
+            return Err(Failure::Internal(format!("the object at {key} cannot be decoded")));
+        };
+        let after = Some(object).filter(|_| event.kind != EventKind::Delete);
+        let [before, after] = [change.before(&self.info), after]
+            .map(|it| Vec::from_iter(it.filter(|it| self.selection.matches(it)).cloned()));
+        let was = !self.converted_match(before).await?.is_empty();
+        let is = !self.converted_match(after).await?.is_empty();
+        if let Some(event_type) = transition(was, is) {
+            self.tell(event_type.text(), object.clone()).await;
+        }
+        Ok(())
     }
 
     /// Adds the line for a change, or returns the object if this client needs another format than the stored one.
@@ -355,12 +382,7 @@ impl Lines {
             self.refused(&Failure::Internal(format!("the object at {key} cannot be decoded")));
             return None;
         };
-        let event_type = match (was, !is_gone && self.selection.matches(object)) {
-            (false, true) => EventType::Added,
-            (true, true) => EventType::Modified,
-            (true, false) => EventType::Deleted,
-            (false, false) => return None,
-        };
+        let event_type = transition(was, !is_gone && self.selection.matches(object))?;
         if self.as_stored
             && let Some(line) = change.line(event_type, &self.info)
         {
@@ -415,6 +437,16 @@ impl Lines {
             let line = state.next().await?;
             Some((line, state))
         })
+    }
+}
+
+/// The event for an object, by whether it was selected before a change and is after it.
+fn transition(was: bool, is: bool) -> Option<EventType> {
+    match (was, is) {
+        (false, true) => Some(EventType::Added),
+        (true, true) => Some(EventType::Modified),
+        (true, false) => Some(EventType::Deleted),
+        (false, false) => None,
     }
 }
 

@@ -346,6 +346,30 @@ async fn a_webhook_converts_between_the_versions_of_a_kind() {
     assert_eq!((code, &created["size"]), (201, &json!(7)), "the default of this version");
 }
 
+#[tokio::test]
+async fn field_selectors_apply_to_objects_after_their_conversion() {
+    let world = World::start().await;
+    let hook = Hook::start(converted).await;
+    let mut definition = sites(&hook, "v2");
+    definition["spec"]["versions"][0]["selectableFields"] = json!([{ "jsonPath": ".size" }]);
+    create(&world.objects, definition).await;
+    let mut client = Client::new(&world).await;
+    let path = "/apis/example.com/v1/sites";
+    for (name, size) in [("a", 3), ("b", 4)] {
+        client.json("POST", path, json!({ "metadata": { "name": name }, "size": size })).await;
+    }
+    let selected = format!("{path}?fieldSelector=size%3D4");
+    let (_, list) = client.get(&selected).await;
+    assert_eq!(list["items"].as_array().map(Vec::len), Some(1), "{list}");
+    let watch = format!("{selected}&watch=true");
+    let mut events = crate::client::Events::at(world.server.address(), &watch).await;
+    events.expect("ADDED", "b").await;
+    for (name, size, event) in [("a", 4, "ADDED"), ("b", 5, "DELETED")] {
+        client.json("PATCH", &format!("{path}/{name}"), json!({ "size": size })).await;
+        events.expect(event, name).await;
+    }
+}
+
 /// Operators write the status of all their objects as soon as their new version runs.
 #[tokio::test]
 async fn an_object_that_is_stored_in_an_older_version_keeps_its_fields() {
