@@ -47,7 +47,7 @@ pub(super) fn next(info: &KindInfo, new: &Object, old: &Object) -> Option<i64> {
     let (before, kind) = (old.metadata.generation, built_in(info, new));
     let rises = match kind {
         // Its controller copies the annotations to the replica sets.
-        Some("Deployment") => new.metadata.annotations != old.metadata.annotations || differs(),
+        Some("Deployment") => annotations(new).ne(annotations(old)) || differs(),
         Some("EndpointSlice") => new.metadata.labels != old.metadata.labels || differs(),
         Some("Pod") => !is_binding(new, old) && differs(),
         Some("PriorityClass") => false,
@@ -56,6 +56,12 @@ pub(super) fn next(info: &KindInfo, new: &Object, old: &Object) -> Option<i64> {
         _ => before.or_else(|| first(info, new)).is_some() && differs(),
     };
     if rises { Some(before.unwrap_or(0).saturating_add(1)) } else { before }
+}
+
+/// The annotations of a deployment, without the one that its controller writes.
+fn annotations(deployment: &Object) -> impl Iterator<Item = (&String, &String)> {
+    let all = deployment.metadata.annotations.iter();
+    all.filter(|(name, _)| *name != "deployment.kubernetes.io/revision")
 }
 
 /// Whether a pod gets its node.

@@ -72,7 +72,7 @@ pub(super) fn store(
     }
     let fields = set.to_json();
     let entry = match place {
-        Some(at) if entries[at].fields == fields => return,
+        Some(at) if entries[at].fields == fields && entries[at].time.is_some() => return,
         Some(at) => &mut entries[at],
         None => {
             entries.push(ManagedFields::default());

@@ -32,12 +32,16 @@ fn collect(value: &Value, schema: Option<Schema<'_>>, containers: bool) -> Field
                 return FieldSet::leaf();
             }
             for value in items {
+                let element = element(&list, item, value);
                 let mut below = match list {
-                    ListType::Map(_) => collect(value, item, containers),
+                    // The fields of items with the same keys cannot be told apart.
+                    ListType::Map(_) if !set.below.contains_key(&element) => {
+                        collect(value, item, containers)
+                    }
                     _ => FieldSet::default(),
                 };
                 below.here = true;
-                set.add(element(&list, item, value), below);
+                set.add(element, below);
             }
         }
         _ => set.here = true,

@@ -32,6 +32,19 @@ pub fn prune_structural(schema: Schema<'_>, value: &mut Value) -> Vec<String> {
     unknown
 }
 
+/// The metadata of an embedded object has no empty fields, as that of a stored one.
+fn drop_empty(metadata: &mut Value) {
+    let is_empty = |value: &Value| match value {
+        Value::String(text) => text.is_empty(),
+        Value::Array(items) => items.is_empty(),
+        Value::Object(entries) => entries.is_empty(),
+        other => other.is_null(),
+    };
+    if let Value::Object(fields) = metadata {
+        fields.retain(|_, value| !is_empty(value));
+    }
+}
+
 fn walk(
     schema: Schema<'_>,
     value: &mut Value,
@@ -48,6 +61,9 @@ fn walk(
                     Some(_) if !value.is_object() && !value.is_array() => {}
                     Some(inner) => {
                         let is_metadata = name == "metadata" && schema.is_resource();
+                        if is_metadata && !path.is_empty() {
+                            drop_empty(value);
+                        }
                         let path = field::child(path, name);
                         walk(inner, value, &path, is_structural && !is_metadata, unknown);
                     }
@@ -68,5 +84,28 @@ fn walk(
             }
         }
         _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::schema::{METADATA, Schemas};
+    use serde_json::json;
+
+    #[test]
+    fn a_definition_keeps_only_what_it_names_preserves_or_embeds() {
+        let mut schemas = Schemas::new();
+        schemas.add(METADATA, json!({ "properties": { "name": {}, "uid": {} } }));
+        let fields = json!({ "closed": { "type": "object" },
+            "open": { "type": "object", "x-kubernetes-preserve-unknown-fields": true },
+            "inner": { "type": "object", "x-kubernetes-embedded-resource": true } });
+        schemas.add("Box", json!({ "type": "object", "properties": fields }));
+        let mut value = json!({ "closed": { "a": 1 }, "open": { "a": 1 },
+            "inner": { "kind": "A", "metadata": { "name": "a", "uid": "", "nme": "b" } } });
+        let unknown = prune_structural(schemas.named("Box").unwrap(), &mut value);
+        assert_eq!(unknown, ["closed.a", "inner.metadata.nme"]);
+        let inner = json!({ "kind": "A", "metadata": { "name": "a" } });
+        assert_eq!(value, json!({ "closed": {}, "open": { "a": 1 }, "inner": inner }));
     }
 }

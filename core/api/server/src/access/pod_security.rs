@@ -58,7 +58,9 @@ fn refuses(policy: &Policy, new: &Object, pod: &PodView<'_>) -> bool {
 async fn namespace(caller: &Caller, new: &Object, old: Option<&Object>) -> Result<(), Failure> {
     let labels = &new.metadata.labels;
     let before = old.map(|old| &old.metadata.labels);
-    if before == Some(labels) {
+    // Validation refuses such a new namespace, and comes first in Kubernetes.
+    let is_malformed = |value: &String| quorate_types::name::check_label_value(value).is_err();
+    if before == Some(labels) || (old.is_none() && labels.values().any(is_malformed)) {
         return Ok(());
     }
     let known = before.map(invalid_labels).unwrap_or_default();

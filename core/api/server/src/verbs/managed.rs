@@ -39,6 +39,12 @@ pub(super) fn owners(
     let mut after = sent.clone();
     info.normalize(&mut after);
     without_unowned(info, &mut after, sent);
+    for (name, value) in &mut after.body {
+        // An empty list is stored as null, but has an owner.
+        if let Some(list) = sent.body.get(name).filter(|list| value.is_null() && list.is_array()) {
+            value.clone_from(list);
+        }
+    }
     let mut before = live.cloned().unwrap_or_else(|| Object {
         api_version: sent.api_version.clone(),
         kind: sent.kind.clone(),

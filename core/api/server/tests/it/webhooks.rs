@@ -351,7 +351,7 @@ async fn field_selectors_apply_to_objects_after_their_conversion() {
     let world = World::start().await;
     let hook = Hook::start(converted).await;
     let mut definition = sites(&hook, "v2");
-    definition["spec"]["versions"][0]["selectableFields"] = json!([{ "jsonPath": ".size" }]);
+    definition["spec"]["versions"][1]["selectableFields"] = json!([{ "jsonPath": ".size" }]);
     create(&world.objects, definition).await;
     let mut client = Client::new(&world).await;
     let path = "/apis/example.com/v1/sites";
