@@ -50,6 +50,11 @@ impl Walk {
     /// The top level of an object, whose metadata is typed and kept elsewhere.
     pub(super) fn body(&mut self, message: &Message, fields: &mut Map<String, Value>) {
         self.fields(message, fields, "metadata");
+        let is_bare = |spec: &Value| spec.as_object().is_some_and(Map::is_empty);
+        if self.pass == Pass::Read && fields.get("spec").is_some_and(is_bare) {
+            // An application's own type for a kind such as Namespace need not have the spec that was added.
+            fields.remove("spec");
+        }
     }
 
     fn fields(&mut self, message: &Message, fields: &mut Map<String, Value>, except: &str) {

@@ -87,12 +87,13 @@ impl<'de> Visitor<'de> for MetadataFields {
 
     fn visit_map<M: MapAccess<'de>>(self, mut fields: M) -> Result<StoredMetadata, M::Error> {
         let mut to = Metadata::default();
+        let given = |text: String| Some(text).filter(|text| !text.is_empty());
         while let Some(Name(name)) = fields.next_key()? {
             match &*name {
                 "name" => to.name = fields.next_value()?,
-                "generateName" => to.generate_name = Some(fields.next_value()?),
-                "namespace" => to.namespace = Some(fields.next_value()?),
-                "uid" => to.uid = Some(Uid::from_stored(fields.next_value::<String>()?)),
+                "generateName" => to.generate_name = given(fields.next_value()?),
+                "namespace" => to.namespace = given(fields.next_value()?),
+                "uid" => to.uid = given(fields.next_value()?).map(Uid::from_stored),
                 "generation" => to.generation = Some(fields.next_value()?),
                 "creationTimestamp" => to.creation_timestamp = Some(fields.next_value()?),
                 "deletionTimestamp" => to.deletion_timestamp = Some(fields.next_value()?),

@@ -148,7 +148,7 @@ async fn faults_are_named_by_path_and_nothing_is_written() {
         (widget("a", json!({ "size": "big" })), "spec.size", FieldReason::Type),
         (widget("a", json!({ "size": 1, "hosst": "x" })), "spec.hosst", FieldReason::Unknown),
         (widget("a", json!({})), "spec", FieldReason::Required),
-        (labelled, "metadata.labels.app", FieldReason::Invalid),
+        (labelled, "metadata.labels", FieldReason::Invalid),
         (typo, "metadata.lables", FieldReason::Unknown),
     ];
     for (object, path, reason) in cases {

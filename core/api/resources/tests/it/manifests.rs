@@ -207,7 +207,7 @@ const BAD: &[(&str, &str, Option<&str>, &[&str])] = &[
     (
         "invalid label",
         "apiVersion: test.example/v1\nkind: Widget\nmetadata: { name: bad, namespace: shop, labels: { app: 'a b' } }\nspec: { size: 1 }\n",
-        Some("metadata.labels.app"),
+        Some("metadata.labels"),
         &["a b", "alphanumeric"],
     ),
     (

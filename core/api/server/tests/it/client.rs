@@ -191,7 +191,7 @@ async fn dry_runs_answer_as_if_and_write_nothing() {
     let (code, patched) = client.json("PATCH", &one, json!({ "data": { "a": "2" } })).await;
     assert_eq!((code, &patched["data"]["a"]), (200, &json!("2")));
     assert_eq!(client.json("DELETE", &one, Value::Null).await.0, 200);
-    assert_eq!(client.json("PATCH", &format!("{MAPS}/a?dryRun=Some"), json!({})).await.0, 400);
+    assert_eq!(client.json("PATCH", &format!("{MAPS}/a?dryRun=Some"), json!({})).await.0, 422);
     assert_eq!(client.get(&format!("{MAPS}/a")).await.1, created);
 }
 
@@ -331,7 +331,7 @@ async fn a_watch_from_a_revision_that_is_gone_says_so_in_an_event() {
         assert_eq!((&status["code"], &status["reason"]), (&json!(410), &json!("Expired")));
     }
     assert_eq!(client.get(&format!("{MAPS}?watch=1&resourceVersion=x")).await.0, 400);
-    assert_eq!(client.get(&format!("{MAPS}?watch=1&sendInitialEvents=true")).await.0, 400);
+    assert_eq!(client.get(&format!("{MAPS}?watch=1&sendInitialEvents=true")).await.0, 422);
 }
 
 #[tokio::test]
@@ -379,7 +379,7 @@ async fn finalizers_hold_objects_and_propagation_adds_them() {
     assert_eq!(client.get(&format!("{MAPS}/y")).await.0, 200);
     let options =
         json!({ "kind": "DeleteOptions", "apiVersion": "v1", "propagationPolicy": "Sideways" });
-    assert_eq!(client.json("DELETE", &format!("{MAPS}/y"), options).await.0, 400);
+    assert_eq!(client.json("DELETE", &format!("{MAPS}/y"), options).await.0, 422);
 }
 
 #[tokio::test]
@@ -427,7 +427,7 @@ async fn pods_are_bound_and_evicted_and_workloads_scaled() {
     let name = created["metadata"]["name"].as_str().unwrap();
     assert!(name.starts_with("p-") && name.len() == 7, "{name}");
     let none = json!({ "target": {} });
-    assert_eq!(client.json("POST", &format!("{pods}/{name}/binding"), none).await.0, 400);
+    assert_eq!(client.json("POST", &format!("{pods}/{name}/binding"), none).await.0, 422);
     let eviction =
         json!({ "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": name } });
     assert_eq!(client.json("POST", &format!("{pods}/{name}/eviction"), eviction).await.0, 201);
@@ -438,12 +438,12 @@ async fn pods_are_bound_and_evicted_and_workloads_scaled() {
     })).await;
     let scale = "/apis/apps/v1/namespaces/default/replicasets/r/scale";
     let (_, before) = client.get(scale).await;
-    assert_eq!((&before["kind"], &before["spec"]["replicas"]), (&json!("Scale"), &json!(0)));
+    assert_eq!((&before["kind"], &before["spec"]["replicas"]), (&json!("Scale"), &Value::Null));
     assert_eq!(before["status"]["selector"], "a=b");
     let (code, after) = client.json("PATCH", scale, json!({ "spec": { "replicas": 2 } })).await;
     assert_eq!((code, &after["spec"]["replicas"]), (200, &json!(2)));
     let (code, _) = client.json("PATCH", scale, json!({ "spec": { "replicas": -1 } })).await;
-    assert_eq!(code, 400);
+    assert_eq!(code, 422);
     let mut stale = before.clone();
     stale["spec"]["replicas"] = json!(5);
     assert_eq!(client.json("PUT", scale, stale).await.0, 409);

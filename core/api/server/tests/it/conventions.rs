@@ -2,6 +2,10 @@
 
 use crate::client::{Client, MAPS, map, read};
 use http_body_util::BodyExt;
+use quorate_resources::Objects;
+use quorate_seams::Seams;
+use quorate_server::{Api, Server};
+use quorate_store::MemoryStore;
 use serde_json::{Value, json};
 
 const PODS: &str = "/api/v1/namespaces/default/pods";
@@ -65,10 +69,14 @@ async fn the_creator_owns_defaults_and_the_objects_that_it_has_added() {
 
 #[tokio::test]
 async fn a_status_write_keeps_annotations_and_bindings_assign_a_node() {
-    let (_world, mut client) = Client::with_world().await;
-    let mut waiting = pod();
-    waiting["spec"]["schedulerName"] = json!("nobody");
-    client.json("POST", PODS, waiting).await;
+    // Without an agent, which would bind the pod.
+    let seams = Seams::system();
+    let store = MemoryStore::new(seams.clock.clone());
+    let objects = Objects::new(store, quorate_kinds::registry().into(), seams);
+    let server = Server::start(Api::new(objects), "127.0.0.1:0").await.unwrap();
+    let mut client = Client::to(server.address()).await;
+    client.json("POST", "/api/v1/namespaces", json!({ "metadata": { "name": "default" } })).await;
+    client.json("POST", PODS, pod()).await;
     let patch = json!({ "metadata": { "annotations": { "a": "b" } }, "spec": { "hostname": "a" } });
     let (_, patched) = client.json("PATCH", &format!("{PODS}/a/status"), patch).await;
     assert_eq!(patched["metadata"]["annotations"]["a"], "b");

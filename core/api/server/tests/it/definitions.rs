@@ -12,7 +12,7 @@ const SITE: &str = "/apis/example.com/v1/sites/a";
 
 /// Defines a kind, and creates an object with a finalizer.
 async fn define(client: &mut Client) {
-    let schema = json!({ "openAPIV3Schema": { "type": "object" } });
+    let schema = json!({ "openAPIV3Schema": { "type": "object", "x-kubernetes-preserve-unknown-fields": true } });
     let version = json!({ "name": "v1", "served": true, "storage": true, "schema": schema });
     let definition = json!({ "metadata": { "name": "sites.example.com" }, "spec": {
         "group": "example.com", "scope": "Cluster", "names": { "plural": "sites", "kind": "Site" },

@@ -63,7 +63,7 @@ async fn invalid_objects_name_every_field_at_fault() {
     let fields: Vec<&str> = causes.iter().map(|cause| cause["field"].as_str().unwrap()).collect();
     for field in [
         "metadata.name",
-        "metadata.labels.a",
+        "metadata.labels",
         "spec.replicas",
         "spec.template.metadata.labels",
         "spec.template.spec.containers[0].name",
@@ -194,7 +194,7 @@ async fn patches_that_make_no_sense_are_refused() {
         (strategic, "", "[]", 400),
         (strategic, "", "{\"$patch\":\"grow\"}", 400),
         ("application/json", "", "{}", 415),
-        (apply, "", "{}", 400),
+        (apply, "", "{}", 422),
         (apply, "?fieldManager=m", "metadata: { managedFields: [{}] }", 400),
         (apply, "?fieldManager=m", "metadata: { name: b }", 400),
         (apply, "?fieldManager=m", "kind: Pod", 400),

@@ -160,7 +160,7 @@ async fn two_releases_keep_each_others_fields() {
     assert_eq!(new.get(BUILD).await.1["spec"], json!({ "repository": "s", "minutes": 1 }));
     let strict = format!("{BUILD}?fieldValidation=Strict");
     let (code, refusal) = new.json("PATCH", &strict, json!({ "spec": { "cache": true } })).await;
-    assert!(code == 400 && refusal.to_string().contains("spec.cache"), "{refusal}");
+    assert!(code == 422 && refusal.to_string().contains("spec.cache"), "{refusal}");
 }
 
 #[tokio::test]
