@@ -29,6 +29,7 @@ pub(super) async fn create(
     let entries = managed::owners(api, call, target.info, "", None, &incoming.object);
     incoming.object.metadata.managed_fields = entries;
     may_write(&call.caller, target.info, &incoming.object, None).await?;
+    super::event::check(call, &incoming.object, None)?;
     let mut created = call.writing(api, "", dry_run).create(incoming.object).await?;
     if dry_run {
         created.metadata.resource_version = None;
