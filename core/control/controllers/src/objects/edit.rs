@@ -1,6 +1,6 @@
 //! Edits fields of objects, and creates the writes for changed objects.
 
-use quorate_resources::{Change, DeleteOptions, Object};
+use quorate_resources::{Change, DeleteOptions, Object, canonical};
 use quorate_seams::bug;
 use serde_json::{Map, Value};
 use std::sync::Arc;
@@ -25,6 +25,14 @@ pub(crate) fn set_field(object: &mut Object, path: &[&str], new: Value) {
     set(object.body.entry(*first).or_insert(Value::Null), rest, new);
 }
 
+/// Appends an item to the list in a field. The list is created if it is missing.
+pub(crate) fn push(value: &mut Value, field: &str, item: Value) {
+    match value.get_mut(field) {
+        Some(Value::Array(items)) => items.push(item),
+        _ => set(value, &[field], Value::Array(vec![item])),
+    }
+}
+
 /// The fields of a JSON object; empty for other values.
 pub(crate) fn fields(value: Value) -> Map<String, Value> {
     match value {
@@ -35,7 +43,7 @@ pub(crate) fn fields(value: Value) -> Map<String, Value> {
 
 /// The write of an object's status; `None` if it is unchanged.
 pub(crate) fn status(object: &Arc<Object>, status: Value) -> Option<Change> {
-    if object.body.get("status") == Some(&status) {
+    if canonical::has_status(object, &status) {
         return None;
     }
     let mut new = (**object).clone();
@@ -45,7 +53,8 @@ pub(crate) fn status(object: &Arc<Object>, status: Value) -> Option<Change> {
 
 /// The write of a changed object; `None` if it is unchanged.
 pub(crate) fn update(old: &Arc<Object>, new: Object) -> Option<Change> {
-    (**old != new).then(|| Change::Update { object: new, old: Some(Arc::clone(old)) })
+    (!canonical::same(old, &new))
+        .then(|| Change::Update { object: new, old: Some(Arc::clone(old)) })
 }
 
 /// The graceful deletion of exactly this version of an object.

@@ -3,6 +3,7 @@
 use super::adopt::{find_pods, find_tasks};
 use super::static_pods::{Manifests, StaticPods, mirrored};
 use crate::AgentOptions;
+use crate::admission::Admission;
 use crate::context::NodeContext;
 use crate::journal::Entry;
 use crate::machine::{Notes, PodRecord};
@@ -15,6 +16,7 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use quorate_executor::{Event, SharedExecutor, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
+use quorate_kinds::runtime_class;
 use quorate_reconcile::{Backoff, CacheChange, Changes, SyncingCache, Update, index};
 use quorate_resources::Object;
 use quorate_seams::{Task, TaskSet, spawn};
@@ -214,6 +216,9 @@ impl Supervisor {
     }
 
     fn apply(&mut self, change: &CacheChange) {
+        if change.kind.group == "node.k8s.io" {
+            return self.update_all();
+        }
         if !change.kind.group.is_empty() {
             return;
         }
@@ -246,6 +251,18 @@ impl Supervisor {
             let mirrored = mirrored(object).and_then(|uid| self.static_pods.get(&uid).cloned());
             self.update_pod(&mirrored.unwrap_or_else(|| object.clone()));
         }
+        if change.old.as_deref().is_some_and(|pod| self.is_here(pod)) {
+            // It may have freed resources.
+            self.managers
+                .admission
+                .deferred()
+                .iter()
+                .for_each(|pod| self.managers.pods.notify(pod));
+        }
+    }
+
+    fn is_here(&self, pod: &Object) -> bool {
+        pod.pointer("/spec/nodeName").and_then(Value::as_str) == Some(&self.node.options.node_name)
     }
 
     /// Handles the deletion of a pod's object.
@@ -259,8 +276,7 @@ impl Supervisor {
     /// Sends the pod's object to its worker, and starts a worker if there is none. Ignores pods of
     /// other nodes and mirror pods.
     fn update_pod(&mut self, object: &Arc<Object>) {
-        let on = object.pointer("/spec/nodeName").and_then(Value::as_str);
-        if on != Some(self.node.options.node_name.as_str()) || mirrored(object).is_some() {
+        if !self.is_here(object) || mirrored(object).is_some() {
             return;
         }
         let Some(uid) = object.metadata.uid.clone() else { return };
@@ -276,7 +292,7 @@ impl Supervisor {
                 return;
             }
         }
-        let kind = self.executor_kind(&uid, object);
+        let Some(kind) = self.executor_kind(&uid, object) else { return };
         if let Some(executor) = self.node.executor(&kind)
             && !self.adopted.contains(executor.kind())
         {
@@ -293,6 +309,10 @@ impl Supervisor {
             Some(entry) => (entry, true),
             None => (new_entry(self.record(&uid, kind, object)), false),
         };
+        let is_new = !journalled && found.is_empty() && !self.static_pods.contains_key(&uid);
+        // Pods are admitted here, so that those that arrive first get what there is.
+        let admitted = !(is_new && Admission::is_new(object))
+            || self.managers.admission.admit(object, None).is_ok();
         let before = entry.clone();
         let Entry { record, notes } = &mut entry;
         if journalled {
@@ -302,16 +322,22 @@ impl Supervisor {
         notes.note_boot(&self.boot, record);
         record.eviction = record.eviction.take().or_else(|| eviction_of(object));
         let journalled = journalled && before == entry;
-        self.start(entry, journalled, found, update);
+        self.start(entry, journalled, admitted, found, update);
     }
 
-    fn executor_kind(&self, uid: &Uid, object: &Object) -> String {
+    /// The executor of a pod; `None` as long as the pod's RuntimeClass has not been read.
+    fn executor_kind(&self, uid: &Uid, object: &Object) -> Option<String> {
         if let Some(entry) = self.records.get(uid) {
-            return entry.record.executor.clone();
+            return Some(entry.record.executor.clone());
         }
-        let class = object.pointer("/spec/runtimeClassName").and_then(Value::as_str);
         let first = || self.node.options.executors.first().map(|executor| executor.kind());
-        class.or_else(first).unwrap_or_default().to_owned()
+        let name = runtime_class::of(object).or_else(first).unwrap_or_default();
+        let class = runtime_class::reference(object).filter(|_| self.node.executor(name).is_none());
+        let Some(((kind, key), snapshot)) = class.zip(self.node.cache.snapshot()) else {
+            return Some(name.to_owned());
+        };
+        let class = snapshot.has_synced(&kind, &key).then(|| snapshot.object(&kind, &key))?;
+        Some(class.as_deref().map_or(name, runtime_class::executor).to_owned())
     }
 
     /// Creates a record for a pod that is missing in the journal, from its object.
@@ -341,6 +367,7 @@ impl Supervisor {
         &mut self,
         Entry { record, notes }: Entry,
         journalled: bool,
+        admitted: bool,
         found: Vec<TaskId>,
         update: PodUpdate,
     ) {
@@ -359,6 +386,7 @@ impl Supervisor {
             record,
             notes,
             journalled,
+            admitted,
             found,
             signal,
         };
@@ -414,7 +442,7 @@ impl Supervisor {
             let name = &entry.record.name;
             tracing::info!(pod = %uid, name, "the pod was deleted, stopping its containers");
             entry.record.raise_attempts(&found);
-            self.start(entry, false, found, PodUpdate::Removed);
+            self.start(entry, false, true, found, PodUpdate::Removed);
         }
     }
 }
