@@ -58,7 +58,8 @@ pub(crate) fn readiness(node: Arc<Object>, now: WallTime) -> Change {
         "capacity": amounts, "allocatable": amounts, "addresses": addresses(&node),
         "nodeInfo": {
             "architecture": "amd64", "operatingSystem": "linux", "osImage": "simulated",
-            "kernelVersion": "0", "kubeletVersion": "v1.34.0", "kubeProxyVersion": "",
+            "kernelVersion": "0", "kubeletVersion": format!("v1.{}.0", quorate_kinds::KUBERNETES_MINOR),
+            "kubeProxyVersion": "",
             "containerRuntimeVersion": "simulated://0", "machineID": "", "systemUUID": "", "bootID": "",
         },
     });

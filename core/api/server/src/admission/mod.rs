@@ -21,7 +21,7 @@ use configured::{Configured, Hooks};
 use futures::future::join_all;
 use hook::Hook;
 use quorate_resources::patch::json_patch;
-use quorate_resources::schema::{Schemas, prune};
+use quorate_resources::schema::{Schemas, prune, prune_structural};
 use quorate_resources::{
     Admission, Claims, Error, GroupKind, KindInfo, Object, ObjectKey, Objects, Operation,
     PartRequest, decode_stored,
@@ -151,7 +151,7 @@ fn is_binding(info: &KindInfo, object: &Object, old: Option<&Object>) -> bool {
     let Some((unbound, name)) = unbound.zip(node(object)) else { return false };
     let mut bound = unbound.clone();
     // An older version may have stored the pod with fewer defaults.
-    info.fill(&mut bound);
+    info.normalize(&mut bound);
     if let Some(spec) = bound.body.get_mut("spec").and_then(serde_json::Value::as_object_mut) {
         spec.insert("nodeName".to_owned(), name);
     }
@@ -161,7 +161,7 @@ fn is_binding(info: &KindInfo, object: &Object, old: Option<&Object>) -> bool {
 }
 
 /// Removes the fields that a kind does not have, which a webhook may have added.
-fn prune_unknown(info: &KindInfo, object: &mut serde_json::Value) {
+fn prune_unknown(info: &KindInfo, object: &mut serde_json::Value, before: &Object) {
     static BUILT_IN: LazyLock<Schemas> = LazyLock::new(quorate_kinds::schemas);
     let mut own = Schemas::new();
     if let Some(custom) = &info.custom {
@@ -170,7 +170,12 @@ fn prune_unknown(info: &KindInfo, object: &mut serde_json::Value) {
     }
     let kind = info.group_kind();
     if let Some(schema) = own.of(&kind).or_else(|| BUILT_IN.of(&kind)) {
-        prune(schema, object);
+        // Earlier versions stored anything in objects whose schema names no fields. That is not taken away.
+        if info.keeps_nulls() && prune_structural(schema, &mut json!(before)).is_empty() {
+            prune_structural(schema, object);
+        } else {
+            prune(schema, object);
+        }
     }
 }
 
@@ -265,7 +270,7 @@ impl Change<'_> {
         let changed = json_patch(&json!(object), &patch).map_err(|error| error.to_string());
         let changed = changed.and_then(|mut value| {
             if is_own && object.api_version == self.info.api_version() {
-                prune_unknown(self.info, &mut value);
+                prune_unknown(self.info, &mut value, object);
             }
             let mut changed = Object::from_value(value).map_err(|fault| fault.to_string())?;
             changed.api_version.clone_from(&object.api_version);

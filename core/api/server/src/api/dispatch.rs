@@ -11,11 +11,9 @@ use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use crate::{access, admission, metrics, verbs};
 use hyper::Method;
+use quorate_kinds::KUBERNETES_MINOR as MINOR;
 use serde_json::json;
 use tracing::Instrument;
-
-/// The minor version of Kubernetes whose API this is.
-const MINOR: &str = "34";
 
 /// The commit that the program was built from. Git's name for none is all zeros; clients expect hexadecimal digits.
 const COMMIT: &str = match option_env!("QUORATE_COMMIT") {

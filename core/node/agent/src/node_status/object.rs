@@ -359,7 +359,7 @@ impl NodeStatusManager {
             os_image: system.unwrap_or_default().trim_matches('"').to_owned(),
             architecture: architecture().to_owned(),
             operating_system: std::env::consts::OS.to_owned(),
-            kubelet_version: format!("v1.34.0+quorate-{version}"),
+            kubelet_version: format!("v1.{}.0+quorate-{version}", quorate_kinds::KUBERNETES_MINOR),
             container_runtime_version: kinds
                 .iter()
                 .map(|kind| format!("{kind}://{version}"))
