@@ -6,8 +6,9 @@
 //! command is an absolute path.
 
 use crate::executor::Shared;
-use crate::launch::is_executable;
-use quorate_executor::{Error, Pull, is_plain_name};
+use crate::launch::{Launch, is_executable};
+use crate::work_dir::hides;
+use quorate_executor::{Error, Mount, Pull, is_plain_name};
 use quorate_images::{Digest, ImageOptions, Platform, Reference};
 use quorate_seams::spawn_blocking;
 use std::path::{Path, PathBuf};
@@ -15,6 +16,9 @@ use std::path::{Path, PathBuf};
 /// The directory of fetched programs. It lies beside the pods' directories, under a name that no
 /// pod has.
 const FETCHED: &str = ".images";
+
+/// Where a task sees its program if one of its mounts covers the program's own path.
+const MOUNT_POINT: &str = "/.quorate/image";
 
 /// The sources from which programs are fetched.
 pub(crate) fn sources(options: &crate::ProcessOptions) -> ImageOptions {
@@ -47,11 +51,33 @@ pub(crate) async fn resolve(
     }
 }
 
+/// Makes a task execute its program at another path if a mount hides it, as a volume at `/tmp` does
+/// with an image directory below `/tmp`.
+pub(crate) fn keep_visible(launch: &mut Launch, program: &Path) {
+    // The program may be a link, and so may each directory above it.
+    let mut places = program.ancestors().filter_map(|path| path.canonicalize().ok());
+    if !places.any(|place| launch.mounts.iter().any(|mount| hides(mount, &place))) {
+        return;
+    }
+    // Some programs decide by their name what they do.
+    let task_path = Path::new(MOUNT_POINT).join(program.file_name().unwrap_or_default());
+    if let Some(command) = launch.argv.first_mut() {
+        *command = task_path.to_string_lossy().into_owned();
+    }
+    launch.mounts.push(Mount { host_path: program.to_owned(), task_path, read_only: true });
+}
+
+/// What to do if a plain name is that of a container image.
+const AS_CONTAINER: &str = ". To run a container image, give a node a Docker Engine with --docker (mini-kube) or docker() \
+    (in a program), and create the pod again: with runtimeClassName docker, unless that is the default";
+
 fn local(image: &str, images: Option<&Path>) -> Result<PathBuf, Error> {
     let Some(images) = images else {
-        let reason = "this node has no image directory; set it with --images (mini-kube) or images() (in a \
-                      program), or use file:///path";
-        return Err(artifact(image, reason.to_owned()));
+        let reason = format!(
+            "this node has no image directory; set it with --images (mini-kube) or images() (in a program), or use \
+             file:///path{AS_CONTAINER}"
+        );
+        return Err(artifact(image, reason));
     };
     let named = image.split_once('@').map_or(image, |(named, _digest)| named);
     // A colon before a slash belongs to the port of a registry.
@@ -89,7 +115,8 @@ async fn whole(image: &str, path: PathBuf, digest: &str) -> Result<PathBuf, Erro
 fn executable(image: &str, path: PathBuf) -> Result<PathBuf, Error> {
     let shown = path.display();
     let reason = if !path.exists() {
-        format!("{shown} does not exist; put the program there")
+        let hint = if image.contains("://") { "" } else { AS_CONTAINER };
+        format!("{shown} does not exist; put the program there{hint}")
     } else if !path.is_file() {
         format!("{shown} is not a file; put the program itself there")
     } else if !is_executable(&path) {

@@ -21,6 +21,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod address;
 mod column;
 pub mod cron;
 mod default;
@@ -31,6 +32,7 @@ mod info;
 mod json;
 mod merge;
 mod node_selector;
+pub mod runtime_class;
 #[cfg(feature = "schemas")]
 mod schema;
 mod selection;
@@ -57,5 +59,9 @@ pub use selection::{
 pub use toleration::tolerates;
 pub use types::*;
 pub use usage::{ContainerUsage, NodeUsage, PodUsage};
+pub use validate::event_faults;
 #[cfg(feature = "schemas")]
 pub use warn::{custom_warnings, warnings};
+
+/// The minor version of Kubernetes whose API this is, as servers and nodes report it.
+pub const KUBERNETES_MINOR: &str = "34";

@@ -45,6 +45,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
         },
         KindInfo {
             short_names: short(&["csr"]),
+            name_rule: validate::path_segment,
             default: default::unreported,
             validate: validate::signing_request,
             columns: column::admission::SIGNING_REQUESTS,
@@ -52,6 +53,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             ..KindInfo::of::<types::CertificateSigningRequest>()
         },
         KindInfo {
+            name_rule: quorate_types::name::check_path_segment,
             default: default::api_service,
             validate: validate::api_service,
             categories: short(&["api-extensions"]),

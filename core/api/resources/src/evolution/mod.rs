@@ -45,6 +45,7 @@ impl KindInfo {
                     | "networking"
                     | "node"
                     | "rbac.authorization"
+                    | "resource"
                     | "scheduling"
                     | "storage"
             ),

@@ -1,7 +1,7 @@
 //! The persistent volume controllers.
 //!
-//! [`Volumes`] binds claims to volumes, [`Protection`] keeps both while they are in use, and
-//! [`local`] provisions volumes on the nodes.
+//! [`Volumes`] binds claims to volumes, [`Protection`] keeps both while they are in use,
+//! [`local`] provisions volumes on the nodes, and [`EphemeralVolumes`] creates claims for pods.
 //!
 //! Guarantees: a claim gets the smallest free volume that satisfies it, and both get their
 //! references to each other in the same transaction. A claim whose class has `volumeBindingMode:
@@ -13,6 +13,7 @@
 mod admission;
 mod binding;
 mod class;
+mod ephemeral;
 mod fit;
 mod local;
 mod names;
@@ -24,6 +25,7 @@ mod users;
 pub use admission::{
     DefaultStorageClass, PersistentVolumeClaimResize, StorageObjectInUseProtection,
 };
+pub(crate) use ephemeral::EphemeralVolumes;
 pub(crate) use local::{LocalClass, LocalProvisioner};
 pub(crate) use protection::Protection;
 
@@ -165,7 +167,12 @@ async fn volume(cx: &Context, key: &ObjectKey) -> Result<(), Error> {
         return cx.commit(change.into_iter().collect()).await.map(drop);
     }
     let Some(text) = phase.text() else { return Ok(()) };
-    let Some(shown) = edit::status(&volume, json!({ "phase": text })) else { return Ok(()) };
+    if volume.pointer("/status/phase").is_some_and(|shown| shown == text) {
+        return Ok(());
+    }
+    let now = quorate_resources::timestamp::format(cx.clock().wall());
+    let status = json!({ "phase": text, "lastPhaseTransitionTime": now });
+    let Some(shown) = edit::status(&volume, status) else { return Ok(()) };
     cx.commit(vec![shown]).await?;
     if phase == Phase::Failed {
         let policy = phase::policy(&volume);
