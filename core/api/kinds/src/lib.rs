@@ -21,6 +21,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod address;
 mod amounts;
 mod app_armor;
 mod column;
@@ -35,6 +36,7 @@ mod info;
 mod json;
 mod merge;
 mod node_selector;
+pub mod runtime_class;
 #[cfg(feature = "schemas")]
 mod schema;
 mod selection;
@@ -63,5 +65,9 @@ pub use selection::{
 pub use toleration::tolerates;
 pub use types::*;
 pub use usage::{ContainerUsage, NodeUsage, PodUsage};
+pub use validate::event_faults;
 #[cfg(feature = "schemas")]
 pub use warn::{custom_warnings, warnings};
+
+/// The minor version of Kubernetes whose API this is, as servers and nodes report it.
+pub const KUBERNETES_MINOR: &str = "34";

@@ -36,6 +36,7 @@
 //! ```
 
 mod admission;
+pub mod canonical;
 mod column;
 pub mod confusable;
 pub mod custom;
@@ -46,8 +47,6 @@ mod error;
 mod evolution;
 #[cfg(feature = "rules")]
 pub mod expression;
-#[cfg(feature = "rules")]
-mod expression_limits;
 pub mod field;
 mod has_schema;
 mod hint;
@@ -63,11 +62,10 @@ mod objects;
 pub mod ownership;
 pub mod patch;
 pub mod pod;
+pub mod policy;
 mod registry;
 mod request;
 pub mod schema;
-#[cfg(feature = "rules")]
-mod steps;
 mod storage;
 pub mod timestamp;
 mod typed;

@@ -1,6 +1,6 @@
 //! Defaults of webhooks and admission policies.
 
-use crate::json::{Fields, child_mut, child_or_new, fill, fill_empty, items_mut};
+use crate::json::{Fields, child_mut, child_or_new, fill, items_mut};
 use quorate_resources::Object;
 use serde_json::{Value, json};
 
@@ -16,15 +16,15 @@ pub(crate) fn validating_webhooks(object: &mut Object) {
 pub(crate) fn mutating_webhooks(object: &mut Object) {
     for hook in items_mut(&mut object.body, "webhooks") {
         webhook(hook);
-        fill_empty(hook, "reinvocationPolicy", "Never");
+        fill(hook, "reinvocationPolicy", "Never");
     }
 }
 
 fn webhook(hook: &mut Fields) {
-    fill_empty(hook, "failurePolicy", "Fail");
+    fill(hook, "failurePolicy", "Fail");
     fill(hook, "timeoutSeconds", SECONDS);
     selection(hook);
-    items_mut(hook, "rules").for_each(|rule| fill_empty(rule, "scope", "*"));
+    items_mut(hook, "rules").for_each(|rule| fill(rule, "scope", "*"));
     let service = child_mut(hook, "clientConfig").and_then(|config| child_mut(config, "service"));
     if let Some(service) = service {
         fill(service, "port", PORT);
@@ -32,7 +32,7 @@ fn webhook(hook: &mut Fields) {
 }
 
 fn selection(fields: &mut Fields) {
-    fill_empty(fields, "matchPolicy", "Equivalent");
+    fill(fields, "matchPolicy", "Equivalent");
     fill(fields, "namespaceSelector", json!({}));
     fill(fields, "objectSelector", json!({}));
 }
@@ -40,7 +40,7 @@ fn selection(fields: &mut Fields) {
 pub(crate) fn admission_policy(object: &mut Object) {
     super::unreported(object);
     let Some(spec) = child_or_new(&mut object.body, "spec") else { return };
-    fill_empty(spec, "failurePolicy", "Fail");
+    fill(spec, "failurePolicy", "Fail");
     if let Some(constraints) = child_mut(spec, "matchConstraints") {
         resources(constraints);
     }
@@ -56,26 +56,22 @@ pub(crate) fn admission_policy_binding(object: &mut Object) {
 fn resources(fields: &mut Fields) {
     selection(fields);
     for list in ["resourceRules", "excludeResourceRules"] {
-        items_mut(fields, list).for_each(|rule| fill_empty(rule, "scope", "*"));
+        items_mut(fields, list).for_each(|rule| fill(rule, "scope", "*"));
     }
 }
 
-/// The API group of resource usage, which this API server always serves itself.
-const METRICS: &str = "metrics.k8s.io";
-
-/// Sets the condition that says whether the API is available. Requests are not forwarded to other
-/// servers.
+/// Marks a local API as available. The aggregator reports on those with a Service.
 pub(crate) fn api_service(object: &mut Object) {
-    let is_elsewhere = object.pointer("/spec/service").is_some_and(Value::is_object);
-    let is_metrics = object.pointer("/spec/group").is_some_and(|group| group == METRICS);
-    let (status, reason, message) = match is_elsewhere && !is_metrics {
-        false => ("True", "Local", "Local APIServices are always available"),
-        true => ("False", "NotSupported", "requests are not passed on to other servers"),
-    };
+    let is_local = !object.pointer("/spec/service").is_some_and(Value::is_object);
+    if let Some(service) =
+        child_mut(&mut object.body, "spec").and_then(|it| child_mut(it, "service"))
+    {
+        fill(service, "port", PORT);
+    }
     let since = object.metadata.creation_timestamp.clone();
-    let condition = json!({ "type": "Available", "status": status, "reason": reason,
-        "message": message, "lastTransitionTime": since });
-    if let Some(status) = child_or_new(&mut object.body, "status") {
+    let condition = json!({ "type": "Available", "status": "True", "reason": "Local",
+        "message": "Local APIServices are always available", "lastTransitionTime": since });
+    if let Some(status) = child_or_new(&mut object.body, "status").filter(|_| is_local) {
         fill(status, "conditions", json!([condition]));
     }
 }

@@ -3,11 +3,11 @@
 use super::Faults;
 use super::rule::Check::{Each, Fields, Items, Text, With};
 use super::rule::{Check, Rules, SUBDOMAIN, at_most, follow, if_set, optional, required};
+use crate::address::parse_ip;
 use crate::json::At;
-use std::net::{IpAddr, Ipv4Addr};
 
 pub(super) const ADDRESS: Check =
-    Text(|text| address(text).is_some(), "must be a valid IP address, such as 10.9.8.7");
+    Text(|text| parse_ip(text).is_some(), "must be a valid IP address, such as 10.9.8.7");
 const SEARCH: Check = Text(is_search, "must be a lowercase domain name, in which '_' may occur");
 /// The longest search list that resolvers take, with the spaces between its domains.
 const SEARCH_CHARACTERS: usize = 2048;
@@ -40,15 +40,6 @@ pub(super) fn names(spec: &At<'_>, faults: &mut Faults) {
         let message = "must provide at least one DNS nameserver when `dnsPolicy` is None";
         faults.push(config.field("nameservers").required(message));
     }
-}
-
-/// Parses an address as the older fields of Kubernetes do: numbers may have leading zeros.
-pub(crate) fn address(text: &str) -> Option<IpAddr> {
-    text.parse().ok().or_else(|| {
-        let byte = |part: &str| part.parse().ok().filter(|_| !part.starts_with('+'));
-        let bytes: Vec<u8> = text.split('.').map(byte).collect::<Option<_>>()?;
-        Some(Ipv4Addr::from(<[u8; 4]>::try_from(bytes).ok()?).into())
-    })
 }
 
 fn searches(list: &At<'_>, faults: &mut Faults) {

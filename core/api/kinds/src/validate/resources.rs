@@ -10,7 +10,7 @@ use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks that quantities are valid and not negative, and that no request exceeds its limit.
-pub(super) fn resources(at: &At<'_>, faults: &mut Faults) {
+fn resources(at: &At<'_>, faults: &mut Faults) {
     let (limits, requests) = (at.field("limits"), at.field("requests"));
     amounts(&limits, faults);
     amounts(&requests, faults);
@@ -25,7 +25,7 @@ pub(super) fn resources(at: &At<'_>, faults: &mut Faults) {
 }
 
 /// Checks a map from resource names to quantities.
-pub(super) fn amounts(at: &At<'_>, faults: &mut Faults) {
+fn amounts(at: &At<'_>, faults: &mut Faults) {
     for amount in at.keys().map(|name| at.entry(name)) {
         let rule = match quantity(amount.value) {
             None => "must be a quantity such as 500m or 64Mi",

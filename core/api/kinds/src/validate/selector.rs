@@ -37,7 +37,7 @@ pub(super) fn operator(requirement: &At<'_>, faults: &mut Faults) {
 }
 
 /// Parses a selector. An empty one matches everything.
-pub(super) fn parse(at: &At<'_>) -> Result<Selector, FieldError> {
+fn parse(at: &At<'_>) -> Result<Selector, FieldError> {
     let mut faults = Vec::new();
     check(at, &mut faults);
     if let Some(fault) = faults.into_iter().next() {

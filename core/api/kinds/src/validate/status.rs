@@ -5,6 +5,7 @@ use super::rule::{
     NOT_NEGATIVE, QUALIFIED_NAME, Rules, SUBDOMAIN, duplicate, follow, optional, texts,
 };
 use super::{Faults, dns, fixed, job_policy, keyed, not_negative, unique};
+use crate::address::parse_ip;
 use crate::json::At;
 use quorate_resources::Object;
 use serde_json::Value;
@@ -75,7 +76,7 @@ fn addresses(list: &At<'_>, faults: &mut Faults) {
     for item in list.items() {
         let address = item.holding(&item.value["ip"]);
         dns::ADDRESS.apply(&address, faults);
-        families.extend(dns::address(address.text()).map(|it| it.to_canonical().is_ipv4()));
+        families.extend(parse_ip(address.text()).map(|it| it.is_ipv4()));
     }
     if list.count() > families.len().max(1) {
         faults.push(list.invalid("may specify no more than one IP for each IP family"));

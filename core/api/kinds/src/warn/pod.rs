@@ -1,8 +1,9 @@
 //! Warnings about pods and pod templates.
 
+use super::addresses::address;
 use super::{containers, labels, volume};
 use crate::json::At;
-use crate::{app_armor, validate};
+use crate::app_armor;
 use std::collections::BTreeSet;
 
 /// Annotations that were replaced by a field.
@@ -72,22 +73,6 @@ pub(super) fn pod(
     containers::containers(spec, is_template, found);
     spec.field("dnsConfig").field("nameservers").items().for_each(|it| address(&it, found));
     spec.field("hostAliases").items().for_each(|alias| address(&alias.field("ip"), found));
-}
-
-/// Warns of an IP address that is not in its canonical form.
-fn address(at: &At<'_>, found: &mut Vec<String>) {
-    let (path, text) = (&at.path, at.text());
-    let Some(address) = validate::address(text).map(|it| it.to_canonical()) else { return };
-    match address.to_string() {
-        canonical if canonical == text => {}
-        canonical if address.is_ipv4() => found.push(format!(
-            "{path}: non-standard IP address {text:?} will be considered invalid in a future \
-             Kubernetes release: use {canonical:?}"
-        )),
-        canonical => found.push(format!(
-            "{path}: IPv6 address {text:?} should be in RFC 5952 canonical format ({canonical:?})"
-        )),
-    }
 }
 
 /// The warning for an annotation with a security profile that no field sets.

@@ -23,7 +23,7 @@ pub use column::PathColumn;
 pub(crate) use default::below;
 pub use define::define;
 pub use extend::{CLEANUP, definition_kind, extended, served_kind};
-pub use schema::schema_faults;
+pub use schema::{schema_faults, unknown_formats};
 
 use crate::evolution::Conversion;
 use crate::{FieldError, KindInfo, Object};
@@ -57,6 +57,7 @@ pub struct CustomKind {
     pub(crate) is_derived: bool,
     /// The versions that are other Rust types.
     pub(crate) conversions: Vec<Conversion>,
+    limits: validate::Limits,
     compiled: Arc<Compiled>,
 }
 
@@ -68,6 +69,8 @@ pub struct CustomVersion {
     pub name: String,
     /// The structural schema of its objects, for OpenAPI documents.
     pub schema: Value,
+    /// Its fields for field selectors.
+    pub selectable: Vec<String>,
 }
 
 impl CustomVersion {
@@ -106,7 +109,7 @@ impl CustomKind {
         let version = |Conversion { info: other, .. }: &Conversion| {
             let schema = other.custom.as_ref().map_or_else(define::open, |it| it.schema.clone());
             let schema = define::complete(schema, &info.group, &other.version, &info.kind);
-            CustomVersion { name: other.version.clone(), schema }
+            CustomVersion { name: other.version.clone(), schema, selectable: Vec::new() }
         };
         Self {
             columns,
@@ -133,6 +136,7 @@ impl CustomKind {
             is_defined: false,
             is_derived: false,
             conversions: Vec::new(),
+            limits: validate::Limits::default(),
             compiled: Arc::default(),
         }
     }
@@ -148,26 +152,24 @@ impl CustomKind {
         default::drop_nulls(&self.schema, &mut object.body);
     }
 
-    /// All differences between an object and the schema. If there are none, the violated CEL rules,
-    /// some of which compare the object with its former state.
+    /// All differences between an object and the schema, and the violated CEL rules, some of which
+    /// compare the object with its former state.
     #[must_use]
-    #[cfg_attr(not(feature = "rules"), allow(unused_variables, reason = "only rules read `old`"))]
     pub fn faults(&self, object: &Object, old: Option<&Object>) -> Vec<FieldError> {
-        match validate::object(&self.schema, object, &self.compiled.patterns) {
-            #[cfg(feature = "rules")]
-            faults if faults.is_empty() => self.compiled.rules.faults(&self.schema, object, old),
-            faults => faults,
-        }
+        let faults = validate::object(self, object, old);
+        #[cfg(feature = "rules")]
+        let faults = self.compiled.rules.complete(faults, &self.schema, object, old);
+        faults
     }
 }
 
-/// What is wrong with a CEL expression. This is always `None` without the feature `rules`, which
+/// What is wrong with the syntax of a CEL expression. This is always `None` without the feature `rules`, which
 /// checks expressions.
 #[must_use]
 #[cfg_attr(not(feature = "rules"), allow(unused_variables, reason = "nothing can check it"))]
 pub fn expression_fault(expression: &str) -> Option<String> {
     #[cfg(feature = "rules")]
-    return rules::fault_in(expression);
+    return crate::expression::Expression::compile(expression).err();
     #[cfg(not(feature = "rules"))]
     None
 }

@@ -84,10 +84,20 @@ fn faults_are_found_by_path() {
         faults(json!({ "domain": "much too long", "mode": "c", "replicas": 0 })),
         ["spec.domain", "spec.mode", "spec.replicas"]
     );
+    assert_eq!(faults(json!({ "domain": "a", "replicas": 1_u64 << 31 })), [".spec.replicas"]);
     assert_eq!(faults(json!({ "domain": 1 })), ["spec.domain"]);
     let mut broken = definition();
     broken.body["spec"]["versions"] = json!([]);
     assert_eq!(define(&broken).unwrap_err().path, "spec.versions");
+}
+
+#[test]
+fn a_value_that_was_invalid_before_blocks_no_other_change() {
+    let custom = define(&definition()).unwrap().custom.unwrap();
+    let old = site(json!({ "domain": "a", "mode": "c" }));
+    assert_eq!(custom.faults(&site(json!({ "domain": "b", "mode": "c" })), Some(&old)), []);
+    let faults = custom.faults(&site(json!({ "domain": "a", "mode": "d" })), Some(&old));
+    assert_eq!(faults.iter().map(|fault| fault.path.as_str()).collect::<Vec<_>>(), ["spec.mode"]);
 }
 
 #[test]
@@ -111,7 +121,7 @@ fn invalid_patterns_are_found_in_the_definition() {
     version["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]["mode"] =
         json!({ "type": "string", "pattern": "(" });
     let faults = schema_faults(&definition);
-    let path = "spec.versions[0].schema.openAPIV3Schema.properties.spec.properties.mode.pattern";
+    let path = "spec.validation.openAPIV3Schema.properties[spec].properties[mode].pattern";
     assert_eq!(faults.iter().map(|fault| fault.path.as_str()).collect::<Vec<_>>(), [path]);
 }
 
@@ -172,7 +182,7 @@ fn rules_name_fields_as_in_kubernetes() {
 
 #[cfg(feature = "rules")]
 #[test]
-fn a_list_that_is_too_long_for_the_rules_is_refused_at_once() {
+fn a_list_that_is_too_long_for_the_rules_is_refused_at_the_cost_limit() {
     let mut definition = definition();
     let version = &mut definition.body["spec"]["versions"][0];
     let spec = &mut version["schema"]["openAPIV3Schema"]["properties"]["spec"];
@@ -188,5 +198,5 @@ fn a_list_that_is_too_long_for_the_rules_is_refused_at_once() {
     assert_eq!(faults(vec!["a".into(), "b".into()]), [""; 0]);
     assert_eq!(faults(vec!["a".into(), "a".into()]), ["names are unique"]);
     let refused = faults((0..100_000).map(|number| number.to_string()).collect());
-    assert!(refused.len() == 1 && refused[0].contains("cost budget"), "{refused:?}");
+    assert!(refused.len() == 1 && refused[0].contains("cost limit exceeded"), "{refused:?}");
 }

@@ -135,7 +135,7 @@ impl Objects {
         match change {
             Change::Create(object) => {
                 let info = self.info_of(object)?;
-                plan::create(info, object.clone(), self.draw())
+                plan::create(info, object.clone(), self.draw(), self.request().is_some())
             }
             Change::Update { object, old } => {
                 let info = self.info_of(object)?;
@@ -145,7 +145,8 @@ impl Objects {
             Change::UpdateStatus { object, old } => {
                 let info = self.info_of(object)?;
                 let (old, given) = self.old(info, &object.key(), old.as_ref()).await?;
-                plan::status(info, object, old, given)
+                let part = self.request().map(|request| request.subresource.as_str());
+                plan::status(info, object, old, given, matches!(part, Some("status" | "approval")))
             }
             Change::Delete { kind, key, options, old } => {
                 let info = self.registry().require(kind)?;
@@ -201,7 +202,14 @@ impl Objects {
         change: &mut PlannedChange<'_>,
         claims: &mut Claims,
     ) -> Result<(), Error> {
-        let Some(operation) = change.operation else { return Ok(()) };
+        let Some(operation) = change.operation else {
+            if let Some(old) = change.old.as_deref().filter(|_| self.request().is_some()) {
+                for plugin in &self.inner.plugins {
+                    plugin.admit_status(self, &mut change.next, old).await?;
+                }
+            }
+            return Ok(());
+        };
         for plugin in &self.inner.plugins {
             let old = change.old.as_deref();
             let added = if operation == Operation::Delete {

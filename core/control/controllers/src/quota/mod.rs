@@ -17,6 +17,7 @@ use async_trait::async_trait;
 use count::Bounds;
 use quorate_kinds::ResourceQuota;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
+use quorate_resources::pod::is_resized;
 use quorate_resources::{
     Admission, Admitted, Change, Claims, Kind, Object, Objects, Operation, Registry, Selector,
 };
@@ -73,13 +74,15 @@ impl Admission for Quotas {
     }
 }
 
-/// Whether a change can increase the usage. Of all updates, only those of claims and services can.
+/// Whether a change can increase the usage. Of all updates, only those of claims and services can,
+/// and resizing a pod.
 fn may_add(change: &Admitted<'_>) -> bool {
     match change.operation {
         Operation::Create => true,
-        Operation::Update => {
-            matches!(change.object.kind.as_str(), "PersistentVolumeClaim" | "Service")
-        }
+        Operation::Update => match change.object.kind.as_str() {
+            "Pod" => change.old.is_some_and(|old| is_resized(old, change.object)),
+            kind => matches!(kind, "PersistentVolumeClaim" | "Service"),
+        },
         _ => false,
     }
 }
@@ -254,10 +257,12 @@ fn concerned(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
     let counts = |object: Option<&Arc<Object>>| {
         object.map(|object| {
             let phase = object.pointer("/status/phase").cloned();
-            (phase, pods::is_stranded(object), object.metadata.generation.filter(|_| has_size))
+            (phase, pods::is_stranded(object))
         })
     };
-    let is_as_before = || counts(change.old.as_ref()) == counts(change.new.as_ref());
+    let [old, new] = [&change.old, &change.new].map(|it| it.as_ref().map(|it| it.body.get("spec")));
+    let is_as_before =
+        || counts(change.old.as_ref()) == counts(change.new.as_ref()) && !(has_size && old != new);
     if quotas.is_empty() || is_as_before() {
         return Vec::new();
     }
