@@ -158,7 +158,7 @@ impl CustomKind {
     pub fn faults(&self, object: &Object, old: Option<&Object>) -> Vec<FieldError> {
         let faults = validate::object(self, object, old);
         #[cfg(feature = "rules")]
-        let faults = self.compiled.rules.complete(faults, &self.schema, object, old);
+        let faults = self.compiled.rules.complete(faults, self, object, old);
         faults
     }
 }

@@ -8,6 +8,7 @@ mod field_path;
 
 pub(super) use definition::malformed;
 
+use super::CustomKind;
 use crate::{FieldError, FieldReason, Object, field};
 use quorate_cel::{Activation, Budget, CompileError, Environment, Error, Program, Schema, Type};
 use serde_json::{Value, json};
@@ -29,12 +30,20 @@ impl Rules {
     pub(super) fn complete(
         &self,
         mut faults: Vec<FieldError>,
-        schema: &Value,
+        kind: &CustomKind,
         object: &Object,
         old: Option<&Object>,
     ) -> Vec<FieldError> {
         use FieldReason::{Duplicate, Forbidden, Invalid};
-        let Some(root) = self.0.get_or_init(|| Node::compile(schema, true)) else { return faults };
+        let compile = || {
+            // The published schema has the common one in place of the definition's own `metadata`.
+            let mut schema = kind.schema.clone();
+            if let Some(metadata) = schema.pointer_mut("/properties/metadata") {
+                *metadata = json!({ "type": "object", "properties": { "name": kind.limits.name } });
+            }
+            Node::compile(&schema, true)
+        };
+        let Some(root) = self.0.get_or_init(compile) else { return faults };
         if faults.iter().all(|fault| matches!(fault.reason, Invalid | Duplicate | Forbidden)) {
             faults.extend(root.faults("", &json!(object), old.map(|old| json!(old)).as_ref()));
         } else {

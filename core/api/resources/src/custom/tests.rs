@@ -156,6 +156,20 @@ fn cel_rules_validate_across_fields_and_transitions() {
 
 #[cfg(feature = "rules")]
 #[test]
+fn the_name_can_have_rules() {
+    let mut definition = definition();
+    let rules = json!([{ "rule": "self == 'default'", "message": "is a singleton" }]);
+    let name = json!({ "type": "string", "x-kubernetes-validations": rules });
+    definition.body["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["metadata"] =
+        json!({ "type": "object", "properties": { "name": name } });
+    assert_eq!(schema_faults(&definition), []);
+    let custom = define(&definition).unwrap().custom.unwrap();
+    let faults = custom.faults(&site(json!({ "domain": "a" })), None);
+    assert_eq!(faults, [FieldError::invalid("metadata.name", "is a singleton")]);
+}
+
+#[cfg(feature = "rules")]
+#[test]
 fn rules_name_fields_as_in_kubernetes() {
     use crate::FieldReason::{self, Forbidden, Invalid};
     let rule = "self.min_size <= self.max__dash__size && self.__namespace__ != 'a'";

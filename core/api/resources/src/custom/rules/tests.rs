@@ -21,7 +21,7 @@ fn violations(rules: Value, spec: Value, old: Option<Value>) -> Vec<String> {
             .unwrap()
     };
     let faults =
-        Rules::default().complete(Vec::new(), &schema(rules), &tool(spec), old.map(tool).as_ref());
+        CustomKind::new(schema(rules), Vec::new()).faults(&tool(spec), old.map(tool).as_ref());
     faults.iter().map(ToString::to_string).collect()
 }
 
