@@ -6,12 +6,14 @@
 //! Invariants: without webhooks and policies, a write only checks their number; the objects that configure them are
 //! never subject to them; mutating webhooks are called one after the other, then all validating ones at once.
 
+mod condition;
 mod configured;
 mod hook;
 mod policy;
 mod review;
 mod rule;
 mod subresource;
+mod validations;
 
 pub(crate) use subresource::{admit_proxy, admit_token};
 

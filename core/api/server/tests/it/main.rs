@@ -22,6 +22,7 @@ mod leader;
 mod lists;
 mod node_restriction;
 mod oidc;
+mod policies;
 mod proxy;
 mod rate_limit;
 mod refused;
