@@ -2,8 +2,8 @@
 
 use super::addresses::address;
 use super::{containers, labels, volume};
-use crate::json::At;
 use crate::app_armor;
+use crate::json::At;
 use std::collections::BTreeSet;
 
 /// Annotations that were replaced by a field.
