@@ -22,12 +22,16 @@
 //! ```
 
 mod address;
+mod amounts;
+mod app_armor;
 mod column;
 pub mod cron;
 mod default;
 mod defined;
+mod equivalent;
 pub mod failover;
 mod given;
+mod image;
 mod info;
 mod json;
 mod merge;
@@ -45,7 +49,9 @@ mod validate;
 #[cfg(feature = "schemas")]
 mod warn;
 
+pub use default::count_template_generation;
 pub use defined::defined;
+pub use equivalent::{same_resources, same_template};
 pub use given::keep_given;
 pub use info::registry;
 pub use k8s_openapi;
@@ -62,3 +68,6 @@ pub use usage::{ContainerUsage, NodeUsage, PodUsage};
 pub use validate::event_faults;
 #[cfg(feature = "schemas")]
 pub use warn::{custom_warnings, warnings};
+
+/// The minor version of Kubernetes whose API this is, as servers and nodes report it.
+pub const KUBERNETES_MINOR: &str = "34";

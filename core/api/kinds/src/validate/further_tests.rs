@@ -260,14 +260,8 @@ fn immutable_fields_cannot_be_updated() {
     let cases: Vec<(&str, &str, Value, &str, FieldReason)> = vec![
         ("Job", "completions", json!(2), "spec.completions", Immutable),
         ("Job", "template/spec/containers/0/image", json!("web:2"), "spec.template", Immutable),
-        ("StatefulSet", "serviceName", json!("db"), "spec.serviceName", Forbidden),
-        (
-            "StatefulSet",
-            "podManagementPolicy",
-            json!("Parallel"),
-            "spec.podManagementPolicy",
-            Forbidden,
-        ),
+        ("StatefulSet", "serviceName", json!("db"), "spec", Forbidden),
+        ("StatefulSet", "podManagementPolicy", json!("Parallel"), "spec", Forbidden),
         ("PersistentVolumeClaim", "resources/requests/storage", json!("1Mi"), "spec", Forbidden),
         (
             "PersistentVolume",

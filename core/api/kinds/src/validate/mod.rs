@@ -5,6 +5,7 @@
 
 mod access;
 mod admission;
+mod annotations;
 mod autoscaler;
 mod batch;
 mod certificate;
@@ -13,6 +14,7 @@ mod container;
 mod csi;
 mod custom;
 mod device;
+mod dns;
 mod endpoints;
 mod environment;
 mod ephemeral;
@@ -20,24 +22,32 @@ mod event;
 mod flow;
 mod formats;
 mod ingress;
+mod job_policy;
+mod mount;
 mod network;
 mod node;
 mod persistent_volume;
 mod placement;
 mod pod;
+mod pod_update;
 mod policy;
 mod probe;
 mod quota;
+mod resize;
 mod resource_list;
 mod resources;
+mod rule;
 mod secret;
+mod security;
 mod selector;
 mod service;
 mod set;
 mod small;
+mod status;
 mod storage;
 mod table;
 mod volume;
+mod volume_source;
 mod workload;
 
 pub(crate) use access::{cluster_role, cluster_role_binding, role, role_binding};
@@ -136,32 +146,29 @@ fn positive(at: &At<'_>, faults: &mut Faults) {
     }
 }
 
-/// Parses a count or a percentage; 1 if it is missing.
-fn share(at: &At<'_>) -> Result<i64, String> {
-    let fail = || "must be a number or a percentage such as 25%, and not negative".to_owned();
-    match (at.integer(), at.value.as_str()) {
-        (Some(count), _) => Ok(count),
-        (None, Some(text)) => {
-            text.strip_suffix('%').and_then(|number| number.parse().ok()).ok_or_else(fail)
-        }
-        (None, None) => Ok(1),
-    }
-    .and_then(|number| if number < 0 { Err(fail()) } else { Ok(number) })
+/// The number of a percentage such as `25%`.
+fn percent(at: &At<'_>) -> Option<i64> {
+    let digits = at.text().strip_suffix('%')?;
+    let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+    is_number.then(|| digits.parse().unwrap_or(i64::MAX))
 }
 
-/// Like [`share`], but adds an error and returns 1 if the value is invalid.
-fn checked_share(at: &At<'_>, faults: &mut Faults) -> i64 {
-    match share(at) {
-        Ok(number) if at.value.is_string() && number > 100 => {
-            faults.push(at.invalid("must not be more than 100%"));
-            number
-        }
-        Ok(number) => number,
-        Err(message) => {
-            faults.push(at.invalid(message));
-            1
-        }
+/// Checks a count or a percentage, and returns its number.
+fn share(at: &At<'_>, faults: &mut Faults) -> i64 {
+    not_negative(at, faults);
+    if at.value.is_string() && percent(at).is_none() {
+        let rule = "must be a number or a percentage such as 25%";
+        faults.push(at.invalid(format!("{:?}: {rule}", at.text())));
     }
+    percent(at).or_else(|| at.integer()).or_else(|| at.text().parse().ok()).unwrap_or(0)
+}
+
+/// Like [`share`], for at most 100 %.
+fn checked_share(at: &At<'_>, faults: &mut Faults) -> i64 {
+    if percent(at) > Some(100) {
+        faults.push(at.invalid("must not be greater than 100%"));
+    }
+    share(at, faults)
 }
 
 /// Checks that the keys of the items are unique.
@@ -212,5 +219,7 @@ fn fixed(at: &At<'_>) -> FieldError {
 mod answers;
 #[cfg(test)]
 mod further_tests;
+#[cfg(test)]
+mod pod_tests;
 #[cfg(test)]
 mod tests;

@@ -47,7 +47,7 @@ fn visit(at: &At<'_>, path: &str, check: Check, found: &mut Vec<String>) {
     }
 }
 
-fn address(at: &At<'_>, found: &mut Vec<String>) {
+pub(super) fn address(at: &At<'_>, found: &mut Vec<String>) {
     let Some(ip) = parse_ip(at.text()) else { return };
     let what = if ip.is_ipv4() { "IP address" } else { "IPv6 address" };
     spelling(at, what, &ip.to_string(), found);

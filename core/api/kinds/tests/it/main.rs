@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod former;
+mod inherited;
+
 use quorate_kinds::{Deployment, Namespace, Pod, registry};
 use quorate_resources::{
     Action, Api, DeleteOptions, Error, Kind, Object, ObjectKey, Objects, Selector, manifest,
@@ -181,7 +184,7 @@ async fn a_pod_is_bound_once() {
     let made = objects.create(pod("a")).await.unwrap();
     let bound = objects.update(set(made, "spec", "nodeName", json!("n1"))).await.unwrap();
     let error = objects.update(set(bound, "spec", "nodeName", json!("n2"))).await.unwrap_err();
-    assert_eq!(error.causes()[0].path, "spec.nodeName");
+    assert_eq!(error.causes()[0].path, "spec");
 }
 
 #[tokio::test]

@@ -57,12 +57,13 @@ impl ManagedFields {
     }
 }
 
-/// Stores the fields of a manager. The time changes only if the fields do.
+/// Stores the fields of a manager. The time changes only if the fields do, and `is_timed`.
 pub(super) fn store(
     entries: &mut Vec<ManagedFields>,
     manager: &Manager,
     operation: &str,
     set: &FieldSet,
+    is_timed: bool,
 ) {
     let place = entries.iter().position(|entry| entry.is_of(manager, operation));
     if set.is_empty() {
@@ -71,7 +72,7 @@ pub(super) fn store(
     }
     let fields = set.to_json();
     let entry = match place {
-        Some(at) if entries[at].fields == fields => return,
+        Some(at) if entries[at].fields == fields && entries[at].time.is_some() => return,
         Some(at) => &mut entries[at],
         None => {
             entries.push(ManagedFields::default());
@@ -83,11 +84,17 @@ pub(super) fn store(
         manager: manager.name.clone(),
         operation: operation.to_owned(),
         api_version: manager.api_version.clone(),
-        time: Some(manager.now.clone()),
+        time: if is_timed { Some(manager.now.clone()) } else { entry.time.take() },
         fields_type: FORM.to_owned(),
         fields,
         subresource: manager.subresource.clone(),
     };
+    entries.sort_by(|one, other| order(one).cmp(&order(other)));
+}
+
+/// The order of entries in Kubernetes.
+fn order(entry: &ManagedFields) -> impl Ord + '_ {
+    (&entry.operation, &entry.time, &entry.manager, &entry.api_version, &entry.subresource)
 }
 
 /// Removes fields from all managers that the filter does not exclude.

@@ -117,7 +117,7 @@ impl NodeStatusManager {
             .unwrap_or_default();
         self.warn_of_duplicate(&current);
         let status = self.status(readiness, &current, &before);
-        if status != before {
+        if !quorate_resources::canonical::has_status(&current, &json(&status)) {
             let mut object = current;
             object.body.insert("status".to_owned(), json(&status));
             self.node.objects.update_status(object).await?;
@@ -359,7 +359,7 @@ impl NodeStatusManager {
             os_image: system.unwrap_or_default().trim_matches('"').to_owned(),
             architecture: architecture().to_owned(),
             operating_system: std::env::consts::OS.to_owned(),
-            kubelet_version: format!("v1.34.0+quorate-{version}"),
+            kubelet_version: format!("v1.{}.0+quorate-{version}", quorate_kinds::KUBERNETES_MINOR),
             container_runtime_version: kinds
                 .iter()
                 .map(|kind| format!("{kind}://{version}"))

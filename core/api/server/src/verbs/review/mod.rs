@@ -6,6 +6,7 @@ mod identity;
 use crate::request::{Call, ReviewTarget};
 use crate::response::{Failure, Reply, reply};
 use hyper::Method;
+use quorate_resources::canonical::canonicalize_value;
 use quorate_resources::{Error, FieldError, GroupKind, ObjectKey};
 use serde_json::{Value, json};
 
@@ -50,6 +51,9 @@ pub(crate) async fn review(call: &Call, target: &ReviewTarget) -> Result<Reply, 
     if call.method != Method::POST {
         return Err(Failure::NoSuchVerb);
     }
+    if call.accepted.needs_table {
+        return Err(Failure::NotAcceptable);
+    }
     let mut review = call.object()?;
     if !review.is_object() {
         return Err(Failure::bad("the body must be an object"));
@@ -68,7 +72,8 @@ pub(crate) async fn review(call: &Call, target: &ReviewTarget) -> Result<Reply, 
     if !review["metadata"].is_object() {
         review["metadata"] = json!({});
     }
-    Ok(reply::value(201, &review, call.accepted.encoding))
+    canonicalize_value(&mut review);
+    super::encoded(call, reply::value(201, &review, call.accepted.encoding)).await
 }
 
 /// An invalid review, and the field that is wrong.
