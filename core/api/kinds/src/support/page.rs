@@ -1,33 +1,14 @@
-//! Generates the page `docs/reference/kubernetes.md`. Its test compares the page with the generated text, and
-//! writes it if run with `UPDATE=1`.
+//! Generates the tables of kinds and fields in `docs/reference/kubernetes.md`. Its test compares the page with the
+//! generated text, and writes it if run with `UPDATE=1`.
 
 use super::table::{Remark, TYPES, Values};
 use quorate_resources::KindInfo;
 use std::fmt::Write;
 use std::path::Path;
 
-const HEAD: &str = "# Compatibility with Kubernetes
-
-The API is that of Kubernetes 1.34, so `kubectl`, Helm and client libraries work unchanged. This page lists the differences,
-field by field. A test in `core/api/kinds` generates it; run it with `UPDATE=1` to update the page.
-
-Container images need a node with a Docker Engine. [The default runtime class](../workloads/images.md#the-default-runtime-class)
-decides whether a pod that names none runs as containers or as plain processes.
-
-The API server also warns clients that set a field without effect; `kubectl` prints these warnings.
-
-## Kinds
-
-CustomResourceDefinitions add further kinds, with any number of served versions and, optionally, a conversion webhook.
-
-Admission webhooks and ValidatingAdmissionPolicies apply to every write of these kinds, including those of controllers, and to
-connections to pods and evictions, but not to status updates. For a change through `scale`, they receive the whole object.
-[CEL](cel.md) has the functions, the type checking and the cost limits of Kubernetes.
-
-A Secret of type `kubernetes.io/service-account-token` receives a token that is valid for as long as the Secret exists.
-`nodes/proxy` supports `pods`, `stats/summary` and `healthz`.
-
-";
+/// Ends the part of the page that is written by hand.
+const MARKER: &str = "<!-- A test in core/api/kinds generates the rest of this page: \
+                      UPDATE=1 make test CRATE=quorate-kinds -->\n\n";
 
 const DIFFERENCES: &str = "
 ## Fields that differ
@@ -46,8 +27,8 @@ const DONE: &str = "
 |---|---|
 ";
 
-fn page() -> String {
-    let mut page = HEAD.to_owned();
+fn page(head: &str) -> String {
+    let mut page = format!("{head}{MARKER}");
     page.push_str("| kind | apiVersion | short names |\n|---|---|---|\n");
     for info in crate::registry().kinds() {
         let KindInfo { kind, short_names, .. } = info;
@@ -83,10 +64,9 @@ fn values(remark: &Remark) -> String {
 
 #[test]
 fn the_generated_page_is_up_to_date() {
-    let (page, file) = (
-        page(),
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/kubernetes.md"),
-    );
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/kubernetes.md");
+    let before = std::fs::read_to_string(&file).unwrap();
+    let page = page(before.split_once(MARKER).expect("the page has the marker").0);
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&file, &page).unwrap();
     }
