@@ -90,7 +90,7 @@ fn containers<'p>(spec: &'p Value, list: &str) -> impl Iterator<Item = &'p Value
 
 /// The amounts of a list, for the resources that `counts` accepts. Invalid ones are ignored:
 /// validation refuses them before they are stored.
-fn listed<'p>(
+pub(super) fn listed<'p>(
     list: &'p Value,
     counts: &impl Fn(&str) -> bool,
 ) -> impl Iterator<Item = (&'p str, Quantity)> {

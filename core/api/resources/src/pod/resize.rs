@@ -1,7 +1,7 @@
 //! Pods that are resized in place. Their `spec` has the desired resources, and their status those
 //! that the node has allocated.
 
-use super::amounts::{Amounts, raise, requests};
+use super::amounts::{Amounts, listed, raise, requests};
 use crate::Object;
 use serde_json::Value;
 use std::borrow::Cow;
@@ -21,12 +21,14 @@ pub enum PendingResize {
     Infeasible,
 }
 
-/// Whether an update of a pod changes the resources of a container.
+/// Whether an update of a pod changes the resources of a container, not just their spelling.
 #[must_use]
 pub fn is_resized(old: &Object, new: &Object) -> bool {
-    fn resources(pod: &Object) -> impl Iterator<Item = &Value> {
+    fn resources(pod: &Object) -> impl Iterator<Item = Amounts<'_>> {
         let containers = LISTS.iter().flat_map(|(list, _)| items(&part(pod, "spec")[*list]));
-        containers.map(|container| &container["resources"])
+        let lists =
+            containers.flat_map(|it| [&it["resources"]["requests"], &it["resources"]["limits"]]);
+        lists.map(|list| listed(list, &|_: &str| true).collect::<Amounts<'_>>())
     }
     !resources(old).eq(resources(new))
 }
@@ -99,6 +101,19 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn another_spelling_is_no_resize() {
+        let pod = |resources: Value| {
+            let spec = json!({ "containers": [{ "name": "a", "resources": resources }] });
+            let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": {}, "spec": spec });
+            Object::from_value(pod).unwrap()
+        };
+        let old = pod(json!({ "requests": { "cpu": 0.5 }, "limits": {} }));
+        assert!(!is_resized(&old, &pod(json!({ "requests": { "cpu": "500m" } }))));
+        assert!(is_resized(&old, &pod(json!({ "requests": { "cpu": "501m" } }))));
+        assert!(is_resized(&old, &pod(json!({ "limits": { "cpu": "500m" } }))));
+    }
 
     #[test]
     fn a_pending_resize_reserves_what_the_pod_has_and_what_it_may_get() {

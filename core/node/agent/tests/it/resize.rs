@@ -4,8 +4,6 @@ use crate::world::{World, condition, key, restarts, task};
 use quorate_agent::StopMode;
 use quorate_executor::{TaskId, Usage};
 use quorate_kinds::PodStatus;
-use quorate_resources::decode_stored;
-use quorate_store::Txn;
 use quorate_types::{GroupKind, Uid};
 use serde_json::{Value, json};
 
@@ -29,16 +27,12 @@ async fn start(world: &World, name: &str, policy: &str) -> Uid {
     uid
 }
 
-/// Stores other resources for the pod `web`, as the server does. Returns its new generation.
+/// Changes the resources of the pod `web`. Returns its new generation.
 async fn resize(world: &World, cpu: &str, memory: &str) -> Option<i64> {
-    let stored = world.objects.get_stored(&GroupKind::new("", "Pod"), &key("web")).await.unwrap();
-    let mut pod = decode_stored(&stored).unwrap();
+    let mut pod = world.objects.get(&GroupKind::new("", "Pod"), &key("web")).await.unwrap();
     pod.metadata.resource_version = None;
-    pod.metadata.generation = Some(pod.metadata.generation.unwrap_or(0) + 1);
     pod.body["spec"]["containers"][0]["resources"] = resources(cpu, memory);
-    let write = Txn::put(stored.key, serde_json::to_vec(&pod).unwrap());
-    world.objects.store().txn(write).await.unwrap();
-    pod.metadata.generation
+    world.objects.update(pod).await.unwrap().metadata.generation
 }
 
 /// Waits until the container of `web` runs with these resources and no resize is left.
