@@ -185,9 +185,9 @@ async fn access_ends_with_the_last_reference() {
 
 #[tokio::test]
 async fn nodes_of_other_machines_are_seen_where_pods_are_reached_across_them() {
-    let (nodes, objects) = cluster().await;
     let (kind, key) = (GroupKind::new("", "Node"), ObjectKey::cluster("a"));
     for (range, reaches) in [("127.5.1.0/24", false), ("10.5.1.0/24", true)] {
+        let (nodes, objects) = cluster().await;
         let mut node = objects.get(&kind, &key).await.unwrap();
         node.body.insert("spec".to_owned(), json!({ "podCIDR": range }));
         objects.update(node).await.unwrap();
