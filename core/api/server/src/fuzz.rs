@@ -129,7 +129,9 @@ fn answer(data: &[u8]) -> Option<u16> {
         if code >= 400 && is_api && method != Method::HEAD {
             let status: Value = serde_json::from_slice(&text).expect("a failure is JSON");
             assert_eq!((&status["kind"], &status["code"]), (&json!("Status"), &json!(code)));
-            assert_ne!(code, 500, "{status}");
+            // As in Kubernetes, an apply that does not fit the schema has this code, without a reason.
+            let is_untyped = method == Method::PATCH && status["reason"].is_null();
+            assert!(code != 500 || (is_untyped && revision() == before), "{status}");
         }
     }
     if method == Method::GET {

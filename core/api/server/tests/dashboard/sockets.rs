@@ -95,7 +95,7 @@ async fn the_page_is_read_once_and_runs_nothing_but_its_own_scripts() {
         ("/", "accept: text/html\r\n", "location: dashboard/"),
         ("/dashboard/why/tables.js", "", "content-type: text/javascript"),
         ("/dashboard/../Cargo.toml", "", "HTTP/1.1 404"),
-        ("/", "", "HTTP/1.1 404"),
+        ("/", "", r#"{"paths":["/api","#),
     ] {
         let answer = get(&cluster, path, header).await;
         assert!(answer.contains(wanted), "{path}: {answer}");
