@@ -42,12 +42,9 @@ impl Fixture {
         let api = Api::new(objects.clone()).with_access(access);
         let options = ServerOptions::new().tls(tls);
         let server = Server::start_with(api, "127.0.0.1:0", options).await.unwrap();
-        for name in ["kube-system", "default"] {
-            let metadata = Metadata { name: name.to_owned(), ..Metadata::default() };
-            let (api_version, kind) = ("v1".to_owned(), "Namespace".to_owned());
-            let space = Object { api_version, kind, metadata, body: Map::new() };
-            objects.create(space).await.unwrap();
-        }
+        let metadata = Metadata { name: "default".to_owned(), ..Metadata::default() };
+        let (api_version, kind) = ("v1".to_owned(), "Namespace".to_owned());
+        objects.create(Object { api_version, kind, metadata, body: Map::new() }).await.unwrap();
         Self { dir, objects, seams, authority: pki.authority, server }
     }
 
