@@ -255,7 +255,7 @@ async fn resources_change_only_through_the_resize_subresource() {
     let (_world, mut client) = Client::with_world().await;
     let with = |name: &str, image: &str, resources: Value| {
         let containers = json!([{ "name": name, "image": image, "resources": resources }]);
-        json!({ "metadata": { "name": "a" }, "spec": { "schedulerName": "none", "containers": containers } })
+        json!({ "metadata": { "name": "a" }, "spec": { "containers": containers } })
     };
     let cpu = |amount: &str| json!({ "requests": { "cpu": amount } });
     assert_eq!(client.json("POST", PODS, with("a", "a:1", cpu("1"))).await.0, 201);

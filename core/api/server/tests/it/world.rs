@@ -168,6 +168,7 @@ async fn act(
     let statuses: Vec<Value> = pod.body["spec"]["containers"].as_array().into_iter().flatten().map(|container| json!({
         "name": container["name"], "image": container["image"], "imageID": "", "ready": true,
         "started": true, "restartCount": 0, "state": { "running": { "startedAt": now } },
+        "resources": container["resources"],
     })).collect();
     let condition =
         |kind: &str| json!({ "type": kind, "status": "True", "lastTransitionTime": now });

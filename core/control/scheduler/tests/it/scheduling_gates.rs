@@ -1,7 +1,7 @@
 //! `SchedulingGates`, as documented under "Pod Scheduling Readiness".
 
 use crate::manifest::{examine, node, pod};
-use crate::world::{World, key, node_of};
+use crate::world::{World, key, node_of, reason};
 use quorate_kinds::Pod;
 use quorate_scheduler::SchedulerProfile;
 use serde_json::json;
@@ -20,7 +20,9 @@ async fn a_pod_is_scheduled_when_its_last_gate_is_gone() {
     let (world, _scheduler) = World::single_node(SchedulerProfile::default()).await;
     let gates = json!([{ "name": "example.com/paid" }]);
     world.create(pod("new", json!({ "schedulingGates": gates }))).await;
-    assert_eq!(world.waits("new").await, format!("SchedulingGated: {BLOCKED}"));
+    // The pod is created with this condition. The scheduler adds the names of the gates.
+    let named = format!("SchedulingGated: {BLOCKED}");
+    world.until(|snapshot| reason(snapshot, "new").filter(|reason| *reason == named)).await;
     assert_eq!(node_of(&world.cache.snapshot(), "new"), None);
     world
         .edit::<Pod>(&key("new"), |pod| {
