@@ -29,7 +29,10 @@ impl NodeAddresses {
     }
 
     async fn assign(&self, objects: &Objects, node: &mut Object) -> Result<Claims, Error> {
+        let is_named = node.pointer("/spec/podCIDR").is_some_and(|range| range != "");
         let given = match given(node) {
+            // It is a range of IPv6, or validation refuses it.
+            None if is_named => return Ok(Claims::default()),
             Some(address) if is_foreign(address) => return Ok(Claims::default()),
             given => given,
         };
@@ -165,6 +168,12 @@ mod tests {
             "spec": { "podCIDR": range } });
         let node = objects.create(Object::from_value(node).unwrap()).await?;
         Ok(node.pointer("/spec/podCIDR").and_then(Value::as_str).unwrap_or("none").to_owned())
+    }
+
+    #[tokio::test]
+    async fn a_malformed_range_is_refused_and_not_replaced() {
+        let refused = add(&world(), "a", Some("other")).await.unwrap_err();
+        assert_eq!(refused.causes()[0].path, "spec.podCIDRs[0]");
     }
 
     fn world() -> Objects {
