@@ -16,6 +16,8 @@ pub struct Request {
     pub subresource: String,
     /// Whether this is a dry run, which stores nothing.
     pub dry_run: bool,
+    /// The `apiVersion` in which the object was sent; empty for the one in which its kind is stored.
+    pub api_version: String,
     warnings: Arc<Mutex<Vec<String>>>,
     extension: Option<Arc<dyn Any + Send + Sync>>,
 }

@@ -33,7 +33,7 @@ pub fn define(definition: &Object) -> Result<KindInfo, FieldError> {
     let is_multiversion = self::versions(definition).count() > 1;
     let is_webhook = definition.pointer("/spec/conversion/strategy") == Some(&json!("Webhook"));
     let conversion = definition.pointer("/spec/conversion/webhook").filter(|_| is_webhook).cloned();
-    let custom = CustomKind {
+    let mut custom = CustomKind {
         selectable,
         versions,
         conversion,
@@ -43,7 +43,7 @@ pub fn define(definition: &Object) -> Result<KindInfo, FieldError> {
         limits: limits(version),
         ..custom
     };
-    Ok(KindInfo {
+    let info = KindInfo {
         group,
         version: version.get("name").and_then(Value::as_str).unwrap_or_default().to_owned(),
         kind,
@@ -54,9 +54,18 @@ pub fn define(definition: &Object) -> Result<KindInfo, FieldError> {
         name_rule: name::check_dns_subdomain,
         categories: texts(definition, "/spec/names/categories"),
         scale: scale(version),
-        custom: Some(Arc::new(custom)),
         ..KindInfo::plain()
-    })
+    };
+    for other in custom.versions.iter().filter(|_| !is_webhook) {
+        let own = CustomKind {
+            is_defined: true,
+            limits: custom.limits.clone(),
+            ..CustomKind::new(other.schema.clone(), Vec::new())
+        };
+        let own = KindInfo { custom: Some(Arc::new(own)), ..info.clone() };
+        custom.further.insert(format!("{}/{}", info.group, other.name), own);
+    }
+    Ok(KindInfo { custom: Some(Arc::new(custom)), ..info })
 }
 
 fn versions(definition: &Object) -> impl Iterator<Item = &Value> {

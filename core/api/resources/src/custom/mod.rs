@@ -57,6 +57,8 @@ pub struct CustomKind {
     pub(crate) is_derived: bool,
     /// The versions that are other Rust types.
     pub(crate) conversions: Vec<Conversion>,
+    /// The kind with the schema of each further version, by its `apiVersion`. Empty if a webhook converts objects.
+    pub(crate) further: BTreeMap<String, KindInfo>,
     limits: validate::Limits,
     compiled: Arc<Compiled>,
 }
@@ -136,6 +138,7 @@ impl CustomKind {
             is_defined: false,
             is_derived: false,
             conversions: Vec::new(),
+            further: BTreeMap::new(),
             limits: validate::Limits::default(),
             compiled: Arc::default(),
         }

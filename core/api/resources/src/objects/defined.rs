@@ -144,6 +144,18 @@ mod tests {
         definition
     }
 
+    #[tokio::test]
+    async fn an_object_may_be_valid_only_in_the_version_in_which_it_was_sent() {
+        let (objects, mut definition) = (objects(), definition());
+        definition.body["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["required"] =
+            json!(["host"]);
+        objects.create(definition).await.unwrap();
+        assert_eq!(objects.create(site("v1")).await.unwrap_err().causes()[0].path, "host");
+        let mut request = crate::Request::of(Value::Null);
+        request.api_version = "example.com/v1beta1".to_owned();
+        objects.requested(Arc::new(request)).create(site("v1")).await.unwrap();
+    }
+
     fn site(version: &str) -> Object {
         let api_version = format!("example.com/{version}");
         object(json!({ "apiVersion": api_version, "kind": "Site", "metadata": { "name": "a" } }))

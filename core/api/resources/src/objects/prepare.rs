@@ -106,6 +106,15 @@ impl Objects {
         &self,
         mut planned: PlannedChange<'i>,
     ) -> Result<PreparedChange<'i>, Error> {
+        // An object that the stored version refuses may be valid in the version in which it was sent.
+        let info = planned.info;
+        if let (Some(request), Some(custom)) = (self.request(), &info.custom)
+            && let Some(own) = custom.further.get(&request.api_version)
+            && planned.operation != Some(Operation::Delete)
+            && !info.faults(&planned.next, planned.old.as_deref()).is_empty()
+        {
+            planned.info = own;
+        }
         let stored = match planned.old.as_deref() {
             Some(old) if planned.info.evolves() && *old != planned.next => {
                 Box::pin(self.find_version(planned.info, old)).await?

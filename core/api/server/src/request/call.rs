@@ -38,6 +38,9 @@ impl Call {
     pub(crate) fn writing(&self, api: &Served, part: &str, dry_run: bool) -> Objects {
         let mut request = self.request.clone();
         (request.subresource, request.dry_run) = (part.to_owned(), dry_run);
+        if let Some(served) = &self.served_version {
+            request.api_version = served.api_version();
+        }
         api.objects(dry_run).requested(Arc::new(request))
     }
 
