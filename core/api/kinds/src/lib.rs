@@ -67,7 +67,7 @@ pub use types::*;
 pub use usage::{ContainerUsage, NodeUsage, PodUsage};
 pub use validate::event_faults;
 #[cfg(feature = "schemas")]
-pub use warn::{custom_warnings, warnings};
+pub use warn::{custom_warnings, support_warnings, warnings};
 
 /// The minor version of Kubernetes whose API this is, as servers and nodes report it.
 pub const KUBERNETES_MINOR: &str = "34";

@@ -35,8 +35,14 @@ const TEMPLATES: &[(&str, &[&str])] = &[
 #[must_use]
 pub fn warnings(schemas: &Schemas, object: &Object) -> Vec<String> {
     let mut found = in_values(object);
-    found.extend(crate::support::warnings(schemas, object));
+    found.extend(support_warnings(schemas, object));
     found
+}
+
+/// Those of [`warnings`] that are about fields without effect, or that a node will reject.
+#[must_use]
+pub fn support_warnings(schemas: &Schemas, object: &Object) -> Vec<String> {
+    crate::support::warnings(schemas, object)
 }
 
 fn in_values(object: &Object) -> Vec<String> {

@@ -37,7 +37,7 @@ pub(super) async fn apply(
                 let told = if part.is_empty() { told(api, &sent) } else { Vec::new() };
                 let code = if live.is_some() { 200 } else { 201 };
                 warnings.extend(match live {
-                    Some(live) => after_update(told, &object, &live),
+                    Some(live) => after_update(api, told, &object, &live),
                     None => told,
                 });
                 let answer = render::answer(api, call, target.info, object, code).await?;

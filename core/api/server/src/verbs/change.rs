@@ -8,6 +8,7 @@ use crate::response::{Failure, Reply, reply};
 use crate::served::{Served, conversion};
 use quorate_resources::{Change, Error, KindInfo, Object, ObjectKey};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// How often a change is attempted when others change the object at the same time.
@@ -78,7 +79,7 @@ pub(super) async fn edit(
             Err(Failure::Objects(Error::Conflict { .. })) if !pinned && attempts < MAX_ATTEMPTS => {
             }
             Ok(stored) => {
-                warnings.extend(after_update(told, &stored, &live));
+                warnings.extend(after_update(api, told, &stored, &live));
                 return Ok((stored, warnings));
             }
             Err(failure) => return Err(failure),
@@ -87,13 +88,24 @@ pub(super) async fn edit(
 }
 
 /// Those of the warnings about the content of an object that the client gets after an update.
-pub(super) fn after_update(mut told: Vec<String>, stored: &Object, live: &Object) -> Vec<String> {
+pub(super) fn after_update(
+    api: &Served,
+    mut told: Vec<String>,
+    stored: &Object,
+    live: &Object,
+) -> Vec<String> {
     let generation = stored.metadata.generation;
     let is_pod = stored.api_version == "v1" && stored.kind == "Pod";
     if is_pod || (generation.is_some() && generation == live.metadata.generation) {
         return Vec::new();
     }
     told.retain(|warning| !warning.starts_with("metadata.name:"));
+    if !told.is_empty() {
+        // The client that has set a field without effect was told. Later writers need not be.
+        let old: BTreeSet<String> =
+            quorate_kinds::support_warnings(api.schemas(), live).into_iter().collect();
+        told.retain(|warning| !old.contains(warning));
+    }
     told
 }
 

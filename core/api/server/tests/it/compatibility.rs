@@ -152,6 +152,23 @@ async fn objects_with_warnings_are_accepted() {
 }
 
 #[tokio::test]
+async fn only_the_update_that_sets_a_field_without_effect_is_warned() {
+    let (_world, mut client) = Client::with_world().await;
+    let mut deployment = body("Deployment");
+    deployment["metadata"] = json!({ "name": "web" });
+    assert_eq!(warned(&mut client, DEPLOYMENTS, &deployment).await, (201, Vec::new()));
+    let path = format!("{DEPLOYMENTS}/web");
+    let headers = [("content-type", "application/merge-patch+json")];
+    let ignored = json!({ "template": { "spec": { "hostUsers": false } } });
+    for (spec, count) in [(ignored, 1), (json!({ "replicas": 7 }), 0)] {
+        let patch = json!({ "spec": spec }).to_string();
+        let response = client.send("PATCH", &path, &headers, patch).await;
+        let warnings = response.headers().get_all("warning").iter().count();
+        assert_eq!((read(response).await.0, warnings), (200, count), "{spec}");
+    }
+}
+
+#[tokio::test]
 async fn causes_begin_with_the_words_that_tools_look_for() {
     let (_world, mut client) = Client::with_world().await;
     let mut deployment = body("Deployment");
