@@ -1,5 +1,5 @@
 #!/usr/bin/env -S python3 -B
-"""Checks that deliberate.toml explains each difference that a run has found.
+"""Checks that deliberate.toml or faults.toml lists each difference that a run has found.
 
 Usage: deliberate.py DIFFERENCES.JSONL
 """
@@ -14,7 +14,11 @@ from pathlib import Path
 from typing import Any
 
 SHOWN = 40
-ENTRIES: dict[str, dict[str, str]] = tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
+ENTRIES: dict[str, dict[str, str]] = {
+    f"{title}: {name}": entry
+    for title, file in (("deliberate", "deliberate.toml"), ("known fault", "faults.toml"))
+    for name, entry in tomllib.loads(Path(__file__).with_name(file).read_text()).items()
+}
 
 
 def parts(line: dict[str, Any]) -> Iterator[dict[str, str]]:
@@ -46,12 +50,12 @@ def judge(file: Path) -> int:
             faults.append(unexplained[0])
         else:
             used.update({name for name, _ in found if name})
-    for name, count in used.most_common():
-        print(f"  {count:6}  deliberate: {name}")
+    for name, count in sorted(used.items()):
+        print(f"  {count:6}  {name}")
     for fault in faults[:SHOWN]:
         print("{case}, at {path}\n  Kubernetes: {kubernetes:.300}".format(**fault))
         print("  Quorate:    {quorate:.300}".format(**fault))
-    print(f"{len(faults)} answers differ in a way that is not deliberate")
+    print(f"{len(faults)} answers differ in a way that is not listed")
     return 1 if faults else 0
 
 

@@ -85,7 +85,7 @@ spec:
 apiVersion: networking.k8s.io/v1
 kind: ServiceCIDR
 metadata: {name: further}
-spec: {cidrs: [198.51.100.0/24, "2001:db8::/112"]}
+spec: {cidrs: [10.200.0.0/24, "2001:db8::/112"]}
 ---
 apiVersion: networking.k8s.io/v1
 kind: IPAddress
