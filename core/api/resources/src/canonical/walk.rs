@@ -127,7 +127,7 @@ impl Walk {
                 self.quantity(&mut text);
                 *value = Value::String(text);
             }
-            (FieldType::Time, Value::String(text)) => time(text),
+            (FieldType::Time, Value::String(text)) => self.time(text),
             (FieldType::Bytes, Value::String(text)) => base64(text),
             _ => {}
         }
@@ -140,6 +140,21 @@ impl Walk {
         let error = text.parse::<Quantity>().err();
         let message = error.map_or_else(|| "is not a quantity".to_owned(), |it| it.to_string());
         self.faults.push((Vec::new(), message));
+    }
+
+    /// Times are in UTC and in whole seconds. One of that length is left to decoding, which is faster.
+    fn time(&mut self, text: &mut String) {
+        if text.len() == "2006-01-02T15:04:05Z".len() {
+            return;
+        }
+        match timestamp::parse(text) {
+            Some(seconds) => *text = timestamp::from_unix(seconds),
+            None if self.faults.len() < MAX_FAULTS => {
+                let message = format!("{text:?} is not a time such as 2026-01-02T15:04:05Z");
+                self.faults.push((Vec::new(), message));
+            }
+            None => {}
+        }
     }
 
     /// Extends the paths of the faults that are not among the first `known`.
@@ -157,15 +172,6 @@ fn zero(field: &Field) -> Value {
         FieldType::Quantity => "0".into(),
         FieldType::Message(_) => Map::new().into(),
         _ => "".into(),
-    }
-}
-
-/// Times are in UTC and in whole seconds.
-fn time(text: &mut String) {
-    if text.len() != "2006-01-02T15:04:05Z".len()
-        && let Some(seconds) = timestamp::parse(text)
-    {
-        *text = timestamp::from_unix(seconds);
     }
 }
 

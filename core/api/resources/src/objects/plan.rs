@@ -90,6 +90,14 @@ pub(super) fn create(
     // A kubelet registers its node together with the status.
     let registers = is_requested && info.group.is_empty() && info.kind == "Node";
     if info.status && !registers {
+        // Kubernetes decodes the status before it ignores it.
+        let is_decoded = is_requested && info.is_built_in() && object.body.contains_key("status");
+        if is_decoded {
+            nesting::check(&object)?;
+            if let Some(fault) = read(info, &mut object, None) {
+                return Err(Error::invalid(&object, vec![fault]));
+            }
+        }
         object.body.remove("status");
     }
     let mut object = info.to_own_version(object, None)?;

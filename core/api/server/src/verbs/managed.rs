@@ -5,12 +5,17 @@ use crate::served::Served;
 use quorate_resources::canonical::canonicalize;
 use quorate_resources::ownership::{ManagedFields, Manager, write};
 use quorate_resources::{KindInfo, Object, timestamp};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
-/// Fields that the server sets after it has recorded the owners, by kind of the core group. Other defaults belong to
-/// the writer.
-const UNOWNED: &[(&str, &[&str])] =
-    &[("Namespace", &["finalizers"]), ("Service", &["clusterIPs", "ipFamilies", "ipFamilyPolicy"])];
+/// Fields of the spec that Kubernetes sets or drops only after it has recorded the owners, by kind. Other defaults
+/// belong to the writer.
+const OWNED_AS_SENT: &[(&str, &[&str])] = &[
+    ("CSIDriver", &["nodeAllocatableUpdatePeriodSeconds"]),
+    ("Lease", &["preferredHolder", "strategy"]),
+    ("Namespace", &["finalizers"]),
+    ("PersistentVolumeClaim", &["dataSource", "dataSourceRef"]),
+    ("Service", &["clusterIPs", "ipFamilies", "ipFamilyPolicy"]),
+];
 
 /// The manager of the written fields.
 pub(super) fn manager(api: &Served, call: &Call, info: &KindInfo, part: &str) -> Manager {
@@ -38,12 +43,9 @@ pub(super) fn owners(
     };
     let mut after = sent.clone();
     info.normalize(&mut after);
-    without_unowned(info, &mut after, sent);
-    for (name, value) in &mut after.body {
-        // An empty list is stored as null, but has an owner.
-        if let Some(list) = sent.body.get(name).filter(|list| value.is_null() && list.is_array()) {
-            value.clone_from(list);
-        }
+    as_sent(info, &mut after, sent);
+    if info.is_built_in() {
+        restore_empty_lists(&mut after.body, &sent.body);
     }
     let mut before = live.cloned().unwrap_or_else(|| Object {
         api_version: sent.api_version.clone(),
@@ -72,11 +74,26 @@ fn without_owners(mut object: Object) -> Value {
     json!(object)
 }
 
-fn without_unowned(info: &KindInfo, after: &mut Object, sent: &Object) {
-    let found = UNOWNED.iter().find(|(kind, _)| info.group.is_empty() && info.kind == *kind);
+fn as_sent(info: &KindInfo, after: &mut Object, sent: &Object) {
+    let found = OWNED_AS_SENT.iter().find(|(kind, _)| info.is_built_in() && info.kind == *kind);
     let (Some((_, names)), Some(Value::Object(spec))) = (found, after.body.get_mut("spec")) else {
         return;
     };
-    let is_sent = |name: &str| sent.body.get("spec").is_some_and(|spec| !spec[name].is_null());
-    spec.retain(|name, _| !names.contains(&name.as_str()) || is_sent(name));
+    for name in *names {
+        let given = sent.body.get("spec").and_then(|spec| spec.get(*name));
+        spec.insert((*name).to_owned(), given.cloned().unwrap_or_default());
+    }
+    // This removes those that were not sent.
+    canonicalize(after);
+}
+
+/// An empty list that is stored as null has an owner all the same.
+fn restore_empty_lists(after: &mut Map<String, Value>, sent: &Map<String, Value>) {
+    for (name, value) in after {
+        match (value, sent.get(name)) {
+            (Value::Object(after), Some(Value::Object(sent))) => restore_empty_lists(after, sent),
+            (value, Some(list)) if value.is_null() && list.is_array() => value.clone_from(list),
+            _ => {}
+        }
+    }
 }
