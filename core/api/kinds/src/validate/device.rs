@@ -31,7 +31,8 @@ fn selector(selector: &At<'_>, faults: &mut Faults) {
         faults.push(cel.required("must be set"));
     } else if expression.is_empty() || expression.text().len() > MAX_BYTES {
         table::value(&expression, &[Required, AtMost(MAX_BYTES)], faults);
-    } else if let Some(reason) = quorate_resources::custom::expression_fault(expression.text()) {
+    } else if let Some(reason) = quorate_resources::policy::device_selector_fault(expression.text())
+    {
         faults.push(expression.invalid(reason));
     }
 }

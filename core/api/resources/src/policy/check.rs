@@ -3,7 +3,7 @@
 use super::types;
 use crate::schema::Schemas;
 use crate::{FieldError, KindInfo, Object, Registry};
-use quorate_cel::{Environment, Type};
+use quorate_cel::{Environment, Program, Type};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -61,6 +61,16 @@ pub(super) fn warnings(policy: &Object, registry: &Registry, schemas: &Schemas) 
     warnings.into_iter().map(|(path, warning)| FieldError::invalid(path, warning)).collect()
 }
 
+pub(super) fn device_selector(expression: &str) -> Option<String> {
+    // Only selectors have the macro `cel.bind`, which the type checker does not know.
+    if Program::parse(expression).is_ok_and(|program| program.mentions("cel")) {
+        return None;
+    }
+    let mut check = Check { environment: types::of_device_selector(), faults: Vec::new() };
+    check.one(&Value::from(expression), String::new(), &[Type::BOOL, Type::DYN]);
+    check.faults.pop().map(|fault| fault.message)
+}
+
 /// The kinds that the rules of a policy name, by group, version and kind.
 fn matched_kinds<'a>(
     spec: &'a Value,
@@ -105,13 +115,17 @@ impl Check {
                 format!("spec.variables[{index}].expression"),
                 &[],
             );
-            self.environment
-                .define(variable["name"].as_str().unwrap_or_default(), &ty.unwrap_or(Type::DYN));
+            if source(&variable["expression"]).is_some() {
+                self.environment.define(
+                    variable["name"].as_str().unwrap_or_default(),
+                    &ty.unwrap_or(Type::DYN),
+                );
+            }
         }
     }
 
     fn one(&mut self, expression: &Value, path: String, wanted: &[Type]) -> Option<Type> {
-        let source = expression.as_str().filter(|source| !source.trim().is_empty())?;
+        let source = source(expression)?;
         let message = match self.environment.compile(source).map(|it| it.result_type().clone()) {
             Ok(ty) if wanted.is_empty() || wanted.contains(&ty) => return Some(ty),
             Ok(ty) => {
@@ -123,6 +137,11 @@ impl Check {
         self.faults.push(FieldError::invalid(path, message));
         None
     }
+}
+
+/// The text of an expression, unless it is blank.
+fn source(expression: &Value) -> Option<&str> {
+    expression.as_str().filter(|source| !source.trim().is_empty())
 }
 
 fn items(list: &Value) -> &[Value] {
@@ -178,5 +197,21 @@ mod tests {
             json!([{ "expression": format!("{ask} == ''") }, { "expression": "other" }]);
         let hooks = json!({ "webhooks": [{ "matchConditions": conditions }] });
         assert_eq!(paths(hooks), ["webhooks[0].matchConditions[1].expression"]);
+    }
+
+    #[test]
+    fn a_device_selector_sees_only_the_device() {
+        for (expression, is_valid) in [
+            ("device.driver == 'a' && device.attributes['a'].model == 'b'", true),
+            ("device.capacity['a'].memory.compareTo(quantity('1Gi')) >= 0", true),
+            ("device.attributes['a'].shared", true),
+            ("cel.bind(it, device.attributes['a'], it.shared)", true),
+            ("device.driver", false),
+            ("device.nome == 'a'", false),
+            ("object.a == 1", false),
+            ("1 +", false),
+        ] {
+            assert_eq!(device_selector(expression).is_none(), is_valid, "{expression}");
+        }
     }
 }

@@ -1,4 +1,5 @@
-//! Type checking of the CEL expressions in ValidatingAdmissionPolicies and in the match conditions of webhooks.
+//! Type checking of the CEL expressions in ValidatingAdmissionPolicies, in the match conditions of webhooks and in
+//! the selectors of devices.
 //!
 //! Without the feature `rules`, nothing is checked.
 
@@ -30,4 +31,14 @@ pub fn type_warnings(policy: &Object, registry: &Registry, schemas: &Schemas) ->
     return check::warnings(policy, registry, schemas);
     #[cfg(not(feature = "rules"))]
     Vec::new()
+}
+
+/// What is wrong with a selector of a DeviceClass or a ResourceClaim.
+#[must_use]
+#[cfg_attr(not(feature = "rules"), allow(unused_variables, reason = "nothing can check it"))]
+pub fn device_selector_fault(expression: &str) -> Option<String> {
+    #[cfg(feature = "rules")]
+    return check::device_selector(expression);
+    #[cfg(not(feature = "rules"))]
+    None
 }

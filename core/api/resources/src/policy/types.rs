@@ -59,6 +59,18 @@ fn common() -> Environment {
     environment
 }
 
+/// The variable of a selector of devices.
+pub(super) fn of_device_selector() -> Environment {
+    let map = |value: Value| json!({ "type": "object", "additionalProperties": value });
+    let by_domain = map(map(json!({ "x-kubernetes-int-or-string": true })));
+    let fields =
+        json!({ "driver": { "type": "string" }, "attributes": by_domain, "capacity": by_domain });
+    let mut environment = Environment::new();
+    environment
+        .declare("device", type_of(&json!({ "type": "object", "properties": fields }), false));
+    environment
+}
+
 fn type_of(schema: &Value, is_resource: bool) -> Type {
     Schema::from_openapi(schema, is_resource).map_or(Type::DYN, |schema| schema.cel_type())
 }

@@ -23,6 +23,7 @@ pub(in crate::custom) fn malformed(schema: &Value, path: &str) -> Vec<FieldError
         is_root: true,
         occurrences: Some(1),
         uncorrelatable: None,
+        is_within_untyped: false,
     });
     check.total(path);
     if check.faults.is_empty() { check.violated_defaults } else { check.faults }
@@ -37,9 +38,21 @@ struct Place<'s> {
     occurrences: Option<u64>,
     /// The outermost list above it whose items have no former value.
     uncorrelatable: Option<String>,
+    /// Whether a part above it has rules, but an unknown `type`.
+    is_within_untyped: bool,
 }
 
 impl<'s> Place<'s> {
+    fn has_unknown_type(&self) -> bool {
+        let known = ["", "array", "boolean", "integer", "number", "object", "string"];
+        self.schema["type"].as_str().is_some_and(|name| !known.contains(&name))
+    }
+
+    /// Whether it or a part below it has an unknown `type`. That is reported with the schema.
+    fn contains_unknown_type(&self) -> bool {
+        self.has_unknown_type() || self.children().iter().any(Self::contains_unknown_type)
+    }
+
     fn children(&self) -> Vec<Self> {
         let schema = self.schema;
         let child = |schema: &'s Value, step: &str, limit: Option<u64>| Self {
@@ -48,6 +61,8 @@ impl<'s> Place<'s> {
             is_root: false,
             occurrences: self.occurrences.zip(limit).map(|(outer, own)| outer.saturating_mul(own)),
             uncorrelatable: self.uncorrelatable.clone(),
+            is_within_untyped: self.is_within_untyped
+                || (self.has_unknown_type() && !items(&self.schema[RULES]).is_empty()),
         };
         let properties = schema["properties"].as_object().into_iter().flatten();
         let mut all: Vec<Self> = properties
@@ -101,10 +116,11 @@ impl Check {
                 faults.map(|it| FieldError { path: format!("{}.{}", path(index), it.path), ..it }),
             );
         }
-        if rules.is_empty() || self.faults.len() > before {
+        if rules.is_empty() || self.faults.len() > before || place.contains_unknown_type() {
             return;
         }
-        let Some(schema) = Schema::from_openapi(place.schema, place.is_root) else {
+        let schema = Schema::from_openapi(place.schema, place.is_root);
+        let Some(schema) = schema.filter(|_| !place.is_within_untyped) else {
             let message = "rules need a schema that gives the value, and its items, a type";
             return self
                 .faults
