@@ -14,6 +14,10 @@ use std::sync::Arc;
 /// How often a change is attempted when others change the object at the same time.
 pub(super) const MAX_ATTEMPTS: u32 = 8;
 
+/// How the warnings begin that Kubernetes gives only for new objects.
+const ONLY_ON_CREATION: &[&str] =
+    &["metadata.name:", "spec.addressType:", "annotation \"kubernetes.io/ingress.class\""];
+
 /// Replaces an object or a subresource.
 pub(super) async fn put(
     api: &Served,
@@ -99,7 +103,7 @@ pub(super) fn after_update(
     if is_pod || (generation.is_some() && generation == live.metadata.generation) {
         return Vec::new();
     }
-    told.retain(|warning| !warning.starts_with("metadata.name:"));
+    told.retain(|warning| !ONLY_ON_CREATION.iter().any(|start| warning.starts_with(*start)));
     if !told.is_empty() {
         // The client that has set a field without effect was told. Later writers need not be.
         let old: BTreeSet<String> =
@@ -130,6 +134,7 @@ pub(super) async fn store(
     if part != "status" {
         quorate_kinds::count_template_generation(&mut object, live);
     }
+    super::claim::keep_source(&mut object, live);
     may_write(&call.caller, info, &object, Some(live)).await?;
     super::event::check(call, &object, Some(live))?;
     let dry_run = call.dry_run()?;

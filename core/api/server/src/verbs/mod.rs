@@ -4,6 +4,7 @@ mod apply;
 mod approval;
 mod change;
 mod chunks;
+mod claim;
 mod create;
 mod delete;
 mod ephemeral;
