@@ -38,7 +38,9 @@ pub(crate) fn job(object: &mut Object) {
         select(spec, uid.as_str(), &name);
     }
     // As in Kubernetes, these include the labels that the job gives its pods.
+    // A name that cannot be a label is an error of the template alone.
     if object.metadata.labels.is_empty()
+        && quorate_types::name::check_label_value(&name).is_ok()
         && let Some(labels) = object.pointer("/spec/template/metadata/labels")
     {
         object.metadata.labels = serde_json::from_value(labels.clone()).unwrap_or_default();

@@ -19,7 +19,8 @@ pub(crate) fn pod(object: &mut Object) {
     pod_spec(spec);
     of_pods(spec);
     let is_new = metadata.resource_version.is_none();
-    if is_new {
+    // The owners of fields are recorded before the pod has a uid, and these fields have none.
+    if is_new && metadata.uid.is_some() {
         label_keys::merge(spec, &metadata.labels);
         app_armor::copy_annotations(spec, &metadata.annotations);
     }

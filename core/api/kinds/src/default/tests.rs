@@ -300,7 +300,7 @@ fn a_new_pod_gets_what_follows_from_its_metadata() {
     let term = json!({ "maxSkew": 1, "topologyKey": "a", "whenUnsatisfiable": "DoNotSchedule",
         "labelSelector": {}, "matchLabelKeys": ["app", "none"] });
     let mut pod = json!({ "apiVersion": "v1", "kind": "Pod",
-        "metadata": { "name": "a", "labels": { "app": "web" }, "creationTimestamp": "2026-01-01T00:00:00Z",
+        "metadata": { "name": "a", "uid": "u", "labels": { "app": "web" }, "creationTimestamp": "2026-01-01T00:00:00Z",
             "annotations": { "container.apparmor.security.beta.kubernetes.io/a": "unconfined" } },
         "spec": { "schedulingGates": [{ "name": "a" }], "topologySpreadConstraints": [term],
             "containers": [{ "name": "a" }] } });
