@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 
 /// A status that is being written.
 pub(super) struct Status<'v> {
+    kind: &'v str,
     new: At<'v>,
     old: &'v Value,
     spec: &'v Value,
@@ -20,9 +21,6 @@ pub(super) struct Status<'v> {
 
 /// Counts of pods that cannot exceed another: the count, and its bound.
 const BOUNDS: &[(&str, &str)] = &[
-    ("updatedReplicas", "replicas"),
-    ("currentReplicas", "replicas"),
-    ("fullyLabeledReplicas", "replicas"),
     ("readyReplicas", "replicas"),
     ("availableReplicas", "replicas"),
     ("availableReplicas", "readyReplicas"),
@@ -46,7 +44,10 @@ pub(super) fn check(
     let old = old.and_then(|old| old.body.get("status")).unwrap_or(&Value::Null);
     let (new, spec) = (At::top(object, "status"), At::top(object, "spec").value);
     if new.value != old {
-        new.inspect(faults, |new, faults| rules(&Status { new: new.clone(), old, spec }, faults));
+        let kind = object.kind.as_str();
+        new.inspect(faults, |new, faults| {
+            rules(&Status { kind, new: new.clone(), old, spec }, faults);
+        });
     }
 }
 
@@ -92,7 +93,12 @@ pub(super) fn daemons(status: &Status<'_>, faults: &mut Faults) {
 /// For the workloads that have replicas.
 pub(super) fn replicas(status: &Status<'_>, faults: &mut Faults) {
     daemons(status, faults);
-    for (name, bound) in BOUNDS {
+    let own: &[&str] = match status.kind {
+        "Deployment" => &["updatedReplicas"],
+        "StatefulSet" => &["currentReplicas", "updatedReplicas"],
+        _ => &["fullyLabeledReplicas"],
+    };
+    for (name, bound) in own.iter().map(|name| (*name, "replicas")).chain(BOUNDS.iter().copied()) {
         if number(status.new.value, name) > number(status.new.value, bound) {
             let rule = format!("cannot be greater than status.{bound}");
             faults.push(status.new.field(name).invalid(rule));
@@ -130,7 +136,7 @@ pub(super) fn job(status: &Status<'_>, faults: &mut Faults) {
     }
 }
 
-fn job_indexes(Status { new, old, spec }: &Status<'_>, faults: &mut Faults) {
+fn job_indexes(Status { new, old, spec, .. }: &Status<'_>, faults: &mut Faults) {
     let lists = [
         ("completedIndexes", spec["completionMode"] == "Indexed"),
         ("failedIndexes", !spec["backoffLimitPerIndex"].is_null()),
@@ -176,7 +182,7 @@ fn job_conditions(status: &Status<'_>, faults: &mut Faults) {
     }
 }
 
-fn job_times(Status { new, old, spec }: &Status<'_>, faults: &mut Faults) {
+fn job_times(Status { new, old, spec, .. }: &Status<'_>, faults: &mut Faults) {
     let (start, end) = (new.field("startTime"), new.field("completionTime"));
     let is_complete = holds(new.value, "Complete");
     if end.is_set() != is_complete {
