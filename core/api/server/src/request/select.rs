@@ -123,6 +123,11 @@ fn field(object: &Object, path: &str) -> String {
     match path {
         "metadata.name" => return object.metadata.name.clone(),
         "metadata.namespace" => return object.metadata.namespace.clone().unwrap_or_default(),
+        "source" if object.api_version == "v1" && object.kind == "Event" => {
+            // Events from `events.k8s.io` name only their controller.
+            let names = ["source.component", "reportingComponent"].map(|it| field(object, it));
+            return names.into_iter().find(|name| !name.is_empty()).unwrap_or_default();
+        }
         _ => {}
     }
     // Selectors for Jobs have a name of their own for this field.
@@ -130,9 +135,6 @@ fn field(object: &Object, path: &str) -> String {
         if path == "status.successful" && object.kind == "Job" { "status.succeeded" } else { path };
     match object.pointer(&format!("/{}", path.replace('.', "/"))) {
         Some(Value::String(text)) => text.clone(),
-        Some(Value::Object(source)) => {
-            source.get("component").and_then(Value::as_str).unwrap_or_default().to_owned()
-        }
         None | Some(Value::Null) => match path {
             "spec.unschedulable" | "spec.hostNetwork" => "false".to_owned(),
             "status.succeeded" if object.kind == "Job" => "0".to_owned(),
@@ -177,6 +179,15 @@ fn pieces(text: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_source_of_an_event_is_its_component_or_else_its_controller() {
+        for (component, expected) in [("kubelet", "kubelet"), ("", "scheduler")] {
+            let event = serde_json::json!({ "apiVersion": "v1", "kind": "Event",
+                "source": { "component": component }, "reportingComponent": "scheduler" });
+            assert_eq!(field(&Object::from_value(event).unwrap(), "source"), expected);
+        }
+    }
 
     #[test]
     fn field_selectors_read_as_clients_write_them() {
