@@ -15,7 +15,7 @@ from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 from harness import images, webhooks
-from harness.api import Client
+from harness.api import MERGE, Client
 from harness.paths import mini_kube
 from harness.waiting import check, eventually, expect
 
@@ -59,6 +59,7 @@ class Cluster:
         self.tls = self.administrator()
         self.webhooks = webhooks.Server(directory)
         self.keep_images_local()
+        self.unset_default_ingress_class()
 
     def spawn(self, name: str, *command: str | Path) -> Path:
         """Returns the log."""
@@ -134,3 +135,11 @@ class Cluster:
                 expect(created["spec"], spec)
 
             eventually(is_in_effect, 60)
+
+    def unset_default_ingress_class(self) -> None:
+        """The test of the Ingress API writes a status, and assumes that no controller does."""
+        path = "/apis/networking.k8s.io/v1/ingressclasses/quorate"
+        annotations = {"ingressclass.kubernetes.io/is-default-class": "false"}
+        change = {"metadata": {"annotations": annotations}}
+        with closing(self.connect()) as client:
+            eventually(lambda: client.call("PATCH", path, change, MERGE), 60)
