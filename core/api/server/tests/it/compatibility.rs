@@ -152,6 +152,23 @@ async fn objects_with_warnings_are_accepted() {
 }
 
 #[tokio::test]
+async fn only_the_update_that_sets_a_field_without_effect_is_warned() {
+    let (_world, mut client) = Client::with_world().await;
+    let mut deployment = body("Deployment");
+    deployment["metadata"] = json!({ "name": "web" });
+    assert_eq!(warned(&mut client, DEPLOYMENTS, &deployment).await, (201, Vec::new()));
+    let path = format!("{DEPLOYMENTS}/web");
+    let headers = [("content-type", "application/merge-patch+json")];
+    let ignored = json!({ "template": { "spec": { "hostUsers": false } } });
+    for (spec, count) in [(ignored, 1), (json!({ "replicas": 7 }), 0)] {
+        let patch = json!({ "spec": spec }).to_string();
+        let response = client.send("PATCH", &path, &headers, patch).await;
+        let warnings = response.headers().get_all("warning").iter().count();
+        assert_eq!((read(response).await.0, warnings), (200, count), "{spec}");
+    }
+}
+
+#[tokio::test]
 async fn causes_begin_with_the_words_that_tools_look_for() {
     let (_world, mut client) = Client::with_world().await;
     let mut deployment = body("Deployment");
@@ -255,7 +272,7 @@ async fn resources_change_only_through_the_resize_subresource() {
     let (_world, mut client) = Client::with_world().await;
     let with = |name: &str, image: &str, resources: Value| {
         let containers = json!([{ "name": name, "image": image, "resources": resources }]);
-        json!({ "metadata": { "name": "a" }, "spec": { "schedulerName": "none", "containers": containers } })
+        json!({ "metadata": { "name": "a" }, "spec": { "containers": containers } })
     };
     let cpu = |amount: &str| json!({ "requests": { "cpu": amount } });
     assert_eq!(client.json("POST", PODS, with("a", "a:1", cpu("1"))).await.0, 201);
