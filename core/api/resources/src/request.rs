@@ -4,6 +4,7 @@ use quorate_seams::sync::Mutex;
 use serde_json::Value;
 use std::any::Any;
 use std::fmt;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
 /// A request that writes objects.
@@ -21,6 +22,10 @@ pub struct Request {
     warnings: Arc<Mutex<Vec<String>>>,
     extension: Option<Arc<dyn Any + Send + Sync>>,
 }
+
+// Released API: a request was unwind safe before it had an extension, which is only read.
+impl UnwindSafe for Request {}
+impl RefUnwindSafe for Request {}
 
 impl Request {
     /// A request of a user for an object itself.
