@@ -375,7 +375,10 @@ fn faults(step: &PlannedChange<'_>) -> Vec<FieldError> {
         Some(undecodable) if undecodable.body == next.body => Vec::new(),
         Some(_) => info.faults(next, None),
     };
-    let concerns = |fault: &FieldError| !step.is_requested || fault.path.starts_with("status");
+    // A write to the status may change annotations, of which some have rules, such as that of mirror pods.
+    let is_written =
+        |path: &str| path.starts_with("status") || path.starts_with("metadata.annotations");
+    let concerns = |fault: &FieldError| !step.is_requested || is_written(&fault.path);
     faults.extend(own.into_iter().filter(concerns));
     faults
 }

@@ -36,8 +36,12 @@ impl Admission for PodRuntimeClass {
         objects: &Objects,
         operation: Operation,
         pod: &mut Object,
-        _old: Option<&Object>,
+        old: Option<&Object>,
     ) -> Result<Claims, Error> {
+        const DEBUG: &str = "/spec/ephemeralContainers";
+        if pod.kind == "Pod" && old.is_some_and(|old| old.pointer(DEBUG) != pod.pointer(DEBUG)) {
+            check_debugged(objects, pod).await?;
+        }
         // The node has decided how a static pod runs.
         if operation != Operation::Create
             || pod.group_kind() != Pod::group_kind()
@@ -111,6 +115,19 @@ async fn is_offered(objects: &Objects, class: &str) -> Result<bool, Error> {
         node.is_ok_and(|node| node.metadata.labels.get(&label).is_some_and(|it| it == "true"))
     };
     Ok(nodes.items.is_empty() || nodes.next.is_some() || nodes.items.iter().any(offers))
+}
+
+/// An ephemeral container runs as a process, too, if the pod's class stands for processes.
+async fn check_debugged(objects: &Objects, pod: &Object) -> Result<(), Error> {
+    let Some(name) = runtime_class::of(pod).filter(|name| !BUILT_IN.contains(name)) else {
+        return Ok(());
+    };
+    let key = ObjectKey::cluster(name);
+    let class = local_read::get(objects, &RuntimeClass::group_kind(), &key, false).await?;
+    match Option::as_ref(&class).map(runtime_class::executor) {
+        Some(PROCESS) => check_as_process(objects, pod).await,
+        _ => Ok(()),
+    }
 }
 
 /// Pod Security knows only the name of a pod's class, so it would not notice that another name stands for processes.

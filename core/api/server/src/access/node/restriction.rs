@@ -47,7 +47,14 @@ pub(crate) async fn may_write(
         }
         ("", "Node") => node_fault(new, old),
         ("", "Pod") if old.is_none() => pod_fault(nodes, node, new).await?,
-        ("", "Pod") if old.is_some_and(|old| relabels(new, old)) => {
+        ("", "Pod") if old.is_some_and(|old| old.metadata.labels != new.metadata.labels) => {
+            let (given, live) =
+                (new.metadata.resource_version, old.and_then(|it| it.metadata.resource_version));
+            if given.is_some() && given != live {
+                // It must not be left to the store: by then, the pod may have the given version.
+                let reason = "the labels are those of another version".to_owned();
+                return Err(Failure::Objects(Error::Conflict { kind, key: new.key(), reason }));
+            }
             Some("cannot update labels through pod status".to_owned())
         }
         ("", "PersistentVolume") if !old.is_some_and(|old| only_releases(new, old)) => {
@@ -121,13 +128,6 @@ async fn pod_fault(
     let account = accounts.any(|field| !text(field).is_empty());
     let named = named.or_else(|| account.then(|| "ServiceAccount".to_owned()));
     Ok(named.map(|kind| format!("can not create pods that reference a {kind}")))
-}
-
-/// Whether the change is one of labels. One that is based on an outdated version ends in a conflict instead.
-fn relabels(new: &Object, old: &Object) -> bool {
-    let (new, old) = (&new.metadata, &old.metadata);
-    let is_current = new.resource_version.is_none() || new.resource_version == old.resource_version;
-    is_current && new.labels != old.labels
 }
 
 /// Whether the change only removes the finalizer of a local volume.
