@@ -84,6 +84,9 @@ async fn a_status_write_keeps_annotations_and_bindings_assign_a_node() {
     let binding = json!({ "metadata": { "name": "a" }, "target": { "name": "node-1" } });
     assert_eq!(client.json("POST", "/api/v1/namespaces/default/bindings", binding).await.0, 201);
     assert_eq!(client.get(&format!("{PODS}/a")).await.1["spec"]["nodeName"], "node-1");
+    let mirror = json!({ "metadata": { "annotations": { "kubernetes.io/config.mirror": "7" } } });
+    let (code, refusal) = client.json("PATCH", &format!("{PODS}/a/status"), mirror).await;
+    assert_eq!(code, 422, "{refusal}");
 }
 
 #[tokio::test]

@@ -87,3 +87,20 @@ async fn a_node_creates_mirror_pods_that_refer_to_nothing() {
     let (code, message) = post(json!({})).await;
     assert_eq!(code, 201, "{message}");
 }
+
+#[tokio::test]
+async fn a_node_cannot_relabel_its_pod_whichever_version_it_names() {
+    const STATUS: &str = "/api/v1/namespaces/shop/pods/mirror/status";
+    let api = node().await;
+    let annotations = json!({ "kubernetes.io/config.mirror": "7" });
+    let pod = json!({ "metadata": { "name": "mirror", "annotations": annotations },
+        "spec": { "nodeName": "a", "containers": [{ "name": "main", "image": "web" }] } });
+    let (code, mut pod) = send(&api, "POST", "/api/v1/namespaces/shop/pods", &pod).await;
+    assert_eq!(code, 201, "{pod}");
+    pod["metadata"]["labels"] = json!({ "app": "vault" });
+    let (code, message) = told(send(&api, "PUT", STATUS, &pod).await);
+    assert!(code == 403 && message.contains("cannot update labels"), "{code} {message}");
+    pod["metadata"]["resourceVersion"] = json!("1000");
+    let (code, message) = told(send(&api, "PUT", STATUS, &pod).await);
+    assert!(code == 409 && message.contains("those of another version"), "{code} {message}");
+}

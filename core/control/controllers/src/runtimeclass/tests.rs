@@ -134,12 +134,15 @@ async fn another_name_for_processes_does_not_evade_pod_security() {
     let world = world().await;
     world.create(class_with("native", PROCESS, json!({}))).await;
     let native = |name| with_spec(pod(name, "web"), &json!({ "runtimeClassName": "native" }));
-    world.create(native("before")).await;
+    let before = world.create(native("before")).await;
     let enforce = |shop: &mut Object| {
         let label = "pod-security.kubernetes.io/enforce";
         shop.metadata.labels.insert(label.to_owned(), "baseline".to_owned());
     };
     world.edit("/Namespace", ObjectKey::cluster("shop"), enforce).await;
     let refused = world.objects.create(native("after")).await.unwrap_err();
+    assert!(refused.to_string().contains("pod runs as a process"), "{refused}");
+    let debug = json!({ "ephemeralContainers": [{ "name": "debug", "image": "web" }] });
+    let refused = world.objects.update(with_spec(before, &debug)).await.unwrap_err();
     assert!(refused.to_string().contains("pod runs as a process"), "{refused}");
 }
