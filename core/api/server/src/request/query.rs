@@ -5,7 +5,7 @@ use percent_encoding::percent_decode_str;
 
 /// Decoded parameters in the order given.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Query(Vec<(String, String)>);
+pub(crate) struct Query(Box<[(String, String)]>);
 
 impl Query {
     pub(crate) fn parse(text: &str) -> Self {
