@@ -88,6 +88,7 @@ release-check:
 	@.ci/release-check $(CHECKS)
 
 # Faster than `cargo install --git`, which compiles RocksDB again.
+install: export QUORATE_COMMIT = $(or $(shell git rev-parse HEAD 2>/dev/null),unknown)
 install: prepare
 	$(CARGO) install --locked --path examples/mini-kube
 	$(CARGO) install --locked --path raft-store/etcd
