@@ -30,6 +30,7 @@
 //! assert_eq!(pods.to_string(), "10.20.1.0/24");
 //! ```
 
+mod cidrs;
 mod error;
 mod filter;
 mod guard;
@@ -48,6 +49,7 @@ mod sysctl;
 mod tunnel;
 mod wireguard;
 
+pub use cidrs::ClusterCidrs;
 pub use error::Error;
 pub use network::PodNetwork;
 #[expect(deprecated, reason = "the former name stays")]
