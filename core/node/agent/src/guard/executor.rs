@@ -131,6 +131,14 @@ impl Executor for Guarded {
         self.ask("images", self.executor.images()).await
     }
 
+    async fn image_filesystem(&self) -> Result<Option<PathBuf>, Error> {
+        self.ask("image_filesystem", self.executor.image_filesystem()).await
+    }
+
+    async fn remove_unused_images(&self) -> Result<(), Error> {
+        self.ask("remove_unused_images", self.executor.remove_unused_images()).await
+    }
+
     /// The stream ends after a panic; the supervisor then subscribes again.
     fn events(&self) -> BoxStream<'static, Event> {
         let (kind, panics) = (self.kind, self.panics.clone());
