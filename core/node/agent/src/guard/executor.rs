@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::os::fd::OwnedFd;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Forwards every call. If one panics, its effect is unknown, so it fails with
