@@ -30,8 +30,8 @@ impl Trust {
     }
 
     fn with(roots: RootCertStore) -> io::Result<Self> {
-        let versions = quorate_tls::client_builder().map_err(io::Error::other)?;
-        Ok(Self(Arc::new(versions.with_root_certificates(roots).with_no_client_auth())))
+        let verifier = quorate_tls::server_verifier(roots).map_err(io::Error::other)?;
+        Ok(Self(Arc::new(quorate_tls::client_config(verifier, &[]).map_err(io::Error::other)?)))
     }
 
     /// Performs a TLS handshake and verifies the server's identity.
