@@ -1,5 +1,6 @@
 //! TLS connections to servers with a trusted certificate.
 
+use quorate_http::Io;
 use rustls::{ClientConfig, RootCertStore};
 use std::fmt;
 use std::io;
@@ -39,6 +40,15 @@ impl Trust {
     /// # Errors
     /// The server's certificate is not valid for this host, or the connection failed.
     pub async fn shake(&self, host: &str, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+        self.shake_over(host, stream).await
+    }
+
+    /// The same over any stream, such as a tunnel.
+    pub(crate) async fn shake_over<S: Io>(
+        &self,
+        host: &str,
+        stream: S,
+    ) -> io::Result<TlsStream<S>> {
         quorate_http::tls(stream, Arc::clone(&self.0), host).await
     }
 }
