@@ -110,6 +110,7 @@ fn bind(mount: &Mount, extras: &TaskExtras) -> Bind {
         target: mount.task_path.clone(),
         read_only: mount.read_only,
         propagation: extras.mount_propagation.get(&mount.task_path).copied(),
+        relabel: extras.relabel.contains(&mount.task_path),
     }
 }
 

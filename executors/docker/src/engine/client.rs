@@ -1,9 +1,9 @@
 //! The client for an engine behind a Unix socket. The only file that calls bollard.
 
-use super::convert::{body, container, fault, happening, message, update, usage};
+use super::convert::{body, container, fault, happening, message, names, update, usage};
 use super::{
-    Container, ContainerConfig, ContainerEvent, Enforced, Engine, EngineError, EngineResult, Image,
-    Message, Resources, Session, Terminal,
+    Container, ContainerConfig, ContainerEvent, Engine, EngineError, EngineInfo, EngineResult,
+    Image, Message, Resources, Session, Terminal,
 };
 use crate::image::{name_and_tag, registry};
 use async_trait::async_trait;
@@ -13,7 +13,7 @@ use bollard::query_parameters::{
     AttachContainerOptions, CreateContainerOptions, CreateImageOptions, EventsOptions,
     ImportImageOptions, InspectContainerOptions, KillContainerOptions, ListContainersOptions,
     ListImagesOptions, LogsOptions, RemoveContainerOptions, RemoveImageOptions,
-    ResizeContainerTTYOptions, StartContainerOptions, StatsOptions, TagImageOptions,
+    ResizeContainerTTYOptions, StartContainerOptions, StatsOptions,
 };
 use bollard::{API_DEFAULT_VERSION, ClientVersion, Docker, body_full};
 use bytes::Bytes;
@@ -23,7 +23,7 @@ use futures::stream::{BoxStream, StreamExt, TryStreamExt, once};
 use quorate_executor::{Error, ExecInput, Login, TerminalSize, Usage};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Moment, sleep_until, spawn_detached};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -34,13 +34,17 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 /// for everything except streams.
 const RESPONSE_TIMEOUT_SECS: u64 = 3600;
 
-/// The events that change the observed state of a container.
-const ACTIONS: [&str; 5] = ["create", "start", "die", "oom", "destroy"];
+/// The events that change the observed state of a container. The last two are Podman's words for
+/// `die` and `destroy`.
+const ACTIONS: [&str; 7] = ["create", "start", "die", "oom", "destroy", "died", "remove"];
 
-/// The error of container runtimes if a container's program cannot be executed.
-const NO_PROCESS: &str = "unable to start container process";
+/// Words in the errors of container runtimes, such as for a program that cannot be executed.
+const RUNTIME_ERRORS: [&str; 2] = ["unable to start container process", "OCI "];
 
-/// How often to check a container that is being cleaned up, and the time between two checks.
+/// Podman's states for a container that is being started, and one that is being cleaned up.
+const PASSING_STATES: [&str; 2] = ["`initialized`", "`stopped`"];
+
+/// How often to check a container in such a state, and the time between two checks.
 const CLEANUP_POLLS: u32 = 500;
 const CLEANUP_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -52,30 +56,45 @@ const STDIN_BUFFER_CHUNKS: usize = 8;
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
     socket: PathBuf,
-    /// The newest version of the API that both sides support, once negotiated.
-    version: Arc<Mutex<Option<ClientVersion>>>,
+    known: Arc<Mutex<Option<Known>>>,
 }
+
+/// The newest version of the API that both sides support, and the engine.
+type Known = (ClientVersion, Arc<EngineInfo>);
 
 impl Client {
     pub(crate) fn new(socket: PathBuf) -> Self {
-        Self { socket, version: Arc::default() }
+        Self { socket, known: Arc::default() }
     }
 
     async fn docker(&self) -> EngineResult<Docker> {
-        let known = *self.version.lock();
-        match known {
-            Some(version) => self.connect(&version),
-            None => self.negotiate().await,
-        }
+        Ok(self.engine().await?.0)
+    }
+
+    async fn engine(&self) -> EngineResult<(Docker, Arc<EngineInfo>)> {
+        let known = self.known.lock().clone();
+        let (version, info) = match known {
+            Some(known) => known,
+            None => self.negotiate().await?,
+        };
+        Ok((self.connect(&version)?, info))
     }
 
     /// Negotiates the version of the API. The engine may have been replaced by another version
     /// since.
-    async fn negotiate(&self) -> EngineResult<Docker> {
-        let docker = self.connect(API_DEFAULT_VERSION)?.negotiate_version().await.map_err(fault)?;
-        let version = docker.client_version();
-        *self.version.lock() = Some(version);
-        Ok(docker)
+    async fn negotiate(&self) -> EngineResult<Known> {
+        let described = self.connect(API_DEFAULT_VERSION)?.version().await.map_err(fault)?;
+        let offered = described.api_version.as_deref().and_then(|text| {
+            let (major, minor) = text.split_once('.')?;
+            let (major_version, minor_version) = (major.parse().ok()?, minor.parse().ok()?);
+            Some(ClientVersion { major_version, minor_version })
+        });
+        let offered = offered.ok_or_else(|| EngineError::Lost("no API version".to_owned()))?;
+        let version = if offered < *API_DEFAULT_VERSION { offered } else { *API_DEFAULT_VERSION };
+        let info = self.connect(&version)?.info().await.map_err(fault)?;
+        let known = (version, Arc::new(EngineInfo::new(described, info)));
+        *self.known.lock() = Some(known.clone());
+        Ok(known)
     }
 
     fn connect(&self, version: &ClientVersion) -> EngineResult<Docker> {
@@ -111,11 +130,8 @@ async fn finish<T>(
 
 #[async_trait]
 impl Engine for Client {
-    async fn probe(&self) -> EngineResult<Enforced> {
-        let info = self.negotiate().await?.info().await.map_err(fault)?;
-        let yes = |flag: Option<bool>| flag.unwrap_or_default();
-        let cpu = yes(info.cpu_cfs_quota) && yes(info.cpu_cfs_period);
-        Ok(Enforced { cpu, memory: yes(info.memory_limit), pids: yes(info.pids_limit) })
+    async fn probe(&self) -> EngineResult<EngineInfo> {
+        Ok(EngineInfo::clone(&self.negotiate().await?.1))
     }
 
     async fn image(&self, image: &str) -> EngineResult<Option<Image>> {
@@ -124,21 +140,21 @@ impl Engine for Client {
                 let user = found.config.and_then(|config| config.user).unwrap_or_default();
                 let bytes =
                     found.size.and_then(|size| u64::try_from(size).ok()).unwrap_or_default();
-                Ok(Some(Image { user, bytes }))
+                let names = names(found.repo_tags.unwrap_or_default());
+                Ok(Some(Image { id: found.id.unwrap_or_default(), names, user, bytes }))
             }
             Err(EngineError::Missing(_)) => Ok(None),
             Err(other) => Err(other),
         }
     }
 
-    async fn images(&self) -> EngineResult<BTreeMap<String, u64>> {
+    async fn images(&self) -> EngineResult<Vec<Image>> {
         let listed = self.docker().await?.list_images(None::<ListImagesOptions>).await;
-        let named = listed.map_err(fault)?.into_iter().flat_map(|image| {
+        let images = listed.map_err(fault)?.into_iter().map(|image| {
             let bytes = u64::try_from(image.size).unwrap_or_default();
-            image.repo_tags.into_iter().map(move |name| (name, bytes))
+            Image { id: image.id, names: names(image.repo_tags), user: String::new(), bytes }
         });
-        // An image that has lost its name to a newer one is listed as `<none>`.
-        Ok(named.filter(|(name, _)| !name.starts_with("<none>")).collect())
+        Ok(images.collect())
     }
 
     fn pull(&self, image: &str, login: Option<&Login>) -> BoxStream<'static, EngineResult<()>> {
@@ -169,27 +185,17 @@ impl Engine for Client {
     }
 
     async fn import(&self, rootfs: Bytes, image: &str, entrypoint: &[String]) -> EngineResult<()> {
-        let (repo, tag) = name_and_tag(image);
         let entrypoint = serde_json::to_string(entrypoint)
             .map_err(|error| EngineError::Refused(format!("entry point: {error}")))?;
         let options = CreateImageOptions {
             from_src: Some("-".to_owned()),
-            repo: Some(repo.to_owned()),
-            tag: tag.map(str::to_owned),
+            // With its tag, because Podman ignores one that is passed separately.
+            repo: Some(image.to_owned()),
             changes: vec![format!("ENTRYPOINT {entrypoint}")],
             ..Default::default()
         };
         let docker = self.docker().await?;
-        finish(docker.create_image(Some(options), Some(body_full(rootfs)), None)).await?;
-        if let Some(tag) = tag
-            && self.image(image).await?.is_none()
-        {
-            // Podman always imports as `latest`.
-            let options =
-                TagImageOptions { repo: Some(repo.to_owned()), tag: Some(tag.to_owned()) };
-            docker.tag_image(repo, Some(options)).await.map_err(fault)?;
-        }
-        Ok(())
+        finish(docker.create_image(Some(options), Some(body_full(rootfs)), None)).await
     }
 
     async fn remove_image(&self, image: &str) -> EngineResult<()> {
@@ -200,7 +206,8 @@ impl Engine for Client {
 
     async fn create(&self, name: &str, blueprint: &ContainerConfig) -> EngineResult<()> {
         let options = CreateContainerOptions { name: Some(name.to_owned()), ..Default::default() };
-        let created = self.docker().await?.create_container(Some(options), body(blueprint)).await;
+        let (docker, info) = self.engine().await?;
+        let created = docker.create_container(Some(options), body(blueprint, &info)?).await;
         created.map(drop).map_err(fault)
     }
 
@@ -208,7 +215,9 @@ impl Engine for Client {
         let docker = self.docker().await?;
         match docker.start_container(name, None::<StartContainerOptions>).await.map_err(fault) {
             // Podman reports a missing program as an internal error.
-            Err(EngineError::Failed(reason)) if reason.contains(NO_PROCESS) => {
+            Err(EngineError::Failed(reason))
+                if RUNTIME_ERRORS.iter().any(|it| reason.contains(it)) =>
+            {
                 Err(EngineError::Refused(reason))
             }
             started => started,
@@ -220,16 +229,16 @@ impl Engine for Client {
     }
 
     async fn inspect(&self, name: &str) -> EngineResult<Option<Container>> {
-        let docker = self.docker().await?;
+        let (docker, info) = self.engine().await?;
         let mut asks = 0;
         loop {
             let found = docker.inspect_container(name, None::<InspectContainerOptions>).await;
             match found.map_err(fault) {
-                Ok(found) => return container(found).map(Some),
+                Ok(found) => return container(found, &info).map(Some),
                 Err(EngineError::Missing(_)) => return Ok(None),
-                // Podman's state for a container that has exited and is being cleaned up.
                 Err(EngineError::Lost(reason))
-                    if reason.contains("`stopped`") && asks < CLEANUP_POLLS =>
+                    if PASSING_STATES.iter().any(|it| reason.contains(it))
+                        && asks < CLEANUP_POLLS =>
                 {
                     asks += 1;
                     sleep_until(Moment::now() + CLEANUP_POLL_INTERVAL).await;
@@ -246,6 +255,13 @@ impl Engine for Client {
 
     async fn remove(&self, name: &str) -> EngineResult<()> {
         let options = RemoveContainerOptions { v: true, force: false, link: false };
+        self.docker().await?.remove_container(name, Some(options)).await.map_err(fault)
+    }
+
+    async fn destroy(&self, name: &str) -> EngineResult<()> {
+        // Podman would wait for a grace period. This fails if the container is not running.
+        let _ = self.kill(name, crate::signal::KILL).await;
+        let options = RemoveContainerOptions { v: true, force: true, link: false };
         self.docker().await?.remove_container(name, Some(options)).await.map_err(fault)
     }
 
