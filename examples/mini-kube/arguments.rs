@@ -40,9 +40,9 @@ the cluster works while a majority does, and clients can use any.")]
     Server(Server),
     /// Run a node, which joins a cluster and runs its pods.
     #[command(after_help = "\
-Pods keep running when the agent stops, and the next agent with the same name adopts them. SIGPWR
-announces that the machine shuts down: the agent then terminates its pods first, critical ones
-last, and the cluster replaces them.")]
+Pods keep running when the agent stops, and the next agent with the same name adopts them. When
+systemd shuts the machine down, or SIGPWR announces that, the agent stops its pods first, critical
+ones last, and the cluster replaces them.")]
     Agent(Agent),
     /// Stop the pods that a cluster or an agent has left running.
     #[command(after_help = "\

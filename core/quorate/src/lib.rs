@@ -36,7 +36,6 @@ mod range;
 mod run;
 #[cfg(feature = "server")]
 mod serve;
-mod signals;
 #[cfg(feature = "worker")]
 mod worker;
 

@@ -62,6 +62,15 @@ pub enum StopMode {
         /// Grace period of critical pods, which starts after that of the others.
         critical_grace: Duration,
     },
+    /// Like [`StopMode::ShutDown`], for a machine that is expected back. Pods that no controller
+    /// would replace on another node stop in the same order, but are not terminated: the next agent
+    /// restarts their containers unless their restart policy is `Never`.
+    Reboot {
+        /// Grace period of ordinary pods.
+        grace: Duration,
+        /// Grace period of critical pods, which starts after that of the others.
+        critical_grace: Duration,
+    },
 }
 
 /// Starts an [`Agent`].
@@ -489,7 +498,7 @@ impl Agent {
     /// nothing.
     ///
     /// # Errors
-    /// With [`StopMode::StopTasks`] or [`StopMode::ShutDown`], an executor could not stop its
+    /// With any mode but [`StopMode::LeaveTasks`], an executor could not stop its
     /// tasks. The agent has stopped nevertheless.
     pub async fn stop(&self, mode: StopMode) -> Result<(), Error> {
         let Some(running) = self.running.lock().take() else { return Ok(()) };
@@ -502,9 +511,7 @@ impl Agent {
         {
             tracing::warn!(%error, "cannot mark the node as not ready");
         }
-        if let StopMode::ShutDown { grace, critical_grace } = mode {
-            shutdown::end_pods(&self.node, &self.managers.pods, grace, critical_grace).await;
-        }
+        shutdown::end_pods(&self.node, &self.managers.pods, mode).await;
         // An error means that the supervisor has ended already.
         let _ = running.sender.send(Message::Detach).await;
         // The supervisor ends by itself after this message, or has ended because it panicked.
@@ -515,7 +522,9 @@ impl Agent {
         running.status_manager.stop().await;
         let stopped = match mode {
             StopMode::LeaveTasks => Ok(()),
-            StopMode::StopTasks { grace } | StopMode::ShutDown { critical_grace: grace, .. } => {
+            StopMode::StopTasks { grace }
+            | StopMode::ShutDown { critical_grace: grace, .. }
+            | StopMode::Reboot { critical_grace: grace, .. } => {
                 workloads::stop(&self.node, &self.managers.journal, StopTasks::Within(grace))
                     .await
                     .map(drop)

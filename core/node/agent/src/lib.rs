@@ -21,7 +21,7 @@
 //! | shared by all parts | `options`, `events`, `context`, `pod_manager` |
 //! | parts of the node | `admission`, `logs`, `usage`, `images`, `volumes`, `network`, `node_status`, `eviction` |
 //! | running pods | `pod`, `supervise`, `streams`, `workloads` |
-//! | entry points | `stop_pods`, `agent` |
+//! | entry points | `stop_pods`, `agent`, `init` |
 //!
 //! Invariants:
 //! - The journal records a decision before its first action. After a crash, an action has either
@@ -59,6 +59,8 @@ mod fuzz;
 mod guard;
 pub mod hooks;
 mod images;
+#[doc(hidden)]
+pub mod init;
 mod journal;
 mod logs;
 pub mod machine;

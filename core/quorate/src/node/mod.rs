@@ -17,8 +17,9 @@ pub(crate) use options::{NodeOptions, node_settings};
 pub use quorate_control_plane::NodeTiming;
 
 use crate::Error;
+use futures::future::join_all;
 use quorate_agent::pod_range::PodNetworks;
-use quorate_agent::{Agent, PodAddresses};
+use quorate_agent::{Agent, PodAddresses, StopMode, init};
 use quorate_network::LoopbackRange;
 use quorate_reconcile::Cache;
 use quorate_resources::Objects;
@@ -91,6 +92,19 @@ impl NodeLauncher {
         let agent = self.options.configure(&seams)?(agent).start().await;
         agent.map(Arc::new).map_err(|error| Error::node(&name, &error))
     }
+}
+
+/// Stops all nodes at once with their pods, if the mode or a shutdown of the machine asks for that. The API still
+/// serves, because pods may need it to terminate.
+pub(crate) async fn stop_with_pods(nodes: &Nodes, mode: StopMode) -> Result<(), Error> {
+    let nodes: Vec<Arc<Agent>> = nodes.lock().await.values().cloned().collect();
+    let mode = if nodes.is_empty() { StopMode::LeaveTasks } else { init::stop_mode(mode).await };
+    let stop = |node: Arc<Agent>| async move {
+        node.stop(mode).await.map_err(|error| Error::node(node.node_name(), &error))
+    };
+    let stopping: Vec<_> =
+        nodes.into_iter().filter(|_| mode != StopMode::LeaveTasks).map(stop).collect();
+    join_all(stopping).await.into_iter().collect()
 }
 
 /// The view of the control plane for an agent in this process.

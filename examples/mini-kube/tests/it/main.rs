@@ -20,5 +20,6 @@ mod processes;
 mod python;
 mod runtimes;
 mod secrets;
+mod shutdown;
 mod streaming;
 mod upgrade;
