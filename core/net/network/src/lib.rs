@@ -6,7 +6,7 @@
 //! for how clusters on one machine get different ones.
 //!
 //! [`ServiceAddresses`] and [`NodeAddresses`] assign `spec.clusterIP` and `spec.podCIDR` from the
-//! range. The [`Proxy`] does the work of kube-proxy: it listens on all addresses in the [`table`]
+//! range. The [`Proxy`] does the work of kube-proxy: it listens for all addresses in the [`table`]
 //! of Services, and forwards connections and datagrams to ready pods. Where pods have their own
 //! network namespaces, the kernel does most of this with nftables rules built from the same table.
 //!
@@ -25,6 +25,7 @@ mod held_range;
 mod host_ports;
 mod keep_alive;
 mod listen;
+mod listeners;
 mod load_balancer;
 mod machine;
 mod nftables;
@@ -51,6 +52,7 @@ pub use held_range::HeldRange;
 pub use keep_alive::keep_alive;
 pub use listen::bind_when_free;
 pub use load_balancer::LoadBalancers;
+pub use machine::is_local;
 pub use nodes::NodeAddresses;
 pub use pool::{ClusterRange, LoopbackRange, RangeClaim};
 pub use proxy::{Proxy, ProxyMode, ProxyOptions, ProxyStats};

@@ -105,6 +105,12 @@ impl PodNetwork {
         Ok(network)
     }
 
+    /// The name of the bridge that connects the pods.
+    #[must_use]
+    pub fn bridge(&self) -> &str {
+        &self.bridge
+    }
+
     /// Why pods reach only the addresses of the cluster, if that is so.
     #[must_use]
     pub fn egress_error(&self) -> Option<&str> {
@@ -358,8 +364,7 @@ impl PodNetwork {
         unless(Errno::NODEV, socket.tell(&link::remove(&wireguard::name(self.pods))))?;
         unless(Errno::NODEV, socket.tell(&link::remove(&self.bridge)))?;
         guard::remove(&self.guard_table())?;
-        // A process that still owns the rules removes them itself.
-        unless(Errno::PERM, services::clear(&services::name(self.net())))?;
+        services::clear(&self.bridge)?;
         filter::remove(&self.bridge)
     }
 
@@ -410,6 +415,8 @@ impl PodNetwork {
     }
 
     fn rules(&self) -> io::Result<()> {
+        // A kernel without the module nft_socket refuses. Ports that Services have are safe without this.
+        let _ = services::shield(&self.bridge, &[self.services()]);
         filter::translate(&self.bridge, self.net())?;
         filter::admit(&self.bridge, self.net())
     }

@@ -11,7 +11,7 @@ use quorate_network::{Proxy, ProxyOptions};
 use quorate_reconcile::{Cache, SyncingCache};
 use quorate_resources::{Object, Registry};
 use quorate_seams::{Seams, Task, TaskSet, spawn_blocking};
-use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -194,8 +194,8 @@ async fn own_address(pods: PodAddresses, chosen: bool) -> Ipv4Addr {
     }
     // This adds the address if it can. If not, the agent finds out again and reports the reason.
     let _ = spawn_blocking(move || pods.try_networks()).await;
-    match UdpSocket::bind((pods.host(), 0)) {
-        Ok(_) => pods.host(),
-        Err(_) => pods.on_loopback().host(),
+    match quorate_network::is_local(pods.host().into()) {
+        true => pods.host(),
+        false => pods.on_loopback().host(),
     }
 }

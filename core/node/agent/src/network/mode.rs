@@ -3,7 +3,7 @@
 use crate::PodAddresses;
 use quorate_network::{ClusterRange, RangeRegistry};
 use quorate_pod_network::{Error, PodNetwork, Subnet};
-use std::net::{Ipv4Addr, UdpSocket};
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 /// How pods are connected.
@@ -58,5 +58,5 @@ fn remove_abandoned(own: PodAddresses) {
 
 /// Whether an address belongs to this machine.
 pub(super) fn is_here(address: Ipv4Addr) -> bool {
-    UdpSocket::bind((address, 0)).is_ok()
+    quorate_network::is_local(address.into())
 }
