@@ -44,8 +44,7 @@ pub(crate) fn of(
         console: spec.console,
         resources: resources(spec.resources, extras, options),
         stop_signal: extras.stop_signal,
-        // A container that shares another one's network also shares its host name.
-        host_name: extras.host_name.clone().filter(|_| !network.starts_with("container:")),
+        host_name: extras.host_name.clone(),
         network,
         // If the container shares another one's processes, that one already has an init process.
         init: options.init && processes.is_none(),

@@ -121,6 +121,21 @@ fn connected<T: Send + 'static>(
     once(async move { client.docker().await.map(open) }).try_flatten().boxed()
 }
 
+/// Repeats a question while the answer has a container in a state that Docker's API lacks.
+async fn settled<T, Answer>(ask: impl Fn() -> Answer) -> EngineResult<T>
+where
+    Answer: Future<Output = Result<T, bollard::errors::Error>>,
+{
+    for _ in 0..CLEANUP_POLLS {
+        match ask().await.map_err(fault) {
+            Err(EngineError::Lost(why)) if PASSING_STATES.iter().any(|it| why.contains(it)) => {}
+            answer => return answer,
+        }
+        sleep_until(Moment::now() + CLEANUP_POLL_INTERVAL).await;
+    }
+    ask().await.map_err(fault)
+}
+
 /// Waits for the end of a long operation that reports its progress.
 async fn finish<T>(
     progress: impl futures::Stream<Item = Result<T, bollard::errors::Error>>,
@@ -230,21 +245,10 @@ impl Engine for Client {
 
     async fn inspect(&self, name: &str) -> EngineResult<Option<Container>> {
         let (docker, info) = self.engine().await?;
-        let mut asks = 0;
-        loop {
-            let found = docker.inspect_container(name, None::<InspectContainerOptions>).await;
-            match found.map_err(fault) {
-                Ok(found) => return container(found, &info).map(Some),
-                Err(EngineError::Missing(_)) => return Ok(None),
-                Err(EngineError::Lost(reason))
-                    if PASSING_STATES.iter().any(|it| reason.contains(it))
-                        && asks < CLEANUP_POLLS =>
-                {
-                    asks += 1;
-                    sleep_until(Moment::now() + CLEANUP_POLL_INTERVAL).await;
-                }
-                Err(other) => return Err(other),
-            }
+        match settled(|| docker.inspect_container(name, None::<InspectContainerOptions>)).await {
+            Ok(found) => container(found, &info).map(Some),
+            Err(EngineError::Missing(_)) => Ok(None),
+            Err(other) => Err(other),
         }
     }
 
@@ -268,7 +272,8 @@ impl Engine for Client {
     async fn list(&self, labels: &[(String, String)]) -> EngineResult<Vec<String>> {
         let filters = Some(label_filters(labels));
         let options = ListContainersOptions { all: true, filters, ..Default::default() };
-        let found = self.docker().await?.list_containers(Some(options)).await.map_err(fault)?;
+        let docker = self.docker().await?;
+        let found = settled(|| docker.list_containers(Some(options.clone()))).await?;
         let first = |names: Vec<String>| names.into_iter().next();
         let names = found.into_iter().filter_map(|found| found.names.and_then(first));
         Ok(names.map(|name| name.trim_start_matches('/').to_owned()).collect())
@@ -380,9 +385,9 @@ impl Engine for Client {
     }
 
     async fn written(&self, name: &str) -> EngineResult<u64> {
-        let options = InspectContainerOptions { size: true };
-        let found = self.docker().await?.inspect_container(name, Some(options)).await;
-        let bytes = found.map_err(fault)?.size_rw.and_then(|bytes| u64::try_from(bytes).ok());
+        let (docker, options) = (self.docker().await?, InspectContainerOptions { size: true });
+        let found = settled(|| docker.inspect_container(name, Some(options.clone()))).await?;
+        let bytes = found.size_rw.and_then(|bytes| u64::try_from(bytes).ok());
         bytes.ok_or_else(|| EngineError::Lost("no size in the response".to_owned()))
     }
 }

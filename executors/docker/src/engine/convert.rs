@@ -46,6 +46,8 @@ pub(super) fn body(
     engine: &EngineInfo,
 ) -> EngineResult<ContainerCreateBody> {
     let filled = |list: &[String]| (!list.is_empty()).then(|| list.to_vec());
+    // With Docker, a container that shares another one's network also shares its host name.
+    let shares_host_name = !engine.is_podman && blueprint.network.starts_with("container:");
     Ok(ContainerCreateBody {
         image: Some(blueprint.image.clone()),
         entrypoint: filled(&blueprint.entrypoint),
@@ -54,7 +56,7 @@ pub(super) fn body(
         working_dir: blueprint.working_dir.clone(),
         labels: Some(blueprint.labels.clone().into_iter().collect()),
         user: blueprint.user.clone(),
-        hostname: blueprint.host_name.clone(),
+        hostname: blueprint.host_name.clone().filter(|_| !shares_host_name),
         tty: Some(blueprint.console.tty),
         open_stdin: Some(blueprint.console.stdin),
         stdin_once: Some(blueprint.console.stdin_once),
