@@ -47,7 +47,7 @@ const STATUS: u32 = 2;
 const IPS_DST_NAT: u32 = 0x20;
 
 /// How long a caller stays in the set by which hairpins are found, in milliseconds.
-const HAIRPIN_MILLIS: u64 = 60_000;
+const HAIRPIN_MILLIS: u64 = 1000;
 
 /// What the rules of a cluster depend on for as long as they exist.
 #[derive(Debug)]

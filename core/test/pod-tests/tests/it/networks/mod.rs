@@ -5,6 +5,7 @@ mod backends;
 mod cluster;
 mod command_line;
 mod containers;
+mod machine_ports;
 mod pods;
 mod policies;
 mod ports;
