@@ -7,6 +7,7 @@
 //! Invariant: once a cluster has the annotations it keeps them, and its addresses never move.
 
 use crate::ClusterRange;
+use crate::node_subnets::NodeSubnets;
 use futures::future::try_join;
 use quorate_pod_network::{ClusterCidrs, Subnet};
 use quorate_reconcile::{CacheChange, Snapshot};
@@ -39,6 +40,30 @@ pub struct DeclaredCidrs {
 }
 
 impl DeclaredCidrs {
+    pub(crate) fn new(fixed: ClusterCidrs, mask_size: Option<u8>) -> Self {
+        Self { fixed: Some(fixed), further: Vec::new(), mask_size }
+    }
+
+    /// Makes these the ranges of a cluster in which nothing has an address yet, unless another
+    /// server has been faster.
+    ///
+    /// # Errors
+    /// The store does not answer.
+    pub async fn declare(&self, objects: &Objects) -> Result<(), Error> {
+        loop {
+            let mut namespace = objects.get(&namespace_kind(), &namespace_key()).await?;
+            if Self::from_annotations(&namespace.metadata.annotations).is_fixed() {
+                return Ok(());
+            }
+            namespace.metadata.annotations.extend(self.annotations());
+            // Admission lets ranges be extended, but not replaced.
+            match objects.without_admission().update(namespace).await {
+                Err(error) if error.is_conflict() => {}
+                outcome => return outcome.map(drop),
+            }
+        }
+    }
+
     /// Reads the ranges from a cache that has the namespaces.
     #[must_use]
     pub fn read(snapshot: &Snapshot) -> Self {
@@ -131,6 +156,23 @@ impl DeclaredCidrs {
     pub fn around(&self, subnet: Subnet) -> ClusterCidrs {
         let fixed = self.fixed.clone().filter(|_| !subnet.first().is_loopback());
         self.extend(fixed.unwrap_or_else(|| ClusterCidrs::around(subnet.first()))).with_pods(subnet)
+    }
+
+    /// The subnet of a node in the cluster's own process, by its number from 0. `default` is the
+    /// cluster's default range.
+    ///
+    /// # Errors
+    /// The ranges of pods have fewer subnets.
+    pub fn node_subnet(&self, default: ClusterRange, number: u8) -> Result<Subnet, String> {
+        let first = self.first(default);
+        let ranges = NodeSubnets::of(&first, self.mask_size()).into_iter();
+        let mut all = ranges.flat_map(|subnets| subnets.positions().map(move |at| subnets.at(at)));
+        all.nth(number.into()).ok_or_else(|| {
+            let (ranges, bits) = (text(first.pods()), self.mask_size());
+            format!(
+                "the cluster CIDR {ranges} has no /{bits} left for this node: add another range"
+            )
+        })
     }
 
     /// The ranges without those of ServiceCIDRs, in a cluster with these default ranges.

@@ -3,7 +3,8 @@
 //! Every cluster has a range of loopback addresses on its machine, `127.C.0.0/16`, on which Linux
 //! lets every user listen without any setup. Pods with their own network namespaces use private
 //! addresses of the same form. See [`ClusterRange`] for the layout of a range and [`RangeRegistry`]
-//! for how clusters on one machine get different ones.
+//! for how clusters on one machine get different ones. A cluster with private addresses can have
+//! other or further ranges: see [`CidrOptions`] and [`DeclaredCidrs`].
 //!
 //! [`ServiceAddresses`] and [`NodeAddresses`] assign `spec.clusterIP` and `spec.podCIDR` from the
 //! range. The [`Proxy`] does the work of kube-proxy: it listens for all addresses in the [`table`]
@@ -17,6 +18,8 @@ mod admission;
 mod affinity;
 mod agreement;
 mod backend;
+mod cidr_options;
+mod cidr_rules;
 mod cidrs;
 mod connection_limit;
 mod error;
@@ -29,6 +32,7 @@ mod listeners;
 mod load_balancer;
 mod machine;
 mod nftables;
+mod node_subnets;
 mod nodes;
 pub mod policy;
 mod pool;
@@ -45,6 +49,7 @@ mod udp;
 pub use admission::ServiceAddresses;
 pub use agreement::AgreedRange;
 pub use backend::{Backends, Connection};
+pub use cidr_options::CidrOptions;
 pub use cidrs::DeclaredCidrs;
 pub use error::Error;
 pub use files::open_files;
@@ -56,6 +61,7 @@ pub use machine::is_local;
 pub use nodes::NodeAddresses;
 pub use pool::{ClusterRange, LoopbackRange, RangeClaim};
 pub use proxy::{Proxy, ProxyMode, ProxyOptions, ProxyStats};
+pub use quorate_pod_network::{ClusterCidrs, Subnet};
 pub use registry::{RangeEntry, RangeOwner, RangeRegistry};
 pub use renumber::renumber;
 pub use traffic::{Connections, ServiceTraffic};
