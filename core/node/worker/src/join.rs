@@ -155,7 +155,7 @@ impl Registration {
         tasks.spawn(network::follow(client.clone(), Arc::clone(&common_feeder), clock.clone()));
         tasks.spawn(network::serve(Arc::clone(&agent), common.clone(), seams.clone(), address));
         if is_assigned {
-            tasks.spawn(nodes::follow(client, common_feeder, cache.clone(), name));
+            tasks.spawn(nodes::follow(client, common_feeder, cache.clone(), name, clock.clone()));
             tasks.spawn(pod_cidr::follow(
                 Arc::clone(&agent),
                 cache.clone(),
