@@ -4,6 +4,8 @@
 mod families;
 mod inherit;
 mod node_ports;
+
+pub use node_ports::NODE_PORTS;
 mod service_ranges;
 
 use crate::{AgreedRange, ClusterRange, DeclaredCidrs, cidr_rules, cidrs};
@@ -17,6 +19,7 @@ use quorate_store::{Compare, Op, RangeRequest, SharedStore, Txn};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
+use std::ops::RangeInclusive;
 
 const CLAIMS: &str = "/quorate/network/services/";
 /// The path under which Kubernetes reports an address that cannot be assigned.
@@ -28,13 +31,21 @@ const CLUSTER_IP: &str = "spec.clusterIPs";
 #[derive(Clone, Copy, Debug)]
 pub struct ServiceAddresses {
     range: ClusterRange,
+    /// The first and the last node port.
+    node_ports: (u16, u16),
 }
 
 impl ServiceAddresses {
     /// Assigns from this range, or from the range that the cluster's members have agreed on.
     #[must_use]
     pub fn new(range: ClusterRange) -> Self {
-        Self { range }
+        Self { range, node_ports: NODE_PORTS.into_inner() }
+    }
+
+    /// Assigns node ports from this range instead of [`NODE_PORTS`].
+    #[must_use]
+    pub fn node_ports(self, range: RangeInclusive<u16>) -> Self {
+        Self { node_ports: range.into_inner(), ..self }
     }
 
     /// Assigns an address to the Service, unless it has one or needs none.
@@ -161,7 +172,8 @@ impl Admission for ServiceAddresses {
         }
         families::assign(object, old)?;
         let mut claims = self.assign(objects, object, old).await?;
-        let ports = node_ports::assign(objects, object, old).await?;
+        let ports =
+            node_ports::assign(objects, object, old, self.node_ports.0..=self.node_ports.1).await?;
         claims.compares.extend(ports.compares);
         claims.ops.extend(ports.ops);
         Ok(claims)

@@ -46,7 +46,7 @@ pub mod table;
 mod traffic;
 mod udp;
 
-pub use admission::ServiceAddresses;
+pub use admission::{NODE_PORTS, ServiceAddresses};
 pub use agreement::AgreedRange;
 pub use backend::{Backends, Connection};
 pub use cidr_options::CidrOptions;

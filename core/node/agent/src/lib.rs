@@ -73,6 +73,7 @@ mod pod_manager;
 #[doc(hidden)]
 pub mod pod_range;
 mod pod_spec;
+mod ports;
 pub mod probe;
 mod state;
 pub mod status;
@@ -94,6 +95,7 @@ pub use error::Error;
 pub use logs::LogOptions;
 pub use machine::RestartBackOff;
 pub use options::{AgentOptions, MemoryPressure};
+pub use ports::Ports;
 pub use state::{AgentStatus, LeaseState};
 pub use stop_pods::stop_pods;
 pub use with_tokens::{CreateToken, WithTokens};

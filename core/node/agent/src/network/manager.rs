@@ -1,7 +1,8 @@
 //! Connects pods to the node's network, and maintains it. Routes to pods on other machines follow
 //! from the Node objects; see [`backends`](super::backends).
 
-use super::backends::Backends;
+use super::backends::{Backends, changes_routes};
+use super::firewall;
 use super::mode::NetworkMode;
 use super::policies::PolicyEnforcer;
 use crate::PodAddresses;
@@ -15,12 +16,12 @@ use quorate_pod_network::{PodNetwork, Subnet};
 use quorate_reconcile::{Changes, Snapshot, SyncingCache};
 use quorate_seams::spawn_blocking;
 use quorate_seams::sync::Mutex;
-use quorate_types::{GroupKind, Uid};
+use quorate_types::Uid;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpSocket;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 /// Interval for repairing what other programs have changed.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(30);
@@ -183,13 +184,20 @@ impl NetworkManager {
     }
 
     /// Subscribes to changes of the range of pod addresses.
-    pub(super) fn range_changes(&self) -> watch::Receiver<()> {
+    pub(crate) fn range_changes(&self) -> watch::Receiver<()> {
         self.range_changed.subscribe()
     }
 
     /// Maintains the network, and the routes to other machines according to the Node objects in
     /// this cache, until the future is dropped.
     pub(crate) async fn run(self: Arc<Self>, nodes: SyncingCache) {
+        let machine = Notify::new();
+        let watch = firewall::watch(&self.node.seams.clock, &machine);
+        tokio::join!(watch, self.maintain(nodes, &machine));
+    }
+
+    /// Repairs the network after each change of the nodes or the `machine`, and periodically.
+    async fn maintain(&self, nodes: SyncingCache, machine: &Notify) {
         let (mut range, mut reported) = (self.range_changes(), None);
         loop {
             let changes = nodes.get().map(|cache| cache.changes());
@@ -202,6 +210,7 @@ impl NetworkManager {
                 self.node.set_condition(REACHABILITY_CONDITION, outcome.clone());
             }
             reported = outcome;
+            firewall::report(&self.node, self).await;
             let changed = async {
                 match changes {
                     Some(changes) => node_changed(changes).await,
@@ -212,6 +221,7 @@ impl NetworkManager {
                 biased;
                 () = changed => {}
                 _ = range.changed() => {}
+                () = machine.notified() => {}
                 () = self.node.seams.clock.sleep(REPAIR_INTERVAL) => {}
             }
         }
@@ -223,18 +233,18 @@ impl NetworkManager {
         let former = std::mem::take(&mut *self.former.lock());
         let NetworkMode::Own(network) = self.mode() else { return Ok(()) };
         let opened = self.open_backends().await;
-        let is_synced = nodes.is_some();
+        let (is_synced, pods, cidrs) = (nodes.is_some(), self.pod_addresses(), network.cidrs());
         let (mut ways, reached) = match nodes {
-            Some(nodes) => self.backends.routes(self.pod_addresses(), nodes).await,
-            None => (self.backends.default_routes(self.pod_addresses()), Ok(())),
+            Some(nodes) => self.backends.routes(pods, &cidrs, nodes).await,
+            None => (self.backends.default_routes(pods, &cidrs), Ok(())),
         };
         let kept = spawn_blocking(move || {
             let closed = former.iter().try_for_each(|former| former.close());
-            network.keep()?;
+            let kept = network.keep();
             if !is_synced {
                 ways.extend(network.routes()?);
             }
-            network.set_routes(&ways).and(closed)
+            kept.and(network.set_routes(&ways)).and(closed)
         });
         let kept = kept.await.unwrap_or(Ok(()));
         opened?;
@@ -256,11 +266,10 @@ impl NetworkManager {
     }
 }
 
-/// Waits until a Node object changes; for ever if the cache has ended.
+/// Waits until a Node object changes in a way that concerns routes; for ever if the cache has ended.
 async fn node_changed(mut changes: Changes) {
-    let kind = GroupKind::new("", "Node");
     while let Some(update) = changes.next().await {
-        if update.changes.iter().any(|change| change.kind == kind) {
+        if update.changes.iter().any(changes_routes) {
             return;
         }
     }

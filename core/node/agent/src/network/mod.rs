@@ -5,6 +5,7 @@
 mod backends;
 pub(crate) mod dns;
 pub(crate) mod dns_checkpoint;
+mod firewall;
 mod manager;
 mod mode;
 mod policies;

@@ -57,6 +57,6 @@ fn remove_abandoned(own: PodAddresses) {
 }
 
 /// Whether an address belongs to this machine.
-pub(super) fn is_here(address: Ipv4Addr) -> bool {
+fn is_here(address: Ipv4Addr) -> bool {
     quorate_network::is_local(address.into())
 }
