@@ -2,7 +2,9 @@
 //! the API.
 
 use super::Invalid;
+use super::agent::Node;
 use clap::{ArgAction, Args};
+use quorate::agent::Ports;
 use quorate::client::{ClientOptions, Trust};
 use quorate::ingress_proxy::IngressOptions;
 use quorate::resources::pod::security::Level;
@@ -10,6 +12,7 @@ use quorate::server::audit::AuditLog;
 use quorate::types::Quantity;
 use quorate::{Cluster, ClusterBuilder, MetricsServer, Result, ServeOptions};
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -25,6 +28,9 @@ pub(crate) struct Common {
     /// Let pods share the network of their machine, each with its own loopback address.
     #[arg(long, help_heading = "Pod network")]
     shared_network: bool,
+    /// Range of the node ports of Services, the same on all servers (default: 30000-32767).
+    #[arg(long, value_name = "FIRST-LAST", value_parser = port_range, help_heading = "Pod network")]
+    service_node_port_range: Option<RangeInclusive<u16>>,
     /// Name or address of the API for clients; repeatable, the kubeconfig has the first.
     #[arg(long = "host", value_name = "NAME", help_heading = "API")]
     pub(crate) hosts: Vec<String>,
@@ -103,6 +109,11 @@ impl Common {
         self.kubeconfig.clone().unwrap_or_else(|| self.data_dir.join("kubeconfig"))
     }
 
+    /// The ports of this process' nodes, and the range of node ports.
+    pub(crate) fn ports(&self, node: &Node) -> Ports {
+        self.service_node_port_range.clone().into_iter().fold(node.ports(), Ports::node_ports)
+    }
+
     /// The options for serving the API at this address.
     pub(crate) fn api(&self, listen: SocketAddr) -> ServeOptions {
         let mut api =
@@ -154,6 +165,17 @@ impl Common {
 pub(super) fn duration(text: &str) -> Result<Duration, Invalid> {
     let parsed = text.parse::<jiff::SignedDuration>().map_err(|error| error.to_string())?;
     Ok(Duration::try_from(parsed).or(Err("must not be negative"))?)
+}
+
+/// Parses a range of ports such as `30000-32767`.
+fn port_range(text: &str) -> Result<RangeInclusive<u16>, Invalid> {
+    let (first, last) = text.split_once('-').ok_or("expected FIRST-LAST, such as 30000-32767")?;
+    match first.parse::<u16>()?..=last.parse()? {
+        range if range.is_empty() || range.contains(&0) => {
+            Err("must go up from port 1 or above".into())
+        }
+        range => Ok(range),
+    }
 }
 
 /// Parses a size such as `8Gi`, in the format of Kubernetes.

@@ -4,7 +4,7 @@ use crate::error::{Error, failed};
 use crate::identity::Identity;
 use crate::remote::Remote;
 use crate::{duplicate, follow, network, nodes, pod_cidr, range, servers};
-use quorate_agent::{Agent, AgentBuilder, AgentOptions, PodAddresses};
+use quorate_agent::{Agent, AgentBuilder, AgentOptions, PodAddresses, Ports};
 use quorate_api_client::{Client, ClientOptions, JoinToken};
 use quorate_kubelet_api::{Authenticator, NodeServer};
 use quorate_network::{Proxy, ProxyOptions};
@@ -30,6 +30,8 @@ pub struct JoinOptions {
     pub pod_addresses: Option<PodAddresses>,
     /// Options of the service proxy; `None` disables it.
     pub proxy: Option<ProxyOptions>,
+    /// The port of its kubelet API.
+    pub ports: Ports,
     /// Clock, randomness and disk.
     pub seams: Seams,
 }
@@ -38,7 +40,15 @@ impl JoinOptions {
     /// A node with a service proxy, and addresses that the cluster assigns.
     pub fn new(name: String, dir: PathBuf) -> Self {
         let (proxy, seams) = (Some(ProxyOptions::default()), Seams::system());
-        Self { name, dir, address: None, pod_addresses: None, proxy, seams }
+        Self {
+            name,
+            dir,
+            address: None,
+            pod_addresses: None,
+            proxy,
+            ports: Ports::default(),
+            seams,
+        }
     }
 }
 
@@ -102,7 +112,8 @@ impl Registration {
             None => IpAddr::V4(own_address(pods, options.pod_addresses.is_some()).await),
         };
         duplicate::check(&client, name, address, heartbeat, &seams.clock).await?;
-        let server = NodeServer::open(address).await.map_err(|error| {
+        let listener = options.ports.listen_as_kubelet(address, &seams.clock).await;
+        let server = listener.and_then(NodeServer::new).map_err(|error| {
             failed(name, format!("cannot serve the logs of its pods at {address}: {error}"))
         })?;
         let tasks = TaskSet::new();

@@ -89,7 +89,7 @@ impl NodeLauncher {
                 (Some(reason), PodNetworks::Always) => agent.shared_network(reason),
                 _ => agent.pod_networks(),
             };
-        let agent = self.options.configure(&seams)?(agent).start().await;
+        let agent = self.options.configure(&seams, number)?(agent).start().await;
         agent.map(Arc::new).map_err(|error| Error::node(&name, &error))
     }
 }

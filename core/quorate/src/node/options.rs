@@ -43,6 +43,7 @@ pub(crate) struct NodeOptions {
     pub(crate) executors: Vec<ExecutorFactory>,
     pub(crate) drivers: Vec<Arc<dyn VolumeDriver>>,
     pub(crate) backend: Backend,
+    pub(crate) ports: quorate_agent::Ports,
     /// Whether pods get network namespaces of their own.
     pub(crate) pod_networks: PodNetworks,
     /// Whether further nodes are expected on other machines.
@@ -122,6 +123,13 @@ macro_rules! node_settings {
             #[must_use]
             pub fn network_backend(mut self, backend: crate::Backend) -> Self {
                 self.node.backend = backend;
+                self
+            }
+
+            /// The ports on which other machines reach the nodes, and the range of node ports.
+            #[must_use]
+            pub fn ports(mut self, ports: quorate_agent::Ports) -> Self {
+                self.node.ports = ports;
                 self
             }
 
@@ -230,8 +238,10 @@ impl NodeOptions {
     pub(crate) fn configure(
         &self,
         seams: &Seams,
+        number: u8,
     ) -> Result<impl FnOnce(AgentBuilder) -> AgentBuilder + use<>, Error> {
-        let backends = self.backend.of_node(seams).map_err(|error| Error::Builder {
+        let backends = self.backend.with_ports(seams, self.ports.for_node(number));
+        let backends = backends.map_err(|error| Error::Builder {
             field: "network_backend",
             reason: format!("cannot create a certificate: {error}"),
         })?;
