@@ -7,6 +7,7 @@ use clap::{ArgAction, Args};
 use quorate::agent::Ports;
 use quorate::client::{ClientOptions, Trust};
 use quorate::ingress_proxy::IngressOptions;
+use quorate::network::{CidrOptions, Subnet};
 use quorate::resources::pod::security::Level;
 use quorate::server::audit::AuditLog;
 use quorate::types::Quantity;
@@ -31,6 +32,17 @@ pub(crate) struct Common {
     /// Range of the node ports of Services, the same on all servers (default: 30000-32767).
     #[arg(long, value_name = "FIRST-LAST", value_parser = port_range, help_heading = "Pod network")]
     service_node_port_range: Option<RangeInclusive<u16>>,
+    /// Ranges of pod addresses, separated by commas; an existing cluster gets them in addition to its
+    /// own (default: room for 127 nodes).
+    #[arg(long, value_name = "CIDR", value_delimiter = ',', help_heading = "Pod network")]
+    cluster_cidr: Vec<Subnet>,
+    /// Ranges of Service addresses, likewise.
+    #[arg(long, visible_alias = "service-cluster-ip-range", value_name = "CIDR")]
+    #[arg(value_delimiter = ',', help_heading = "Pod network")]
+    service_cidr: Vec<Subnet>,
+    /// Prefix length of each node's subnet in a new cluster (default: 24).
+    #[arg(long, value_name = "BITS", help_heading = "Pod network")]
+    node_cidr_mask_size: Option<u8>,
     /// Name or address of the API for clients; repeatable, the kubeconfig has the first.
     #[arg(long = "host", value_name = "NAME", help_heading = "API")]
     pub(crate) hosts: Vec<String>,
@@ -97,12 +109,25 @@ impl Common {
         if self.pod_networks && self.shared_network {
             return Err("--pod-networks and --shared-network exclude each other".to_owned());
         }
+        if self.shared_network && !self.cidrs().is_empty() {
+            return Err(
+                "--shared-network uses loopback addresses: no ranges can be chosen".to_owned()
+            );
+        }
+        self.cidrs().check()?;
         match ClientOptions::new(&self.metrics) {
             Err(error) if !self.metrics.is_empty() => {
                 Err(format!("--metrics {}: {error}", self.metrics.join(",")))
             }
             _ => Ok(()),
         }
+    }
+
+    fn cidrs(&self) -> CidrOptions {
+        let pods = self.cluster_cidr.iter().copied();
+        let cidrs = pods.fold(CidrOptions::default(), CidrOptions::cluster_cidr);
+        let cidrs = self.service_cidr.iter().copied().fold(cidrs, CidrOptions::service_cidr);
+        self.node_cidr_mask_size.into_iter().fold(cidrs, CidrOptions::node_cidr_mask_size)
     }
 
     pub(crate) fn kubeconfig(&self) -> PathBuf {
@@ -125,7 +150,7 @@ impl Common {
     }
 
     pub(crate) fn builder(&self) -> Result<ClusterBuilder> {
-        let mut builder = Cluster::builder().data_dir(&self.data_dir);
+        let mut builder = Cluster::builder().data_dir(&self.data_dir).cidrs(self.cidrs());
         builder = builder.ingress(Some(IngressOptions::default()));
         builder = match self.pod_networks || self.shared_network {
             true => builder.pod_networks(self.pod_networks),

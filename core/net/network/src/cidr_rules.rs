@@ -13,7 +13,7 @@ use std::net::Ipv4Addr;
 
 /// Why a cluster with loopback addresses cannot have other ranges.
 pub(crate) const NEEDS_POD_NETWORKS: &str = "ranges can be chosen and extended only if pods have networks of their \
-                                             own: run the servers as root, without --shared-network";
+                                             own: start the servers as root, with --pod-networks";
 
 /// Ranges that hosts cannot have, or that mean something else on each machine.
 const RESERVED: [([u8; 4], u8); 4] =

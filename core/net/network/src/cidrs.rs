@@ -158,6 +158,19 @@ impl DeclaredCidrs {
         self.extend(fixed.unwrap_or_else(|| ClusterCidrs::around(subnet.first()))).with_pods(subnet)
     }
 
+    /// The addresses of pods and Services in the cluster of the node with this address. The first
+    /// /24 of a default range is left out: the store's members may listen there.
+    #[must_use]
+    pub fn workloads(&self, node: Ipv4Addr) -> Vec<Subnet> {
+        let cidrs = self.around(Subnet::new(node, 32));
+        if self.is_fixed() && !cidrs.is_loopback() {
+            return cidrs.all().collect();
+        }
+        let [first, second, ..] = node.octets();
+        let part = |bits: u8| Subnet::new([first, second, 1 << (24 - bits), 0].into(), bits);
+        (18..=24).map(part).chain(cidrs.services().iter().copied()).collect()
+    }
+
     /// The subnet of a node in the cluster's own process, by its number from 0. `default` is the
     /// cluster's default range.
     ///
@@ -243,4 +256,23 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Subnet>, String> {
 /// Ranges, separated by commas.
 pub(crate) fn text(ranges: &[Subnet]) -> String {
     ranges.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn workloads_are_pods_and_services_but_no_member() {
+        let ends =
+            ["64.0/18", "32.0/19", "16.0/20", "8.0/21", "4.0/22", "2.0/23", "1.0/24", "128.0/17"];
+        let workloads = DeclaredCidrs::default().workloads([127, 77, 3, 1].into());
+        assert_eq!(text(&workloads), ends.map(|end| format!("127.77.{end}")).join(","));
+
+        let ranges = [(PODS, "10.64.0.0/11"), (SERVICES, "10.96.0.0/12"), (FURTHER, "10.7.0.0/24")];
+        let ranges = ranges.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let workloads =
+            DeclaredCidrs::from_annotations(&ranges.into()).workloads([10, 70, 0, 1].into());
+        assert_eq!(text(&workloads), "10.64.0.0/11,10.96.0.0/12,10.7.0.0/24");
+    }
 }

@@ -1,5 +1,6 @@
 //! Pod addresses from the node's own range.
 
+use quorate_network::DeclaredCidrs;
 use quorate_pod_network::{PodNetwork, Subnet};
 use quorate_types::Uid;
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,7 +61,16 @@ impl PodAddresses {
     /// # Errors
     /// Why this is not possible.
     pub fn try_networks(&self) -> Result<(), String> {
-        PodNetwork::open(self.subnet()).map(drop).map_err(|error| error.to_string())
+        self.try_networks_in(&DeclaredCidrs::default())
+    }
+
+    /// Like [`Self::try_networks`], in a cluster that has declared these ranges.
+    ///
+    /// # Errors
+    /// Why this is not possible.
+    pub fn try_networks_in(&self, cidrs: &DeclaredCidrs) -> Result<(), String> {
+        let opened = PodNetwork::open_in(self.subnet(), &cidrs.around(self.subnet()));
+        opened.map(drop).map_err(|error| error.to_string())
     }
 
     /// Whether this process has the privileges that pod networks require. Only

@@ -24,6 +24,7 @@ use crate::{
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use quorate_executor::{ExecSession, ExecSpec};
+use quorate_network::DeclaredCidrs;
 use quorate_reconcile::{Cache, SyncingCache};
 use quorate_resources::Object;
 use quorate_seams::sync::Mutex;
@@ -85,6 +86,7 @@ pub struct AgentBuilder {
     options: AgentOptions,
     resources: NodeResources,
     own_networks: bool,
+    cidrs: DeclaredCidrs,
     refused: Option<String>,
     nodes: Option<SyncingCache>,
     policies: Option<SyncingCache>,
@@ -101,6 +103,13 @@ impl AgentBuilder {
     #[must_use]
     pub fn pod_networks(self) -> Self {
         Self { own_networks: true, ..self }
+    }
+
+    /// Sets the address ranges of the cluster, for the time until the cache of nodes has synced. By
+    /// default they are read from the agent's own cache.
+    #[must_use]
+    pub fn cidrs(self, cidrs: DeclaredCidrs) -> Self {
+        Self { cidrs, ..self }
     }
 
     /// Lets pods share the node's network, and records the reason as an event on each pod.
@@ -195,8 +204,8 @@ impl AgentBuilder {
         let policies = self.policies.or_else(|| self.nodes.is_none().then(|| node.cache.clone()));
         let (own_networks, enforces) = (self.own_networks, self.own_networks && policies.is_some());
         let connected = records.iter().map(|entry| entry.record.uid.clone()).collect();
-        let config =
-            NetworkConfig { mode, own_networks, backends: self.backends, policies, connected };
+        let (cidrs, backends) = (self.cidrs, self.backends);
+        let config = NetworkConfig { mode, cidrs, own_networks, backends, policies, connected };
         let network = Arc::new(NetworkManager::new(node.clone(), pods.clone(), config));
         let drivers = Arc::new(Drivers::new(node.clone(), self.drivers));
         drivers.await_node_info().await;
@@ -263,10 +272,12 @@ impl AgentBuilder {
 
     /// The addresses that pods get on this machine, and how they are connected.
     async fn open_network(&self) -> (PodAddresses, NetworkMode) {
-        let range = self.options.pod_addresses;
+        let (range, cidrs) = (self.options.pod_addresses, self.cidrs.clone());
         let opened = match &self.refused {
             Some(reason) => Some((range, NetworkMode::Refused(reason.as_str().into()))),
-            None if self.own_networks => spawn_blocking(move || NetworkMode::open(range)).await,
+            None if self.own_networks => {
+                spawn_blocking(move || NetworkMode::open(range, &cidrs)).await
+            }
             None => None,
         };
         opened.unwrap_or((range, NetworkMode::Shared))
@@ -334,6 +345,7 @@ impl Agent {
     ) -> AgentBuilder {
         AgentBuilder {
             objects: Arc::new(objects),
+            cidrs: cache.snapshot().map(|known| DeclaredCidrs::read(&known)).unwrap_or_default(),
             cache,
             starts_unsynced: true,
             assigned_addresses: false,

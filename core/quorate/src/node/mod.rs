@@ -70,7 +70,8 @@ impl NodeLauncher {
         }
         let dir = self.dir.join(&name);
         let seams = objects.seams().clone();
-        let pods = PodAddresses::new(self.options.pod_range(range).node_subnet(number), 24);
+        let default = || PodAddresses::new(range.node_subnet(number), 24);
+        let pods = self.options.networks.as_ref().map_or_else(default, |it| it.node(number));
         let pods = pods.map_err(|reason| Error::Node { node: name.clone(), reason })?;
         let context = NodeContext {
             name: name.clone(),

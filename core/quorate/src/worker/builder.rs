@@ -145,6 +145,7 @@ impl WorkerBuilder {
         let lock = DirLock::take(&dir)?;
         let registration =
             Registration::new(self.options, servers, token, self.node.timing.heartbeat).await?;
+        self.node.declared.get_or_init(|| registration.cidrs().clone());
         let (configure, address) =
             (self.node.configure(&seams, 0)?, registration.pod_addresses().host());
         let context = NodeContext { name, dir: dir.join("run"), address, store: None, seams };

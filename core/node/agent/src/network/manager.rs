@@ -12,7 +12,9 @@ use crate::context::NodeContext;
 use crate::error::BoxError;
 use crate::pod_manager::{PodManager, Runs};
 use quorate_executor::SharedExecutor;
-use quorate_pod_network::{PodNetwork, Subnet};
+use quorate_network::DeclaredCidrs;
+use quorate_network::policy::is_complete;
+use quorate_pod_network::PodNetwork;
 use quorate_reconcile::{Changes, Snapshot, SyncingCache};
 use quorate_seams::spawn_blocking;
 use quorate_seams::sync::Mutex;
@@ -32,6 +34,7 @@ const REACHABILITY_CONDITION: &str = "PodsReachOtherNodes";
 /// What a [`NetworkManager`] starts with.
 pub(crate) struct NetworkConfig {
     pub(crate) mode: NetworkMode,
+    pub(crate) cidrs: DeclaredCidrs,
     /// Pods get networks of their own whenever that is possible, also after a change of their
     /// addresses.
     pub(crate) own_networks: bool,
@@ -52,6 +55,8 @@ pub(crate) struct NetworkManager {
     pub(crate) backends: Backends,
     pub(crate) policies: Arc<PolicyEnforcer>,
     mode: watch::Sender<NetworkMode>,
+    /// The ranges of the cluster, as they were last known.
+    cidrs: Mutex<DeclaredCidrs>,
     own_networks: bool,
     /// Networks to be closed. Their ranges may belong to other nodes now, which need routes.
     former: Mutex<Vec<Arc<PodNetwork>>>,
@@ -64,13 +69,14 @@ impl NetworkManager {
         pods: Arc<PodManager>,
         config: NetworkConfig,
     ) -> Self {
-        let NetworkConfig { mode, own_networks, backends, policies, connected } = config;
+        let NetworkConfig { mode, cidrs, own_networks, backends, policies, connected } = config;
         let (mode, current) = watch::channel(mode);
         let policies = PolicyEnforcer::new(node.clone(), current, policies, connected);
         Self {
             addresses: Mutex::new(AddressPool::new(node.options.pod_addresses)),
             backends: Backends::new(backends, node.panics.clone()),
             policies: Arc::new(policies),
+            cidrs: Mutex::new(cidrs),
             former: Mutex::default(),
             range_changed: watch::Sender::default(),
             node,
@@ -102,12 +108,13 @@ impl NetworkManager {
         if !self.own_networks {
             return range;
         }
-        let (range, mode) = NetworkMode::open(range);
+        let declared = self.cidrs.lock().clone();
+        let (range, mode) = NetworkMode::open(range, &declared);
         let former = self.mode.send_replace(mode);
         let (old, new) = (self.pod_addresses().subnet(), range.subnet());
         if let NetworkMode::Own(former) = former
             && old != new
-            && Subnet::new(new.first(), 16).overlaps(old)
+            && declared.around(new).id() == former.cidrs().id()
         {
             self.former.lock().push(former);
         }
@@ -232,6 +239,7 @@ impl NetworkManager {
     async fn repair(&self, nodes: Option<&Snapshot>) -> Result<(), BoxError> {
         let former = std::mem::take(&mut *self.former.lock());
         let NetworkMode::Own(network) = self.mode() else { return Ok(()) };
+        let extended = self.follow_cidrs(&network, nodes).await;
         let opened = self.open_backends().await;
         let (is_synced, pods, cidrs) = (nodes.is_some(), self.pod_addresses(), network.cidrs());
         let (mut ways, reached) = match nodes {
@@ -248,8 +256,31 @@ impl NetworkManager {
         });
         let kept = kept.await.unwrap_or(Ok(()));
         opened?;
+        extended?;
         kept?;
         Ok(reached?)
+    }
+
+    /// Gives the network the ranges that the cluster has now.
+    async fn follow_cidrs(
+        &self,
+        network: &Arc<PodNetwork>,
+        known: Option<&Snapshot>,
+    ) -> Result<(), BoxError> {
+        if let Some(known) = known.filter(|known| is_complete(known)) {
+            *self.cidrs.lock() = DeclaredCidrs::read(known);
+        }
+        let (wanted, former) = (self.cidrs.lock().around(network.pods()), network.cidrs());
+        if wanted == former {
+            return Ok(());
+        }
+        let changed = Arc::clone(network);
+        let set = spawn_blocking(move || changed.set_cidrs(&wanted)).await;
+        if network.cidrs().services() != former.services() {
+            // The rules of restricted pods name the ranges of Services.
+            self.policies.renew();
+        }
+        Ok(set.unwrap_or(Ok(()))?)
     }
 
     /// Removes the node's network unless pods still need it. Pods of an earlier agent have an
@@ -266,10 +297,11 @@ impl NetworkManager {
     }
 }
 
-/// Waits until a Node object changes in a way that concerns routes; for ever if the cache has ended.
+/// Waits until the cluster's ranges change, or a Node object in a way that concerns routes; for ever if the cache has
+/// ended.
 async fn node_changed(mut changes: Changes) {
     while let Some(update) = changes.next().await {
-        if update.changes.iter().any(changes_routes) {
+        if update.changes.iter().any(|it| changes_routes(it) || DeclaredCidrs::concerns(it)) {
             return;
         }
     }
