@@ -10,6 +10,7 @@ mod pods;
 mod policies;
 mod ports;
 mod programs;
+mod ranges;
 mod restarts;
 mod rolling;
 mod shim;
