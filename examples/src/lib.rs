@@ -25,6 +25,8 @@ mod manual {
     mod main_function {}
     #[doc = include_str!("../../docs/operations/api-server.md")]
     mod api_server {}
+    #[doc = include_str!("../../docs/operations/address-ranges.md")]
+    mod address_ranges {}
     #[doc = include_str!("../../docs/operations/backup.md")]
     mod backup {}
     #[doc = include_str!("../../docs/operations/node-networking.md")]

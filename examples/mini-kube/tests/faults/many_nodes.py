@@ -133,7 +133,11 @@ class Fleet:
         self.wait_for_nodes()
 
     def run_pod(self, name: str, node: Daemon, *arguments: str) -> None:
-        container = {"name": "main", "image": f"file://{PYTHON}", "args": [PYTHON_OPTIONS, *arguments]}
+        container = {
+            "name": "main",
+            "image": f"file://{PYTHON}",
+            "args": [PYTHON_OPTIONS, *arguments],
+        }
         spec = {"nodeName": node.name, "restartPolicy": "Never", "containers": [container]}
         metadata = {"name": name, "labels": {"app": name}}
         self.api.call("POST", path("pods"), {"metadata": metadata, "spec": spec})
@@ -155,7 +159,7 @@ class Fleet:
 
 
 def check_pods(fleet: Fleet) -> None:
-    """A pod on each of the two nodes reaches one on the other: directly, and by a Service's name."""
+    """A pod on each of the two nodes reaches one on the other, also through a Service."""
     first, last = fleet.agents[0], fleet.agents[-1]
     for node in (first, last):
         fleet.run_pod(node.name, node, MIRROR)
@@ -169,7 +173,7 @@ def check_pods(fleet: Fleet) -> None:
 
 
 def check_nodes(fleet: Fleet) -> None:
-    """Every node has a subnet of its own and a route to each other one, and none reports a fault."""
+    """Every node has a subnet of its own and routes to all others, and reports no fault."""
     nodes = fleet.api.items("nodes")
     subnets = {node["metadata"]["name"]: node["spec"]["podCIDR"] for node in nodes}
     if len(set(subnets.values())) != len(fleet.agents):
