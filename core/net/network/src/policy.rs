@@ -37,6 +37,10 @@ use std::sync::Arc;
 /// More addresses than all pods of a cluster can have, unless a user gives nodes larger ranges.
 const MAX_UNKNOWN: usize = 1 << 15;
 
+/// The annotation of a Node object with the address from which the node checks the network of its pods. No policy
+/// restricts that address.
+pub const CHECK_ADDRESS: &str = "quorate.dev/network-check-address";
+
 /// An allowed combination of peers and ports.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
@@ -96,7 +100,7 @@ impl PolicyTable {
                 differs(change, &seen)
             }
             ("", "Namespace") => differs(change, &["/metadata/labels"]),
-            ("", "Node") => differs(change, &["/status/addresses", "/spec/podCIDR"]),
+            ("", "Node") => differs(change, &["/status/addresses", "/spec/podCIDR", CHECK_ADDRESS]),
             _ => false,
         }
     }
@@ -179,6 +183,7 @@ fn differs(change: &CacheChange, parts: &[&str]) -> bool {
     let labels = |object: &Object| object.metadata.labels.clone();
     parts.iter().any(|part| match *part {
         "/metadata/labels" => labels(old) != labels(new),
+        CHECK_ADDRESS => old.metadata.annotations.get(*part) != new.metadata.annotations.get(*part),
         part => old.pointer(part) != new.pointer(part),
     })
 }

@@ -32,6 +32,7 @@
 
 mod cidrs;
 mod error;
+mod features;
 mod filter;
 pub mod firewall;
 mod forwarding;
@@ -40,6 +41,7 @@ mod kernel;
 mod link;
 mod message;
 mod monitor;
+mod namespace;
 mod network;
 mod next_hop;
 mod nftables;
@@ -56,7 +58,9 @@ mod wireguard;
 
 pub use cidrs::ClusterCidrs;
 pub use error::Error;
+pub use features::KernelFeature;
 pub use monitor::Monitor;
+pub use namespace::Namespace;
 pub use network::PodNetwork;
 #[expect(deprecated, reason = "the former name stays")]
 pub use next_hop::{NextHop, Way};
