@@ -8,6 +8,7 @@ mod addresses;
 mod cluster;
 mod command_line;
 mod dev;
+mod doctor;
 mod files;
 mod first_release;
 mod harness;
