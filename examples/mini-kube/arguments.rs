@@ -7,6 +7,7 @@ mod admin;
 mod agent;
 mod common;
 mod dev;
+mod doctor;
 mod server;
 #[cfg(test)]
 mod tests;
@@ -15,6 +16,7 @@ pub(crate) use admin::{Admin, MemberCommand, StoreCommand, TokenCommand};
 pub(crate) use agent::Agent;
 pub(crate) use common::Common;
 pub(crate) use dev::Dev;
+pub(crate) use doctor::{Doctor, Role};
 pub(crate) use server::{Join, Server};
 
 use clap::builder::BoolishValueParser;
@@ -44,6 +46,11 @@ Pods keep running when the agent stops, and the next agent with the same name ad
 systemd shuts the machine down, or SIGPWR announces that, the agent stops its pods first, critical
 ones last, and the cluster replaces them.")]
     Agent(Agent),
+    /// Check whether this machine can run a server or an agent.
+    #[command(after_help = "\
+Checks kernel, cgroups, ports, firewall, clock, container engine and disk, and changes nothing. Run
+it as the user that will run mini-kube. The exit status is 1 if a check fails; warnings do not count.")]
+    Doctor(Doctor),
     /// Stop the pods that a cluster or an agent has left running.
     #[command(after_help = "\
 Containers get their stop signal, and are killed after their pod's grace period. Objects and
@@ -134,7 +141,9 @@ impl Command {
             Self::Token(admin) => admin.resolve(matches),
             Self::Member(admin) => admin.resolve(matches),
             Self::Store(admin) => admin.resolve(matches),
-            Self::StopPods { .. } | Self::Completions { .. } | Self::Help(_) => Ok(()),
+            Self::Doctor(_) | Self::StopPods { .. } | Self::Completions { .. } | Self::Help(_) => {
+                Ok(())
+            }
         }
     }
 }

@@ -37,6 +37,8 @@ mod manual {
     mod servers {}
     #[doc = include_str!("../../docs/operations/several-clusters-on-a-machine.md")]
     mod several_clusters_on_a_machine {}
+    #[doc = include_str!("../../docs/operations/troubleshooting.md")]
+    mod troubleshooting {}
     #[doc = include_str!("../../docs/workloads/images.md")]
     mod images {}
     #[doc = include_str!("../../docs/workloads/ingress.md")]

@@ -87,6 +87,7 @@ pub struct AgentBuilder {
     resources: NodeResources,
     own_networks: bool,
     cidrs: DeclaredCidrs,
+    has_service_proxy: bool,
     refused: Option<String>,
     nodes: Option<SyncingCache>,
     policies: Option<SyncingCache>,
@@ -110,6 +111,13 @@ impl AgentBuilder {
     #[must_use]
     pub fn cidrs(self, cidrs: DeclaredCidrs) -> Self {
         Self { cidrs, ..self }
+    }
+
+    /// Declares whether a service proxy runs for this node; by default none does. If so, the check of
+    /// the pods' networks expects them to reach the API through its Service.
+    #[must_use]
+    pub fn service_proxy(self, has_service_proxy: bool) -> Self {
+        Self { has_service_proxy, ..self }
     }
 
     /// Lets pods share the node's network, and records the reason as an event on each pod.
@@ -251,6 +259,8 @@ impl AgentBuilder {
             spawn(images.run()),
         ];
         let nodes = self.nodes.unwrap_or_else(|| node.cache.clone());
+        let check = status.network_check.clone().run(nodes.clone(), self.has_service_proxy);
+        upkeep.extend(own_networks.then(|| spawn(check)));
         upkeep.extend(own_networks.then(|| spawn(network.clone().run(nodes))));
         upkeep.extend(enforces.then(|| spawn(network.policies.clone().run(pods))));
         upkeep.push(spawn(broadcaster.run(node.objects.clone(), node.options.node_name.clone())));
@@ -352,6 +362,7 @@ impl Agent {
             options,
             resources: NodeResources::default(),
             own_networks: false,
+            has_service_proxy: false,
             refused: None,
             nodes: None,
             policies: None,

@@ -165,6 +165,7 @@ impl Registration {
             (pods, Some(address), Some(server.port()));
         let remote = Remote { client: client.clone(), seams: seams.clone() };
         let mut agent = configure(Agent::builder_syncing(remote, cache.clone(), agent));
+        agent = agent.service_proxy(proxy.is_some());
         if is_assigned {
             agent =
                 agent.pod_networks().assigned_pod_addresses().nodes_and_policies(common.clone());

@@ -33,6 +33,7 @@ pub(crate) struct NodeLauncher {
     pub(crate) options: NodeOptions,
     pub(crate) executors: Vec<ExecutorFactory>,
     pub(crate) dir: PathBuf,
+    pub(crate) has_proxy: bool,
     /// Set if the nodes are clients of the API.
     #[cfg(feature = "server")]
     pub(crate) clients: Option<clients::Clients>,
@@ -83,6 +84,7 @@ impl NodeLauncher {
         let mut options = self.options.agent(context, &dir, &self.executors).await?;
         options.pod_addresses = pods;
         let mut agent = Agent::builder(control_plane(objects), cache, options);
+        agent = agent.service_proxy(self.has_proxy);
         agent =
             match (self.options.refused_networks().map(str::to_owned), self.options.pod_networks) {
                 (_, PodNetworks::Never) => agent,
