@@ -5,7 +5,7 @@ export CARGO_TARGET_DIR ?= $(HOME)/.cache/quorate/target
 CARGO ?= .ci/cargo
 KEEP ?= 0
 
-.PHONY: demo showcase test doc release-check install lint bench bench-api bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults many-nodes conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
+.PHONY: demo showcase test doc release-check install dist vm-test lint bench bench-api bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults many-nodes conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
 
 SEEDS ?= 200
 FROM ?= 1
@@ -20,6 +20,8 @@ help:
 	@echo "make showcase     a movie recommender of five services, autoscaled under load"
 	@echo "make test         every test and doctest: CRATE=quorate-dns for those of one crate"
 	@echo "make install      installs mini-kube and quorate-etcd with cargo install"
+	@echo "make dist         archives and Debian packages: ARCHS=x86_64 for one processor, BIN=folder for programs that are built"
+	@echo "make vm-test      the package in an emulated machine with systemd and firewalls (as root): STEPS='ufw reboot'"
 	@echo "make lint         formatting and clippy"
 	@echo "make doc          the API documentation, with all features"
 	@echo "make release-check licences, packages, semver and upgrades from earlier releases: CHECKS=semver for one of them"
@@ -93,6 +95,13 @@ install: export QUORATE_COMMIT = $(or $(shell git rev-parse HEAD 2>/dev/null),un
 install: prepare
 	$(CARGO) install --locked --path examples/mini-kube
 	$(CARGO) install --locked --path raft-store/etcd
+
+dist: $(if $(BIN),,prepare)
+	@CARGO="$(CARGO)" examples/mini-kube/packaging/dist
+
+vm-test: $(if $(BIN),,prepare)
+	$(if $(BIN),,$(CARGO) build --package mini-kube --bins)
+	@examples/mini-kube/tests/vm/run $(or $(BIN),$(CARGO_TARGET_DIR)/debug) $(STEPS)
 
 lint: prepare-tests
 	$(CARGO) fmt --all --check
