@@ -21,7 +21,7 @@
 //! | shared by all parts | `options`, `events`, `context`, `pod_manager` |
 //! | parts of the node | `admission`, `logs`, `usage`, `images`, `volumes`, `network`, `node_status`, `eviction` |
 //! | running pods | `pod`, `supervise`, `streams`, `workloads` |
-//! | entry points | `stop_pods`, `agent`, `init` |
+//! | entry points | `stop_pods`, `uninstall`, `agent`, `init` |
 //!
 //! Invariants:
 //! - The journal records a decision before its first action. After a crash, an action has either
@@ -82,6 +82,7 @@ mod stop_pods;
 mod streams;
 mod supervise;
 mod time;
+mod uninstall;
 mod usage;
 mod volumes;
 mod with_tokens;
@@ -98,4 +99,5 @@ pub use options::{AgentOptions, MemoryPressure};
 pub use ports::Ports;
 pub use state::{AgentStatus, LeaseState};
 pub use stop_pods::stop_pods;
+pub use uninstall::{check_unmounted, uninstall};
 pub use with_tokens::{CreateToken, WithTokens};

@@ -246,7 +246,9 @@ impl NetworkManager {
             Some(nodes) => self.backends.routes(pods, &cidrs, nodes).await,
             None => (self.backends.default_routes(pods, &cidrs), Ok(())),
         };
+        let dir = self.node.options.dir.clone();
         let kept = spawn_blocking(move || {
+            super::record::save(&dir, &network);
             let closed = former.iter().try_for_each(|former| former.close());
             let kept = network.keep();
             if !is_synced {

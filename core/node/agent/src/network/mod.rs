@@ -11,6 +11,7 @@ mod firewall;
 mod manager;
 mod mode;
 mod policies;
+pub(crate) mod record;
 
 pub(crate) use backends::backend_data_of;
 pub(crate) use manager::{NetworkConfig, NetworkManager};
