@@ -4,6 +4,7 @@ use super::precedence;
 use clap::{ArgMatches, Args};
 use quorate::agent::{PodAddresses, Ports};
 use quorate::client::JoinToken;
+use quorate::resources::manifest;
 use quorate::{Backend, ClusterBuilder};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -93,7 +94,8 @@ pub(super) fn read_token(
     let from_file = precedence(matches, "token_file") > precedence(matches, "token");
     if let Some(file) = file.filter(|_| from_file) {
         let failed = |error| format!("--token-file {}: {error}", file.display());
-        *token = Some(std::fs::read_to_string(file).map_err(failed)?);
+        let text = manifest::text(&file.to_string_lossy(), std::fs::read(file).map_err(failed)?);
+        *token = Some(text.map_err(|error| format!("--token-file {error}"))?);
     }
     Ok(())
 }

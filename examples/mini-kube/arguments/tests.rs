@@ -62,6 +62,16 @@ fn the_last_value_wins() {
 }
 
 #[test]
+fn a_token_file_from_powershell_is_read() {
+    let (file, text) =
+        (tempfile::NamedTempFile::new().unwrap(), format!("\u{feff}{}\r\n", token("s")));
+    fs::write(&file, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
+    let file = file.path().display();
+    let agent = parse!(Agent, "agent --server https://a --name n --token-file {file}");
+    assert_eq!(agent.token().unwrap().to_string(), token("s"));
+}
+
+#[test]
 fn dev_and_server_have_the_same_pod_network_switches() {
     let common = |switch: &str| parse!(Dev, "dev --data-dir /d {switch}").common;
     let [usual, always, never] = ["", "--pod-networks", "--shared-network"].map(common);

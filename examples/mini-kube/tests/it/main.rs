@@ -23,4 +23,5 @@ mod runtimes;
 mod secrets;
 mod shutdown;
 mod streaming;
+mod uninstall;
 mod upgrade;
