@@ -84,17 +84,18 @@ pub(super) fn admit(table: &Table, pods: &Pods<'_>) -> io::Result<bool> {
     Ok(undone || !changes.is_empty())
 }
 
-/// Undoes [`admit`] for the bridges that `is_meant` selects. A firewalld that has stopped has forgotten all of it.
-pub(super) fn withdraw(is_running: bool, is_meant: impl Fn(&str) -> bool) -> io::Result<()> {
-    let Ok(files) = fs::read_dir(RECORDS) else { return Ok(()) };
-    for file in files.flatten().filter(|file| file.file_name().to_str().is_some_and(&is_meant)) {
-        if is_running {
-            Record(file.path()).undo(|_| true)?;
-        }
-        match fs::remove_file(file.path()) {
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
+/// Undoes [`admit`]. A firewalld that has stopped has forgotten all of it.
+pub(super) fn withdraw(bridge: &str, is_running: bool) -> io::Result<()> {
+    let record = Record::of(bridge);
+    if !record.0.exists() {
+        return Ok(());
+    }
+    if is_running {
+        record.undo(|_| true)?;
+    }
+    match fs::remove_file(&record.0) {
+        Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+        _ => {}
     }
     // It stays if other bridges have files in it.
     let _ = fs::remove_dir(RECORDS);

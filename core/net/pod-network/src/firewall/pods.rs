@@ -80,20 +80,19 @@ pub(crate) fn admit(
     Ok(missing.into_iter().chain(unread).collect())
 }
 
-/// Removes what [`admit`] has added for the bridges that `is_meant` selects by their names.
-pub(crate) fn withdraw(is_meant: impl Fn(&str) -> bool) -> io::Result<()> {
+/// Removes what [`admit`] has added for a bridge.
+pub(crate) fn withdraw(bridge: &str) -> io::Result<()> {
     let (tables, _) = tables()?;
     for table in &tables {
         for base in &table.bases {
             let rules = table.rules(&base.name).iter();
-            let own: Vec<&Rule> =
-                rules.filter(|rule| rule.bridge().is_some_and(&is_meant)).collect();
+            let own: Vec<&Rule> = rules.filter(|rule| rule.bridge() == Some(bridge)).collect();
             if !own.is_empty() {
                 replace(table, &base.name, &own, 0, &[])?;
             }
         }
     }
-    firewalld::withdraw(tables.iter().any(firewalld::owns), is_meant)
+    firewalld::withdraw(bridge, tables.iter().any(firewalld::owns))
 }
 
 /// Keeps the rules for pods in a base chain: after those that are meant for particular packets, and before the one that

@@ -80,30 +80,6 @@ impl PodNetwork {
         remove().map_err(Error::doing("removing the networks of former clusters"))
     }
 
-    /// Removes every interface, route, table and firewall rule that this crate has made on the machine, for any
-    /// cluster, and restores IP forwarding. No agent may be running.
-    ///
-    /// # Errors
-    /// The first thing that cannot be removed. The others are.
-    pub fn remove_all() -> Result<(), Error> {
-        let links = || {
-            let socket = Socket::route()?;
-            let links = link::all(&socket)?;
-            let mut own = links.iter().filter(|link| link.is_own());
-            own.try_for_each(|link| unless(Errno::NODEV, socket.tell(&link::remove(&link.name))))?;
-            let mut routes = route::all(&socket)?.into_iter().filter(|route| route.ours);
-            routes
-                .try_for_each(|route| unless(Errno::SRCH, socket.tell(&route::remove(route.to))))?;
-            forwarding::restore(&links)
-        };
-        let links = links().map_err(Error::doing("removing the interfaces and routes of pods"));
-        let tables = own_table::remove(|table| table.starts_with(BRIDGE));
-        let rules = firewall::withdraw(|_| true);
-        links?;
-        tables.map_err(Error::doing("removing nftables tables"))?;
-        rules.map_err(Error::doing("removing the rules for pods from the firewalls"))
-    }
-
     /// Removes the bridge and everything that was made for it.
     fn demolish(&self, socket: &Socket) -> io::Result<()> {
         // These routes lead through other interfaces; the kernel removes all others with the bridge.
@@ -125,7 +101,7 @@ impl PodNetwork {
         let own = [self.bridge.clone(), self.guard_table()];
         let tables = own_table::remove(|table| own.iter().any(|name| name == table));
         let services = services::clear(&self.bridge);
-        firewall::withdraw(|bridge| bridge == self.bridge).and(forwarding).and(tables).and(services)
+        firewall::withdraw(&self.bridge).and(forwarding).and(tables).and(services)
     }
 }
 

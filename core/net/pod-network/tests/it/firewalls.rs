@@ -1,8 +1,8 @@
 //! Pods and ports behind real firewalls.
 
 use crate::world::{World, nothing_is_left, rules, sh};
+use quorate_pod_network::Monitor;
 use quorate_pod_network::firewall::{Firewall, Port, Protocol, inspect};
-use quorate_pod_network::{Monitor, PodNetwork};
 use quorate_test_support::netns::{on_machine, until};
 use quorate_test_support::{Need, require};
 use rustix::thread::UnshareFlags;
@@ -177,7 +177,7 @@ fn with_ufw(prepare: &'static str, turn_on: &'static str) {
         world.pods[0].misses("10.77.1.1:80");
         world.network.missing_rules().iter().for_each(|rule| drop(sh(&rule.remedy)));
         world.pods_work();
-        PodNetwork::remove_all().unwrap();
+        world.close();
         assert!(!rules().contains("quorate-10-77:"), "{}", rules());
     });
 }

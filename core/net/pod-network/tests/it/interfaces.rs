@@ -129,19 +129,23 @@ fn rules_and_routes_follow_the_ranges_of_the_cluster() {
 }
 
 #[test]
-fn everything_of_all_clusters_is_removed() {
+fn a_removed_cluster_takes_nothing_of_another_one_with_it() {
     on_machine(|| {
         sh("iptables-nft -P FORWARD DROP; iptables-legacy -P INPUT DROP");
         let before = rules();
         let world = World::new();
         let closed = BTreeMap::from([(range("10.77.0.0/17"), NextHop::Nowhere)]);
         world.network.set_routes(&closed).unwrap();
-        PodNetwork::open(range("10.78.1.0/24")).unwrap();
+        let other = PodNetwork::open(range("10.78.1.0/24")).unwrap();
         // The rules of two clusters do not displace each other.
         let both = rules();
         world.network.keep().unwrap();
         assert_eq!(rules(), both);
-        PodNetwork::remove_all().unwrap();
+        PodNetwork::remove(other.bridge(), other.pods()).unwrap();
+        assert!(!rules().contains("10.78."), "{}", rules());
+        world.pods[0].reaches("192.168.7.2:80");
+        world.pods[0].reaches("10.77.1.1:80");
+        PodNetwork::remove(world.network.bridge(), world.network.pods()).unwrap();
         nothing_is_left();
         assert_eq!(rules(), before);
     });
