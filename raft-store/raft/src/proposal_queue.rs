@@ -79,7 +79,6 @@ pub(crate) struct QueueSender {
 }
 
 /// The receiving half of the queue.
-#[derive(Debug)]
 pub(crate) struct QueueReceiver {
     queue: mpsc::UnboundedReceiver<Queued>,
     /// The first command, once it has left the channel; it still counts as queued.
