@@ -113,7 +113,7 @@ pub(crate) async fn listen<S: Socket>(
         tracing::warn!(%address, %error, "cannot listen on the address of a Service, retrying");
         match (port, error.kind()) {
             (Port::Own, ErrorKind::PermissionDenied) => {
-                shared.refusals.record(address, Cause::Privileged)
+                shared.refusals.record(address, Cause::Privileged);
             }
             (Port::Own, ErrorKind::AddrInUse) => {
                 occupied = Some(Notice::new(listeners, frontend, None));

@@ -400,7 +400,7 @@ async fn serve_frontend(
             match (port, protocol) {
                 (None, _) => std::future::pending().await,
                 (Some(port), Protocol::Tcp) => {
-                    accept(address, port, backends, shared, connections).await
+                    accept(address, port, backends, shared, connections).await;
                 }
                 (Some(port), Protocol::Udp) => udp::serve(address, port, backends, shared).await,
             }

@@ -353,7 +353,8 @@ fn policies_apply_to_connections_through_services() {
         world.pods[&'b'].visit(|| match setup.0 {
             // The rules in the namespace of `a` decide, which these pods do not have.
             ProxyMode::Nftables => {
-                assert!((0..30).all(|_| Call::to(WEB).unwrap().seen_as() == address('b')))
+                let mut calls = (0..64).map(|_| Call::to(WEB).unwrap());
+                assert_eq!(calls.find(|call| call.name == 'a').unwrap().seen_as(), address('b'));
             }
             _ => answer(WEB, "b"),
         });

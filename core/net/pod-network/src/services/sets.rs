@@ -73,7 +73,7 @@ pub(super) fn create(batch: Batch, table: &str) -> Batch {
 /// Creates the map of redirections.
 pub(super) fn create_redirects(batch: Batch, table: &str) -> Batch {
     set(batch, table, (9, REDIRECTS), &[PROTOCOL, ADDRESS, PORT], |of| {
-        data(of, NFT_SET_MAP, &[ADDRESS, PORT])
+        data(of, NFT_SET_MAP, &[ADDRESS, PORT]);
     })
 }
 

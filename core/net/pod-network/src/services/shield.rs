@@ -13,7 +13,6 @@ use super::chains::rule;
 use super::rules::{INPUT, STATE, base, is_in};
 use super::{TCP, claim};
 use crate::Subnet;
-use crate::kernel::AF_INET;
 use crate::message::{Attributes, Batch};
 use crate::nftables::{
     DESTINATION, Is, PROTOCOL_OF_TRANSPORT, big, compare, expression, load_meta, tracked,
