@@ -26,7 +26,7 @@ const QUEUES: [u16; 2] = [31, 32];
 /// The index of the loopback interface in every namespace.
 pub(crate) const LOOPBACK: u32 = 1;
 /// The prefix of the names of the bridges' ports, which is followed by a pod's address.
-const PORT: &str = "qr";
+pub(crate) const PORT: &str = "qr";
 
 /// An interface as the kernel has it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -26,7 +26,7 @@ pub(crate) const INPUT_NAME: u32 = 6;
 pub(crate) const OUTPUT_NAME: u32 = 7;
 
 /// Requests for lists.
-const GET_TABLES: u16 = 0xa01;
+pub(crate) const GET_TABLES: u16 = 0xa01;
 pub(crate) const GET_CHAINS: u16 = 0xa04;
 
 /// The content of a table for IPv4.

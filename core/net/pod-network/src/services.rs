@@ -40,6 +40,7 @@ mod shield;
 
 use crate::kernel::AF_INET;
 use crate::message::Batch;
+use crate::network::BRIDGE;
 use crate::nftables::transaction;
 use crate::socket::{Socket, unless};
 use crate::{ClusterCidrs, Error, Subnet};
@@ -386,7 +387,7 @@ fn clear_services(bridge: &str) -> io::Result<()> {
 
 /// The name of a cluster's bridge.
 fn bridge(cidrs: &ClusterCidrs) -> String {
-    format!("quorate-{}", cidrs.id())
+    format!("{BRIDGE}{}", cidrs.id())
 }
 
 /// The name of a cluster's table.

@@ -4,14 +4,12 @@
 //! table with its socket. There, the table has no owner in the kernel, and belongs to the process that has bound an
 //! abstract socket name in the machine's network.
 
-use crate::kernel::{
-    AF_INET, NFT_MSG_DELTABLE, NFT_MSG_NEWTABLE, NLM_F_CREATE, NLM_F_DUMP, NLM_F_EXCL,
-};
-use crate::message::{Batch, part};
-use crate::nftables::{CHAIN_NAME, TABLE, big, head, transaction};
+use crate::kernel::{AF_INET, NFT_MSG_DELTABLE, NFT_MSG_NEWTABLE, NLM_F_CREATE, NLM_F_EXCL};
+use crate::message::{Batch, text};
+use crate::nftables::{TABLE, big, head, transaction};
+use crate::own_table::{GET_TABLES, dump};
 use crate::socket::{Socket, unless};
 use rustix::io::Errno;
-use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -19,10 +17,6 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 /// Flags of a table: only the socket that has created it may change it, and it outlives that socket.
 const OWNED: u32 = 2;
 const PERSIST: u32 = 4;
-
-/// The messages that list tables and chains.
-const NFT_MSG_GETTABLE: u16 = 0xa01;
-const NFT_MSG_GETCHAIN: u16 = 0xa04;
 
 /// Ownership of a table. Dropping this gives it up.
 #[derive(Debug)]
@@ -60,13 +54,6 @@ impl Claim {
     }
 }
 
-/// Creates an empty table for IPv4 that any process may change, in place of a former one.
-pub(super) fn renew_unowned(batch: Batch, table: &str) -> Batch {
-    // Deleting a table that does not exist fails: create it first.
-    let create = |batch| new(batch, AF_INET, table, NLM_F_CREATE, 0);
-    create(delete(create(batch), AF_INET, table))
-}
-
 /// Removes a table if it exists. The kernel refuses if another socket owns it.
 pub(super) fn remove(socket: &Socket, family: u8, table: &str) -> io::Result<()> {
     unless(Errno::NOENT, socket.tell(&transaction(|batch| delete(batch, family, table))))
@@ -79,30 +66,9 @@ pub(super) fn clear(family: u8, table: &str) -> io::Result<()> {
 }
 
 /// The names of all tables for IPv4.
-pub(super) fn tables(socket: &Socket) -> io::Result<BTreeSet<String>> {
-    list(socket, NFT_MSG_GETTABLE, |table| text(table, TABLE))
-}
-
-/// The names of the chains in a table for IPv4; none if it does not exist.
-pub(super) fn chains(socket: &Socket, table: &str) -> io::Result<BTreeSet<String>> {
-    list(socket, NFT_MSG_GETCHAIN, |chain| {
-        text(chain, CHAIN_NAME).filter(|_| text(chain, TABLE) == Some(table))
-    })
-}
-
-fn list(
-    socket: &Socket,
-    message: u16,
-    name: impl Fn(&[u8]) -> Option<&str>,
-) -> io::Result<BTreeSet<String>> {
-    let (all, mut names) =
-        (Batch::default().add(message, NLM_F_DUMP, &head(AF_INET, 0), |_| {}), BTreeSet::new());
-    socket.ask(&all, |_, body| names.extend(body.get(4..).and_then(&name).map(str::to_owned)))?;
-    Ok(names)
-}
-
-fn text(attributes: &[u8], kind: u16) -> Option<&str> {
-    Some(std::str::from_utf8(part(attributes, kind)?).ok()?.trim_end_matches('\0'))
+pub(super) fn tables(socket: &Socket) -> io::Result<Vec<String>> {
+    let all = dump(socket, GET_TABLES, AF_INET, &[])?;
+    Ok(all.iter().map(|(_, table)| text(table, TABLE)).collect())
 }
 
 /// Creates a table, or takes over one that has the same flags or has outlived its owner. Returns whether it existed.

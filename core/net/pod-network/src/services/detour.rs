@@ -11,10 +11,13 @@
 
 use super::chains::{constant, rule_in};
 use super::claim::{Claim, remove};
-use super::rules::{IIFNAME, PREROUTING, base_in, is_in};
+use super::rules::base_in;
 use crate::Subnet;
+use crate::filter::is_in;
+use crate::link::PORT;
 use crate::message::{Attributes, Batch};
 use crate::nftables::{DESTINATION, Is, big, compare, expression, load_meta, transaction};
+use crate::own_table::{INPUT_NAME, PREROUTING};
 use crate::socket::Socket;
 use std::io;
 
@@ -24,8 +27,6 @@ pub(super) const BRIDGES: u8 = 7;
 const CHAIN: &str = "routed";
 /// The priority of destination NAT in this family, which is before `br_netfilter`.
 const PRIORITY: i32 = -300;
-/// What the names of the bridge's ports begin with.
-const PORTS: &[u8] = b"qr";
 
 /// Keys of a frame's metadata, and their values.
 const ETHER_TYPE: u32 = 1;
@@ -71,7 +72,7 @@ impl Detour {
             rule_in(BRIDGES, batch, &table, CHAIN, |of| {
                 for (key, value) in [
                     (PACKET_TYPE, &[FOR_OTHER_HOST][..]),
-                    (IIFNAME, PORTS),
+                    (INPUT_NAME, PORT.as_bytes()),
                     (ETHER_TYPE, &IPV4.to_be_bytes()[..]),
                 ] {
                     load_meta(of, 1, key);

@@ -5,7 +5,7 @@ use crate::kernel::{
 };
 use crate::message::{Batch, array, part};
 use crate::socket::{Socket, unless};
-use crate::{Subnet, route};
+use crate::{Subnet, route, sysctl};
 use rustix::io::Errno;
 use std::collections::BTreeSet;
 use std::fs;
@@ -61,8 +61,7 @@ impl Machine {
 
 /// Whether the machine forwards packets that arrive on an interface.
 fn forwards(interface: &str) -> bool {
-    let setting = fs::read_to_string(format!("/proc/sys/net/ipv4/conf/{interface}/forwarding"));
-    setting.is_ok_and(|it| it.trim() != "0")
+    sysctl::get(&format!("conf/{interface}/forwarding")).is_ok_and(|it| it != "0")
 }
 
 /// The MAC address of an interface.

@@ -4,10 +4,11 @@
 
 use super::ServicePort;
 use super::chains::{POD, SERVICE, destination_nat, load_service, rule};
-use super::rules::{OUTPUT, PREROUTING, base};
+use super::rules::{OUTPUT, base};
 use super::sets::{self, REDIRECTS, element, end, key};
 use crate::message::Batch;
 use crate::nftables::look_up;
+use crate::own_table::PREROUTING;
 use std::net::SocketAddrV4;
 
 /// Adds an empty map of redirections to a table, and the chains of this priority that apply it.

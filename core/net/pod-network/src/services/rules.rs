@@ -9,14 +9,15 @@ use super::sets::{
     self, DOORS, DRAWS, ENDPOINTS, HAIRPINS, PASSED_OVER, SERVICES, SERVICES_FOR_PODS, element,
     end, key,
 };
+use crate::ClusterCidrs;
+use crate::filter::is_in;
 use crate::kernel::{AF_INET, NFT_MSG_DELCHAIN, NFT_MSG_DELRULE, NFT_MSG_NEWCHAIN, NLM_F_CREATE};
 use crate::message::{Attributes, Batch};
 use crate::nftables::{
     CHAIN, CHAIN_HOOK, CHAIN_NAME, CHAIN_TYPE, DESTINATION, Is, NETWORK, SOURCE, TABLE, Verdict,
-    big, compare, expression, head, interface_name, load, load_meta, look_up, mask, tracked,
-    verdict,
+    big, expression, head, interface_name, load, load_meta, look_up, tracked, verdict,
 };
-use crate::{ClusterCidrs, Subnet};
+use crate::own_table::{FORWARD, INPUT, INPUT_NAME, OUTPUT_NAME, PREROUTING, is_named};
 use std::net::Ipv4Addr;
 
 /// The base chains, which packets enter at a hook.
@@ -26,10 +27,7 @@ const WAY_BACK: &str = "way-back";
 const FORWARDED: &str = "forwarded";
 const RECEIVED: &str = "received";
 
-/// The hooks in the order in which a packet passes them.
-pub(super) const PREROUTING: u32 = 0;
-pub(super) const INPUT: u32 = 1;
-const FORWARD: u32 = 2;
+/// The hooks for what the machine sends, and after routing.
 pub(super) const OUTPUT: u32 = 3;
 const POSTROUTING: u32 = 4;
 
@@ -38,9 +36,7 @@ const POSTROUTING: u32 = 4;
 pub(super) const DESTINATION_NAT: i32 = -110;
 const SOURCE_NAT: i32 = 100;
 
-/// Keys and flags of a packet and of its connection.
-pub(super) const IIFNAME: u32 = 6;
-const OIFNAME: u32 = 7;
+/// Keys and flags of a packet's connection.
 pub(super) const STATE: u32 = 0;
 const IS_INVALID: u32 = 1;
 const STATUS: u32 = 2;
@@ -71,7 +67,7 @@ pub(super) fn create(batch: Batch, layout: &Layout, claim: &Claim) -> Batch {
 
     let batch = base(batch, table, FROM_OTHERS, ("nat", PREROUTING, DESTINATION_NAT));
     let batch = rule(batch, table, FROM_OTHERS, |of| {
-        load_meta(of, 1, IIFNAME);
+        load_meta(of, 1, INPUT_NAME);
         expression(of, "lookup", |of| {
             of.text(1, DOORS);
             big(of, 2, 1);
@@ -138,7 +134,7 @@ fn keep_sources(batch: Batch, layout: &Layout) -> Batch {
     let Layout { table, bridge, cidrs, has_detour } = layout;
     // Clients outside the cluster, with a pod of this machine.
     let batch = rule(batch, table, WAY_BACK, |of| {
-        leaves_by(of, Is::Equal, bridge);
+        is_named(of, OUTPUT_NAME, Is::Equal, bridge);
         cidrs.all().for_each(|range| is_in(of, SOURCE, Is::Other, range));
         verdict(of, Verdict::Accept);
     });
@@ -146,7 +142,7 @@ fn keep_sources(batch: Batch, layout: &Layout) -> Batch {
     // that such a call would have, and the second one looks for the pair of this call.
     let pair = |of: &mut Attributes<'_>, second: u32| {
         tracked(of, STATUS, IPS_DST_NAT);
-        leaves_by(of, Is::Equal, bridge);
+        is_named(of, OUTPUT_NAME, Is::Equal, bridge);
         load(of, SERVICE, NETWORK, (SOURCE, 4));
         load(of, SERVICE + 1, NETWORK, (second, 4));
     };
@@ -168,7 +164,7 @@ fn keep_sources(batch: Batch, layout: &Layout) -> Batch {
     cidrs.pods().iter().fold(batch, |batch, pods| {
         rule(batch, table, WAY_BACK, |of| {
             if !has_detour {
-                leaves_by(of, Is::Other, bridge);
+                is_named(of, OUTPUT_NAME, Is::Other, bridge);
             }
             is_in(of, SOURCE, Is::Equal, *pods);
             verdict(of, Verdict::Accept);
@@ -185,7 +181,7 @@ fn hide_sources(batch: Batch, layout: &Layout, node: Option<Ipv4Addr>) -> Batch 
         };
         let batch = rule(batch, &layout.table, WAY_BACK, |of| {
             is_ours(of);
-            leaves_by(of, Is::Equal, &layout.bridge);
+            is_named(of, OUTPUT_NAME, Is::Equal, &layout.bridge);
             expression(of, "masq", |_| {});
         });
         let Some(node) = node else { return batch };
@@ -199,19 +195,6 @@ fn hide_sources(batch: Batch, layout: &Layout, node: Option<Ipv4Addr>) -> Batch 
             });
         })
     })
-}
-
-/// Continues a rule if the packet leaves by an interface, or if it does not.
-fn leaves_by(of: &mut Attributes<'_>, is: Is, interface: &str) {
-    load_meta(of, 1, OIFNAME);
-    compare(of, is, &interface_name(interface));
-}
-
-/// Continues a rule if the packet's address (`side`) is in a range, or if it is not.
-pub(super) fn is_in(of: &mut Attributes<'_>, side: u32, is: Is, range: Subnet) {
-    load(of, 1, NETWORK, (side, 4));
-    mask(of, range.mask().octets());
-    compare(of, is, &range.first().octets());
 }
 
 /// Excludes the connections of a pod from these rules, or includes them again.

@@ -6,20 +6,18 @@
 //!
 //! ```text
 //! table ip quorate-10-20-shield
-//!   chain to-10.20.128.0/17   ip daddr 10.20.128.0/17 ct state new socket wildcard 1 reject
+//!   chain received   ip daddr 10.20.128.0/17 ct state new socket wildcard 1 reject
 //! ```
 
-use super::chains::rule;
-use super::rules::{INPUT, STATE, base, is_in};
-use super::{TCP, claim};
+use super::TCP;
+use super::rules::STATE;
 use crate::Subnet;
-use crate::message::{Attributes, Batch};
+use crate::filter::is_in;
+use crate::message::Attributes;
 use crate::nftables::{
     DESTINATION, Is, PROTOCOL_OF_TRANSPORT, big, compare, expression, load_meta, tracked,
-    transaction,
 };
-use crate::socket::Socket;
-use std::collections::BTreeSet;
+use crate::own_table::{INPUT, OwnTable};
 use std::io;
 
 /// The bit of a connection's state for its first packet.
@@ -33,30 +31,25 @@ const PORT_UNREACHABLE: u8 = 3;
 
 /// Protects exactly these ranges of the cluster with this bridge. Changes nothing if they are protected already.
 pub(crate) fn shield(bridge: &str, ranges: &[Subnet]) -> io::Result<()> {
-    let (socket, table) = (Socket::filter()?, name(bridge));
-    let chain = |range: &Subnet| format!("to-{range}");
-    if claim::chains(&socket, &table)? == ranges.iter().map(chain).collect::<BTreeSet<_>>() {
-        return Ok(());
-    }
-    let protect = |batch: Batch, range: &Subnet| {
-        let chain = chain(range);
-        let batch = rule(base(batch, &table, &chain, ("filter", INPUT, 0)), &table, &chain, |of| {
+    let name = name(bridge);
+    let mut table = OwnTable::new(&name);
+    table.chain("received", "filter", INPUT, 0);
+    for range in ranges {
+        table.rule(|of| {
             is_astray(of, *range);
             load_meta(of, 1, PROTOCOL_OF_TRANSPORT);
             compare(of, Is::Equal, &[TCP]);
             expression(of, "reject", |of| big(of, 1, BY_RESET));
         });
-        rule(batch, &table, &chain, |of| {
+        table.rule(|of| {
             is_astray(of, *range);
             expression(of, "reject", |of| {
                 big(of, 1, BY_ICMP);
                 of.put(2, &[PORT_UNREACHABLE]);
             });
-        })
-    };
-    socket.tell(&transaction(|batch| {
-        ranges.iter().fold(claim::renew_unowned(batch, &table), protect)
-    }))
+        });
+    }
+    table.set()
 }
 
 /// Continues a rule if a new connection to the range is about to reach a socket that is bound to all addresses.
