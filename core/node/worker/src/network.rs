@@ -78,7 +78,7 @@ impl StreamedObjects {
                 Ok(false) => return,
                 Ok(true) => {}
                 Err(error) => {
-                    tracing::debug!(%error, path, "watch of other nodes failed, retrying")
+                    tracing::debug!(%error, path, "watch of other nodes failed, retrying");
                 }
             }
             clock.sleep(RETRY_INTERVAL).await;
