@@ -209,7 +209,15 @@ async fn listen(beside: SocketAddr) -> io::Result<TcpListener> {
     {
         return Ok(listener);
     }
-    TcpListener::bind((beside.ip(), 0)).await
+    let listener = TcpListener::bind((beside.ip(), 0)).await?;
+    if beside.port() != 0 && !beside.ip().is_loopback() {
+        let port = listener.local_addr()?.port();
+        tracing::warn!(
+            port,
+            "the port after the API's is in use, firewalls have to admit another one for pods"
+        );
+    }
+    Ok(listener)
 }
 
 /// Keeps the published objects up to date.

@@ -35,6 +35,7 @@ pub(crate) struct Link {
     pub(crate) name: String,
     pub(crate) alias: String,
     pub(crate) mtu: u32,
+    pub(crate) is_up: bool,
     /// The bridge of which it is a port.
     pub(crate) master: Option<u32>,
     /// The number of the namespace in which the other end of its pair is, and the index there.
@@ -197,6 +198,7 @@ pub(crate) fn read(body: &[u8]) -> Option<Link> {
         name: text(parts, IFLA_IFNAME),
         alias: text(parts, IFLA_IFALIAS),
         mtu: number(IFLA_MTU)?,
+        is_up: u32::from_ne_bytes(array(body, 8)?) & IFF_UP != 0,
         master: number(IFLA_MASTER),
         peer: number(IFLA_LINK_NETNSID).zip(number(IFLA_LINK)),
     })

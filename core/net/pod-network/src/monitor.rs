@@ -3,10 +3,12 @@
 use crate::kernel::{
     NFNL_SUBSYS_NFTABLES, NLM_F_ACK, RTM_DELLINK, RTM_DELROUTE, RTM_NEWLINK, RTM_NEWROUTE,
 };
+use crate::link::{self, Link};
 use crate::message::{Batch, attributes, part};
 use crate::nftables::head;
 use crate::socket::Socket;
-use crate::{Error, firewall, link, route};
+use crate::{Error, firewall, route};
+use std::collections::BTreeMap;
 
 /// The groups of notifications about interfaces, routes and settings such as forwarding.
 const GROUPS: u32 = 0x1 | 0x40 | (1 << 23);
@@ -20,6 +22,8 @@ const LEGACY_EVERY: u32 = 10;
 #[derive(Debug)]
 pub struct Monitor {
     notifications: Socket,
+    /// The interfaces by their indexes: the kernel also reports changes that do not matter.
+    links: BTreeMap<u32, Link>,
     generation: Option<Vec<u8>>,
     nftables: u64,
     legacy: u64,
@@ -32,10 +36,14 @@ impl Monitor {
     /// # Errors
     /// The kernel refuses.
     pub fn open() -> Result<Self, Error> {
-        let notifications = Socket::subscribed(GROUPS);
+        let open =
+            Socket::subscribed(GROUPS).and_then(|it| Ok((it, link::all(&Socket::route()?)?)));
+        let (notifications, links) =
+            open.map_err(Error::doing("watching the machine's interfaces"))?;
+        let links = links.into_iter().filter(|link| link.pod().is_none());
         Ok(Self {
-            notifications: notifications
-                .map_err(Error::doing("watching the machine's interfaces"))?,
+            notifications,
+            links: links.map(|link| (link.index, link)).collect(),
             generation: generation(),
             nftables: firewall::nftables_fingerprint(),
             legacy: firewall::legacy_fingerprint(),
@@ -47,7 +55,9 @@ impl Monitor {
     /// enough to be called every second, and blocks briefly.
     pub fn has_changed(&mut self) -> bool {
         let mut changed = false;
-        let heard = self.notifications.receive(|kind, body| changed |= matters(kind, body));
+        let heard = self
+            .notifications
+            .receive(|kind, body| changed |= matters(kind, body, &mut self.links));
         // Notifications were lost.
         changed |= heard.is_err();
         if differs(&mut self.generation, generation()) {
@@ -65,9 +75,16 @@ fn differs<T: PartialEq>(known: &mut T, now: T) -> bool {
     std::mem::replace(known, now) != *known
 }
 
-fn matters(kind: u16, body: &[u8]) -> bool {
+fn matters(kind: u16, body: &[u8], links: &mut BTreeMap<u32, Link>) -> bool {
     match kind {
-        RTM_NEWLINK | RTM_DELLINK => link::read(body).is_some_and(|link| link.pod().is_none()),
+        // Messages of another family than 0 are about the ports of bridges.
+        RTM_NEWLINK | RTM_DELLINK if body.first() == Some(&0) => {
+            match link::read(body).filter(|link| link.pod().is_none()) {
+                Some(link) if kind == RTM_DELLINK => links.remove(&link.index).is_some(),
+                Some(link) => links.insert(link.index, link.clone()) != Some(link),
+                None => false,
+            }
+        }
         RTM_NEWROUTE => route::read(body).is_some_and(|route| !route.ours),
         RTM_DELROUTE => route::read(body).is_some_and(|it| !it.ours || it.to.prefix() < 32),
         // The interface and one setting that has changed, unlike all settings of a new interface.

@@ -111,7 +111,7 @@ impl Reader<'_> {
                 "meta" | "payload" | "ct" | "fib" => loaded = Loaded::whole(field(&name, data)),
                 "bitwise" => match (value(data, 4), value(data, 5)) {
                     (Some(mask), Some(xor)) if xor.iter().all(|byte| *byte == 0) => {
-                        loaded.mask = mask
+                        loaded.mask = mask;
                     }
                     _ => loaded.field = Field::Unknown,
                 },
@@ -123,7 +123,7 @@ impl Reader<'_> {
                 }
                 "lookup" => self.look_up(&loaded, data, &mut rule)?,
                 "immediate" => {
-                    rule.verdicts.extend(part(data, 2).and_then(verdict).map(|it| (None, it)))
+                    rule.verdicts.extend(part(data, 2).and_then(verdict).map(|it| (None, it)));
                 }
                 "match" => xtables::add(&mut rule, &text(data, 1), number(data, 2), part(data, 3)),
                 "reject" => rule.verdicts.push((None, Verdict::Drop)),

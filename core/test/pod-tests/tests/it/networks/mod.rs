@@ -5,6 +5,7 @@ mod backends;
 mod cluster;
 mod command_line;
 mod containers;
+mod firewalls;
 mod machine_ports;
 mod network_check;
 mod pods;
