@@ -6,7 +6,8 @@ check "no service is started" not systemctl is-active mini-kube-server mini-kube
 check "the doctor finds no fault" mini-kube doctor
 printf 'name: vm\nadvertise: 192.0.2.1\n' >>/etc/mini-kube/server.yaml
 check "the server starts" timeout 180 systemctl enable --now mini-kube-server
-systemctl is-active --quiet mini-kube-server || { touch /run/hopeless && exit; }
+check "it writes a kubeconfig" log_in
+give_up_if_failed
 
 check "a Service is created" create services \
   '{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}}'
@@ -14,5 +15,6 @@ check "its pod is created" soon pod web 'trap exit TERM; busybox httpd -f -p 808
   'resources: {limits: {memory: 64Mi}}, volumeMounts: [{name: cache, mountPath: /mnt}]' \
   'restartPolicy: Always, volumes: [{name: cache, emptyDir: {medium: Memory}}]'
 check "a pod starts" idle client '' 'restartPolicy: Always'
+give_up_if_failed
 check_network client
 check "the node has checked its network" soon has_condition vm NetworkUnavailable False
