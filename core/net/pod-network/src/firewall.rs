@@ -26,8 +26,7 @@ use ruleset::Table;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 
-/// The tables of others that filter IPv4 packets for this machine or through it. The second value says why those of
-/// iptables-legacy are left out.
+/// The tables of others that filter IPv4 packets. The second value says why those of iptables-legacy are left out.
 fn tables() -> io::Result<(Vec<Table>, Option<Missing>)> {
     let mut tables = netlink::tables()?;
     let unread = legacy::table().map(|table| tables.extend(table)).err();

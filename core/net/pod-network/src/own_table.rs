@@ -20,6 +20,7 @@ pub(crate) const PREFIX: &str = "quorate-";
 pub(crate) const PREROUTING: u32 = 0;
 pub(crate) const INPUT: u32 = 1;
 pub(crate) const FORWARD: u32 = 2;
+pub(crate) const OUTPUT: u32 = 3;
 
 /// The keys of the names of the interfaces by which a packet has arrived, and will leave.
 pub(crate) const INPUT_NAME: u32 = 6;

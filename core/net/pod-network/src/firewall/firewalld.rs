@@ -13,7 +13,11 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::{fs, iter};
 
+/// The table that drops everything during a reload, and in panic mode. It is left alone.
+pub(super) const BLOCKADE: &str = "firewalld_policy_drop";
 const PROGRAM: &str = "firewall-cmd";
+/// How the names of the chains within a zone or a policy end.
+const STEPS: [&str; 5] = ["_pre", "_log", "_deny", "_allow", "_post"];
 const TRUSTED: &str = "trusted";
 /// The directory of these files. Like the runtime configuration, it ends with the machine's next start.
 const RECORDS: &str = "/run/quorate-firewalld";
@@ -39,6 +43,14 @@ pub(super) fn lasting(zone: Option<String>, change: &str) -> String {
 /// The command with which the administrator lets in packets that have met this fate.
 pub(super) fn command(opening: &Opening<'_>, pods: &Pods<'_>, fate: &Fate<'_>) -> String {
     match (opening.traffic, opening.ranges().0.or(pods.ranges.first().copied())) {
+        // Only a policy of the administrator filters these.
+        (Traffic::FromMachine(range), _) => {
+            let mut policies =
+                fate.path.iter().filter_map(|it| it.strip_prefix("filter_OUT_policy_"));
+            let policy = policies.rfind(|it| !STEPS.iter().any(|step| it.ends_with(step)));
+            let rule = format!("rule priority=-1 family=ipv4 destination address={range} accept");
+            lasting(policy.map(|it| format!("--policy={it}")), &format!("--add-rich-rule='{rule}'"))
+        }
         (Traffic::To(_), _) | (_, None) => lasting(zone(fate), "--add-forward"),
         (_, Some(range)) => {
             lasting(Some(format!("--zone={TRUSTED}")), &format!("--change-source={range}"))
@@ -59,6 +71,7 @@ pub(super) fn admit(table: &Table, pods: &Pods<'_>) -> io::Result<bool> {
                 continue;
             }
             changes.extend(match opening.traffic {
+                Traffic::FromMachine(_) => None,
                 Traffic::To(_) if names(table, bridge) => None,
                 Traffic::To(_) => Some((zone, format!("interface={bridge}"))),
                 _ => {

@@ -57,6 +57,7 @@ fn parse(saved: &str) -> Table {
         let hook = match name {
             "INPUT" => Hook::Input,
             "FORWARD" => Hook::Forward,
+            "OUTPUT" => Hook::Output,
             _ => return None,
         };
         Some(BaseChain { name: name.to_owned(), hook, drops: policy.starts_with("DROP") })

@@ -2,7 +2,7 @@
 //! `linux/netfilter/nf_tables.h`.
 
 use super::ruleset::{Backend, BaseChain, Condition, Field, Hook, Range, Rule, Table, Verdict};
-use super::xtables;
+use super::{firewalld, xtables};
 use crate::kernel::{
     AF_INET, NFPROTO_INET, NFT_MSG_GETRULE, NFT_MSG_GETSETELEM, NFT_SET_ELEM_INTERVAL_END,
     NFTA_SET_ELEM_DATA, NFTA_SET_ELEM_FLAGS, NFTA_SET_ELEM_KEY, NFTA_SET_ELEM_LIST_ELEMENTS,
@@ -14,13 +14,13 @@ use crate::nftables::{
     PROTOCOL_OF_NETWORK, PROTOCOL_OF_TRANSPORT, RULE_EXPRESSIONS, RULE_HANDLE, SOURCE, TABLE,
     TRANSPORT,
 };
-use crate::own_table::{self, FORWARD, GET_CHAINS, INPUT, PREFIX, dump};
+use crate::own_table::{self, FORWARD, GET_CHAINS, INPUT, OUTPUT, PREFIX, dump};
 use crate::socket::Socket;
 use rustix::io::Errno;
 use std::collections::BTreeMap;
 use std::io;
 
-/// The tables of others that filter IPv4 packets for this machine or through it.
+/// The tables of others that filter IPv4 packets.
 pub(super) fn tables() -> io::Result<Vec<Table>> {
     // These mean that the kernel has no nftables.
     let absent = [Errno::PROTONOSUPPORT, Errno::OPNOTSUPP, Errno::INVAL];
@@ -47,6 +47,7 @@ fn read() -> io::Result<Vec<Table>> {
         let table = text(&chain, TABLE);
         if matches!(family, AF_INET | NFPROTO_INET)
             && !table.starts_with(PREFIX)
+            && table != firewalld::BLOCKADE
             && let Some(base) = base_chain(&chain)
         {
             bases.entry((family, table)).or_default().push(base);
@@ -67,6 +68,7 @@ fn base_chain(chain: &[u8]) -> Option<BaseChain> {
     let hook = match number(part(chain, CHAIN_HOOK)?, 1)? {
         INPUT => Hook::Input,
         FORWARD => Hook::Forward,
+        OUTPUT => Hook::Output,
         _ => return None,
     };
     let (name, drops) = (text(chain, CHAIN_NAME), number(chain, CHAIN_POLICY) == Some(0));

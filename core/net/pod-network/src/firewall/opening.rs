@@ -20,6 +20,8 @@ pub(super) enum Traffic {
     From(Subnet),
     /// Through this machine, to pods.
     To(Subnet),
+    /// From this machine to pods, for probes and the proxy.
+    FromMachine(Subnet),
 }
 
 /// A rule that accepts packets of the pods behind a bridge.
@@ -34,7 +36,7 @@ impl<'b> Opening<'b> {
     pub(super) fn all(bridge: &'b Interface, pods: &[Subnet]) -> Vec<Self> {
         let mut all = vec![Traffic::ToMachine];
         for &from in pods {
-            all.extend([Traffic::From(from), Traffic::To(from)]);
+            all.extend([Traffic::From(from), Traffic::To(from), Traffic::FromMachine(from)]);
             all.extend(pods.iter().map(|&to| Traffic::ToGateway { from, to }));
         }
         all.into_iter().map(|traffic| Self { bridge, traffic }).collect()
@@ -44,6 +46,7 @@ impl<'b> Opening<'b> {
         match self.traffic {
             Traffic::ToMachine | Traffic::ToGateway { .. } => Hook::Input,
             Traffic::From(_) | Traffic::To(_) => Hook::Forward,
+            Traffic::FromMachine(_) => Hook::Output,
         }
     }
 
@@ -53,7 +56,7 @@ impl<'b> Opening<'b> {
             Traffic::ToMachine => (None, None),
             Traffic::ToGateway { from, to } => (Some(from), Some(to)),
             Traffic::From(range) => (Some(range), None),
-            Traffic::To(range) => (None, Some(range)),
+            Traffic::To(range) | Traffic::FromMachine(range) => (None, Some(range)),
         }
     }
 
@@ -64,6 +67,7 @@ impl<'b> Opening<'b> {
             Traffic::ToGateway { .. } => (uplink, None),
             Traffic::From(_) => (Some(self.bridge), uplink),
             Traffic::To(_) => (uplink, Some(self.bridge)),
+            Traffic::FromMachine(_) => (None, Some(self.bridge)),
         };
         Packet { output: output.cloned(), ..Packet::new(self.hook(), protocol, input) }
     }
@@ -74,6 +78,7 @@ impl<'b> Opening<'b> {
             Traffic::ToGateway { from, .. } => format!("packets from {from} to this machine"),
             Traffic::From(range) => format!("packets from pods in {range}"),
             Traffic::To(range) => format!("packets from other machines to pods in {range}"),
+            Traffic::FromMachine(range) => format!("packets from this machine to pods in {range}"),
         }
     }
 
@@ -93,7 +98,7 @@ impl<'b> Opening<'b> {
             Traffic::ToMachine => format!("{interface} {}", self.bridge.name),
             Traffic::ToGateway { from, to } => format!("{source} {from} {destination} {to}"),
             Traffic::From(range) => format!("{source} {range}"),
-            Traffic::To(range) => format!("{destination} {range}"),
+            Traffic::To(range) | Traffic::FromMachine(range) => format!("{destination} {range}"),
         }
     }
 
@@ -101,8 +106,12 @@ impl<'b> Opening<'b> {
     pub(super) fn command(&self, firewall: &Firewall, chain: &str) -> String {
         match firewall {
             Firewall::Ufw => {
-                let route = if self.hook() == Hook::Forward { " route" } else { "" };
-                format!("ufw{route} prepend allow {}", self.matches(["in on", "from", "to"]))
+                let allow = match self.hook() {
+                    Hook::Input => "prepend allow",
+                    Hook::Forward => "route prepend allow",
+                    Hook::Output => "prepend allow out",
+                };
+                format!("ufw {allow} {}", self.matches(["in on", "from", "to"]))
             }
             Firewall::Nftables(table) => {
                 let matches = self.matches(["iifname", "ip saddr", "ip daddr"]);

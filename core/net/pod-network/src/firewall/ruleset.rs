@@ -22,6 +22,8 @@ pub(super) enum Hook {
     Input,
     /// It passes through this machine.
     Forward,
+    /// It comes from this machine.
+    Output,
 }
 
 /// Where a table is kept.
@@ -291,7 +293,10 @@ impl Table {
             _ if self.name == "firewalld" || has("INPUT_ZONES") => Firewall::Firewalld,
             (Backend::Legacy, _) => Firewall::IptablesLegacy,
             (Backend::Nftables { family: AF_INET }, "filter")
-                if self.bases.iter().all(|base| matches!(&*base.name, "INPUT" | "FORWARD")) =>
+                if self
+                    .bases
+                    .iter()
+                    .all(|base| matches!(&*base.name, "INPUT" | "FORWARD" | "OUTPUT")) =>
             {
                 Firewall::Iptables
             }

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 /// What most handwritten rules of iptables begin with. `$t` is the program.
-const USUAL: &str = "for c in INPUT FORWARD; do $t -A $c -m state --state RELATED,ESTABLISHED -j ACCEPT; done
+const USUAL: &str = "for c in INPUT FORWARD OUTPUT; do $t -A $c -m state --state RELATED,ESTABLISHED -j ACCEPT; done
     $t -A INPUT -i lo -j ACCEPT
     $t -A INPUT -p tcp ! --syn -j DROP
     $t -A INPUT -p tcp -m multiport --dports 22,6443:6445 -m comment --comment 'ssh and \"more\"' -j ACCEPT";
@@ -51,12 +51,13 @@ fn pods_survive(world: &World, firewall: &Firewall, turn_on: impl FnOnce()) {
 fn with_iptables(program: &'static str, firewall: Firewall, end: &'static str) {
     on_machine(move || {
         let world = World::new();
-        let script = format!("t={program}; {USUAL}; for c in INPUT FORWARD; do $t {end}; done");
+        let script =
+            format!("t={program}; {USUAL}; for c in INPUT FORWARD OUTPUT; do $t {end}; done");
         pods_survive(&world, &firewall, || drop(sh(&script)));
         // As netfilter-persistent does.
         sh(&format!("saved=$({program}-save); echo \"$saved\" | {program}-restore"));
         world.network.keep().unwrap();
-        assert_eq!(sh(&format!("{program}-save")).matches("quorate-10-77:").count(), 4);
+        assert_eq!(sh(&format!("{program}-save")).matches("quorate-10-77:").count(), 5);
         world.close();
         nothing_is_left();
     });
@@ -171,7 +172,9 @@ fn with_ufw(prepare: &'static str, turn_on: &'static str) {
         sh(prepare);
         let world = World::new();
         pods_survive(&world, &Firewall::Ufw, || drop(sh(turn_on)));
-        sh("ufw route deny to 192.168.7.2 port 10250; ufw deny from 10.0.0.0/8; ufw reload");
+        sh(
+            "ufw route deny to 192.168.7.2 port 10250; ufw deny from 10.0.0.0/8; ufw deny out to 10.0.0.0/8; ufw reload",
+        );
         world.network.keep().unwrap();
         world.pods[0].misses("192.168.7.2:10250");
         world.pods[0].misses("10.77.1.1:80");
@@ -190,7 +193,7 @@ fn ufw() {
 #[test]
 fn ufw_that_rejects_with_legacy_iptables() {
     let legacy = "for it in '' -save -restore; do ln -sf /usr/sbin/iptables-legacy$it /etc/alternatives/iptables$it; done
-        ufw allow 6443:6445/tcp; ufw default reject incoming; ufw default reject routed";
+        ufw allow 6443:6445/tcp; ufw default reject incoming; ufw default reject routed; ufw default deny outgoing";
     with_ufw(legacy, "ufw --force enable");
 }
 
@@ -218,6 +221,10 @@ fn firewalld() {
         assert_eq!(missing.len(), 1, "{missing:?}");
         sh(&missing[0].remedy);
         world.pods_work();
+        sh("firewall-cmd --panic-on");
+        world.network.keep().unwrap();
+        assert!(!sh("nft list table inet firewalld_policy_drop").contains("quorate"));
+        sh("firewall-cmd --panic-off");
         world.close();
         nothing_is_left();
         assert!(!Path::new("/run/quorate-firewalld").exists());

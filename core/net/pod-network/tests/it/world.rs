@@ -92,7 +92,7 @@ pub(crate) struct World {
     /// At 192.168.7.2, behind the default route. It has a route to the pods, and comes from the pod 10.77.2.2 when it
     /// connects to the second one or to the gateway.
     pub(crate) neighbour: Place,
-    _machine: Place,
+    machine: Place,
 }
 
 impl World {
@@ -111,7 +111,7 @@ impl World {
             network.connect(&pod.namespace, [10, 77, 1, last].into()).unwrap();
             pod
         });
-        Self { network, pods, neighbour, _machine: Place::here() }
+        Self { network, pods, neighbour, machine: Place::here() }
     }
 
     /// Asserts that pods reach everything, and are reached.
@@ -123,6 +123,7 @@ impl World {
         for to in ["10.77.1.1", "10.77.1.2", "10.77.1.3"] {
             self.neighbour.reaches(&format!("{to}:80"));
         }
+        self.machine.reaches("10.77.1.2:80");
     }
 
     /// Ends the pods and closes the network.
