@@ -62,11 +62,18 @@ impl Podman {
 
 impl Drop for Podman {
     fn drop(&mut self) {
-        // Containers outlive the service. Only a test that has failed leaves any.
-        if matches!(self.service.try_wait(), Ok(None)) {
+        let mounts = |process: &Path| fs::read_link(process.join("ns/mnt")).ok();
+        let service = self.service.id().to_string();
+        let own = mounts(&Path::new("/proc").join(&service));
+        if matches!(self.service.try_wait(), Ok(None)) && own != mounts(Path::new("/proc/self")) {
+            // Containers outlive the service, and so does the `conmon` of each command, by five minutes.
             let mut remove = Command::new("nsenter");
-            remove.args(["--mount", "--target", &self.service.id().to_string()]).arg(&self.program);
-            let _ = remove.args(["rm", "--all", "--force", "--time", "0"]).status();
+            remove.args(["--mount", "--target", &service]).arg(&self.program);
+            let _ = remove.args(["rm", "--all", "--force", "--time", "0"]).output();
+            let all = fs::read_dir("/proc").unwrap().flatten();
+            let started = all.filter(|process| own.is_some() && mounts(&process.path()) == own);
+            let ids = started.map(|process| process.file_name());
+            let _ = Command::new("kill").arg("-KILL").args(ids).output();
         }
         let _ = self.service.kill();
         let _ = self.service.wait();
