@@ -24,11 +24,11 @@ fn nft() -> Option<()> {
     require(Need::Peer("nft"), Command::new("nft").arg("--version").output()).map(drop)
 }
 
-/// Drops packets by a rule, which is no firewall that an agent could open.
-fn drop_packets(hook: &str, which: &str) {
+/// Adds a rule that no agent overrules.
+fn block(hook: &str, rule: &str) {
     run("nft add table ip fault");
     run(&format!("nft add chain ip fault it {{ type filter hook {hook} priority -300 ; }}"));
-    run(&format!("nft add rule ip fault it {which} drop"));
+    run(&format!("nft add rule ip fault it {rule}"));
 }
 
 fn mend() {
@@ -68,14 +68,14 @@ fn a_node_whose_pods_lack_dns_or_services_is_tainted_until_they_work() {
             let cluster = cluster.pod_networks(own_networks).node_timing(QUICK);
             runtime.block_on(cluster.serve(ServeOptions::new("127.0.0.1:0")).start()).unwrap()
         };
-        drop_packets("prerouting", "udp dport 53");
+        block("prerouting", "udp dport 53 reject");
         let cluster = start(true);
         runtime.block_on(cluster.apply("policy.yaml", EGRESS_POLICY)).unwrap();
         let message = until_reason(&runtime, &cluster, "node-1", "DNSUnreachable");
         assert!(message.contains(":53") && message.contains("firewall"), "{message}");
         mend();
         until_reason(&runtime, &cluster, "node-1", PASSED);
-        drop_packets("prerouting", "tcp dport 443");
+        block("prerouting", "tcp dport 443 drop");
         until_reason(&runtime, &cluster, "node-1", "ServicesUnreachable");
         runtime.block_on(cluster.shutdown()).unwrap();
         assert!(!run("ip link").contains("master"), "the check leaves no interface");
@@ -98,7 +98,7 @@ fn a_network_that_drops_packets_of_pods_taints_only_the_younger_node() {
         let machines = TwoMachines::start(&shim);
         let (cluster, runtime) = (&machines.cluster, &machines.runtime);
         // As a cloud does with addresses that are not those of its machines.
-        drop_packets("prerouting", "iifname far ip saddr != 192.168.77.0/24");
+        block("prerouting", "iifname far ip saddr != 192.168.77.0/24 drop");
         let created = |node| {
             let node = cluster.snapshot().get::<Node>(&ObjectKey::cluster(node)).unwrap();
             node.metadata().creation_timestamp.clone()
@@ -126,8 +126,8 @@ fn a_machine_that_does_not_forward_is_tainted_and_its_peer_is_not() {
         let machines = TwoMachines::start(&shim);
         let (cluster, runtime) = (&machines.cluster, &machines.runtime);
         // Only between pods: the API's Service is forwarded, too.
-        let block = || drop_packets("forward", "ip saddr 10.0.0.0/8 ip daddr 10.0.0.0/8");
-        machines.order(Order::With(Box::new(move |_, _, _| block())));
+        let rule = "ip saddr 10.0.0.0/8 ip daddr 10.0.0.0/8 reject";
+        machines.order(Order::With(Box::new(move |_, _, _| block("forward", rule))));
         until_reason(runtime, cluster, "far", "ForwardingBlocked");
         until_reason(runtime, cluster, "node-1", PASSED);
         machines.stop();
