@@ -21,6 +21,9 @@ check_limit() {
   check "$3: it has its limit" has_limit "$2"
 }
 
+advises() { systemd-run --quiet --collect --pipe --uid nobody mini-kube doctor dev --data-dir /tmp/data | grep "$1"; }
+check "without delegation, the doctor says what to set" advises 'Delegate=yes'
+
 # Nobody logs in here, so the user's systemd starts without PAM.
 install -d -o nobody -m 700 /run/user/65534
 mkdir -p /run/systemd/system/user@65534.service.d
@@ -30,8 +33,11 @@ systemctl daemon-reload
 check "a user's systemd starts" systemctl start user@65534
 
 systemd-run "${apart[@]}" --unit delegated --uid nobody --property Delegate=yes --property KillMode=mixed "${dev[@]}" /tmp/data
-systemd-run "${apart[@]}" --unit container --property Delegate=yes unshare --cgroup --pid --fork --mount-proc sh -ec "
-  umount /sys/fs/cgroup; mount -t cgroup2 none /sys/fs/cgroup; mount -t tmpfs none /run; exec ${dev[*]} /tmp/data"
+# As with an engine, only the container's own processes are in its group, which they see as the root.
+mkdir /sys/fs/cgroup/container
+systemd-run "${apart[@]}" --unit container unshare --pid --fork --mount-proc sh -ec "
+  echo 0 >/sys/fs/cgroup/container/cgroup.procs; umount /sys/fs/cgroup; mount -t tmpfs none /run
+  exec unshare --cgroup sh -ec 'mount -t cgroup2 none /sys/fs/cgroup; exec ${dev[*]} /tmp/data'"
 as_user systemd-run --user --quiet --unit shop "${dev[@]}" /tmp/data
 
 check_limit delegated in-service "a service with User= and Delegate=yes"
@@ -40,6 +46,7 @@ systemctl stop delegated
 check_limit container in-container "a container"
 kill "$(pgrep --parent "$(main_of container)")"
 check "its pods are stopped in order when it stops" soon test -e "$out/in-container-stopped"
+check "its groups are empty then" soon find /sys/fs/cgroup/container -depth -type d -delete
 
 check_limit user@65534 of-user "a user's service with default settings"
 before="$(pid_of of-user)"
