@@ -16,9 +16,9 @@ use quorate_network::DeclaredCidrs;
 use quorate_network::policy::is_complete;
 use quorate_pod_network::PodNetwork;
 use quorate_reconcile::{Changes, Snapshot, SyncingCache};
-use quorate_seams::spawn_blocking;
 use quorate_seams::sync::Mutex;
-use quorate_types::Uid;
+use quorate_seams::{SharedClock, spawn_blocking};
+use quorate_types::{GroupKind, Uid};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +27,10 @@ use tokio::sync::{Notify, watch};
 
 /// Interval for repairing what other programs have changed.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(30);
+
+/// A repair costs time for each node. While many nodes join, this pause after a change keeps that
+/// to a small share of a core, however large the cluster is.
+const PAUSE_PER_NODE: Duration = Duration::from_millis(1);
 
 /// The condition that says whether pods can reach the pods of all other machines.
 const REACHABILITY_CONDITION: &str = "PodsReachOtherNodes";
@@ -220,7 +224,7 @@ impl NetworkManager {
             firewall::report(&self.node, self).await;
             let changed = async {
                 match changes {
-                    Some(changes) => node_changed(changes).await,
+                    Some(changes) => node_changed(changes, &self.node.seams.clock).await,
                     None => drop(nodes.wait_for_sync().await),
                 }
             };
@@ -301,10 +305,11 @@ impl NetworkManager {
 
 /// Waits until the cluster's ranges change, or a Node object in a way that concerns routes; for ever if the cache has
 /// ended.
-async fn node_changed(mut changes: Changes) {
+async fn node_changed(mut changes: Changes, clock: &SharedClock) {
     while let Some(update) = changes.next().await {
         if update.changes.iter().any(|it| changes_routes(it) || DeclaredCidrs::concerns(it)) {
-            return;
+            let nodes = changes.seen().objects(&GroupKind::new("", "Node")).count();
+            return clock.sleep(PAUSE_PER_NODE * u32::try_from(nodes).unwrap_or(u32::MAX)).await;
         }
     }
     std::future::pending::<()>().await;
