@@ -1,6 +1,9 @@
 #!/usr/bin/env bash
 # The other service, as the node `far` beyond the uplink. It is then uninstalled beside the running server.
-if grep -q ENABLED=yes /etc/ufw/ufw.conf; then check "ufw admits other nodes" ufw allow 6443:6445,10250/tcp; fi
+if grep -q ENABLED=yes /etc/ufw/ufw.conf; then
+  check "ufw admits other nodes" ufw allow 6443:6445,10250/tcp
+  check "ufw admits WireGuard" ufw allow 51820/udp
+fi
 mkdir -p /run/systemd/system/mini-kube-agent.service.d
 printf '[Service]\nNetworkNamespacePath=/run/netns/outside\n' >/run/systemd/system/mini-kube-agent.service.d/far.conf
 systemctl daemon-reload
@@ -9,10 +12,13 @@ server: https://192.0.2.1:6443
 token: $(mini-kube token create --data-dir /var/lib/mini-kube/server)
 name: far
 address: 192.0.2.2
+network-backend: auto
 END
 check "the agent starts" timeout 120 systemctl start mini-kube-agent
 check "a pod starts on its node" idle remote '' 'nodeName: far'
 check "it reaches a Service of the other node" soon fetch remote http://web/uplink
+check "it does so through WireGuard" grep '^[1-9]' /sys/class/net/qwg-*/statistics/rx_bytes
+check "whose MTU leaves room for its headers" grep -x 1420 /sys/class/net/qwg-*/mtu
 
 systemctl stop mini-kube-agent
 check "the agent is uninstalled" nsenter --net=/run/netns/outside \

@@ -4,7 +4,7 @@ traces >/vm-test/traces
 check "dpkg installs the package" dpkg --install /vm-test/mini-kube_1_amd64.deb
 check "no service is started" not systemctl is-active mini-kube-server mini-kube-agent
 check "the doctor finds no fault" mini-kube doctor
-printf 'name: vm\nadvertise: 192.0.2.1\n' >>/etc/mini-kube/server.yaml
+printf 'name: vm\nadvertise: 192.0.2.1\nnetwork-backend: auto\n' >>/etc/mini-kube/server.yaml
 check "the server starts" timeout 180 systemctl enable --now mini-kube-server
 check "it writes a kubeconfig" log_in
 give_up_if_failed
