@@ -22,7 +22,7 @@ use std::process::{Child, Command};
 const DIFFERENT: &str = "errors.a_missing errors.a_failed events.an_end exec.input exec.a_terminal exit.a_kill \
                          attach.input limits.a_task_beyond limits.usage mounts.read_only namespaces.tasks network.tasks \
                          recovery.a_failed recovery.output resize security.only streams.a_line streams.bytes \
-                         stop.a_graceful";
+                         stop.a_graceful launch.nothing streams.every_line network.pods";
 
 /// Hides the machine's own Podman: its configuration, locks, caches and runtime files.
 const SERVE: &str = r#"set -e
