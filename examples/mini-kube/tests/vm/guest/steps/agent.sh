@@ -14,7 +14,7 @@ name: far
 address: 192.0.2.2
 network-backend: auto
 END
-check "the agent starts" timeout 120 systemctl start mini-kube-agent
+check "the agent starts" timeout 60 systemctl start mini-kube-agent
 check "a pod starts on its node" idle remote '' 'nodeName: far'
 check "it reaches a Service of the other node" soon fetch remote http://web/uplink
 check "it does so through WireGuard" grep '^[1-9]' /sys/class/net/qwg-*/statistics/rx_bytes
