@@ -5,5 +5,5 @@ check "firewalld reloads" busctl --timeout 60 call org.fedoraproject.FirewallD1 
   org.fedoraproject.FirewallD1 reload
 check_network client
 systemctl stop firewalld
-# Debian's leaves its rules behind.
-nft delete table inet firewalld
+# It does not always remove its rules when it stops.
+nft delete table inet firewalld 2>/dev/null || true
