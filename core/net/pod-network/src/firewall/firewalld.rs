@@ -154,9 +154,12 @@ impl Record {
         let (meant, rest): (Vec<_>, Vec<_>) = self.read().into_iter().partition(|it| is_meant(it));
         for line in &meant {
             match run(PROGRAM, &line.split(' ').collect::<Vec<_>>()) {
-                // A reload has removed it, or the administrator has moved it to another zone.
+                // A reload has removed it, the administrator has moved it to another zone, or firewalld has ended and
+                // left its table behind.
                 Err(error)
-                    if ["UNKNOWN_", "ZONE_"].iter().any(|it| error.to_string().contains(it)) => {}
+                    if ["UNKNOWN_", "ZONE_", "not running"]
+                        .iter()
+                        .any(|it| error.to_string().contains(it)) => {}
                 outcome => drop(outcome?),
             }
         }

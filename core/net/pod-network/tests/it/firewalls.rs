@@ -1,8 +1,8 @@
 //! Pods and ports behind real firewalls.
 
 use crate::world::{World, nothing_is_left, rules, sh};
-use quorate_pod_network::Monitor;
 use quorate_pod_network::firewall::{Firewall, Port, Protocol, inspect};
+use quorate_pod_network::{Monitor, PodNetwork};
 use quorate_test_support::netns::{on_machine, until};
 use quorate_test_support::{Need, require};
 use rustix::thread::UnshareFlags;
@@ -227,6 +227,12 @@ fn firewalld() {
         sh("firewall-cmd --panic-off");
         world.close();
         nothing_is_left();
+        assert!(!Path::new("/run/quorate-firewalld").exists());
+
+        // A firewalld that is killed leaves its table behind.
+        let network = PodNetwork::open(world.network.pods()).unwrap();
+        drop(daemon);
+        network.close().unwrap();
         assert!(!Path::new("/run/quorate-firewalld").exists());
     });
 }
