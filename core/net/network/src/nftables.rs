@@ -28,7 +28,7 @@ use crate::table::Changed;
 use crate::{ClusterRange, DeclaredCidrs};
 use desired::DesiredRules;
 use kernel::Kernel;
-use quorate_pod_network::{ClusterCidrs, ServiceRules};
+use quorate_pod_network::{ClusterCidrs, PodNetwork, ServiceRules};
 use quorate_reconcile::{Cache, Changes};
 use quorate_seams::spawn_blocking;
 use std::sync::Arc;
@@ -56,7 +56,8 @@ pub(crate) async fn follow(
     let (mut kernel, mut desired, mut cleared) =
         (Kernel::new(shared), DesiredRules::default(), None);
     desired.set_declared(DeclaredCidrs::read(declarations.seen()));
-    let mut ports = desired.set_policies(&policies.borrow_and_update());
+    let here = || PodNetwork::machine_addresses().unwrap_or_default();
+    let mut ports = desired.set_policies(&policies.borrow_and_update(), &here());
     ports.extend(desired.set_occupied(&occupied.borrow_and_update()));
     loop {
         let next = kernel.follow(&desired, &mut ports).await;
@@ -81,7 +82,7 @@ pub(crate) async fn follow(
                 ports.extend(desired.change(update.changed));
             }
             _ = policies.changed() => {
-                ports.extend(desired.set_policies(&policies.borrow_and_update()));
+                ports.extend(desired.set_policies(&policies.borrow_and_update(), &here()));
             }
             _ = occupied.changed() => {
                 ports.extend(desired.set_occupied(&occupied.borrow_and_update()));

@@ -81,9 +81,13 @@ impl DesiredRules {
         first.map(|(_, frontend)| frontend.address.ip())
     }
 
-    /// Applies changed policies. Returns the affected ports.
-    pub(super) fn set_policies(&mut self, policies: &PolicyTable) -> Ports {
-        let [guarded, restricted] = policies.restricted();
+    /// Applies changed policies on a machine with these addresses. Returns the affected ports.
+    pub(super) fn set_policies(
+        &mut self,
+        policies: &PolicyTable,
+        here: &BTreeSet<Ipv4Addr>,
+    ) -> Ports {
+        let [guarded, restricted] = policies.restricted(here);
         (self.restricted, self.lacks_policies) = (restricted, !policies.is_whole());
         self.guard(guarded)
     }
