@@ -7,6 +7,7 @@
 //! Invariant: once a cluster has the annotations it keeps them, and its addresses never move.
 
 use crate::ClusterRange;
+use crate::cidr_rules::check_usable;
 use crate::node_subnets::NodeSubnets;
 use futures::future::try_join;
 use quorate_pod_network::{ClusterCidrs, Subnet};
@@ -89,7 +90,8 @@ impl DeclaredCidrs {
         for object in service_cidrs {
             let object: &Object = object.borrow();
             if object.metadata.name != FIRST_SERVICE_CIDR {
-                declared.further.extend(range_of(object));
+                // Earlier releases have stored ServiceCIDRs without a check.
+                declared.further.extend(range_of(object).filter(|it| check_usable(*it).is_ok()));
             }
         }
         declared

@@ -6,7 +6,7 @@
 use super::{KEEPALIVE_INTERVAL, line};
 use bytes::Bytes;
 use futures::StreamExt;
-use futures::stream::{BoxStream, once, unfold};
+use futures::stream::{BoxStream, iter, unfold};
 use quorate_reconcile::{Cache, Changes};
 use quorate_resources::{GroupKind, Object};
 use quorate_seams::sync::Mutex;
@@ -18,6 +18,10 @@ use tokio::sync::broadcast;
 
 /// How many changes a reader may be behind. Then its stream ends, and it asks again.
 const BACKLOG: usize = 4096;
+/// How many of the first lines are sent together.
+const LINES_AT_ONCE: usize = 64;
+/// The longest line. Nodes write what is in it, and it is kept and sent many times.
+const MAX_LINE_BYTES: usize = 8 * 1024;
 /// The prefix of the annotations in which nodes tell each other about their networks.
 const ANNOTATIONS: &str = "quorate.dev/network-";
 /// The conditions that other nodes read.
@@ -49,9 +53,10 @@ impl NodeLines {
     /// Sends all nodes first, and then every change.
     pub(super) fn stream(&self, clock: SharedClock) -> BoxStream<'static, Bytes> {
         let state = self.state.lock();
-        let mut all: Vec<&[u8]> = state.lines.values().map(|line| &line[..]).collect();
-        all.push(b".\n");
-        let all = Bytes::from(all.concat());
+        // The readers share the lines, and join only those that they are about to send.
+        let all: Vec<Bytes> =
+            state.lines.values().cloned().chain([Bytes::from_static(b".\n")]).collect();
+        let all = iter(all).chunks(LINES_AT_ONCE).map(|lines| Bytes::from(lines.concat()));
         let next = |(mut changes, clock): (broadcast::Receiver<Bytes>, SharedClock)| async move {
             let text = match timeout(&*clock, KEEPALIVE_INTERVAL, changes.recv()).await {
                 Some(received) => received.ok()?,
@@ -59,7 +64,7 @@ impl NodeLines {
             };
             Some((text, (changes, clock)))
         };
-        once(async { all }).chain(unfold((state.changes.subscribe(), clock), next)).boxed()
+        all.chain(unfold((state.changes.subscribe(), clock), next)).boxed()
     }
 }
 
@@ -114,7 +119,13 @@ fn reduced(node: &Object) -> Bytes {
     });
     let spec = json!({ "podCIDR": node.pointer("/spec/podCIDR") });
     let node = json!({ "apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec, "status": status });
-    line("", &node)
+    let text = line("", &node);
+    if text.len() <= MAX_LINE_BYTES {
+        return text;
+    }
+    // Without an address, the node is reached by nobody.
+    let metadata = json!({ "name": node["metadata"]["name"] });
+    line("", &json!({ "apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec }))
 }
 
 #[cfg(test)]
@@ -149,6 +160,8 @@ mod tests {
         assert!(next().await.contains("192.168.7.2"));
         put("a", "192.168.7.3", 2);
         assert!(next().await.contains("192.168.7.3"));
+        put("a", &"1".repeat(MAX_LINE_BYTES), 3);
+        assert!(next().await.len() < 200);
         feeder.remove(&kind(), ObjectKey::cluster("b"));
         assert!(next().await.starts_with('-'));
     }
