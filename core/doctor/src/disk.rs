@@ -13,8 +13,9 @@ const MAX_SYNC: Duration = Duration::from_millis(10);
 const SYNCS: usize = 200;
 const MEASURE_FOR: Duration = Duration::from_secs(2);
 const MIN_FREE_BYTES: u64 = 256 << 20;
-/// With less, a node is under disk pressure.
-const MIN_FREE_PERCENT: u64 = 10;
+/// With less than both of these, a node is under disk pressure.
+const PRESSURE_PERCENT: u64 = 10;
+const PRESSURE_BYTES: u64 = 1 << 30;
 /// Types of file systems, from `linux/magic.h`.
 const TMPFS: u32 = 0x0102_1994;
 const NFS: u32 = 0x6969;
@@ -42,7 +43,7 @@ fn room(dir: &Path) -> Option<Finding> {
     let remedy = "make room, or choose a data directory on another disk";
     Some(if bytes < MIN_FREE_BYTES {
         Check::Disk.failure(format!("{free}, too little for the store and for logs"), remedy)
-    } else if percent < MIN_FREE_PERCENT {
+    } else if percent < PRESSURE_PERCENT && bytes < PRESSURE_BYTES {
         Check::Disk.warning(format!("{free}: a node may evict pods for disk pressure"), remedy)
     } else {
         Check::Disk.ok(free)

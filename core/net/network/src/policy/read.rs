@@ -139,7 +139,10 @@ impl Peers {
             (first <= last && !Ipv4Addr::from_bits(first).is_loopback()).then_some((first, last))
         };
         let check = |node: Typed<Node>| -> Option<Ipv4Addr> {
-            node.metadata().annotations.get(CHECK_ADDRESS)?.parse().ok()
+            let address: Ipv4Addr = node.metadata().annotations.get(CHECK_ADDRESS)?.parse().ok()?;
+            // A node cannot exempt the addresses of another one.
+            let (first, last) = of(node)?;
+            (first..=last).contains(&address.to_bits()).then_some(address)
         };
         let checks = snapshot.list::<Node>().filter_map(check);
         let known: Ranges =
