@@ -9,6 +9,7 @@ use quorate::{Error, Result};
 use quorate_embedded::{DirLock, Layout};
 use std::fs;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -44,7 +45,9 @@ pub(crate) async fn run(options: &Uninstall) -> Result<String> {
         // Services run in the root directory.
         let dir = Path::new("/").join(configured("data-dir").unwrap_or_else(|| usual.clone()));
         let docker = options.docker.clone().or_else(|| configured("docker"));
-        if is_data_dir(&dir) || (dir == usual && dir.try_exists().map_err(at(&dir))?) {
+        // A first start that has failed may have left no markers.
+        let is_usual = dir == usual && !dir.is_symlink() && dir.try_exists().map_err(at(&dir))?;
+        if is_usual || is_data_dir(&dir) {
             done += &remove(&dir, docker.as_deref(), options.delete_data).await?;
         }
     }
@@ -81,13 +84,8 @@ fn disable(unit: &str) -> Result<String> {
 /// Removes what belongs to one data directory, and returns what it has done.
 async fn remove(dir: &Path, docker: Option<&Path>, delete_data: bool) -> Result<String> {
     let real = dir.canonicalize().map_err(at(dir))?;
-    if delete_data && std::env::current_dir().is_ok_and(|current| current.starts_with(&real)) {
-        let remedy = "check that it has no files of yours, then run this from another directory";
-        return Err(Error::other(format!(
-            "--delete-data would delete the current directory: {remedy}"
-        )));
-    }
     let (nodes, name) = (nodes_in(dir), dir.display());
+    check(&real, &nodes, delete_data)?;
     let mut done = String::new();
     if !nodes.is_empty() {
         done = format!("{name}: {}", crate::stop_pods(dir, docker).await?);
@@ -112,6 +110,36 @@ async fn remove(dir: &Path, docker: Option<&Path>, delete_data: bool) -> Result<
         deleted => deleted.map_err(at(dir))?,
     }
     Ok(format!("{done}{name}: deleted the data\n"))
+}
+
+/// Refuses what would harm something else than the owner of this canonical directory.
+fn check(real: &Path, nodes: &[PathBuf], delete_data: bool) -> Result<()> {
+    // The lock that shows whether the node runs is that of its cluster.
+    if let Some(cluster) = real.ancestors().nth(2)
+        && is_data_dir(cluster)
+        && real.starts_with(Layout::new(cluster).nodes())
+    {
+        let (node, cluster) = (real.display(), cluster.display());
+        return Err(Error::other(format!("{node} is part of a cluster: use --data-dir {cluster}")));
+    }
+    // Files of another user must not tell root what to unmount and remove.
+    let owner = |path: &Path| fs::symlink_metadata(path).map(|it| it.uid()).map_err(at(path));
+    for node in nodes {
+        let user = owner(&node.join("journal"))?;
+        if user != owner(Path::new("/proc/self/status"))? {
+            let node = node.display();
+            return Err(Error::other(format!(
+                "{node} belongs to user {user}: run this as that user"
+            )));
+        }
+    }
+    if delete_data && std::env::current_dir().is_ok_and(|current| current.starts_with(real)) {
+        let remedy = "check that it has no files of yours, then run this from another directory";
+        return Err(Error::other(format!(
+            "--delete-data would delete the current directory: {remedy}"
+        )));
+    }
+    Ok(())
 }
 
 /// The directories of the nodes: that of an agent itself, or those in the directory of a cluster.

@@ -4,6 +4,7 @@ use super::harness::{MiniKube, mini_kube, own_network, succeeded, text};
 use quorate::network::RangeRegistry;
 use quorate_test_support::{Need, installed, netns, require};
 use std::fs;
+use std::os::unix::fs::chown;
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -67,6 +68,8 @@ fn uninstall_removes_one_cluster_and_spares_its_neighbour() {
 
     let refused = text(&uninstall(&leaving, "--delete-data").stderr);
     assert!(refused.contains("is in use"), "{refused}");
+    let refused = text(&uninstall(&leaving.join("nodes/node-1"), "").stderr);
+    assert!(refused.contains("is part of a cluster"), "{refused}");
     kube.stop();
     assert!(traces(&pod) == [true; 3] && network() != before);
 
@@ -82,6 +85,11 @@ fn uninstall_removes_one_cluster_and_spares_its_neighbour() {
     for file in ["cluster.json", &format!("{node}/pod-network.json")] {
         fs::copy(staying.join(file), copy.join(file)).unwrap();
     }
+    let journal = copy.join(node).join("journal");
+    chown(&journal, Some(65534), None).unwrap();
+    let refused = text(&uninstall(&copy, "").stderr);
+    assert!(refused.contains("belongs to user 65534"), "{refused}");
+    chown(&journal, Some(0), None).unwrap();
     let addresses = netns::run("ip -4 -brief address");
     succeeded("uninstall of a copy", &uninstall(&copy, "--delete-data"));
     assert_eq!(netns::run("ip -4 -brief address"), addresses);

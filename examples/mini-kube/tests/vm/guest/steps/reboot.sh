@@ -10,4 +10,3 @@ for name in ordinary critical; do check "the $name pod starts" soon grep -q "$na
 : >/srv/order
 echo rebooted | cat - /vm-test/remaining >/run/remaining && cp /run/remaining /vm-test/
 touch /run/rebooting
-systemctl reboot
