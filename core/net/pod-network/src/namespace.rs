@@ -1,5 +1,6 @@
 //! A network namespace that belongs to this process, for checks of what pods can reach.
 
+use crate::network::on_own_thread;
 use crate::socket::{Socket, unless};
 use crate::{Error, link};
 use rustix::io::Errno;
@@ -59,10 +60,4 @@ impl AsFd for Namespace {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.file.as_fd()
     }
-}
-
-/// Runs `work` in a thread that ends with it, since it changes its namespace for good.
-fn on_own_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
-    let ended = std::thread::scope(|scope| scope.spawn(work).join());
-    ended.unwrap_or_else(|_| Err(io::Error::other("the thread panicked")))
 }

@@ -33,7 +33,7 @@ const REPAIR_INTERVAL: Duration = Duration::from_secs(30);
 const PAUSE_PER_NODE: Duration = Duration::from_millis(1);
 
 /// The condition that says whether pods can reach the pods of all other machines.
-const REACHABILITY_CONDITION: &str = "PodsReachOtherNodes";
+pub(crate) const REACHABILITY_CONDITION: &str = "PodsReachOtherNodes";
 
 /// What a [`NetworkManager`] starts with.
 pub(crate) struct NetworkConfig {

@@ -14,5 +14,5 @@ mod policies;
 pub(crate) mod record;
 
 pub(crate) use backends::backend_data_of;
-pub(crate) use manager::{NetworkConfig, NetworkManager};
+pub(crate) use manager::{NetworkConfig, NetworkManager, REACHABILITY_CONDITION};
 pub(crate) use mode::NetworkMode;

@@ -6,7 +6,7 @@ use crate::capacity::Amounts;
 use crate::context::NodeContext;
 use crate::images::ImageManager;
 use crate::network::check::{self, NetworkCheck, Report};
-use crate::network::{NetworkManager, backend_data_of};
+use crate::network::{NetworkManager, REACHABILITY_CONDITION, backend_data_of};
 use crate::status::ContainerEvent;
 use crate::time::time;
 use crate::volumes::Drivers;
@@ -355,7 +355,7 @@ impl NodeStatusManager {
         if let Some(report) = self.network_check.report() {
             all.push(new(check::CONDITION, report.condition()));
             // A route that cannot be made is the more exact cause.
-            let reach = tasks.entry(check::REACHABILITY_CONDITION).or_default();
+            let reach = tasks.entry(REACHABILITY_CONDITION).or_default();
             *reach = reach.take().or(report.unreachable);
         }
         all.extend(tasks.iter().map(|(type_, fault)| {

@@ -17,7 +17,7 @@ mod pod;
 mod probes;
 mod report;
 
-pub(crate) use report::{CONDITION, REACHABILITY_CONDITION, Report};
+pub(crate) use report::{CONDITION, Report};
 
 use super::{NetworkManager, NetworkMode, dns};
 use crate::LeaseState;

@@ -2,8 +2,6 @@
 
 /// The condition that keeps new pods off a node while it is true.
 pub(crate) const CONDITION: &str = "NetworkUnavailable";
-/// The condition that names a node whose pods cannot be reached, wherever the cause is.
-pub(crate) const REACHABILITY_CONDITION: &str = "PodsReachOtherNodes";
 /// The reason of [`CONDITION`] while it is false.
 const PASSED: &str = "NetworkCheckPassed";
 
