@@ -16,7 +16,7 @@ fn a_node_admits_its_pods_and_names_the_closed_port_of_its_kubelet_api() {
         let machines = TwoMachines::start(&shim);
         let (cluster, runtime) = (&machines.cluster, &machines.runtime);
         let far = |line: &'static str| {
-            machines.order(Order::With(Box::new(move |_, _, _| drop(run(line)))))
+            machines.order(Order::With(Box::new(move |_, _, _| drop(run(line)))));
         };
         let apply = |manifest: &str| runtime.block_on(cluster.apply("web.yaml", manifest)).unwrap();
         apply(&format!("{WEB}{}", pod("web", "far", "web", SERVE, &[] as &[&str])));
