@@ -275,7 +275,7 @@ fn nodes_reach_their_pods_regardless_of_policies() {
 fn an_unknown_pod_address_may_be_restricted() {
     let pod = APod { namespace: "red", app: "x", ip: Ipv4Addr::new(10, 20, 1, 2), web: 80 };
     let node = json!({ "apiVersion": "v1", "kind": "Node", 
-        "metadata": { "name": "a", "annotations": { (super::CHECK_ADDRESS): "10.20.1.254" } },
+        "metadata": { "name": "a", "annotations": { (CHECK_ADDRESS): "10.20.1.254" } },
         "spec": { "podCIDR": "10.20.1.0/24" } });
     let closed = |egress: Option<Vec<Rule>>| {
         let policy = APolicy { namespace: "blue", app: None, ingress: Some(vec![]), egress };
