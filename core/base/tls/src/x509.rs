@@ -26,7 +26,7 @@ impl<'a> Element<'a> {
     pub fn first(bytes: &'a [u8]) -> Option<Self> {
         let &[tag, first, ref rest @ ..] = bytes else { return None };
         let (length, rest) = match first {
-            ..0x80 => (usize::from(first), rest),
+            0..=0x7f => (usize::from(first), rest),
             0x81..=0x83 => {
                 let (length, rest) = rest.split_at_checked(usize::from(first & 0x7f))?;
                 (length.iter().fold(0, |sum, byte| (sum << 8) | usize::from(*byte)), rest)
