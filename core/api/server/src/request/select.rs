@@ -113,9 +113,10 @@ impl Selection {
         Some(found.value.as_str()).filter(|name| !name.is_empty())
     }
 
-    /// An attribute and the one value that it must have. Of several, it is the one that is likely to be rarest.
-    pub(crate) fn required(&self) -> Option<(Attribute, String)> {
-        let equal = self.fields.iter().filter(|it| it.equal);
+    /// An attribute and the one value that it must have. Of several, it is the one that is likely to be rarest. Without
+    /// `any_field`, it is a label or the name.
+    pub(crate) fn required(&self, any_field: bool) -> Option<(Attribute, String)> {
+        let equal = self.fields.iter().filter(|it| it.equal && (any_field || it.is_name()));
         let (rare, common): (Vec<_>, Vec<_>) =
             equal.partition(|it| it.is_name() || it.field == NODE_NAME);
         let of_field = |it: &&Requirement| (Attribute::Field(it.field.clone()), it.value.clone());

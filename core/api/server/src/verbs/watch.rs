@@ -115,7 +115,9 @@ pub(super) async fn watch(
         request = request.with_bell(bell);
     }
     let is_one = matches!(request.range, KeyRange::Key(_));
-    let changes = match lines.selection.required().filter(|_| !is_one) {
+    // The default of a field may change with its definition, and the index knows only the one that it began with.
+    let has_fixed_fields = target.info.custom.is_none();
+    let changes = match lines.selection.required(has_fixed_fields).filter(|_| !is_one) {
         Some(required) => api.watch_index().watch(api, &lines.info, request, required),
         None => api.objects(false).store().watch(request).await.map_err(Error::Store)?,
     };
