@@ -1,6 +1,7 @@
 //! The client for an engine behind a Unix socket. The only file that calls bollard.
 
 use super::convert::{body, container, fault, happening, message, names, update, usage};
+use super::log_file::LogReader;
 use super::{
     Container, ContainerConfig, ContainerEvent, Engine, EngineError, EngineInfo, EngineResult,
     Image, Message, Resources, Session, Terminal,
@@ -95,6 +96,16 @@ impl Client {
         let known = (version, Arc::new(EngineInfo::new(described, info)));
         *self.known.lock() = Some(known.clone());
         Ok(known)
+    }
+
+    /// The file with a container's output, if the engine is Podman and this process may read it.
+    async fn log_file(&self, name: &str) -> EngineResult<Option<LogReader>> {
+        let (docker, info) = self.engine().await?;
+        if !info.is_podman {
+            return Ok(None);
+        }
+        let found = settled(|| docker.inspect_container(name, None::<InspectContainerOptions>));
+        Ok(found.await?.log_path.and_then(|path| LogReader::open(path.into()).ok()))
     }
 
     fn connect(&self, version: &ClientVersion) -> EngineResult<Docker> {
@@ -293,11 +304,15 @@ impl Engine for Client {
             since: i32::try_from(since_secs).unwrap_or(0),
             ..Default::default()
         };
-        let name = name.to_owned();
-        connected(self, move |docker| {
-            let output = docker.logs(&name, Some(options));
-            output.map(|piece| piece.map_err(fault).and_then(message)).boxed()
-        })
+        let (client, name) = (self.clone(), name.to_owned());
+        let opened = async move {
+            if let Some(reader) = client.log_file(&name).await? {
+                return Ok::<_, EngineError>(reader.messages(follow));
+            }
+            let output = client.docker().await?.logs(&name, Some(options));
+            Ok(output.map(|piece| piece.map_err(fault).and_then(message)).boxed())
+        };
+        once(opened).try_flatten().boxed()
     }
 
     fn events(

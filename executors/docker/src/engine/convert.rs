@@ -244,7 +244,7 @@ pub(crate) fn stamp_millis(text: &str) -> i64 {
 
 /// Normalizes a time stamp to UTC with nine digits, because engines write different time zones and
 /// lengths. Only then do comparisons of the text compare the times.
-fn stamp(text: &str) -> Option<String> {
+pub(super) fn stamp(text: &str) -> Option<String> {
     const LENGTH: usize = "2026-01-01T00:00:00.000000000Z".len();
     if text.len() == LENGTH && text.ends_with('Z') {
         return Some(text.to_owned());

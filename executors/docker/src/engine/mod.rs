@@ -9,6 +9,7 @@
 mod client;
 mod convert;
 mod info;
+mod log_file;
 
 pub(crate) use client::Client;
 pub(crate) use convert::stamp_millis;
@@ -235,8 +236,8 @@ pub(crate) trait Engine: Send + Sync + fmt::Debug + 'static {
     async fn destroy(&self, name: &str) -> EngineResult<()>;
     /// Lists the names of all containers with these labels.
     async fn list(&self, labels: &[(String, String)]) -> EngineResult<Vec<String>>;
-    /// The output since a wall time in seconds. With `follow`, the stream lasts until the container
-    /// ends.
+    /// The output since a wall time in seconds. With `follow`, the stream lasts at least until
+    /// the container ends. Earlier output may be included.
     fn logs(
         &self,
         name: &str,
