@@ -523,7 +523,7 @@ const UNSAFE: &[Flag] = &[
         "unsafe-no-fsync",
         "false",
         Kind::Switch,
-        "acknowledged writes are always synced to disk",
+        "writes are always synced; remove it, and put --data-dir on a tmpfs for tests",
     ),
 ];
 

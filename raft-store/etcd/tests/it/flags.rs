@@ -133,7 +133,7 @@ fn the_flags_of_kubeadm_work() {
 #[test]
 fn the_file_of_k3s_works() {
     let config = file(
-        "name: n\ndata-dir: /d\nadvertise-client-urls: https://10.0.0.1:2379\n\
+        "name: a\ndata-dir: /d\nadvertise-client-urls: https://10.0.0.1:2379\n\
          listen-client-urls: https://127.0.0.1:2379\nlisten-metrics-urls: http://127.0.0.1:2381\n\
          listen-client-http-urls: https://127.0.0.1:2382\nlisten-peer-urls: https://10.0.0.1:2380\n\
          election-timeout: 5000\nheartbeat-interval: 500\nsnapshot-count: 10000\n\
