@@ -21,7 +21,7 @@ check_limit() {
   check "$3: it has its limit" has_limit "$2"
 }
 
-advises() { systemd-run --quiet --collect --pipe --uid nobody mini-kube doctor dev --data-dir /tmp/data | grep "$1"; }
+advises() { systemd-run --quiet --collect --pipe --uid nobody mini-kube doctor agent --data-dir /tmp/data | grep "$1"; }
 check "without delegation, the doctor says what to set" advises 'Delegate=yes'
 
 # Nobody logs in here, so the user's systemd starts without PAM.
