@@ -30,7 +30,6 @@ async fn join(options: &Agent) -> Result<Worker> {
         worker = worker.pod_addresses(range);
     }
     worker = worker.allowed_unsafe_sysctls(&options.node.allowed_unsafe_sysctls);
-    worker =
-        worker.network_backend(options.node.network_backend.clone()).ports(options.node.ports());
+    worker = worker.network_backend(options.node.network_backend.clone());
     worker.join(&options.servers, &options.token()?).await
 }

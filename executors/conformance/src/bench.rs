@@ -217,7 +217,7 @@ impl<'s> Bench<'s> {
 
     /// The text of all lines in a task's log.
     pub(crate) fn texts(&self, spec: &TaskSpec) -> Result<Vec<String>, Failure> {
-        Ok(log::texts(self.lines(spec)?))
+        Ok(self.lines(spec)?.into_iter().map(|line| line.text).collect())
     }
 
     /// Polls until `look` returns a result.

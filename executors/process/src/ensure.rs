@@ -11,7 +11,7 @@ use crate::convert::unreachable;
 use crate::lock::PodLock;
 use crate::offline::settle;
 use crate::records::{Records, SOCKET};
-use crate::shim::{CGROUP_VARIABLE, MARKER};
+use crate::shim::MARKER;
 use quorate_executor::Error;
 use quorate_seams::Clock;
 use std::fs::{DirBuilder, File, OpenOptions};
@@ -34,11 +34,10 @@ pub(crate) enum Ensured {
     Dying,
 }
 
-/// Makes sure that a pod has a shim. A new one joins `cgroup`.
+/// Makes sure that a pod has a shim.
 pub(crate) fn ensure(
     records: &Records,
     program: &Path,
-    cgroup: Option<&Path>,
     clock: &dyn Clock,
 ) -> Result<Ensured, Error> {
     let dir = records.dir();
@@ -54,9 +53,7 @@ pub(crate) fn ensure(
         .mode(0o600)
         .open(dir.join(ERRORS))
         .map_err(failed)?;
-    let mut command = Command::new(program);
-    command.env(CGROUP_VARIABLE, cgroup.unwrap_or(Path::new("")));
-    launch(dir, command, listener, lock, errors)?;
+    launch(dir, program, listener, lock, errors)?;
     Ok(Ensured::Ready)
 }
 
@@ -103,13 +100,12 @@ pub(crate) fn in_dir(dir: &Path) -> io::Result<(File, PathBuf)> {
 
 fn launch(
     dir: &Path,
-    mut command: Command,
+    program: &Path,
     listener: UnixListener,
     lock: PodLock,
     errors: File,
 ) -> Result<(), Error> {
-    let program = PathBuf::from(command.get_program());
-    let status = command
+    let status = Command::new(program)
         .arg0(MARKER)
         .arg(MARKER)
         .arg(dir)

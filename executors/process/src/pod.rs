@@ -294,8 +294,7 @@ impl Pod {
             // Within this process, only one caller starts the shim of a pod. Later ones find it
             // running.
             let _turn = shared.turn(&uid).lock();
-            let (program, cgroup) = (shared.options.shim.program(), shared.restore_cgroups()?);
-            ensure(&records, &program, cgroup.as_deref(), &*shared.seams.clock)
+            ensure(&records, &shared.options.shim.program(), &*shared.seams.clock)
         })
         .await
     }

@@ -26,7 +26,6 @@ mod address_book;
 mod announcement;
 mod applier;
 mod attempt;
-mod backlog;
 mod backup;
 mod bootstrap;
 mod callback;

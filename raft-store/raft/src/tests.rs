@@ -3,7 +3,6 @@
 
 pub(crate) mod member;
 
-use crate::backlog::Backlog;
 use crate::log_store::LogStore;
 use crate::scratch::Scratch;
 use crate::state_handle::StateHandle;
@@ -35,8 +34,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, tempfile::TempDir> for Bui
         let scratch = Scratch::open(&dir.path().join("scratch")).unwrap();
         let (state, _released) = StateHandle::new(mvcc);
         let (machine, _applied) = StateMachine::new(state.clone(), scratch);
-        let backlog = Arc::new(Backlog::new(u64::MAX));
-        Ok((dir, LogStore::new(log, state, identity.member, backlog), machine))
+        Ok((dir, LogStore::new(log, state, identity.member), machine))
     }
 }
 

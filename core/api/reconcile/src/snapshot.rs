@@ -12,7 +12,6 @@ mod cached_object;
 mod change;
 mod existing;
 mod labels;
-mod lists;
 mod tables;
 mod undecodable;
 mod working_set;

@@ -1,9 +1,8 @@
-//! What nodes in other processes need to know about the rest of the cluster: the pods that NetworkPolicies select, the
-//! objects behind Ingresses, the cluster's address ranges, and the other nodes.
+//! What nodes in other processes need to know about the rest of the cluster: the pods that NetworkPolicies select, and
+//! the objects behind Ingresses.
 //!
 //! ```text
-//! GET /quorate/network          a line for each object and each change, for as long as it is read
-//! GET /quorate/network/nodes    the same for the nodes
+//! GET /quorate/network     a line for each object and each change, for as long as it is read
 //!
 //! {…}                      an object is there, or is different now
 //! -{…}                     it is gone; only its name is sent
@@ -14,15 +13,12 @@
 //! Invariant: objects are reduced to the fields that this purpose needs; pods come without their environment, for
 //! example.
 
-mod nodes;
-
 use crate::Storage;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{BoxStream, unfold};
 use futures::{FutureExt, StreamExt};
-use nodes::NodeLines;
-use quorate_network::{DeclaredCidrs, policy};
+use quorate_network::policy;
 use quorate_reconcile::{Cache, Changes, Snapshot};
 use quorate_resources::{GroupKind, Object, ObjectKey};
 use quorate_seams::{SharedClock, Task, spawn, timeout};
@@ -34,13 +30,12 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 const PATH: &str = "/quorate/network";
-const NODES_PATH: &str = "/quorate/network/nodes";
 /// Changes within this time are sent together.
 const BATCH_INTERVAL: Duration = Duration::from_millis(20);
 /// After this time without a change, an empty line shows that the connection is alive.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
 /// The kinds whose changes matter.
-const KINDS: [&str; 9] = [
+const KINDS: [&str; 8] = [
     "EndpointSlice",
     "Ingress",
     "IngressClass",
@@ -49,7 +44,6 @@ const KINDS: [&str; 9] = [
     "Pod",
     "Secret",
     "Service",
-    "ServiceCIDR",
 ];
 
 /// The line of each object, in the order in which they are sent: objects before those that refer to them, and
@@ -64,7 +58,6 @@ pub struct NetworkPaths {
     ingresses: bool,
     /// The current lines. They are maintained from the first request on.
     known: OnceLock<(watch::Receiver<Lines>, Task<()>)>,
-    nodes: OnceLock<NodeLines>,
 }
 
 impl NetworkPaths {
@@ -75,7 +68,6 @@ impl NetworkPaths {
             clock: Arc::clone(&storage.objects.seams().clock),
             ingresses,
             known: OnceLock::new(),
-            nodes: OnceLock::new(),
         }
     }
 
@@ -93,17 +85,13 @@ impl NetworkPaths {
 #[async_trait]
 impl Paths for NetworkPaths {
     fn contains(&self, path: &str) -> bool {
-        path == PATH || path == NODES_PATH
+        path == PATH
     }
 
     async fn answer(&self, request: PathRequest<'_>) -> PathReply {
         match request.method {
-            "GET" if request.path == NODES_PATH => {
-                let nodes = self.nodes.get_or_init(|| NodeLines::start(&self.cache));
-                PathReply::watch(nodes.stream(Arc::clone(&self.clock)))
-            }
             "GET" => PathReply::watch(lines(self.known(), Arc::clone(&self.clock))),
-            _ => PathReply::refused(405, format!("{} supports only GET", request.path)),
+            _ => PathReply::refused(405, format!("{PATH} supports only GET")),
         }
     }
 }
@@ -141,12 +129,7 @@ fn read(snapshot: &Snapshot, ingresses: bool) -> BTreeMap<(u8, GroupKind, Object
         };
         (order, object.group_kind(), object.key())
     };
-    let mut view = policy::view(snapshot);
-    let is_default = |it: &&mut Object| it.kind == "Namespace" && it.metadata.name == "default";
-    if let Some(namespace) = view.iter_mut().find(is_default) {
-        namespace.metadata.annotations = DeclaredCidrs::read(snapshot).annotations();
-    }
-    let all = view.into_iter().chain(ingresses);
+    let all = policy::view(snapshot).into_iter().chain(ingresses);
     all.map(|object| (order(&object), line("", &json!(object)))).collect()
 }
 
@@ -214,8 +197,8 @@ mod tests {
         put("Namespace", "a");
         put("Pod", "web");
         let clock = quorate_seams::Seams::system().clock;
-        let (known, nodes) = (OnceLock::new(), OnceLock::new());
-        let paths = NetworkPaths { cache, clock: clock.clone(), ingresses: false, known, nodes };
+        let paths =
+            NetworkPaths { cache, clock: clock.clone(), ingresses: false, known: OnceLock::new() };
         let mut sent = lines(paths.known(), clock);
         let mut next = async || {
             let text = String::from_utf8(sent.next().await.unwrap().to_vec()).unwrap();

@@ -9,7 +9,6 @@ use crate::front_proxy::CLIENT_NAME;
 use crate::pod_api::published::{is_transient, object, servers};
 use futures::future::join_all;
 use quorate_kinds::{APIService, ConfigMap, Namespace, Service};
-use quorate_network::DeclaredCidrs;
 use quorate_reconcile::{CacheChange, Changes, Snapshot};
 use quorate_resources::custom::definition_kind;
 use quorate_resources::{DeleteOptions, Error, Kind, Object, Objects};
@@ -181,15 +180,15 @@ async fn mark_ready(objects: &Objects, mut range: Object) -> Result<(), Error> {
     }
 }
 
-/// The first range of Services, in which the Service `kubernetes` is.
+/// The addresses of Services: the half of the cluster's /16 in which the Service `kubernetes` is.
 fn service_cidr(snapshot: &Snapshot) -> Option<Value> {
     let service =
         snapshot.object(&Service::group_kind(), &ObjectKey::namespaced("default", "kubernetes"))?;
     let address: Ipv4Addr = service.pointer("/spec/clusterIP")?.as_str()?.parse().ok()?;
-    let first = DeclaredCidrs::read(snapshot).first_service_range(address);
+    let first = address & Ipv4Addr::new(255, 255, 128, 0);
     Some(json!({
         "apiVersion": "networking.k8s.io/v1", "kind": "ServiceCIDR",
-        "metadata": { "name": "kubernetes" }, "spec": { "cidrs": [first.to_string()] },
+        "metadata": { "name": "kubernetes" }, "spec": { "cidrs": [format!("{first}/17")] },
     }))
 }
 

@@ -27,11 +27,10 @@ pub(crate) struct Upstream {
 pub(crate) struct Upstreams(BTreeMap<Backend, Arc<Upstream>>);
 
 impl Upstream {
-    /// Whether a request is sent to the pods over HTTP/2, as gRPC always is. gRPC-Web works over any HTTP.
+    /// Whether a request is sent to the pods over HTTP/2, as gRPC always is.
     pub(crate) fn speaks_http2(&self, headers: &HeaderMap) -> bool {
         let content = headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
-        let rest = content.and_then(|content| content.strip_prefix(b"application/grpc"));
-        let grpc = matches!(rest, Some([] | [b'+' | b';' | b' ', ..]));
+        let grpc = content.is_some_and(|content| content.starts_with(b"application/grpc"));
         grpc || self.http2.load(Ordering::Relaxed)
     }
 }

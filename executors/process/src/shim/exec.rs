@@ -1,7 +1,6 @@
 //! The last steps in a task's own process before its program starts.
 
 use super::confine::Confinement;
-use super::file_mounts::FileMounts;
 use super::sandbox::Sandbox;
 use super::setup::Inherited;
 use super::{OOM_SCORE, explain, mount_ns, sys, userns};
@@ -185,9 +184,9 @@ impl Program {
         self.cgroup_procs.iter().map(AsRawFd::as_raw_fd).chain(sandbox)
     }
 
-    /// Gives this process, and everything that it forks, the program's namespaces. Returns the mounts
-    /// that it has to maintain. The error says which step failed.
-    pub(super) fn enter_namespaces(&self) -> io::Result<Option<FileMounts>> {
+    /// Gives this process, and everything that it forks, the program's namespaces. The error says why
+    /// that failed.
+    pub(super) fn enter_namespaces(&self) -> io::Result<()> {
         for sandbox in &self.sandboxes {
             sandbox.enter().context("entering the pod's namespaces")?;
         }
@@ -204,15 +203,15 @@ impl Program {
         }
         let Some(MountNamespace { mounts, downstream, read_only_root }) = &self.mount_namespace
         else {
-            return Ok(None);
+            return Ok(());
         };
         // The user of the program needs access to the directories of its mounts.
         umask(Mode::from_raw_mode(UMASK));
-        let files = mount_ns::enter(mounts, downstream, *read_only_root)?;
+        mount_ns::enter(mounts, downstream, *read_only_root)?;
         if unprivileged {
             userns::give_up_capabilities().context("dropping capabilities")?;
         }
-        Ok(files.filter(|_| !unprivileged))
+        Ok(())
     }
 
     /// Explains why the program could not be executed. Only this process can do that, because

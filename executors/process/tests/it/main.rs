@@ -9,7 +9,6 @@
 mod adoption;
 mod deadline;
 mod descendants;
-mod file_mounts;
 mod images;
 mod latency;
 mod lifecycle;

@@ -74,16 +74,12 @@ pub(crate) struct CallMetrics {
 }
 
 impl CallMetrics {
-    /// Creates counters for every described method; with `extensive`, all of them are timed.
-    pub(crate) fn new(
-        descriptors: &Descriptors,
-        clock: quorate_seams::SharedClock,
-        extensive: bool,
-    ) -> Self {
+    /// Creates counters for every described method.
+    pub(crate) fn new(descriptors: &Descriptors, clock: quorate_seams::SharedClock) -> Self {
         let methods: Vec<_> = descriptors
             .methods()
             .map(|(service, method, kind)| MethodCounts {
-                took: (extensive || is_timed(&method)).then(durations),
+                took: is_timed(&method).then(durations),
                 service,
                 method,
                 kind,

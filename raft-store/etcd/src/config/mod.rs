@@ -3,13 +3,12 @@
 //! It is read before anything starts. Parsing is pure; only [`Config::load`] reads the environment
 //! and the file.
 //!
-//! Invariants: an unknown flag is an error; a flag that changes behaviour works or is refused; a
-//! flag without effect is logged; precedence and error texts are etcd's.
+//! Invariants: an unknown flag is an error; a flag without effect is logged; precedence and error
+//! texts are etcd's.
 
 mod error;
 mod file;
 mod flags;
-mod gates;
 mod help;
 mod input;
 mod typed;
@@ -20,7 +19,7 @@ pub use help::{FlagNote, flags, help};
 pub use quorate_store::AutoCompaction as Compaction;
 pub use typed::{Config, LogOptions};
 
-use input::{FlagValues, Invocation, command_line, environment};
+use input::{Invocation, command_line, environment};
 use std::path::Path;
 
 /// What a command line requests.
@@ -52,17 +51,16 @@ impl Config {
         let variables: Vec<_> = variables.collect();
         let named = variables.iter().find(|(name, _)| name == "ETCD_CONFIG_FILE");
         let file = file.or_else(|| named.map(|(_, value)| value.clone()));
-        let mut given = match file.filter(|file| !file.is_empty()) {
+        let given = match file.filter(|file| !file.is_empty()) {
             Some(path) => {
-                let mut read = file::read(Path::new(&path))?;
-                if given != FlagValues::default() {
-                    read.notes.push(format!("all other flags are ignored: {path} is used instead"));
-                }
-                read
+                let text = std::fs::read_to_string(&path).map_err(|error| ConfigError::File {
+                    path: path.clone().into(),
+                    reason: error.to_string(),
+                })?;
+                file::parse(Path::new(&path), &text)?
             }
             None => environment(given, variables.into_iter())?,
         };
-        gates::apply(&mut given)?;
         Ok(Command::Serve(Box::new(Self::from_given(&given)?)))
     }
 }

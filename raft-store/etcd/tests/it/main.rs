@@ -11,7 +11,6 @@ mod coordination;
 mod differential;
 mod election;
 mod failures;
-mod flags;
 mod gateway;
 mod health;
 mod http;

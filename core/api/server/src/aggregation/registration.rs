@@ -35,13 +35,8 @@ impl Aggregator {
         let mut own =
             Registration { aggregator: self, objects, reach, built_in, servers: BTreeMap::new() };
         loop {
-            match own.follow().await {
-                // The store reports its own outages.
-                Err(Error::Store(error)) => {
-                    tracing::debug!(%error, "cannot follow the APIServices, retrying");
-                }
-                Err(error) => tracing::warn!(%error, "cannot follow the APIServices, retrying"),
-                Ok(()) => {}
+            if let Err(error) = own.follow().await {
+                tracing::debug!(%error, "cannot follow the APIServices, retrying");
             }
             objects.seams().clock.sleep(RETRY_DELAY).await;
         }

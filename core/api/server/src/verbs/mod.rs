@@ -11,7 +11,6 @@ mod ephemeral;
 mod event;
 mod eviction;
 mod incoming;
-mod indexed;
 mod list;
 mod managed;
 mod namespace;

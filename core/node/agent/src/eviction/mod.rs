@@ -3,7 +3,6 @@
 
 mod local_storage;
 mod manager;
-mod ranking;
 pub(crate) mod shutdown;
 mod signals;
 

@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 
 /// Wait before a failed update of rules is repeated.
 const RETRY: Duration = Duration::from_secs(1);
@@ -39,7 +39,6 @@ pub(crate) struct PolicyEnforcer {
     policies: Option<SyncingCache>,
     /// The rules of connected pods; `None` while they are unknown.
     rules: Mutex<BTreeMap<Uid, Option<Restrictions>>>,
-    renewed: Notify,
 }
 
 impl PolicyEnforcer {
@@ -50,15 +49,7 @@ impl PolicyEnforcer {
         connected: Vec<Uid>,
     ) -> Self {
         let rules = Mutex::new(connected.into_iter().map(|pod| (pod, None)).collect());
-        Self { node, mode, policies, rules, renewed: Notify::new() }
-    }
-
-    /// Sets the rules of all restricted pods again.
-    pub(super) fn renew(&self) {
-        for rules in self.rules.lock().values_mut() {
-            rules.take_if(|rules| *rules != Restrictions::default());
-        }
-        self.renewed.notify_one();
+        Self { node, mode, policies, rules }
     }
 
     /// Whether a pod is connected and has rules other than these.
@@ -150,7 +141,6 @@ impl PolicyEnforcer {
             tokio::select! {
                 biased;
                 () = policies.changed() => {}
-                () = self.renewed.notified() => {}
                 () = clock.sleep(RETRY), if !settled => {}
             }
         }

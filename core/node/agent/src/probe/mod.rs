@@ -15,7 +15,7 @@ mod grpc;
 mod read;
 mod runner;
 mod state;
-pub(crate) mod tls;
+mod tls;
 
 pub(crate) use check::execute;
 pub use check::{Subject, check};

@@ -1,5 +1,7 @@
 """CronJobs that are due each minute, and whose Jobs do not end."""
 
+import time
+
 from harness.api import Object
 from harness.case import Case, pod
 from harness.waiting import check, equal, eventually
@@ -29,8 +31,7 @@ def policy(case: Case, name: str) -> None:
     # The name of a Job ends with the minute for which it was due.
     first = min(jobs.names("of=clock")).replace("clock", "subject")
     eventually(lambda: check(len(jobs.names("of=clock")) >= 2, "a second Job"))
-    # The controller has then been through the minute, so a Job that must not come would be there.
-    eventually(lambda: check(len(cronjobs.get("clock")["status"]["active"]) >= 2, "its status"))
+    time.sleep(5)  # for a Job that must not come
 
     def settled() -> None:
         names = jobs.names("of=subject")

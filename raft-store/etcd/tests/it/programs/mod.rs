@@ -3,4 +3,3 @@
 mod cluster;
 mod etcd;
 mod etcdutl;
-mod flags;
