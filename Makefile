@@ -5,7 +5,7 @@ export CARGO_TARGET_DIR ?= $(HOME)/.cache/quorate/target
 CARGO ?= .ci/cargo
 KEEP ?= 0
 
-.PHONY: demo showcase test doc release-check install lint bench bench-api bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
+.PHONY: demo showcase test doc release-check install dist vm-test lint bench bench-api bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults many-nodes conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
 
 SEEDS ?= 200
 FROM ?= 1
@@ -20,6 +20,8 @@ help:
 	@echo "make showcase     a movie recommender of five services, autoscaled under load"
 	@echo "make test         every test and doctest: CRATE=quorate-dns for those of one crate"
 	@echo "make install      installs mini-kube and quorate-etcd with cargo install"
+	@echo "make dist         archives and Debian packages: ARCHS=x86_64 for one processor, BIN=folder for programs that are built"
+	@echo "make vm-test      the package in an emulated machine with systemd and firewalls (as root): STEPS='ufw reboot'"
 	@echo "make lint         formatting and clippy"
 	@echo "make doc          the API documentation, with all features"
 	@echo "make release-check licences, packages, semver and upgrades from earlier releases: CHECKS=semver for one of them"
@@ -29,6 +31,7 @@ help:
 	@echo "make differential random operations on quorate-etcd and on a stock etcd, compared: OPS=200000 SEED=7"
 	@echo "make torture      real processes of the store, KILLS=500 killed and FAULTS=200 with failing disks"
 	@echo "make faults       servers, agents and networks of a whole cluster fail (as root): SCENARIOS='calm mixed:7' JOBS=2"
+	@echo "make many-nodes   real agents in network namespaces join one cluster (as root): NODES=200"
 	@echo "make conformance  Kubernetes' conformance suite against mini-kube (as root): TESTS=regex JOBS=12 RESUME=1"
 	@echo "make api-differential the same requests to mini-kube and to kube-apiserver, compared (as root): API='--kinds Pod,Job'"
 	@echo "make upgrade      members, servers and a node of an earlier commit become this one under writes: FROM=c816afe"
@@ -93,6 +96,13 @@ install: prepare
 	$(CARGO) install --locked --path examples/mini-kube
 	$(CARGO) install --locked --path raft-store/etcd
 
+dist: $(if $(BIN),,prepare)
+	@CARGO="$(CARGO)" examples/mini-kube/packaging/dist
+
+vm-test: $(if $(BIN),,prepare)
+	$(if $(BIN),,$(CARGO) build --package mini-kube --bins)
+	@examples/mini-kube/tests/vm/run $(or $(BIN),$(CARGO_TARGET_DIR)/debug) $(STEPS)
+
 lint: prepare-tests
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets -- --deny warnings
@@ -121,6 +131,10 @@ torture: prepare-tests
 faults: prepare
 	$(CARGO) build --release --package mini-kube --bins
 	@BIN=$(CARGO_TARGET_DIR)/release JOBS=$(or $(JOBS),1) examples/mini-kube/tests/faults/run.py $(SCENARIOS)
+
+many-nodes: prepare
+	$(CARGO) build --release --package mini-kube --bins
+	@BIN=$(CARGO_TARGET_DIR)/release examples/mini-kube/tests/faults/many_nodes.py $(NODES)
 
 # Fetches Kubernetes' suite as Debian packages it and builds it with Debian's Go.
 conformance: export PATTERN = $(value TESTS)

@@ -30,6 +30,7 @@ async fn join(options: &Agent) -> Result<Worker> {
         worker = worker.pod_addresses(range);
     }
     worker = worker.allowed_unsafe_sysctls(&options.node.allowed_unsafe_sysctls);
-    worker = worker.network_backend(options.node.network_backend.clone());
+    worker =
+        worker.network_backend(options.node.network_backend.clone()).ports(options.node.ports());
     worker.join(&options.servers, &options.token()?).await
 }

@@ -1,21 +1,28 @@
 //! Parses the command line.
 //!
 //! Every option can also be set in the environment: `--data-dir` as `MINI_KUBE_DATA_DIR`. The
-//! command line takes precedence, and there the last value counts.
+//! command line takes precedence, and there the last value counts. The file that `--config` names
+//! has the lowest.
 
 mod admin;
 mod agent;
 mod common;
+mod config;
 mod dev;
+mod doctor;
 mod server;
 #[cfg(test)]
 mod tests;
+mod uninstall;
 
 pub(crate) use admin::{Admin, MemberCommand, StoreCommand, TokenCommand};
 pub(crate) use agent::Agent;
 pub(crate) use common::Common;
+pub(crate) use config::{CONFIG_DIR, ConfigFile, DATA_DIR};
 pub(crate) use dev::Dev;
+pub(crate) use doctor::{Doctor, Role};
 pub(crate) use server::{Join, Server};
+pub(crate) use uninstall::Uninstall;
 
 use clap::builder::BoolishValueParser;
 use clap::error::ErrorKind;
@@ -40,10 +47,15 @@ the cluster works while a majority does, and clients can use any.")]
     Server(Server),
     /// Run a node, which joins a cluster and runs its pods.
     #[command(after_help = "\
-Pods keep running when the agent stops, and the next agent with the same name adopts them. SIGPWR
-announces that the machine shuts down: the agent then terminates its pods first, critical ones
-last, and the cluster replaces them.")]
+Pods keep running when the agent stops, and the next agent with the same name adopts them. When
+systemd shuts the machine down, or SIGPWR announces that, the agent stops its pods first, critical
+ones last, and the cluster replaces them.")]
     Agent(Agent),
+    /// Check whether this machine can run a server or an agent.
+    #[command(after_help = "\
+Checks kernel, cgroups, ports, firewall, clock, container engine and disk, and changes nothing. Run
+it as the user that will run mini-kube. The exit status is 1 if a check fails; warnings do not count.")]
+    Doctor(Doctor),
     /// Stop the pods that a cluster or an agent has left running.
     #[command(after_help = "\
 Containers get their stop signal, and are killed after their pod's grace period. Objects and
@@ -56,6 +68,11 @@ volumes stay, so the next start runs the pods again.")]
         #[arg(long, value_name = "SOCKET")]
         docker: Option<PathBuf>,
     },
+    /// Remove pods, interfaces, rules, cgroups and mounts from this machine.
+    #[command(after_help = "\
+Other clusters on the machine keep running. The data stays unless --delete-data is given, so a later
+start runs the pods again. The program stays, too: remove its package or its files.")]
+    Uninstall(Uninstall),
     /// Create, list and delete join tokens, with which nodes get their first certificate.
     #[command(after_help = "\
 Servers keep another token in the file join-token of their data directories, for scripts on these
@@ -102,14 +119,23 @@ pub(crate) enum RestoreTarget {
 impl Command {
     /// Parses the arguments that follow the name of the program.
     pub(crate) fn from_words(words: &[OsString]) -> Result<Self, clap::Error> {
-        let mut definition = definition();
         // A request for help is answered whatever is wrong with the rest of the line.
         let asks = |word: &OsString| word == "--help" || word == "-h";
         if words.first().is_none_or(|first| first == "help") || words.iter().any(asks) {
             return Ok(Self::Help(subcommand(words).render_help().to_string()));
         }
-        let line = [&["mini-kube".into()], words].concat();
-        let mut matches = &definition.try_get_matches_from_mut(line)?;
+        let mut line = [&["mini-kube".into()], words].concat();
+        let refuse = |kind, reason| subcommand(words).error(kind, reason);
+        let file = config::expand(&mut line).map_err(|it| refuse(ErrorKind::InvalidValue, it))?;
+        Self::from_line(&line).map_err(|error| {
+            let Some(file) = file else { return error };
+            refuse(error.kind(), config::mention(&file, &error))
+        })
+    }
+
+    fn from_line(line: &[OsString]) -> Result<Self, clap::Error> {
+        let words = &line[1..];
+        let mut matches = &definition().try_get_matches_from(line)?;
         let mut command = Self::from_arg_matches(matches)?;
         while let Some((_, inner)) = matches.subcommand() {
             matches = inner;
@@ -134,7 +160,11 @@ impl Command {
             Self::Token(admin) => admin.resolve(matches),
             Self::Member(admin) => admin.resolve(matches),
             Self::Store(admin) => admin.resolve(matches),
-            Self::StopPods { .. } | Self::Completions { .. } | Self::Help(_) => Ok(()),
+            Self::Doctor(_)
+            | Self::Uninstall(_)
+            | Self::StopPods { .. }
+            | Self::Completions { .. }
+            | Self::Help(_) => Ok(()),
         }
     }
 }
@@ -142,7 +172,7 @@ impl Command {
 /// All commands and options.
 pub(crate) fn definition() -> clap::Command {
     fn extend(command: clap::Command) -> clap::Command {
-        command.mut_args(extend_option).mut_subcommands(extend)
+        config::offer(command).mut_args(extend_option).mut_subcommands(extend)
     }
     extend(Command::command())
 }

@@ -47,7 +47,7 @@ pub(crate) fn builder(dev: &Dev) -> Result<ClusterBuilder> {
     if let Some(address) = dev.node_address {
         builder = builder.node_address(address);
     }
-    Ok(dev.node.configure(builder))
+    Ok(dev.node.configure(builder).ports(dev.common.ports(&dev.node)))
 }
 
 /// Short intervals, so that a lost node is noticed within seconds. With TLS, nodes in other

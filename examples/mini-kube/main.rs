@@ -11,9 +11,11 @@
 mod agent;
 mod arguments;
 mod dev;
+mod doctor;
 mod maintenance;
 mod server;
 mod token;
+mod uninstall;
 
 use arguments::{Command, RestoreTarget};
 use quorate::{Cluster, Result};
@@ -56,6 +58,8 @@ async fn run(command: Command) -> Result<String> {
         Command::Server(options) => server::run(&options).await.map(|()| String::new()),
         Command::Agent(options) => agent::run(&options).await.map(|()| String::new()),
         Command::StopPods { data_dir, docker } => stop_pods(&data_dir, docker.as_deref()).await,
+        Command::Doctor(options) => doctor::run(&options).await,
+        Command::Uninstall(options) => uninstall::run(&options).await,
         Command::Token(options) => token::run(&options).await,
         Command::Member(options) => maintenance::member(&options).await,
         Command::Store(options) => maintenance::store(&options).await,

@@ -32,7 +32,7 @@ pub(crate) async fn run(options: &Server) -> Result<()> {
 }
 
 pub(crate) fn builder(options: &Server) -> Result<ClusterBuilder> {
-    let mut builder = options.common.builder()?;
+    let mut builder = options.common.builder()?.ports(options.common.ports(&options.node));
     if !options.is_joinable() {
         let listen = options.listen.unwrap_or_else(|| (Ipv4Addr::LOCALHOST, API_PORT).into());
         // Agents run the pods and the service proxy.

@@ -25,6 +25,8 @@ mod manual {
     mod main_function {}
     #[doc = include_str!("../../docs/operations/api-server.md")]
     mod api_server {}
+    #[doc = include_str!("../../docs/operations/address-ranges.md")]
+    mod address_ranges {}
     #[doc = include_str!("../../docs/operations/backup.md")]
     mod backup {}
     #[doc = include_str!("../../docs/operations/node-networking.md")]
@@ -35,6 +37,8 @@ mod manual {
     mod servers {}
     #[doc = include_str!("../../docs/operations/several-clusters-on-a-machine.md")]
     mod several_clusters_on_a_machine {}
+    #[doc = include_str!("../../docs/operations/troubleshooting.md")]
+    mod troubleshooting {}
     #[doc = include_str!("../../docs/workloads/images.md")]
     mod images {}
     #[doc = include_str!("../../docs/workloads/ingress.md")]

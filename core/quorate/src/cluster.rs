@@ -15,7 +15,7 @@ use crate::range::RangeSource;
 use crate::{Error, Handle};
 use form::Started;
 use futures::future::BoxFuture;
-use quorate_agent::LogOptions;
+use quorate_agent::{LogOptions, StopMode};
 use quorate_control_plane::Scheduling;
 use quorate_embedded::{DirLock, FailoverStore, MemberLauncher, RunningMember};
 use quorate_machine::Machines;
@@ -326,20 +326,22 @@ impl Cluster {
         self.proxy.as_ref().map(Proxy::stats)
     }
 
-    /// Stops the API, the agents, the control planes and the members, in this order. Pods keep running.
+    /// Stops the API, the agents, the control planes and the members, in this order. Pods keep running, unless systemd
+    /// is shutting the machine down: then they are stopped first, as with [`StopMode::Reboot`].
     ///
     /// # Errors
     /// A node or member could not stop in order; the others are stopped nevertheless.
     pub async fn shutdown(self) -> Result<(), Error> {
-        self.stop().await
+        self.stop(StopMode::LeaveTasks).await
     }
 
     /// Boxed for the same reason as [`ClusterBuilder::start`](crate::ClusterBuilder::start).
-    fn stop(self) -> BoxFuture<'static, Result<(), Error>> {
-        Box::pin(self.stop_in_order())
+    fn stop(self, mode: StopMode) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(self.stop_in_order(mode))
     }
 
-    async fn stop_in_order(self) -> Result<(), Error> {
+    async fn stop_in_order(self, mode: StopMode) -> Result<(), Error> {
+        let pods = node::stop_with_pods(&self.nodes, mode).await;
         let nodes = std::mem::take(&mut *self.nodes.lock().await);
         let (mut running, mut clients) =
             (Started { nodes, ..Started::default() }, Started::default());
@@ -347,7 +349,7 @@ impl Cluster {
         if self.parts.launcher.peer_scheme().is_some() {
             clients.nodes = std::mem::take(&mut running.nodes);
         }
-        let outcome = clients.stop().await;
+        let outcome = pods.and(clients.stop().await);
         drop((self.parts.nodes, self.registration));
         #[cfg(feature = "server")]
         if let Some(server) = self.server {

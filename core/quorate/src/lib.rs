@@ -36,7 +36,6 @@ mod range;
 mod run;
 #[cfg(feature = "server")]
 mod serve;
-mod signals;
 #[cfg(feature = "worker")]
 mod worker;
 
@@ -60,6 +59,7 @@ pub use serde_json::{self, json};
 pub use quorate_agent as agent;
 pub use quorate_controllers as controllers;
 pub use quorate_coordination as coordination;
+pub use quorate_doctor as doctor;
 pub use quorate_executor as executor;
 pub use quorate_kinds as kinds;
 pub use quorate_machine as machine;

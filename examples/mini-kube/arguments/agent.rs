@@ -2,8 +2,9 @@
 
 use super::precedence;
 use clap::{ArgMatches, Args};
-use quorate::agent::PodAddresses;
+use quorate::agent::{PodAddresses, Ports};
 use quorate::client::JoinToken;
+use quorate::resources::manifest;
 use quorate::{Backend, ClusterBuilder};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -59,6 +60,12 @@ pub(crate) struct Node {
     ///   auto       wireguard between machines that support it, otherwise tls
     #[arg(long, value_name = "NAME", default_value = "host-gw", verbatim_doc_comment)]
     pub(crate) network_backend: Backend,
+    /// Port of the network backend (default: 51820/udp for wireguard, 10270/tcp for tls).
+    #[arg(long, value_name = "PORT")]
+    backend_port: Option<u16>,
+    /// Port at which servers ask for logs, exec and port-forward (default: 10250).
+    #[arg(long, value_name = "PORT")]
+    kubelet_port: Option<u16>,
 }
 
 impl Agent {
@@ -87,12 +94,18 @@ pub(super) fn read_token(
     let from_file = precedence(matches, "token_file") > precedence(matches, "token");
     if let Some(file) = file.filter(|_| from_file) {
         let failed = |error| format!("--token-file {}: {error}", file.display());
-        *token = Some(std::fs::read_to_string(file).map_err(failed)?);
+        let text = manifest::text(&file.to_string_lossy(), std::fs::read(file).map_err(failed)?);
+        *token = Some(text.map_err(|error| format!("--token-file {error}"))?);
     }
     Ok(())
 }
 
 impl Node {
+    pub(crate) fn ports(&self) -> Ports {
+        let ports = self.kubelet_port.into_iter().fold(Ports::default(), Ports::kubelet);
+        self.backend_port.into_iter().fold(ports, Ports::backend)
+    }
+
     /// Applies these options to the nodes of a cluster's own process.
     pub(crate) fn configure(&self, mut builder: ClusterBuilder) -> ClusterBuilder {
         if let Some(images) = &self.images {

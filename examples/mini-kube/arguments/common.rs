@@ -2,14 +2,18 @@
 //! the API.
 
 use super::Invalid;
+use super::agent::Node;
 use clap::{ArgAction, Args};
+use quorate::agent::Ports;
 use quorate::client::{ClientOptions, Trust};
 use quorate::ingress_proxy::IngressOptions;
+use quorate::network::{CidrOptions, Subnet};
 use quorate::resources::pod::security::Level;
 use quorate::server::audit::AuditLog;
 use quorate::types::Quantity;
 use quorate::{Cluster, ClusterBuilder, MetricsServer, Result, ServeOptions};
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -25,6 +29,20 @@ pub(crate) struct Common {
     /// Let pods share the network of their machine, each with its own loopback address.
     #[arg(long, help_heading = "Pod network")]
     shared_network: bool,
+    /// Range of the node ports of Services, the same on all servers (default: 30000-32767).
+    #[arg(long, value_name = "FIRST-LAST", value_parser = port_range, help_heading = "Pod network")]
+    service_node_port_range: Option<RangeInclusive<u16>>,
+    /// Ranges of pod addresses, separated by commas; an existing cluster gets them in addition to its
+    /// own (default: room for 127 nodes).
+    #[arg(long, value_name = "CIDR", value_delimiter = ',', help_heading = "Pod network")]
+    cluster_cidr: Vec<Subnet>,
+    /// Ranges of Service addresses, likewise.
+    #[arg(long, visible_alias = "service-cluster-ip-range", value_name = "CIDR")]
+    #[arg(value_delimiter = ',', help_heading = "Pod network")]
+    service_cidr: Vec<Subnet>,
+    /// Prefix length of each node's subnet in a new cluster (default: 24).
+    #[arg(long, value_name = "BITS", help_heading = "Pod network")]
+    node_cidr_mask_size: Option<u8>,
     /// Name or address of the API for clients; repeatable, the kubeconfig has the first.
     #[arg(long = "host", value_name = "NAME", help_heading = "API")]
     pub(crate) hosts: Vec<String>,
@@ -91,6 +109,12 @@ impl Common {
         if self.pod_networks && self.shared_network {
             return Err("--pod-networks and --shared-network exclude each other".to_owned());
         }
+        if self.shared_network && !self.cidrs().is_empty() {
+            return Err(
+                "--shared-network uses loopback addresses: no ranges can be chosen".to_owned()
+            );
+        }
+        self.cidrs().check()?;
         match ClientOptions::new(&self.metrics) {
             Err(error) if !self.metrics.is_empty() => {
                 Err(format!("--metrics {}: {error}", self.metrics.join(",")))
@@ -99,8 +123,20 @@ impl Common {
         }
     }
 
+    fn cidrs(&self) -> CidrOptions {
+        let pods = self.cluster_cidr.iter().copied();
+        let cidrs = pods.fold(CidrOptions::default(), CidrOptions::cluster_cidr);
+        let cidrs = self.service_cidr.iter().copied().fold(cidrs, CidrOptions::service_cidr);
+        self.node_cidr_mask_size.into_iter().fold(cidrs, CidrOptions::node_cidr_mask_size)
+    }
+
     pub(crate) fn kubeconfig(&self) -> PathBuf {
         self.kubeconfig.clone().unwrap_or_else(|| self.data_dir.join("kubeconfig"))
+    }
+
+    /// The ports of this process' nodes, and the range of node ports.
+    pub(crate) fn ports(&self, node: &Node) -> Ports {
+        self.service_node_port_range.clone().into_iter().fold(node.ports(), Ports::node_ports)
     }
 
     /// The options for serving the API at this address.
@@ -114,7 +150,7 @@ impl Common {
     }
 
     pub(crate) fn builder(&self) -> Result<ClusterBuilder> {
-        let mut builder = Cluster::builder().data_dir(&self.data_dir);
+        let mut builder = Cluster::builder().data_dir(&self.data_dir).cidrs(self.cidrs());
         builder = builder.ingress(Some(IngressOptions::default()));
         builder = match self.pod_networks || self.shared_network {
             true => builder.pod_networks(self.pod_networks),
@@ -154,6 +190,17 @@ impl Common {
 pub(super) fn duration(text: &str) -> Result<Duration, Invalid> {
     let parsed = text.parse::<jiff::SignedDuration>().map_err(|error| error.to_string())?;
     Ok(Duration::try_from(parsed).or(Err("must not be negative"))?)
+}
+
+/// Parses a range of ports such as `30000-32767`.
+fn port_range(text: &str) -> Result<RangeInclusive<u16>, Invalid> {
+    let (first, last) = text.split_once('-').ok_or("expected FIRST-LAST, such as 30000-32767")?;
+    match first.parse::<u16>()?..=last.parse()? {
+        range if range.is_empty() || range.contains(&0) => {
+            Err("must go up from port 1 or above".into())
+        }
+        range => Ok(range),
+    }
 }
 
 /// Parses a size such as `8Gi`, in the format of Kubernetes.

@@ -62,6 +62,16 @@ fn the_last_value_wins() {
 }
 
 #[test]
+fn a_token_file_from_powershell_is_read() {
+    let (file, text) =
+        (tempfile::NamedTempFile::new().unwrap(), format!("\u{feff}{}\r\n", token("s")));
+    fs::write(&file, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
+    let file = file.path().display();
+    let agent = parse!(Agent, "agent --server https://a --name n --token-file {file}");
+    assert_eq!(agent.token().unwrap().to_string(), token("s"));
+}
+
+#[test]
 fn dev_and_server_have_the_same_pod_network_switches() {
     let common = |switch: &str| parse!(Dev, "dev --data-dir /d {switch}").common;
     let [usual, always, never] = ["", "--pod-networks", "--shared-network"].map(common);
@@ -168,6 +178,10 @@ fn errors_name_their_cause() {
         ("dev --data-dir /d --quota 8GB", "'8GB' for '--quota"),
         ("dev --data-dir /d --metrics here", "--metrics here"),
         ("dev --data-dir /d --pod-networks --shared-network", "--shared-network"),
+        ("dev --data-dir /d --cluster-cidr 10.42.0.0", "'10.42.0.0' for '--cluster-cidr"),
+        ("dev --data-dir /d --cluster-cidr 10.0.0.0/8 --service-cidr 10.43.0.0/16", "overlaps"),
+        ("dev --data-dir /d --service-cluster-ip-range 127.9.0.0/16", "reserved"),
+        ("dev --data-dir /d --node-cidr-mask-size 26 --shared-network", "--shared-network"),
         ("serve", "'server'"),
         ("dev --data-dri /d", "'--data-dir'"),
         ("stop-pods", "--data-dir"),

@@ -23,6 +23,17 @@ pub fn disk_usage(directory: &Path) -> io::Result<u64> {
     Ok(files.map(|file| file.blocks().saturating_mul(512)).sum())
 }
 
+/// The number of files and directories below a directory, without those in other file systems. It
+/// blocks like [`disk_usage`].
+///
+/// # Errors
+/// The directory itself cannot be read.
+pub fn inode_usage(directory: &Path) -> io::Result<u64> {
+    drop(fs::read_dir(directory)?);
+    let below = WalkDir::new(directory).min_depth(1).same_file_system(true).into_iter().flatten();
+    Ok(below.map(|_| 1).sum())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -36,6 +47,7 @@ mod tests {
         std::os::unix::fs::symlink("/usr", dir.path().join("link")).unwrap();
         let used = disk_usage(dir.path()).unwrap();
         assert!((100_000..200_000).contains(&used), "{used}");
+        assert_eq!(inode_usage(dir.path()).unwrap(), 302);
         assert!(disk_usage(&deep.join("file")).is_err());
         assert!(disk_usage(&dir.path().join("none")).is_err());
     }

@@ -9,6 +9,7 @@ use futures::stream::BoxStream;
 use quorate_types::Uid;
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -221,6 +222,26 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
     /// The backend cannot be used.
     async fn images(&self) -> Result<BTreeMap<String, u64>, Error> {
         Ok(BTreeMap::new())
+    }
+
+    /// A directory of this machine on the file system that holds the executor's images and what
+    /// [`Executor::written`] counts: a kubelet's `imagefs` and `containerfs`. The agent evicts pods
+    /// if that runs out of space or inodes. `None`, the default, if they are in the node's directory
+    /// or on another machine.
+    ///
+    /// # Errors
+    /// The backend cannot be used.
+    async fn image_filesystem(&self) -> Result<Option<PathBuf>, Error> {
+        Ok(None)
+    }
+
+    /// Removes the images that this executor has fetched and that no task needs. The agent calls it
+    /// under disk pressure, before it evicts a pod. By default, this does nothing.
+    ///
+    /// # Errors
+    /// The backend cannot be used.
+    async fn remove_unused_images(&self) -> Result<(), Error> {
+        Ok(())
     }
 
     /// Hints about tasks that may have changed, from now on. The stream ends only with the

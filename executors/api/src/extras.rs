@@ -1,7 +1,7 @@
 //! Properties of a task for which [`TaskSpec`](crate::TaskSpec) has no field.
 
 use crate::{MountPropagation, NamespaceMode, Sysctl, TaskId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 /// Accompanies a [`TaskSpec`](crate::TaskSpec) in
@@ -40,6 +40,9 @@ pub struct TaskExtras {
     /// The mounts that are not private, by their paths in the task; see
     /// [`mount_propagation`](crate::Capabilities::mount_propagation).
     pub mount_propagation: BTreeMap<PathBuf, MountPropagation>,
+    /// The mounts whose files belong to the agent, by their paths in the task. An executor that
+    /// confines tasks with SELinux may change the labels of these, and of no others.
+    pub relabel: BTreeSet<PathBuf>,
 }
 
 impl TaskExtras {

@@ -36,7 +36,7 @@ mod signal;
 mod task;
 
 pub use check::is_plain_name;
-pub use disk::disk_usage;
+pub use disk::{disk_usage, inode_usage};
 pub use error::Error;
 pub use exec::{ExecEvent, ExecInput, ExecResize, ExecSession, ExecSpec, TerminalSize};
 pub use executor::{Capabilities, Executor, Health, SharedExecutor};

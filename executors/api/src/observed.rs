@@ -45,7 +45,7 @@ pub struct Usage {
     pub cpu_us: u64,
     /// Current memory usage in bytes.
     pub memory_bytes: u64,
-    /// Current number of processes.
+    /// Current number of processes and threads.
     pub pids: u64,
 }
 

@@ -217,7 +217,7 @@ impl<'s> Bench<'s> {
 
     /// The text of all lines in a task's log.
     pub(crate) fn texts(&self, spec: &TaskSpec) -> Result<Vec<String>, Failure> {
-        Ok(self.lines(spec)?.into_iter().map(|line| line.text).collect())
+        Ok(log::texts(self.lines(spec)?))
     }
 
     /// Polls until `look` returns a result.

@@ -1,5 +1,6 @@
 //! Parses a task's log file.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 /// One line of a log file in the CRI format.
@@ -50,6 +51,23 @@ fn parse(line: &[u8]) -> std::io::Result<Line> {
     }
     let text = String::from_utf8_lossy(&bytes).into_owned();
     Ok(Line { stamp, stream, full: tag == "F", text, bytes })
+}
+
+/// The texts of the lines that the task has written. The format allows a line to be split anywhere,
+/// as `conmon` does at the end of its buffer.
+pub(crate) fn texts(lines: Vec<Line>) -> Vec<String> {
+    let (mut texts, mut open) = (Vec::<Vec<u8>>::new(), BTreeMap::<String, usize>::new());
+    for line in lines {
+        let at = open.remove(&line.stream).unwrap_or_else(|| {
+            texts.push(Vec::new());
+            texts.len() - 1
+        });
+        texts[at].extend(line.bytes);
+        if !line.full {
+            open.insert(line.stream, at);
+        }
+    }
+    texts.iter().map(|text| String::from_utf8_lossy(text).into_owned()).collect()
 }
 
 /// The output of one stream, including line ends.

@@ -44,8 +44,7 @@ pub(crate) fn of(
         console: spec.console,
         resources: resources(spec.resources, extras, options),
         stop_signal: extras.stop_signal,
-        // A container that shares another one's network also shares its host name.
-        host_name: extras.host_name.clone().filter(|_| !network.starts_with("container:")),
+        host_name: extras.host_name.clone(),
         network,
         // If the container shares another one's processes, that one already has an init process.
         init: options.init && processes.is_none(),
@@ -110,6 +109,7 @@ fn bind(mount: &Mount, extras: &TaskExtras) -> Bind {
         target: mount.task_path.clone(),
         read_only: mount.read_only,
         propagation: extras.mount_propagation.get(&mount.task_path).copied(),
+        relabel: extras.relabel.contains(&mount.task_path),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::calls::{Calls, KIND, unreachable};
 use crate::engine::{
-    Client, Container, Enforced, Engine, EngineError, EngineResult, Phase, Terminal,
+    Client, Container, Enforced, Engine, EngineError, EngineInfo, EngineResult, Phase, Terminal,
 };
 use crate::feed::Feed;
 use crate::image_cache::ImageCache;
@@ -23,18 +23,26 @@ use quorate_types::Uid;
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::fd::OwnedFd;
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::Mutex;
 
 /// Number of containers to inspect at the same time.
 const INSPECT_CONCURRENCY: usize = 8;
 
+/// How long an image stays after its last use even under disk pressure, as with a kubelet: its
+/// container may be about to be created.
+const MIN_IMAGE_AGE: Duration = Duration::from_secs(120);
+
 /// Runs tasks as containers of a Docker Engine. See the [crate's documentation](crate).
 #[derive(Debug)]
 pub struct DockerExecutor {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     feed: Feed,
     enforced: Enforced,
+    /// What the engine has last said about itself.
+    info: quorate_seams::sync::Mutex<EngineInfo>,
     /// Whether this process can open the network namespaces of others.
     sees_networks: bool,
 }
@@ -84,8 +92,7 @@ impl DockerExecutor {
     ) -> Result<Arc<Self>, Error> {
         let journal = Journal::open(&options.dir)?;
         let calls = Calls { engine, clock: seams.clock, patience: options.call_timeout };
-        let all = Enforced { cpu: true, memory: true, pids: true };
-        let enforced = calls.ask(calls.engine.probe()).await.unwrap_or(all);
+        let info = calls.ask(calls.engine.probe()).await.unwrap_or_default();
         let feed = Feed::start(calls.clone(), options.node.clone());
         let shared = Shared {
             outputs: Outputs::new(calls.clone()),
@@ -98,7 +105,8 @@ impl DockerExecutor {
             journal,
         };
         let sees_networks = sees_networks();
-        Ok(Arc::new(Self { shared: Arc::new(shared), feed, enforced, sees_networks }))
+        let (enforced, info) = (info.enforced, quorate_seams::sync::Mutex::new(info));
+        Ok(Arc::new(Self { shared: Arc::new(shared), feed, enforced, info, sees_networks }))
     }
 
     /// Loads the images of an archive that `docker save` has written.
@@ -161,7 +169,8 @@ impl Shared {
             return Ok(None);
         }
         let found = self.calls.ask(self.calls.engine.inspect(&names::container(task))).await?;
-        Ok(found.filter(|found| names::task(&found.labels).as_ref() == Some(task)))
+        let found = found.filter(|found| names::task(&found.labels).as_ref() == Some(task));
+        Ok(found.map(|found| self.journal.complete(task, found)))
     }
 
     /// The same, with the error converted.
@@ -211,7 +220,7 @@ impl Shared {
             }
             self.stopper.resume(&task);
         }
-        let observed = self.told(&task, &container).await;
+        let observed = self.told(&task, &self.journal.complete(&task, container)).await;
         Ok((observed != Observed::Absent).then_some(Found { task, observed }))
     }
 }
@@ -235,7 +244,7 @@ impl Executor for DockerExecutor {
         capabilities.namespaces = true;
         capabilities.sysctls = true;
         capabilities.mount_propagation = true;
-        capabilities.resize = true;
+        capabilities.resize = self.info.lock().resizes();
         capabilities.sandboxes = self.sees_networks;
         capabilities.limits_cpu = self.enforced.cpu;
         capabilities.limits_memory = self.enforced.memory;
@@ -245,7 +254,10 @@ impl Executor for DockerExecutor {
 
     async fn health(&self) -> Health {
         match self.shared.calls.ask(self.shared.calls.engine.probe()).await {
-            Ok(_) => Health::Healthy,
+            Ok(info) => {
+                *self.info.lock() = info;
+                Health::Healthy
+            }
             Err(fault) => {
                 let socket = self.shared.options.socket.display();
                 Health::Unhealthy(format!("{socket}: {fault}; is the engine running?"))
@@ -276,6 +288,14 @@ impl Executor for DockerExecutor {
             blueprint
                 .ipc
                 .take_if(|_| extras.ipc_namespace == NamespaceMode::Pod && !sandbox.shares_ipc);
+        }
+        let is_podman = self.info.lock().is_podman;
+        if let (true, Some(target), NamespaceMode::Task) =
+            (is_podman, &extras.target, extras.pid_namespace)
+            && let Some(Container { pid: Some(pid), .. }) = self.shared.look(target).await?
+        {
+            // Podman keeps a container for as long as another one names it, and so could not replace the target.
+            blueprint.processes = Some(format!("ns:/proc/{pid}/ns/pid"));
         }
         self.shared.create(&spec.id, &blueprint).await
     }
@@ -336,7 +356,20 @@ impl Executor for DockerExecutor {
 
     async fn images(&self) -> Result<BTreeMap<String, u64>, Error> {
         let listed = self.shared.calls.ask(self.shared.calls.engine.images()).await;
-        listed.map_err(|fault| unreachable("listing images", &fault))
+        let listed = listed.map_err(|fault| unreachable("listing images", &fault))?;
+        let named =
+            listed.iter().flat_map(|it| it.names.iter().map(|name| (name.clone(), it.bytes)));
+        Ok(named.collect())
+    }
+
+    async fn image_filesystem(&self) -> Result<Option<PathBuf>, Error> {
+        let dirs = self.info.lock().image_dirs.clone();
+        Ok(dirs.into_iter().find(|dir| dir.is_dir()))
+    }
+
+    async fn remove_unused_images(&self) -> Result<(), Error> {
+        let evicted = self.shared.evict_images(0, MIN_IMAGE_AGE, None).await;
+        evicted.map_err(|fault| unreachable("removing unused images", &fault))
     }
 
     fn events(&self) -> BoxStream<'static, Event> {
@@ -379,6 +412,11 @@ impl Executor for DockerExecutor {
         limits: Resources,
         extras: &TaskExtras,
     ) -> Result<(), Error> {
+        let info = self.info.lock().clone();
+        if !info.resizes() {
+            let what = format!("resizing task {task} with {info}");
+            return Err(Error::Unsupported { executor: KIND, what });
+        }
         self.shared.running(task).await?;
         let resources = blueprint::resources(limits, extras, &self.shared.options);
         let calls = &self.shared.calls;

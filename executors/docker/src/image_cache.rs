@@ -22,7 +22,7 @@ struct Entry {
     used_ms: i64,
 }
 
-/// The pulled images by name.
+/// The pulled images by name, or by id if they have lost it.
 #[derive(Debug)]
 pub(crate) struct ImageCache {
     path: PathBuf,
@@ -57,8 +57,30 @@ impl ImageCache {
     /// Records that an image was removed.
     pub(crate) fn gone(&self, image: &str) {
         let mut images = self.images.lock();
-        images.remove(image);
-        self.note(&images);
+        if images.remove(image).is_some() {
+            self.note(&images);
+        }
+    }
+
+    /// Records an image under its id, because its name now stands for a newer one.
+    pub(crate) fn rename(&self, image: &str, id: &str) {
+        let mut images = self.images.lock();
+        if let Some(entry) = images.remove(image) {
+            images.insert(id.to_owned(), entry);
+            self.note(&images);
+        }
+    }
+
+    /// Whether this node has pulled an image.
+    pub(crate) fn has(&self, image: &str) -> bool {
+        self.images.lock().contains_key(image)
+    }
+
+    /// The images that were used at this time or later.
+    pub(crate) fn used_since(&self, since_ms: i64) -> Vec<String> {
+        let images = self.images.lock();
+        let used = images.iter().filter(|(_, it)| it.used_ms + LAST_USED_PRECISION_MS > since_ms);
+        used.map(|(name, _)| name.clone()).collect()
     }
 
     /// The image to remove next, which is the least recently used one, if all together take more

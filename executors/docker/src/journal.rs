@@ -1,8 +1,10 @@
-//! Records the signals sent to containers, because the engine does not.
+//! Records what the engine does not: the signals sent to containers, and with older versions of
+//! Podman why a start has failed.
 //!
 //! There is one small file per stopped container. It is written before the signal is sent and
 //! removed with the container. If it is missing or damaged, no signal is known to have been sent.
 
+use crate::engine::{Container, Phase};
 use quorate_executor::{Error, TaskId, record};
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -26,6 +28,13 @@ pub(crate) struct StopRecord {
     /// The end of the grace period as wall time in milliseconds since the Unix epoch. Wall time,
     /// because it must survive the agent, and the monotonic clock does not.
     pub(crate) grace_ends_ms: Option<i64>,
+}
+
+/// Why the container with this id did not start.
+#[derive(Debug, Serialize, Deserialize)]
+struct FailedStart {
+    id: String,
+    reason: String,
 }
 
 /// The records of one node.
@@ -63,11 +72,35 @@ impl Journal {
         Ok(note)
     }
 
-    /// Deletes the record of a task.
+    /// Records why a task's container did not start. If this fails, it may be started again.
+    pub(crate) fn note_failed_start(&self, task: &TaskId, container: &Container, reason: &str) {
+        let failed = FailedStart { id: container.id.clone(), reason: reason.to_owned() };
+        if let Err(error) = record::write(&self.failure_path(task), &failed) {
+            tracing::warn!(%task, %error, "cannot record the failed start of a container");
+        }
+    }
+
+    /// A task's container with the reason of its failed start, if that was recorded.
+    pub(crate) fn complete(&self, task: &TaskId, mut container: Container) -> Container {
+        if container.phase == Phase::Created
+            && let Ok(Some(FailedStart { id, reason })) = record::read(&self.failure_path(task))
+            && id == container.id
+        {
+            container.error = reason;
+        }
+        container
+    }
+
+    /// Deletes the records of a task.
     pub(crate) fn forget(&self, task: &TaskId) -> Result<(), Error> {
-        let path = self.path(task);
-        record::remove(&path)
-            .map_err(|error| Error::io(format!("removing {}", path.display()), error))
+        [self.path(task), self.failure_path(task)].iter().try_for_each(|path| {
+            let removed = record::remove(path);
+            removed.map_err(|error| Error::io(format!("removing {}", path.display()), error))
+        })
+    }
+
+    fn failure_path(&self, task: &TaskId) -> PathBuf {
+        self.path(task).with_extension("failed")
     }
 
     fn path(&self, task: &TaskId) -> PathBuf {

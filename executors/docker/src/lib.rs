@@ -1,4 +1,4 @@
-//! Runs pods as containers of a Docker Engine.
+//! Runs pods as containers of a Docker Engine, or of Podman, which has the same API.
 //!
 //! This is an implementation of [`quorate_executor::Executor`], which the node agent drives. The
 //! engine is a service of the host, so its containers keep running while the agent is down.
@@ -34,6 +34,7 @@
 
 mod blueprint;
 mod calls;
+mod diagnosis;
 mod engine;
 mod engine_name;
 mod executor;
@@ -46,6 +47,7 @@ mod names;
 mod options;
 mod output;
 mod pause;
+mod pulls;
 mod sandbox;
 mod session;
 mod signal;
@@ -55,8 +57,11 @@ mod stopper;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod uninstall;
 
+pub use diagnosis::{Diagnosis, Problem, diagnose};
 pub use engine_name::engine_name;
 pub use executor::DockerExecutor;
 pub use options::DockerOptions;
 pub use quorate_executor::PullPolicy;
+pub use uninstall::uninstall;

@@ -33,8 +33,8 @@ pub struct DockerOptions {
     /// engines, because a missing program then shows as exit code 127 of the init process instead
     /// of a failed start.
     pub init: bool,
-    /// The engine's log driver. The default is `local`, which keeps the output byte for byte.
-    /// `json-file` replaces invalid UTF-8, but also exists on engines without `local`.
+    /// The engine's log driver. The default is `local`, which keeps the output byte for byte, and
+    /// stands for `k8s-file` with Podman. Docker's `json-file` replaces invalid UTF-8.
     pub log_driver: String,
     /// How long to wait for a response before the engine counts as unreachable. 30 s by default.
     pub call_timeout: Duration,

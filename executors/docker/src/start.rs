@@ -7,8 +7,8 @@ use crate::calls::unreachable;
 use crate::engine::{Container, ContainerConfig, EngineError, Phase};
 use crate::executor::Shared;
 use crate::{image, names, state};
-use quorate_executor::{Error, ExitCause, Observed, Pull, Started, TaskId, TaskSpec};
-use std::collections::{BTreeSet, HashMap};
+use quorate_executor::{Error, ExitCause, Observed, Started, TaskId, TaskSpec};
+use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{Mutex, OwnedMutexGuard};
@@ -40,42 +40,6 @@ impl KeyedLocks {
 }
 
 impl Shared {
-    /// Makes an image available as the pod's pull policy demands. One caller at a time.
-    pub(crate) async fn pull(&self, image: &str, how: &Pull) -> Result<(), Error> {
-        let _turn = self.turns.take(image).await;
-        let fetched = image::prepare(&self.calls, image, how, self.options.pull_timeout).await?;
-        let now_ms = self.calls.clock.wall().as_millis();
-        if !fetched {
-            self.image_cache.used(image, now_ms);
-            return Ok(());
-        }
-        // If the size is unknown, it counts as zero.
-        let found = self.calls.ask(self.calls.engine.image(image)).await.ok().flatten();
-        self.image_cache.fetched(image, found.unwrap_or_default().bytes, now_ms);
-        self.evict_images(image).await;
-        Ok(())
-    }
-
-    /// If the pulled images take too much space, removes the least recently used ones.
-    async fn evict_images(&self, newest: &str) {
-        let mut kept = BTreeSet::from([newest.to_owned()]);
-        while let Some(image) = self.image_cache.excess(self.options.image_bytes, &kept) {
-            match self.calls.ask(self.calls.engine.remove_image(&image)).await {
-                Ok(()) | Err(EngineError::Missing(_)) => self.image_cache.gone(&image),
-                Err(EngineError::Lost(_)) => return,
-                Err(fault) => {
-                    tracing::debug!(image, %fault, "cannot remove an image");
-                    kept.insert(image);
-                }
-            }
-        }
-    }
-
-    /// The same with the executor's own pull policy.
-    pub(crate) async fn prepare(&self, image: &str) -> Result<(), Error> {
-        self.pull(image, &Pull { policy: self.options.pull, logins: Vec::new() }).await
-    }
-
     /// Rejects a task that must not run as root if its image would run it as root.
     pub(crate) async fn check_user(&self, spec: &TaskSpec) -> Result<(), Error> {
         if !spec.security.non_root {
@@ -208,6 +172,7 @@ impl Shared {
             (Phase::Running | Phase::Exited, ..) => self.has_started(task, &container),
             (_, Some(answer), _) => answer,
             (_, None, EngineError::Refused(reason)) => {
+                self.journal.note_failed_start(task, &container, &reason);
                 Err(Error::Start { task: task.clone(), command: names::container(task), reason })
             }
             (_, None, fault) => Err(unreachable(&format!("starting task {task}"), &fault)),

@@ -36,7 +36,7 @@ fn never_ran(container: &Container) -> ExitRecord {
 
 fn exited(container: &Container, note: StopRecord) -> ExitRecord {
     let signal = signal(container, note);
-    let cause = if container.oom_killed && signal == Some(KILL) {
+    let cause = if is_out_of_memory(container, note) && signal == Some(KILL) {
         ExitCause::OutOfMemory { limit_bytes: container.memory_bytes }
     } else {
         ExitCause::Normal
@@ -51,11 +51,18 @@ fn exited(container: &Container, note: StopRecord) -> ExitRecord {
     }
 }
 
+/// Whether the kernel has killed a process of the container. If the engine does not tell, a SIGKILL
+/// that this executor has not sent to a container with a memory limit is taken for that.
+fn is_out_of_memory(container: &Container, note: StopRecord) -> bool {
+    container.oom_killed
+        || (container.hides_oom && container.memory_bytes.is_some() && !note.killed)
+}
+
 /// The signal that ended a container, if it is known.
 fn signal(container: &Container, note: StopRecord) -> Option<i32> {
     let folded = container.exit_code - SIGNAL_EXIT_BASE;
     let known = match folded {
-        KILL => note.killed || container.oom_killed,
+        KILL => note.killed || is_out_of_memory(container, note),
         other => note.termed && other == note.signal.unwrap_or(TERM),
     };
     known.then_some(folded)

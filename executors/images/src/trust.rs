@@ -1,5 +1,6 @@
 //! TLS connections to servers with a trusted certificate.
 
+use quorate_http::Io;
 use rustls::{ClientConfig, RootCertStore};
 use std::fmt;
 use std::io;
@@ -30,8 +31,8 @@ impl Trust {
     }
 
     fn with(roots: RootCertStore) -> io::Result<Self> {
-        let versions = quorate_tls::client_builder().map_err(io::Error::other)?;
-        Ok(Self(Arc::new(versions.with_root_certificates(roots).with_no_client_auth())))
+        let verifier = quorate_tls::server_verifier(roots).map_err(io::Error::other)?;
+        Ok(Self(Arc::new(quorate_tls::client_config(verifier, &[]).map_err(io::Error::other)?)))
     }
 
     /// Performs a TLS handshake and verifies the server's identity.
@@ -39,6 +40,15 @@ impl Trust {
     /// # Errors
     /// The server's certificate is not valid for this host, or the connection failed.
     pub async fn shake(&self, host: &str, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+        self.shake_over(host, stream).await
+    }
+
+    /// The same over any stream, such as a tunnel.
+    pub(crate) async fn shake_over<S: Io>(
+        &self,
+        host: &str,
+        stream: S,
+    ) -> io::Result<TlsStream<S>> {
         quorate_http::tls(stream, Arc::clone(&self.0), host).await
     }
 }

@@ -11,7 +11,7 @@ use crate::convert::unreachable;
 use crate::lock::PodLock;
 use crate::offline::settle;
 use crate::records::{Records, SOCKET};
-use crate::shim::MARKER;
+use crate::shim::{CGROUP_VARIABLE, MARKER};
 use quorate_executor::Error;
 use quorate_seams::Clock;
 use std::fs::{DirBuilder, File, OpenOptions};
@@ -34,10 +34,11 @@ pub(crate) enum Ensured {
     Dying,
 }
 
-/// Makes sure that a pod has a shim.
+/// Makes sure that a pod has a shim. A new one joins `cgroup`.
 pub(crate) fn ensure(
     records: &Records,
     program: &Path,
+    cgroup: Option<&Path>,
     clock: &dyn Clock,
 ) -> Result<Ensured, Error> {
     let dir = records.dir();
@@ -53,7 +54,9 @@ pub(crate) fn ensure(
         .mode(0o600)
         .open(dir.join(ERRORS))
         .map_err(failed)?;
-    launch(dir, program, listener, lock, errors)?;
+    let mut command = Command::new(program);
+    command.env(CGROUP_VARIABLE, cgroup.unwrap_or(Path::new("")));
+    launch(dir, command, listener, lock, errors)?;
     Ok(Ensured::Ready)
 }
 
@@ -100,12 +103,13 @@ pub(crate) fn in_dir(dir: &Path) -> io::Result<(File, PathBuf)> {
 
 fn launch(
     dir: &Path,
-    program: &Path,
+    mut command: Command,
     listener: UnixListener,
     lock: PodLock,
     errors: File,
 ) -> Result<(), Error> {
-    let status = Command::new(program)
+    let program = PathBuf::from(command.get_program());
+    let status = command
         .arg0(MARKER)
         .arg(MARKER)
         .arg(dir)

@@ -1,6 +1,6 @@
 //! The executor, which forwards each call to the pod concerned.
 
-use crate::cgroup::Controllers;
+use crate::cgroup::Subtree;
 use crate::convert::idle;
 use crate::feed::Feed;
 use crate::launch::{HostFeatures, Launch, shares};
@@ -8,7 +8,7 @@ use crate::options::ProcessOptions;
 use crate::pod::Pod;
 use crate::procfs::Process;
 use crate::shim::{can_mount, can_sandbox, has_landlock};
-use crate::{image, service, session, usage, work_dir};
+use crate::{image, nsswitch, session, usage, work_dir};
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use quorate_executor::{
@@ -22,7 +22,7 @@ use quorate_types::Uid;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::os::fd::OwnedFd;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -49,6 +49,7 @@ pub(crate) struct Shared {
     pub(crate) seams: Seams,
     pub(crate) images: Images,
     features: HostFeatures,
+    cgroups: Subtree,
     turns: Vec<Mutex<()>>,
 }
 
@@ -60,6 +61,13 @@ impl Shared {
         pod.as_str().hash(&mut hasher);
         let slot = hasher.finish() % LOCK_STRIPES as u64;
         &self.turns[usize::try_from(slot).unwrap_or(0)]
+    }
+
+    /// Makes sure that the node's control groups exist. Returns the one that a new shim has to join,
+    /// if any. Blocks.
+    pub(crate) fn restore_cgroups(&self) -> Result<Option<PathBuf>, Error> {
+        let restored = self.cgroups.restore(&self.features.controllers);
+        restored.map_err(|error| Error::io("preparing control groups", error))
     }
 }
 
@@ -84,18 +92,12 @@ impl ProcessExecutor {
         let images = images.map_err(|error| Error::io("opening the image directory", error))?;
         let feed = Feed::new(seams.clock.clone());
         let turns = (0..LOCK_STRIPES).map(|_| Mutex::new(())).collect();
-        let controllers = Controllers::find(&options.cgroup);
-        if let Some(unit) = service::taking_pods_along() {
-            tracing::warn!(
-                unit,
-                "stopping this service ends its pods; set KillMode=process in its unit"
-            );
-        }
+        let (cgroups, controllers) = Subtree::open(&options.cgroup, &options.dir);
         let (privileged, landlock, sandboxes) = (can_mount(), has_landlock(), can_sandbox());
         let user_namespaces = !privileged && options.shim.can_mount_unprivileged();
         let features =
             HostFeatures { privileged, user_namespaces, landlock, sandboxes, controllers };
-        let shared = Arc::new(Shared { options, seams, images, features, turns });
+        let shared = Arc::new(Shared { options, seams, images, features, cgroups, turns });
         Ok(Arc::new(Self { shared, feed }))
     }
 
@@ -188,6 +190,14 @@ impl Executor for ProcessExecutor {
         work_dir::provide(&mut launch, spec)?;
         if let Some(entry) = entry.filter(|_| spec.command.is_empty()) {
             image::keep_visible(&mut launch, &entry);
+        }
+        if launch.mount_namespace().is_some() {
+            let added = nsswitch::mounts(spec);
+            launch.mounts.extend(added.map_err(|error| Error::io("writing nsswitch.conf", error))?);
+        }
+        if !launch.groups.is_empty() {
+            let shared = self.shared.clone();
+            spawn_blocking(move || shared.restore_cgroups()).await.transpose()?;
         }
         if let Some(log) = &extras.termination_log {
             make_room(log, &spec.mounts);

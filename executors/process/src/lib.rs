@@ -14,7 +14,8 @@
 //! to exactly one task, no matter how it became a daemon.
 //!
 //! Limits are enforced by control groups of either version, and mounts by a mount namespace for the
-//! task. The task's process drops privileges according to its `securityContext` before its program
+//! task. Under systemd, a node's pods run in a scope of their own, so that the agent's service can
+//! restart without them. The task's process drops privileges according to its `securityContext` before its program
 //! starts. Running as another user requires `CAP_SYS_ADMIN`; mounts require either that or user
 //! namespaces. Without these, such tasks are rejected. The executor's capabilities say which limits
 //! are enforced.
@@ -56,6 +57,7 @@ mod feed;
 mod image;
 mod launch;
 mod lock;
+mod nsswitch;
 mod offline;
 mod options;
 mod pod;
@@ -64,15 +66,16 @@ mod procfs;
 mod records;
 mod scm_rights;
 mod self_exec;
-mod service;
 mod session;
 mod shim;
+mod systemd;
 mod terminal;
 pub mod testing;
 mod usage;
 mod wire;
 mod work_dir;
 
+pub use cgroup::{Unenforced, check_limits, remove_cgroups};
 pub use executor::ProcessExecutor;
 pub use options::{ProcessOptions, ShimCommand};
 pub use shim::maybe_shim;

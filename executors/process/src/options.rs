@@ -31,7 +31,9 @@ pub struct ProcessOptions {
     /// machine trusts.
     pub authorities: Option<PathBuf>,
     /// Control group that contains the groups of tasks, in each hierarchy that is needed; `quorate`
-    /// by default. If it cannot be created, limits are not enforced, and [`Capabilities`] say so.
+    /// by default. With cgroup v2, the default lies in what is delegated to this process: a scope of
+    /// systemd, its unit or its container. Any other path is relative to the root. If the group cannot
+    /// be created, limits are not enforced, and [`Capabilities`] say so.
     ///
     /// [`Capabilities`]: quorate_executor::Capabilities
     pub cgroup: PathBuf,
@@ -51,7 +53,7 @@ impl ProcessOptions {
             images: None,
             blobs: None,
             authorities: None,
-            cgroup: PathBuf::from("quorate"),
+            cgroup: PathBuf::from(crate::cgroup::PARENT),
             shim: ShimCommand::beside(),
             call_timeout: Duration::from_secs(10),
         }

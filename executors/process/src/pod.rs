@@ -294,7 +294,8 @@ impl Pod {
             // Within this process, only one caller starts the shim of a pod. Later ones find it
             // running.
             let _turn = shared.turn(&uid).lock();
-            ensure(&records, &shared.options.shim.program(), &*shared.seams.clock)
+            let (program, cgroup) = (shared.options.shim.program(), shared.restore_cgroups()?);
+            ensure(&records, &program, cgroup.as_deref(), &*shared.seams.clock)
         })
         .await
     }

@@ -38,7 +38,7 @@ pub(crate) fn of(main: i32) -> Option<Usage> {
         let (alone, shared) = resident_bytes(process.pid);
         usage.memory_bytes += alone;
         most_shared = most_shared.max(shared);
-        usage.pids += 1;
+        usage.pids += threads(process.pid);
     }
     usage.memory_bytes += most_shared;
     usage.cpu_us = ticks.saturating_mul(1_000_000) / rustix::param::clock_ticks_per_second();
@@ -51,6 +51,11 @@ fn is_reaper(pid: i32) -> bool {
     let line = |pid: i32| fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     let parent = Process::read(pid).map_or(0, |process| process.parent);
     !line(pid).is_empty() && line(pid) == line(parent)
+}
+
+/// Each thread takes a process ID.
+fn threads(pid: i32) -> u64 {
+    fs::read_dir(format!("/proc/{pid}/task")).map_or(1, |threads| threads.count() as u64)
 }
 
 fn times(pid: i32) -> Times {

@@ -14,9 +14,6 @@ use quorate_member::{ClusterMember, MembershipError, Role};
 use quorate_types::MemberId;
 use tonic::{Request, Response, Status};
 
-/// Most learners at a time, as in etcd by default.
-const MAX_LEARNERS: usize = 1;
-
 #[derive(Debug)]
 pub(crate) struct ClusterService(pub(crate) Context);
 
@@ -129,7 +126,7 @@ impl Cluster for ClusterService {
         let urls = peer_urls(&request.peer_ur_ls)?;
         let members = self.0.current_members(true).await?;
         let learners = members.iter().filter(|it| it.role == Role::Learner && !it.joining);
-        if request.is_learner && learners.count() >= MAX_LEARNERS {
+        if request.is_learner && learners.count() >= self.0.options.max_learners {
             let told = "etcdserver: too many learner members in cluster";
             return Err(Status::failed_precondition(told));
         }

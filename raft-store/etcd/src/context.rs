@@ -33,6 +33,10 @@ pub struct ServerOptions {
     pub keep_alive: Option<(Duration, Duration)>,
     /// Whether to refuse membership changes that would cost the quorum.
     pub strict_reconfig: bool,
+    /// Most learners at a time; 1 by default.
+    pub max_learners: usize,
+    /// Whether the metrics have a histogram of durations for each gRPC method; off by default.
+    pub extensive_metrics: bool,
     /// Whether to serve the JSON gateway under `/v3/`.
     pub gateway: bool,
     /// Host names under which HTTP is served without TLS; all if the list is empty or contains `*`.
@@ -56,6 +60,8 @@ impl Default for ServerOptions {
             max_streams: u32::MAX,
             keep_alive: Some((Duration::from_secs(7200), Duration::from_secs(20))),
             strict_reconfig: true,
+            max_learners: 1,
+            extensive_metrics: false,
             gateway: true,
             hosts: Vec::new(),
             origins: Vec::new(),
@@ -94,7 +100,9 @@ impl Shared {
         member.core().set_max_request_bytes(options.max_request_bytes);
         let passwords = Passwords::default();
         let descriptors = Descriptors::load();
-        let call_metrics = Arc::new(CallMetrics::new(&descriptors, SharedClock::clone(&clock)));
+        let call_metrics =
+            CallMetrics::new(&descriptors, SharedClock::clone(&clock), options.extensive_metrics);
+        let call_metrics = Arc::new(call_metrics);
         let election = member.timing().election_min;
         let rules = Arc::new(Rules::new(member, SharedClock::clone(&clock), election));
         let (counts, checks) = (Counts::default(), crate::http::check_counts());

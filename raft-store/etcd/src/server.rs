@@ -1,5 +1,4 @@
-//! The server: all services on one port, and HTTP endpoints for health and metrics on the same
-//! port.
+//! The server: all services on one port, and the HTTP endpoints on the same port or on another.
 
 use crate::auth::AuthService;
 use crate::calls::CallsLayer;
@@ -23,6 +22,7 @@ use crate::proto::servers::lease_server::LeaseServer;
 use crate::proto::servers::maintenance_server::MaintenanceServer;
 use crate::reflection;
 use crate::watch::WatchServer;
+use axum::Router;
 use axum::response::{IntoResponse, Response};
 use futures::Stream;
 use quorate_member::Member;
@@ -64,9 +64,12 @@ impl Listener {
     /// # Errors
     /// Any error of the operating system, or an encrypted URL without a certificate.
     pub async fn bind_urls(urls: &[Url], tls: Option<ServerTls>) -> Result<Self, ListenError> {
-        let sockets = Sockets::bind(urls, tls).await?.for_old_clients();
+        Sockets::bind(urls, tls).await.map(Self::of)
+    }
+
+    pub(crate) fn of(sockets: Sockets) -> Self {
         let addr = sockets.addr().unwrap_or_else(|| SocketAddr::from(([0, 0, 0, 0], 0)));
-        Ok(Self { sockets, addr })
+        Self { sockets: sockets.for_old_clients(), addr }
     }
 
     /// The first bound TCP address.
@@ -98,7 +101,7 @@ impl Listener {
     ) -> Server {
         let context = Shared::new(member, clock, options);
         let mut server = Server::new(metrics, &context);
-        server.serve_clients(self, &context);
+        server.serve_clients(self, None, &context);
         server
     }
 }
@@ -136,14 +139,16 @@ fn services(context: &Context) -> Routes {
     }
 }
 
-/// All routes: the gRPC services, the gateway and the plain HTTP endpoints.
-fn routes(context: &Context, calls: &CallsLayer) -> Routes {
-    let grpc = services(context);
+/// The gateway to these services, and the plain HTTP endpoints.
+fn http_routes(context: &Context, calls: &CallsLayer, grpc: &Routes) -> Router {
     let gateway =
         gateway::router(&calls.layer(grpc.clone()), &context.descriptors, &context.options);
     let pages = axum::middleware::from_fn_with_state(Arc::clone(context), http::check_pages);
-    let plain = http::routes(context).merge(gateway).layer(pages);
-    Routes::from(grpc.into_axum_router().merge(plain).fallback(unknown)).prepare()
+    http::routes(context).merge(gateway).layer(pages)
+}
+
+fn finished(router: Router) -> Routes {
+    Routes::from(router.fallback(unknown)).prepare()
 }
 
 /// The response for unknown paths: a gRPC status for gRPC clients, the text of Go's HTTP server for
@@ -177,13 +182,29 @@ impl Server {
         server
     }
 
-    pub(crate) fn serve_clients(&mut self, clients: Listener, context: &Context) {
+    /// Starts to serve clients; with a listener for HTTP, the first one serves only gRPC.
+    pub(crate) fn serve_clients(
+        &mut self,
+        clients: Listener,
+        http: Option<Listener>,
+        context: &Context,
+    ) {
         let calls = CallsLayer::new(Arc::clone(&context.call_metrics), Arc::clone(&context.rules));
+        let grpc = services(context);
+        let plain = http_routes(context, &calls, &grpc);
+        let mut others = grpc.into_axum_router();
+        match http {
+            Some(http) => {
+                let sockets = self.accept(http, context);
+                self.tasks.push(spawn(serve(sockets, finished(plain), serving(context))));
+            }
+            None => others = others.merge(plain),
+        }
         let everything = calls.layer(Direct {
             kv: key_values(context),
             watch: WatchServer(Arc::clone(context)),
             lease: LeaseServer::new(LeaseService(Arc::clone(context))),
-            others: routes(context, &calls),
+            others: finished(others),
         });
         let sockets = self.accept(clients, context);
         self.tasks.push(spawn(serve(sockets, everything, serving(context))));

@@ -14,7 +14,7 @@ use quorate_raft::Parts;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, SharedClock, Task, spawn, spawn_blocking};
 use quorate_store::{SharedStore, Status};
-use quorate_transport::{GrpcTransport, Identity, KeepAlive, Listener, Server};
+use quorate_transport::{GrpcTransport, Identity, KeepAlive, Listener, Server, Sockets};
 use quorate_types::{ClusterId, LogIndex, MemberId, Revision};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -94,7 +94,8 @@ impl Member {
         options.check()?;
         let listener = match &options.sockets {
             Some(sockets) => {
-                Listener::bind_urls(&sockets.listen, sockets.server_tls.clone()).await?
+                let tls = sockets.server_tls.clone();
+                Listener::from(Sockets::bind_with(&sockets.listen, tls, sockets.reuse_port).await?)
             }
             None => Listener::bind(options.listen)
                 .await

@@ -23,6 +23,8 @@ pub struct PeerSockets {
     pub server_tls: Option<ServerTls>,
     /// TLS for outgoing connections.
     pub client_tls: Option<ClientTls>,
+    /// Whether the ports can be shared with other sockets (`SO_REUSEPORT`).
+    pub reuse_port: bool,
 }
 
 impl PeerSockets {
@@ -33,7 +35,7 @@ impl PeerSockets {
         server_tls: Option<ServerTls>,
         client_tls: Option<ClientTls>,
     ) -> Self {
-        Self { listen, server_tls, client_tls }
+        Self { listen, server_tls, client_tls, reuse_port: false }
     }
 }
 

@@ -6,6 +6,7 @@
 //! | `leadership` | the current leader, and whether this member still takes part |
 //! | `leader_client` | sends requests to the current leader |
 //! | `proposals` | batches commands into log entries |
+//! | `retention`, `backlog` | purge the log, and hold writes while it cannot be purged |
 //! | `lone_entries` | decides which entries are written and synced inline |
 //! | `linearizer`, `shared_request` | linearizable reads, on the leader and on the requesting member |
 //! | `sole_leader` | whether a read needs no confirmation by others |
@@ -16,6 +17,7 @@
 //! | `announcement` | follows members to new addresses |
 
 use crate::applier::Fault;
+use crate::backlog::Backlog;
 use crate::bootstrap::bootstrap;
 use crate::error::{Error, start_error};
 use crate::incarnation::LogIncarnation;
@@ -76,6 +78,7 @@ pub(crate) struct Inner {
     pub(crate) leadership: LeadershipWatch,
     pub(crate) leader: LeaderClient,
     pub(crate) proposals: Proposals,
+    pub(crate) backlog: Arc<Backlog>,
     pub(crate) read_indexes: SharedRequest<LogIndex>,
     pub(crate) confirmations: SharedRequest<Option<(Term, LogIndex)>>,
     pub(crate) linearizer: Arc<Linearizer>,
@@ -120,7 +123,8 @@ impl Consensus {
         let (mut machine, applied) = StateMachine::new(state.clone(), scratch);
         machine.check_against(log.clone());
         let (made_durable, fault) = (machine.durable(), machine.fault());
-        let mut store = LogStore::new(log.clone(), state, options.id);
+        let backlog = Arc::new(options.retention.backlog());
+        let mut store = LogStore::new(log.clone(), state, options.id, Arc::clone(&backlog));
         let (lone, sole) = (store.lone(), store.sole());
         rollback::refuse_rolled_back_log(&options, &mut store, &mut machine, &*transport).await?;
 
@@ -150,13 +154,15 @@ impl Consensus {
             lone.clone(),
         );
         tasks.spawn(observe.in_current_span());
-        let (proposals, drive) = Proposals::new(raft.clone(), Arc::clone(&clock));
+        let (proposals, drive) =
+            Proposals::new(raft.clone(), Arc::clone(&clock), Arc::clone(&backlog));
         tasks.spawn(drive.in_current_span());
         let purge = retention::drive(
             raft.clone(),
             log,
             Arc::clone(&clock),
             made_durable,
+            Arc::clone(&backlog),
             options.keep_entries,
             options.retention,
         );
@@ -173,6 +179,7 @@ impl Consensus {
             leadership,
             leader,
             proposals,
+            backlog,
             read_indexes,
             confirmations,
             linearizer,

@@ -67,19 +67,24 @@ impl Inbound for Consensus {
             Arc::clone(&self.inner.rollback),
             Arc::clone(&self.inner.lone),
         );
+        let backlog = Arc::clone(&self.inner.backlog);
         let refused = Arc::new(Mutex::new(None));
         let refusal = Arc::clone(&refused);
         let decoded = requests.map(wire::decode_append).scan((), move |(), request| {
             let request = request.map_err(text).and_then(|(envelope, request)| {
                 incarnation.check(envelope.incarnation)?;
                 rollback.record_leader(&envelope, &request.vote);
+                // Not waiting: the leader purges no entries that it is still sending.
+                if backlog.is_full() && !request.entries.is_empty() {
+                    return Err("its log takes no more entries until its state is flushed".into());
+                }
                 lone.receive(&request);
                 Ok(request)
             });
             std::future::ready(match request {
                 Ok(request) => Some(request),
                 Err(reason) => {
-                    tracing::error!(reason, "ending an append stream after an invalid request");
+                    tracing::error!(reason, "refusing an append request");
                     *refusal.lock() = Some(reason);
                     None
                 }

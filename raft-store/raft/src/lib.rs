@@ -26,6 +26,7 @@ mod address_book;
 mod announcement;
 mod applier;
 mod attempt;
+mod backlog;
 mod backup;
 mod bootstrap;
 mod callback;

@@ -5,6 +5,7 @@
 //! before `save_vote` returns. Nothing is purged that the state has not made durable, because the
 //! state has no log of its own.
 
+use crate::backlog::Backlog;
 use crate::invariants::{check_committed, check_truncation, check_vote};
 use crate::lone_entries::LoneEntries;
 use crate::sole_leader::SoleLeader;
@@ -39,11 +40,17 @@ pub(crate) struct LogStore {
     state: StateHandle,
     lone: Arc<LoneEntries>,
     sole: Arc<SoleLeader>,
+    backlog: Arc<Backlog>,
 }
 
 impl LogStore {
-    pub(crate) fn new(log: RaftLog, state: StateHandle, own: MemberId) -> Self {
-        Self { log, state, lone: Arc::default(), sole: Arc::new(SoleLeader::new(own.0)) }
+    pub(crate) fn new(
+        log: RaftLog,
+        state: StateHandle,
+        own: MemberId,
+        backlog: Arc<Backlog>,
+    ) -> Self {
+        Self { log, state, lone: Arc::default(), sole: Arc::new(SoleLeader::new(own.0)), backlog }
     }
 
     pub(crate) fn log(&self) -> &RaftLog {
@@ -274,6 +281,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             }
         });
         let entries: Vec<_> = entries.map(|entry| encode_entry(&entry)).collect();
+        self.backlog.append(entries.iter().map(|entry| entry.payload.len() as u64).sum());
         if bug("raft-acknowledges-before-durable") {
             callback.io_completed(Ok(()));
             return self.log.append(entries, Box::new(drop)).map_err(io::Error::other);

@@ -7,10 +7,11 @@
 //! that is rejected here, or whose caller has given up, is never proposed.
 
 use crate::attempt::Attempt;
+use crate::backlog::Backlog;
 use bytes::Bytes;
 use futures::FutureExt;
 use quorate_mvcc::Outcome;
-use quorate_seams::Monotonic;
+use quorate_seams::{Clock, Monotonic};
 use quorate_store::Error;
 use quorate_types::LogIndex;
 use std::sync::Arc;
@@ -78,9 +79,10 @@ pub(crate) struct QueueSender {
 }
 
 /// The receiving half of the queue.
-#[derive(Debug)]
 pub(crate) struct QueueReceiver {
     queue: mpsc::UnboundedReceiver<Queued>,
+    /// The first command, once it has left the channel; it still counts as queued.
+    first: Option<Queued>,
     waiting: Arc<Waiting>,
 }
 
@@ -89,7 +91,7 @@ pub(crate) fn proposal_queue(capacity: QueueCapacity) -> (QueueSender, QueueRece
     let (sender, receiver) = mpsc::unbounded_channel();
     let waiting = Arc::<Waiting>::default();
     let sender = QueueSender { queue: sender, waiting: Arc::clone(&waiting), capacity };
-    (sender, QueueReceiver { queue: receiver, waiting })
+    (sender, QueueReceiver { queue: receiver, first: None, waiting })
 }
 
 impl QueueSender {
@@ -120,12 +122,39 @@ impl QueueSender {
 impl QueueReceiver {
     /// Waits for the next command; `None` once all senders are gone. Cancellation safe.
     pub(crate) async fn take(&mut self) -> Option<Queued> {
-        let queued = self.queue.recv().await?;
+        self.deadline().await?;
+        let queued = self.first.take()?;
         self.took(std::slice::from_ref(&queued));
         Some(queued)
     }
 
-    /// Takes up to `most` commands without waiting.
+    /// As [`Self::take`], but leaves the commands queued while the backlog is full. Those whose
+    /// deadline passes meanwhile time out.
+    pub(crate) async fn admit(&mut self, backlog: &Backlog, clock: &dyn Clock) -> Option<Queued> {
+        loop {
+            let deadline = self.deadline().await?;
+            if !backlog.is_full() {
+                return self.take().await;
+            }
+            tokio::select! {
+                biased;
+                () = backlog.room() => {}
+                () = clock.sleep_until(deadline) => {
+                    self.take().await?.proposer.refuse(Error::Timeout);
+                }
+            }
+        }
+    }
+
+    /// Waits for a command, and returns the deadline of the first one.
+    async fn deadline(&mut self) -> Option<Monotonic> {
+        if self.first.is_none() {
+            self.first = self.queue.recv().await;
+        }
+        self.first.as_ref().map(|queued| queued.proposer.deadline)
+    }
+
+    /// Takes up to `most` commands after the one that was just taken, without waiting.
     pub(crate) fn take_now(&mut self, into: &mut Vec<Queued>, most: usize) {
         let before = into.len();
         // Takes nothing if it would have to wait.

@@ -4,7 +4,8 @@
 //! theirs. While one entry is on its way to disk and to the followers, new commands gather for the
 //! next one: under load, an entry carries hundreds of commands, which share the cost of consensus.
 //! [`crate::pace`] decides when an entry is proposed and how many commands it takes. If nothing
-//! else is in flight, a command skips the queue and goes directly to openraft.
+//! else is in flight, a command skips the queue and goes directly to openraft. While the
+//! [`crate::backlog`] is full, writes stay in the queue, and all other commands skip it.
 //!
 //! Invariants: commands are applied in the order in which they were queued. Every proposal is
 //! answered exactly once and by its deadline, normally by the task that applies it. A command that
@@ -13,6 +14,7 @@
 //! for the first proposal that is still waiting.
 
 use crate::attempt::Attempt;
+use crate::backlog::Backlog;
 use crate::callback::Callback;
 use crate::pace::{Next, Pace};
 use crate::proposal_queue::{
@@ -26,7 +28,7 @@ use futures::{FutureExt, StreamExt};
 use openraft::async_runtime::WatchReceiver;
 use openraft::error::ClientWriteError;
 use openraft::raft::ClientWriteResult;
-use quorate_mvcc::Outcome;
+use quorate_mvcc::{Command, Outcome};
 use quorate_seams::{Clock, Monotonic, SharedClock};
 use quorate_types::{LogIndex, Term};
 use std::collections::VecDeque;
@@ -49,6 +51,7 @@ pub(crate) struct Proposals {
     clock: SharedClock,
     queue: QueueSender,
     in_flight: InFlight,
+    backlog: Arc<Backlog>,
 }
 
 /// Counts the entries that were passed to openraft and have not been applied.
@@ -82,18 +85,23 @@ impl Proposals {
     pub(crate) fn new(
         raft: Raft,
         clock: SharedClock,
+        backlog: Arc<Backlog>,
     ) -> (Self, impl Future<Output = ()> + Send + use<>) {
         let (queue, queued) = proposal_queue(QueueCapacity::default());
         let in_flight = InFlight::default();
-        let drive = drive(raft.clone(), Arc::clone(&clock), queued, in_flight.clone());
-        (Self { raft, clock, queue, in_flight }, drive)
+        let drive = drive(
+            raft.clone(),
+            Arc::clone(&clock),
+            queued,
+            in_flight.clone(),
+            Arc::clone(&backlog),
+        );
+        (Self { raft, clock, queue, in_flight, backlog }, drive)
     }
 
     /// Proposes a command and waits for its outcome, until the deadline at most.
     pub(crate) async fn propose(&self, command: Bytes, deadline: Monotonic) -> Attempt<Answer> {
-        if self.queue.is_empty()
-            && let Some(entry_in_flight) = self.in_flight.begin_alone()
-        {
+        if let Some(entry_in_flight) = self.skip_queue(&command) {
             // Boxed, so that the future of queued proposals stays small.
             return Box::pin(self.propose_alone(command, deadline, entry_in_flight)).await;
         }
@@ -105,7 +113,16 @@ impl Proposals {
         answered.await.unwrap_or_else(|_| stopped())
     }
 
-    /// Proposes a command while nothing else is in flight.
+    /// Begins an entry for this command alone, if it need not be queued.
+    fn skip_queue(&self, command: &Bytes) -> Option<InFlightEntry> {
+        if self.backlog.is_full() {
+            let passes = Command::decode(command.clone()).is_ok_and(|command| !is_write(&command));
+            return passes.then(|| self.in_flight.begin());
+        }
+        if self.queue.is_empty() { self.in_flight.begin_alone() } else { None }
+    }
+
+    /// Proposes a command that has skipped the queue.
     async fn propose_alone(
         &self,
         command: Bytes,
@@ -154,6 +171,15 @@ impl Proposals {
     }
 }
 
+/// Whether a command carries data. The others are small, and needed to look after a cluster in
+/// trouble: compactions, alarms, leases, users.
+fn is_write(command: &Command) -> bool {
+    match command {
+        Command::OnBehalf { command, .. } => is_write(command),
+        other => matches!(other, Command::Txn(_) | Command::Custom { .. }),
+    }
+}
+
 /// The result of proposals whose answer was dropped.
 fn stopped() -> Attempt<Answer> {
     Attempt::Unknown("consensus stopped".to_owned())
@@ -186,7 +212,13 @@ async fn pass(
     passed.map_err(|fatal| Attempt::Refused(fatal.to_string()))
 }
 
-async fn drive(raft: Raft, clock: SharedClock, mut queue: QueueReceiver, in_flight: InFlight) {
+async fn drive(
+    raft: Raft,
+    clock: SharedClock,
+    mut queue: QueueReceiver,
+    in_flight: InFlight,
+    backlog: Arc<Backlog>,
+) {
     let mut pace = Pace::default();
     let (mut committing, mut applying) = (FuturesUnordered::new(), FuturesUnordered::new());
     let mut gathered = Vec::new();
@@ -203,7 +235,7 @@ async fn drive(raft: Raft, clock: SharedClock, mut queue: QueueReceiver, in_flig
                 continue;
             }
             () = until(&*clock, next) => continue,
-            first = queue.take(), if next == Next::Now => first,
+            first = queue.admit(&backlog, &*clock), if next == Next::Now => first,
         };
         let Some(first) = first else { break };
         // From now on, no other command may skip the queue.
@@ -328,7 +360,7 @@ mod tests {
     use super::*;
     use crate::tests::member::{NoPeers, first_of};
     use futures::future::join_all;
-    use quorate_mvcc::{Command, MemoryDb, Reply};
+    use quorate_mvcc::{MemoryDb, Reply};
     use quorate_seams::World;
     use quorate_store::Txn;
     use quorate_types::MemberId;

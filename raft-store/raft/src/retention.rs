@@ -1,26 +1,35 @@
 //! Purges the log, so that neither its size on disk nor the time of a restart grows without limit.
 //!
 //! Place: replaces openraft's own rule, which counts only entries, although one entry may carry a
-//! thousand commands.
+//! thousand commands. Also measures the [`crate::backlog`], for when the state does not keep up.
 //!
 //! Invariant: only entries that the state holds durably are purged; the log store checks that.
 
+use crate::backlog::Backlog;
 use crate::types::Raft;
 use openraft::async_runtime::WatchReceiver;
 use quorate_log::RaftLog;
-use quorate_seams::{SharedClock, timeout};
+use quorate_seams::{Monotonic, SharedClock};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 
 /// How often to check whether there is anything to purge.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The same while the backlog is full.
+const FULL_POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// The backlog at which a leader holds writes, in multiples of [`Retention::snapshot_bytes`].
+const LEADER_BACKLOG: u64 = 4;
+/// The backlog at which a follower refuses entries. Larger, so that with equal disks the leader
+/// slows down first, and no follower falls behind.
+const FOLLOWER_BACKLOG: u64 = 8;
 
 /// Limits for the size of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
     /// Bytes of log after which the state is made durable, so that the log before that point can be
-    /// purged.
+    /// purged. A leader whose state is four times as far behind holds writes until it has caught
+    /// up; a follower whose state is eight times as far behind takes no more entries.
     pub snapshot_bytes: u64,
     /// Bytes of entries that stay in the log for members that lag behind; a member that lags
     /// further receives a snapshot. More stays until the state has been made durable.
@@ -34,6 +43,13 @@ impl Default for Retention {
     }
 }
 
+impl Retention {
+    /// An empty backlog that is measured four times between two flushes.
+    pub(crate) fn backlog(self) -> Backlog {
+        Backlog::new(self.snapshot_bytes / 4)
+    }
+}
+
 /// Purges the log as long as the member runs. openraft's own rule is switched off, because the two
 /// would reset each other's purge positions.
 pub(crate) async fn drive(
@@ -41,20 +57,32 @@ pub(crate) async fn drive(
     log: RaftLog,
     clock: SharedClock,
     made_durable: Arc<Notify>,
+    backlog: Arc<Backlog>,
     keep_entries: u64,
     retention: Retention,
 ) {
-    let mut durable = log.stats().bytes;
-    let found = ends(&raft).0;
-    let mut looked_at = None;
+    // The bytes that the log had written when the last flush was requested, and the next one.
+    let (mut durable, mut requested) = (log.stats().bytes, None);
+    let (mut known, mut looked_at) = (ends(&raft).0, None);
+    let (mut flushed, mut warn_at) = (false, None);
     loop {
-        if timeout(&*clock, POLL_INTERVAL, made_durable.notified()).await.is_some() {
-            // openraft learns of the snapshot a moment later.
-            let _ =
-                timeout(&*clock, POLL_INTERVAL, newer_snapshot(&raft, looked_at.or(found))).await;
-        }
-        let mut stopped = false;
+        let interval = if backlog.is_full() { FULL_POLL_INTERVAL } else { POLL_INTERVAL };
+        flushed = tokio::select! {
+            biased;
+            () = newer_snapshot(&raft, known), if flushed => false,
+            () = made_durable.notified() => {
+                // openraft learns of the snapshot a moment later.
+                flushed = true;
+                continue;
+            }
+            () = backlog.grown() => flushed,
+            () = clock.sleep(interval) => false,
+        };
+        let mut stopped = raft.metrics().borrow_watched().running_state.is_err();
         let (snapshot, purged) = ends(&raft);
+        if snapshot != known {
+            (known, durable) = (snapshot, requested.take().unwrap_or(durable));
+        }
         if let Some(snapshot) = snapshot.filter(|at| looked_at != Some(*at)) {
             looked_at = Some(snapshot);
             let beyond = log.beyond(retention.keep_bytes).map(|index| index.0);
@@ -62,14 +90,50 @@ pub(crate) async fn drive(
                 stopped |= raft.trigger().purge_log(upto).await.is_err();
             }
         }
+        let (leads, applied) = progress(&raft);
+        let due = due(&log, retention, leads);
+        let is_full = due > snapshot;
+        warn_of_stall(&mut warn_at, (backlog.is_full(), is_full), clock.now());
+        backlog.set_full(is_full);
         let written = log.stats().bytes;
-        if written.saturating_sub(durable) >= retention.snapshot_bytes {
-            durable = written;
+        let is_time = written.saturating_sub(durable) >= retention.snapshot_bytes;
+        // Repeated until there is a snapshot: openraft drops a request while it builds one.
+        if applied > snapshot && (is_time || is_full && applied >= due) {
+            requested = requested.or(Some(written));
             stopped |= raft.trigger().snapshot().await.is_err();
         }
         if stopped {
-            return;
+            // Writes that are held learn the reason.
+            return backlog.set_full(false);
         }
+    }
+}
+
+/// The last entry that the state must hold durably before the log may grow. It is committed, so
+/// this member needs no further entry to apply it.
+fn due(log: &RaftLog, retention: Retention, leads: bool) -> Option<u64> {
+    let times = if leads { LEADER_BACKLOG } else { FOLLOWER_BACKLOG };
+    let beyond = log.beyond(retention.snapshot_bytes.saturating_mul(times));
+    beyond.min(log.committed().map(|id| id.index)).map(|index| index.0)
+}
+
+/// Whether this member leads, and the last entry that it has applied.
+fn progress(raft: &Raft) -> (bool, Option<u64>) {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    (metrics.state.is_leader(), metrics.last_applied.map(|id| id.index))
+}
+
+/// Logs once that the backlog has been full for a second: under load, a moment is usual.
+fn warn_of_stall(warn_at: &mut Option<Monotonic>, (was, is): (bool, bool), now: Monotonic) {
+    if was != is {
+        *warn_at = is.then(|| now + POLL_INTERVAL);
+    }
+    if warn_at.take_if(|at| *at <= now).is_some() {
+        tracing::warn!(
+            "slow flush of the state: this member takes no writes until it ends; check the disk \
+             of the data directory"
+        );
     }
 }
 

@@ -182,6 +182,8 @@ impl RaftSnapshotBuilder<TypeConfig> for Flush {
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         // Entries applied during the flush may or may not be durable after it: both are fine.
         let applied = self.state.applied();
+        #[cfg(test)]
+        crate::backlog::tests::stall().await;
         let span = span::build_snapshot(applied.index.map(|index| index.0));
         let state = self.state.clone();
         let flush = move || {

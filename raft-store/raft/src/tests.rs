@@ -3,6 +3,7 @@
 
 pub(crate) mod member;
 
+use crate::backlog::Backlog;
 use crate::log_store::LogStore;
 use crate::scratch::Scratch;
 use crate::state_handle::StateHandle;
@@ -34,7 +35,8 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, tempfile::TempDir> for Bui
         let scratch = Scratch::open(&dir.path().join("scratch")).unwrap();
         let (state, _released) = StateHandle::new(mvcc);
         let (machine, _applied) = StateMachine::new(state.clone(), scratch);
-        Ok((dir, LogStore::new(log, state, identity.member), machine))
+        let backlog = Arc::new(Backlog::new(u64::MAX));
+        Ok((dir, LogStore::new(log, state, identity.member, backlog), machine))
     }
 }
 

@@ -32,6 +32,12 @@ pub struct Listener {
     addr: SocketAddr,
 }
 
+impl From<Sockets> for Listener {
+    fn from(sockets: Sockets) -> Self {
+        Self::of(sockets, SocketAddr::from(([0, 0, 0, 0], 0)))
+    }
+}
+
 impl Listener {
     /// Binds an address; port 0 picks any free port.
     ///
@@ -48,8 +54,7 @@ impl Listener {
     /// # Errors
     /// As [`Sockets::bind`].
     pub async fn bind_urls(urls: &[Url], tls: Option<ServerTls>) -> Result<Self, ListenError> {
-        let nowhere = SocketAddr::from(([0, 0, 0, 0], 0));
-        Ok(Self::of(Sockets::bind(urls, tls).await?, nowhere))
+        Sockets::bind(urls, tls).await.map(Self::from)
     }
 
     fn of(sockets: Sockets, otherwise: SocketAddr) -> Self {

@@ -2,9 +2,8 @@
 
 use crate::OptionsError;
 use quorate_seams::sync::RwLock;
+use quorate_tls::{certificates_in_pem, certified_key};
 use rustls::client::{ResolvesClientCert, Resumption};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, SignatureScheme};
 use std::fmt;
@@ -42,10 +41,8 @@ impl ClientIdentity {
     /// One of them cannot be read, or the key does not match. The former certificate stays in use.
     pub fn replace(&self, certificates: &str, key: &str) -> Result<(), OptionsError> {
         let fault = |error: &dyn fmt::Display| OptionsError::Identity(error.to_string());
-        let chain = CertificateDer::pem_slice_iter(certificates.as_bytes());
-        let chain = chain.collect::<Result<Vec<_>, _>>().map_err(|error| fault(&error))?;
-        let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|error| fault(&error))?;
-        let certified = CertifiedKey::from_der(chain, key, &quorate_tls::provider());
+        let chain = certificates_in_pem(certificates.as_bytes()).map_err(|error| fault(&error))?;
+        let certified = certified_key(chain, key.as_bytes(), &quorate_tls::provider());
         let certified = certified.map_err(|error| fault(&error))?;
         let mut shown = self.0.write();
         shown.certificate = Some(Arc::new(certified));

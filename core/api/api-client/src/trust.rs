@@ -4,7 +4,7 @@
 //! enough for a command line and as secure as the certificate itself.
 
 use crate::OptionsError;
-use quorate_tls::{HTTP1, HTTP2, ca_verifier, client_config, roots_in_pem};
+use quorate_tls::{HTTP1, HTTP2, ca_verifier, client_config, roots_in_pem, server_verifier};
 use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::ring::cipher_suite::TLS13_AES_128_GCM_SHA256;
 use rustls::pki_types::pem::PemObject;
@@ -78,7 +78,7 @@ impl Trust {
         let verifier: Arc<dyn ServerCertVerifier> = match self {
             Self::Authority(text) => {
                 let roots = roots_in_pem(text.as_bytes()).map_err(|error| fault(&error))?;
-                ca_verifier(roots).map_err(|error| fault(&error))?
+                server_verifier(roots).map_err(|error| fault(&error))?
             }
             Self::Certificate(known) => Arc::new(Known { known: *known }),
         };

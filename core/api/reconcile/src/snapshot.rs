@@ -12,6 +12,7 @@ mod cached_object;
 mod change;
 mod existing;
 mod labels;
+mod lists;
 mod tables;
 mod undecodable;
 mod working_set;

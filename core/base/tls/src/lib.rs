@@ -1,12 +1,23 @@
 //! What all TLS connections of Quorate share: the crypto provider, the configurations built on it, the
 //! certificate authorities that this machine trusts, and the common parts of certificate verifiers.
 
+mod chain;
 mod config;
+mod leaf;
+mod pem;
 mod roots;
+mod unsupported;
 mod verifier;
+#[doc(hidden)]
+pub mod x509;
 
+#[doc(hidden)]
+pub use chain::{client_schemes, verify_handshake};
+pub use chain::{client_verifier, server_verifier};
 pub use config::{HTTP1, HTTP2, client_builder, client_config, server_builder};
+pub use pem::{certificates_in_pem, certified_key};
 pub use roots::{roots_in, roots_in_pem, system_roots};
+pub use unsupported::Unsupported;
 pub use verifier::{AnyServer, ca_verifier};
 
 use rustls::crypto::{CryptoProvider, ring};
@@ -37,7 +48,7 @@ mod tests {
     use super::*;
     use rustls::NamedGroup;
 
-    /// The only test in this crate: an installed provider applies to the whole process.
+    /// The only unit test that uses a provider: an installed provider applies to the whole process.
     #[test]
     fn the_application_chooses_the_cryptography() {
         let groups = |provider: &CryptoProvider| -> Vec<NamedGroup> {

@@ -1,5 +1,6 @@
 //! Certificate authorities (CAs): those that a machine trusts, and those that somebody has chosen.
 
+use crate::pem::{ascii, certificates_in_pem};
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -42,7 +43,7 @@ pub fn roots_in(path: &Path) -> io::Result<RootCertStore> {
     let pem = std::fs::read(path).map_err(unreadable)?;
     let mut roots = RootCertStore::empty();
     // Bundles of CAs may contain certificates that rustls cannot parse: skip them.
-    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&pem).flatten());
+    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&ascii(&pem)).flatten());
     if roots.is_empty() {
         let reason = format!("{}: no CA certificate found", path.display());
         return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
@@ -56,11 +57,8 @@ pub fn roots_in(path: &Path) -> io::Result<RootCertStore> {
 /// One of them cannot be used, or there is none.
 pub fn roots_in_pem(pem: &[u8]) -> io::Result<RootCertStore> {
     let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(pem) {
-        roots.add(certificate.map_err(io::Error::other)?).map_err(io::Error::other)?;
-    }
-    if roots.is_empty() {
-        return Err(io::Error::other("no certificate in PEM format found"));
+    for certificate in certificates_in_pem(pem).map_err(io::Error::other)? {
+        roots.add(certificate).map_err(io::Error::other)?;
     }
     Ok(roots)
 }

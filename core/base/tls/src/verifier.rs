@@ -10,11 +10,18 @@ use std::sync::Arc;
 
 /// Implements the three methods with which a `ServerCertVerifier` or `ClientCertVerifier` checks
 /// that the peer holds the key of its certificate. They use [`provider`](crate::provider), or the
-/// provider in the named field.
+/// provider in the named field. A verifier of clients with certificates from elsewhere passes `@clients`.
 #[macro_export]
 macro_rules! signature_methods {
     () => { $crate::signature_methods!(@with _this $crate::provider()); };
     ($field:tt) => { $crate::signature_methods!(@with this this.$field); };
+    (@clients) => {
+        $crate::signature_methods!(@verify verify_tls12_signature _this $crate::provider());
+        $crate::signature_methods!(@verify verify_tls13_signature _this $crate::provider());
+        fn supported_verify_schemes(&self) -> Vec<::rustls::SignatureScheme> {
+            $crate::client_schemes()
+        }
+    };
     (@with $this:ident $provider:expr) => {
         $crate::signature_methods!(@verify verify_tls12_signature $this $provider);
         $crate::signature_methods!(@verify verify_tls13_signature $this $provider);
@@ -32,12 +39,15 @@ macro_rules! signature_methods {
         ) -> Result<::rustls::client::danger::HandshakeSignatureValid, ::rustls::Error> {
             let $this = self;
             let algorithms = $provider.signature_verification_algorithms;
-            ::rustls::crypto::$method(message, certificate, signed, &algorithms)
+            $crate::verify_handshake(certificate, |certificate| {
+                ::rustls::crypto::$method(message, certificate, signed, &algorithms)
+            })
         }
     };
 }
 
-/// Accepts servers whose certificate chains to one of these authorities and has the server's name.
+/// Accepts servers whose certificate chains to one of these authorities and has the server's name, by the
+/// strict rules of rustls. For certificates that people make, see [`server_verifier`](crate::server_verifier).
 ///
 /// # Errors
 /// There is no authority.

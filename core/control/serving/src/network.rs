@@ -1,8 +1,9 @@
-//! What nodes in other processes need to know about the rest of the cluster: the pods that NetworkPolicies select, and
-//! the objects behind Ingresses.
+//! What nodes in other processes need to know about the rest of the cluster: the pods that NetworkPolicies select, the
+//! objects behind Ingresses, the cluster's address ranges, and the other nodes.
 //!
 //! ```text
-//! GET /quorate/network     a line for each object and each change, for as long as it is read
+//! GET /quorate/network          a line for each object and each change, for as long as it is read
+//! GET /quorate/network/nodes    the same for the nodes
 //!
 //! {…}                      an object is there, or is different now
 //! -{…}                     it is gone; only its name is sent
@@ -13,12 +14,15 @@
 //! Invariant: objects are reduced to the fields that this purpose needs; pods come without their environment, for
 //! example.
 
+mod nodes;
+
 use crate::Storage;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{BoxStream, unfold};
 use futures::{FutureExt, StreamExt};
-use quorate_network::policy;
+use nodes::NodeLines;
+use quorate_network::{DeclaredCidrs, policy};
 use quorate_reconcile::{Cache, Changes, Snapshot};
 use quorate_resources::{GroupKind, Object, ObjectKey};
 use quorate_seams::{SharedClock, Task, spawn, timeout};
@@ -30,12 +34,13 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 const PATH: &str = "/quorate/network";
+const NODES_PATH: &str = "/quorate/network/nodes";
 /// Changes within this time are sent together.
 const BATCH_INTERVAL: Duration = Duration::from_millis(20);
 /// After this time without a change, an empty line shows that the connection is alive.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
 /// The kinds whose changes matter.
-const KINDS: [&str; 8] = [
+const KINDS: [&str; 9] = [
     "EndpointSlice",
     "Ingress",
     "IngressClass",
@@ -44,6 +49,7 @@ const KINDS: [&str; 8] = [
     "Pod",
     "Secret",
     "Service",
+    "ServiceCIDR",
 ];
 
 /// The line of each object, in the order in which they are sent: objects before those that refer to them, and
@@ -58,6 +64,7 @@ pub struct NetworkPaths {
     ingresses: bool,
     /// The current lines. They are maintained from the first request on.
     known: OnceLock<(watch::Receiver<Lines>, Task<()>)>,
+    nodes: OnceLock<NodeLines>,
 }
 
 impl NetworkPaths {
@@ -68,6 +75,7 @@ impl NetworkPaths {
             clock: Arc::clone(&storage.objects.seams().clock),
             ingresses,
             known: OnceLock::new(),
+            nodes: OnceLock::new(),
         }
     }
 
@@ -85,13 +93,17 @@ impl NetworkPaths {
 #[async_trait]
 impl Paths for NetworkPaths {
     fn contains(&self, path: &str) -> bool {
-        path == PATH
+        path == PATH || path == NODES_PATH
     }
 
     async fn answer(&self, request: PathRequest<'_>) -> PathReply {
         match request.method {
+            "GET" if request.path == NODES_PATH => {
+                let nodes = self.nodes.get_or_init(|| NodeLines::start(&self.cache));
+                PathReply::watch(nodes.stream(Arc::clone(&self.clock)))
+            }
             "GET" => PathReply::watch(lines(self.known(), Arc::clone(&self.clock))),
-            _ => PathReply::refused(405, format!("{PATH} supports only GET")),
+            _ => PathReply::refused(405, format!("{} supports only GET", request.path)),
         }
     }
 }
@@ -129,7 +141,12 @@ fn read(snapshot: &Snapshot, ingresses: bool) -> BTreeMap<(u8, GroupKind, Object
         };
         (order, object.group_kind(), object.key())
     };
-    let all = policy::view(snapshot).into_iter().chain(ingresses);
+    let mut view = policy::view(snapshot);
+    let is_default = |it: &&mut Object| it.kind == "Namespace" && it.metadata.name == "default";
+    if let Some(namespace) = view.iter_mut().find(is_default) {
+        namespace.metadata.annotations = DeclaredCidrs::read(snapshot).annotations();
+    }
+    let all = view.into_iter().chain(ingresses);
     all.map(|object| (order(&object), line("", &json!(object)))).collect()
 }
 
@@ -197,8 +214,8 @@ mod tests {
         put("Namespace", "a");
         put("Pod", "web");
         let clock = quorate_seams::Seams::system().clock;
-        let paths =
-            NetworkPaths { cache, clock: clock.clone(), ingresses: false, known: OnceLock::new() };
+        let (known, nodes) = (OnceLock::new(), OnceLock::new());
+        let paths = NetworkPaths { cache, clock: clock.clone(), ingresses: false, known, nodes };
         let mut sent = lines(paths.known(), clock);
         let mut next = async || {
             let text = String::from_utf8(sent.next().await.unwrap().to_vec()).unwrap();

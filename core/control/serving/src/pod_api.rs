@@ -166,8 +166,8 @@ fn tls(
 
 /// Serves the API to pods only, on this machine.
 pub async fn serve_pods(storage: &Storage) -> Result<PodApi, Error> {
-    let (api, here) = (Api::new(storage.objects.clone()), (Ipv4Addr::LOCALHOST, 0));
-    let opened = PodApi::open(storage, api, here.into(), None).await;
+    let api = Api::new(storage.objects.clone()).with_cache(Arc::clone(&storage.cache));
+    let opened = PodApi::open(storage, api, (Ipv4Addr::LOCALHOST, 0).into(), None).await;
     opened.map_err(|source| Error::Serve { address: "the Service kubernetes".to_owned(), source })
 }
 
@@ -209,7 +209,15 @@ async fn listen(beside: SocketAddr) -> io::Result<TcpListener> {
     {
         return Ok(listener);
     }
-    TcpListener::bind((beside.ip(), 0)).await
+    let listener = TcpListener::bind((beside.ip(), 0)).await?;
+    if beside.port() != 0 && !beside.ip().is_loopback() {
+        let port = listener.local_addr()?.port();
+        tracing::warn!(
+            port,
+            "the port after the API's is in use, firewalls have to admit another one for pods"
+        );
+    }
+    Ok(listener)
 }
 
 /// Keeps the published objects up to date.

@@ -9,6 +9,7 @@ use crate::front_proxy::CLIENT_NAME;
 use crate::pod_api::published::{is_transient, object, servers};
 use futures::future::join_all;
 use quorate_kinds::{APIService, ConfigMap, Namespace, Service};
+use quorate_network::DeclaredCidrs;
 use quorate_reconcile::{CacheChange, Changes, Snapshot};
 use quorate_resources::custom::definition_kind;
 use quorate_resources::{DeleteOptions, Error, Kind, Object, Objects};
@@ -180,15 +181,15 @@ async fn mark_ready(objects: &Objects, mut range: Object) -> Result<(), Error> {
     }
 }
 
-/// The addresses of Services: the half of the cluster's /16 in which the Service `kubernetes` is.
+/// The first range of Services, in which the Service `kubernetes` is.
 fn service_cidr(snapshot: &Snapshot) -> Option<Value> {
     let service =
         snapshot.object(&Service::group_kind(), &ObjectKey::namespaced("default", "kubernetes"))?;
     let address: Ipv4Addr = service.pointer("/spec/clusterIP")?.as_str()?.parse().ok()?;
-    let first = address & Ipv4Addr::new(255, 255, 128, 0);
+    let first = DeclaredCidrs::read(snapshot).first_service_range(address);
     Some(json!({
         "apiVersion": "networking.k8s.io/v1", "kind": "ServiceCIDR",
-        "metadata": { "name": "kubernetes" }, "spec": { "cidrs": [format!("{first}/17")] },
+        "metadata": { "name": "kubernetes" }, "spec": { "cidrs": [first.to_string()] },
     }))
 }
 

@@ -26,13 +26,19 @@ impl ResolvConf {
             match keyword {
                 Some("nameserver") => read.nameservers.extend(words.take(1)),
                 // The last line wins, and `domain` is a search list with one entry.
-                Some("search" | "domain") => read.searches = words.collect(),
+                Some("search" | "domain") => read.searches = words.filter_map(domain).collect(),
                 Some("options") => read.options.extend(words),
                 _ => {}
             }
         }
         read
     }
+}
+
+/// A search domain without its final dot; `None` for the root. systemd-resolved writes that for an
+/// empty list, and musl resolves no name with it.
+fn domain(word: String) -> Option<String> {
+    Some(word.trim_end_matches('.').to_owned()).filter(|domain| !domain.is_empty())
 }
 
 impl fmt::Display for ResolvConf {
@@ -62,5 +68,11 @@ mod tests {
         assert_eq!(read.to_string(), wanted);
         assert_eq!(ResolvConf::parse(wanted), read);
         assert_eq!(ResolvConf::default().to_string(), "");
+    }
+
+    #[test]
+    fn the_root_is_no_search_domain() {
+        assert_eq!(ResolvConf::parse("search old.test\nsearch .\n"), ResolvConf::default());
+        assert_eq!(ResolvConf::parse("search a.test. .\r\n").searches, ["a.test"]);
     }
 }

@@ -29,11 +29,16 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct DnsOptions {
     upstreams: Upstreams,
     upstream_timeout: Duration,
+    public_port: Option<u16>,
 }
 
 impl Default for DnsOptions {
     fn default() -> Self {
-        Self { upstreams: Upstreams::default(), upstream_timeout: Duration::from_secs(2) }
+        Self {
+            upstreams: Upstreams::default(),
+            upstream_timeout: Duration::from_secs(2),
+            public_port: None,
+        }
     }
 }
 
@@ -55,6 +60,12 @@ impl DnsOptions {
     #[must_use]
     pub fn upstream_timeout(self, upstream_timeout: Duration) -> Self {
         Self { upstream_timeout, ..self }
+    }
+
+    /// The port to which clients send, if the kernel redirects it to the server's. The server forwards no query there.
+    #[must_use]
+    pub fn public_port(self, port: u16) -> Self {
+        Self { public_port: Some(port), ..self }
     }
 }
 
@@ -79,12 +90,13 @@ impl DnsServer {
     ) -> io::Result<Self> {
         let (udp, tcp) = sockets(address).await?;
         let address = udp.local_addr()?;
-        let DnsOptions { upstreams, upstream_timeout } = options;
+        let DnsOptions { upstreams, upstream_timeout, public_port } = options;
+        let own = SocketAddr::new(address.ip(), public_port.unwrap_or(address.port()));
         let shared = Arc::new(Shared {
             zone,
             answers: Answers::default(),
             address,
-            forwarder: Forwarder::new(upstreams, address, upstream_timeout, seams.clone()),
+            forwarder: Forwarder::new(upstreams, own, upstream_timeout, seams.clone()),
             forwarded: Semaphore::new(MAX_FORWARDED),
             connections: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
             seams,

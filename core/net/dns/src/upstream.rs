@@ -1,14 +1,19 @@
 //! Forwards queries for names outside the cluster to other DNS servers.
+//!
+//! Servers are asked in their order. As in CoreDNS, a failure starts health checks of that server,
+//! and it is asked last for as long as these fail. One slow name therefore changes nothing.
 
 use crate::ResolvConf;
 use crate::respond::{TRUNCATED, Transport};
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
-use hickory_proto::rr::Record;
+use hickory_proto::rr::{Name, Record, RecordType};
 use quorate_seams::sync::Mutex;
-use quorate_seams::{Monotonic, Seams, timeout};
+use quorate_seams::{Monotonic, Seams, Task, spawn, timeout};
+use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::path::Path;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
@@ -17,6 +22,8 @@ use tokio::net::{TcpStream, UdpSocket};
 const MAX_SERVERS: usize = 3;
 /// How long the contents of `/etc/resolv.conf` are cached.
 const RESOLV_CONF_TTL: Duration = Duration::from_secs(5);
+/// Time between two health checks of a server that does not answer.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Limit on the records of an upstream response that completes an alias.
 const MAX_RECORDS: u32 = 256;
 /// The port of DNS.
@@ -42,6 +49,14 @@ pub(crate) struct Forwarder {
     upstream_timeout: Duration,
     seams: Seams,
     machine: Mutex<Option<(Monotonic, Vec<SocketAddr>)>>,
+    checks: Mutex<BTreeMap<SocketAddr, HealthCheck>>,
+}
+
+/// Asks a server that has failed for the root's name servers, until it gives any answer.
+#[derive(Debug)]
+struct HealthCheck {
+    is_down: Arc<AtomicBool>,
+    task: Task<()>,
 }
 
 impl Forwarder {
@@ -51,7 +66,14 @@ impl Forwarder {
         upstream_timeout: Duration,
         seams: Seams,
     ) -> Self {
-        Self { upstreams, own, upstream_timeout, seams, machine: Mutex::default() }
+        Self {
+            upstreams,
+            own,
+            upstream_timeout,
+            seams,
+            machine: Mutex::default(),
+            checks: Mutex::default(),
+        }
     }
 
     /// The response of the first server that answers; `None` if none does.
@@ -64,23 +86,56 @@ impl Forwarder {
                 }
             };
             match timeout(&*self.seams.clock, self.upstream_timeout, answer).await {
-                Some(Ok(answer)) => return Some(answer),
+                Some(Ok(answer)) => {
+                    self.checks.lock().remove(&server);
+                    return Some(answer);
+                }
                 Some(Err(error)) => tracing::debug!(%server, %error, "upstream name server failed"),
                 None => tracing::debug!(%server, "upstream name server timed out"),
             }
+            self.check(server);
         }
         None
     }
 
-    /// Resolves a question: the response code and the records.
-    pub(crate) async fn look_up(&self, question: Query) -> (ResponseCode, Vec<Record>) {
-        let failed = (ResponseCode::ServFail, Vec::new());
+    /// Starts health checks of a server, unless they are running.
+    fn check(&self, server: SocketAddr) {
+        let mut checks = self.checks.lock();
+        if checks.get(&server).is_some_and(|check| !check.task.is_finished()) {
+            return;
+        }
+        let Some(request) = self.request(Query::query(Name::root(), RecordType::NS)) else {
+            return;
+        };
+        let (clock, limit) = (self.seams.clock.clone(), self.upstream_timeout);
+        let is_down = Arc::new(AtomicBool::new(false));
+        let down = Arc::clone(&is_down);
+        let task = spawn(async move {
+            while !matches!(timeout(&*clock, limit, over_udp(server, &request)).await, Some(Ok(_)))
+            {
+                if !down.swap(true, Ordering::Relaxed) {
+                    tracing::info!(%server, "upstream name server does not answer, others are asked first");
+                }
+                clock.sleep(CHECK_INTERVAL).await;
+            }
+            down.store(false, Ordering::Relaxed);
+        });
+        checks.insert(server, HealthCheck { is_down, task });
+    }
+
+    fn request(&self, question: Query) -> Option<Vec<u8>> {
         let [high, low, ..] = self.seams.random.next_u64().to_be_bytes();
         let id = u16::from_be_bytes([high, low]);
         let mut request = Message::new(id, MessageType::Query, OpCode::Query);
         request.metadata.recursion_desired = true;
         request.add_query(question);
-        let Ok(request) = request.to_vec() else { return failed };
+        request.to_vec().ok()
+    }
+
+    /// Resolves a question: the response code and the records.
+    pub(crate) async fn look_up(&self, question: Query) -> (ResponseCode, Vec<Record>) {
+        let failed = (ResponseCode::ServFail, Vec::new());
+        let Some(request) = self.request(question) else { return failed };
         let mut answer = self.ask(&request, Transport::Udp).await;
         if answer.as_ref().is_some_and(|answer| answer[2] & TRUNCATED != 0) {
             answer = self.ask(&request, Transport::Tcp).await;
@@ -95,6 +150,7 @@ impl Forwarder {
         }
     }
 
+    /// The servers in the order in which they are asked.
     fn servers(&self) -> Vec<SocketAddr> {
         let mut servers = match &self.upstreams {
             Upstreams::Given(servers) => servers.clone(),
@@ -102,6 +158,13 @@ impl Forwarder {
         };
         servers.retain(|server| *server != self.own);
         servers.truncate(MAX_SERVERS);
+        let mut checks = self.checks.lock();
+        checks.retain(|server, _| servers.contains(server));
+        let is_down = |server: &SocketAddr| {
+            checks.get(server).is_some_and(|check| check.is_down.load(Ordering::Relaxed))
+        };
+        // Cached, because a check may end during the sort.
+        servers.sort_by_cached_key(is_down);
         servers
     }
 
@@ -109,9 +172,11 @@ impl Forwarder {
         let now = self.seams.clock.now();
         let mut known = self.machine.lock();
         match &*known {
-            Some((read, servers)) if now < *read + RESOLV_CONF_TTL => servers.clone(),
+            Some((at, servers)) if now < *at + RESOLV_CONF_TTL => servers.clone(),
             _ => {
-                let servers = servers_of(Path::new("/etc/resolv.conf"));
+                let servers = servers_of(&read("/etc/resolv.conf"), || {
+                    read("/proc/thread-self/net/if_inet6")
+                });
                 *known = Some((now, servers.clone()));
                 servers
             }
@@ -119,10 +184,27 @@ impl Forwarder {
     }
 }
 
-fn servers_of(file: &Path) -> Vec<SocketAddr> {
-    let settings = ResolvConf::parse(&std::fs::read_to_string(file).unwrap_or_default());
-    let addresses = settings.nameservers.iter().filter_map(|it| it.parse::<IpAddr>().ok());
-    addresses.map(|address| SocketAddr::new(address, PORT)).collect()
+/// The text of a file, whose comments may be in any encoding; empty if it cannot be read.
+fn read(file: &str) -> String {
+    String::from_utf8_lossy(&std::fs::read(file).unwrap_or_default()).into_owned()
+}
+
+/// The servers of a `resolv.conf`. A link-local address has a zone, as in `fe80::1%eth0`: the index
+/// of an interface, or its name in the kernel's list of IPv6 addresses.
+fn servers_of(resolv_conf: &str, if_inet6: impl Fn() -> String) -> Vec<SocketAddr> {
+    let index_of = |name: &str| {
+        let addresses = if_inet6();
+        let line = addresses.lines().find(|line| line.split_whitespace().last() == Some(name))?;
+        u32::from_str_radix(line.split_whitespace().nth(1)?, 16).ok()
+    };
+    let server = |text: &String| match text.split_once('%') {
+        Some((address, zone)) => {
+            let index = zone.parse().ok().or_else(|| index_of(zone))?;
+            Some(SocketAddr::V6(SocketAddrV6::new(address.parse().ok()?, PORT, 0, index)))
+        }
+        None => Some(SocketAddr::new(text.parse().ok()?, PORT)),
+    };
+    ResolvConf::parse(resolv_conf).nameservers.iter().filter_map(server).collect()
 }
 
 /// Whether a response announces no more than [`MAX_RECORDS`] records.
@@ -178,4 +260,59 @@ pub(crate) async fn write_message(stream: &mut TcpStream, message: &[u8]) -> io:
     let length = u16::try_from(message.len()).map_err(io::Error::other)?;
     // Length and message in one write: some clients read only once.
     stream.write_all(&[&length.to_be_bytes()[..], message].concat()).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_link_local_server_has_the_zone_of_its_interface() {
+        let file = "nameserver fe80::1%eth0\nnameserver fe80::2%7\nnameserver fe80::3%gone\nnameserver 192.0.2.1\n";
+        let addresses = || "fe800000000000000000000000000009 1a 40 20 80     eth0\n".to_owned();
+        let servers: Vec<String> =
+            servers_of(file, addresses).iter().map(ToString::to_string).collect();
+        assert_eq!(servers, ["[fe80::1%26]:53", "[fe80::2%7]:53", "192.0.2.1:53"]);
+    }
+
+    /// A server that, while it is up, returns each request as a response with a mark at its end.
+    async fn server(mark: u8, is_up: Arc<AtomicBool>) -> (SocketAddr, Task<()>) {
+        let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let address = socket.local_addr().unwrap();
+        let serve = async move {
+            let mut packet = [0; 512];
+            loop {
+                let (length, client) = socket.recv_from(&mut packet).await.unwrap();
+                (packet[2], packet[length]) = (0x80, mark);
+                if is_up.load(Ordering::Relaxed) {
+                    socket.send_to(&packet[..=length], client).await.unwrap();
+                }
+            }
+        };
+        (address, spawn(serve))
+    }
+
+    #[tokio::test]
+    async fn a_dead_server_is_asked_last_until_it_answers_again() {
+        let is_up = Arc::new(AtomicBool::new(false));
+        let (first, _first) = server(1, Arc::clone(&is_up)).await;
+        let (second, _second) = server(2, Arc::new(AtomicBool::new(true))).await;
+        let (servers, own) =
+            (Upstreams::Given(vec![first, second]), "127.0.0.1:0".parse().unwrap());
+        let forwarder = Forwarder::new(servers, own, Duration::from_millis(100), Seams::system());
+        // Asks until this server answers, and the next query would go there first.
+        let until = async |server: SocketAddr, mark: u8| {
+            for _ in 0..3000 {
+                let answer = forwarder.ask(&[0; 12], Transport::Udp).await.unwrap_or_default();
+                if answer.last() == Some(&mark) && forwarder.servers()[0] == server {
+                    return;
+                }
+                forwarder.seams.clock.sleep(Duration::from_millis(10)).await;
+            }
+            panic!("server {mark} is never asked first");
+        };
+        until(second, 2).await;
+        is_up.store(true, Ordering::Relaxed);
+        until(first, 1).await;
+    }
 }

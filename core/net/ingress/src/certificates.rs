@@ -2,8 +2,6 @@
 
 use crate::routes::{suiting, without_port};
 use quorate_kinds::Secret;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,17 +37,9 @@ pub(crate) fn certificate(secret: &Secret) -> Result<Arc<CertifiedKey>, String> 
         let data = secret.data.as_ref().and_then(|data| data.get(name));
         data.map(|bytes| bytes.0.as_slice()).ok_or_else(|| format!("has no {name:?}"))
     };
-    let unread = |name: &str, error: &dyn std::fmt::Display| {
-        format!("has no valid PEM in {name:?}: {error}")
-    };
-    let chain = CertificateDer::pem_slice_iter(part("tls.crt")?).collect::<Result<Vec<_>, _>>();
-    let chain = chain.map_err(|error| unread("tls.crt", &error))?;
-    if chain.is_empty() {
-        return Err(unread("tls.crt", &"there is no certificate"));
-    }
-    let key = PrivateKeyDer::from_pem_slice(part("tls.key")?);
-    let key = key.map_err(|error| unread("tls.key", &error))?;
-    let certified = CertifiedKey::from_der(chain, key, &quorate_tls::provider());
+    let chain = quorate_tls::certificates_in_pem(part("tls.crt")?);
+    let chain = chain.map_err(|error| format!("has no valid PEM in \"tls.crt\": {error}"))?;
+    let certified = quorate_tls::certified_key(chain, part("tls.key")?, &quorate_tls::provider());
     certified.map(Arc::new).map_err(|error| format!("cannot be used: {error}"))
 }
 
@@ -90,8 +80,8 @@ mod tests {
         for (secret, words) in [
             (Secret::default(), "has no \"tls.crt\""),
             (secret("", &key), "no certificate"),
-            (secret(&pem, "x"), "in \"tls.key\""),
-            (secret(&pem, &key), "cannot be used"),
+            (secret(&pem, "x"), "no private key"),
+            (secret(&pem, &key), "does not belong"),
         ] {
             let error = certificate(&secret).unwrap_err();
             assert!(error.contains(words), "{error}");

@@ -9,14 +9,14 @@ use crate::status;
 use crate::upstream::Upstreams;
 use crate::workers::Workers;
 use quorate_kinds::{EndpointSlice, Ingress as IngressObject, IngressClass, Node, Secret, Service};
-use quorate_network::{bind_when_free, open_files};
+use quorate_network::{bind_when_free, is_local, open_files};
 use quorate_reconcile::{Cache, Changes, EventRecorder, EventType, Snapshot};
 use quorate_resources::{Change, Kind, Object, Objects};
 use quorate_seams::sync::RwLock;
 use quorate_seams::{Seams, Task, TaskSet, spawn};
 use quorate_types::{GroupKind, ObjectKey};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -235,7 +235,7 @@ impl Follower {
             return given.collect();
         }
         let nodes = snapshot.list::<Node>().filter(|node| condition(node).is_none());
-        let nodes = nodes.filter_map(|node| internal_ip(&node)).filter(|ip| is_here(*ip));
+        let nodes = nodes.filter_map(|node| internal_ip(&node)).filter(|ip| is_local(*ip));
         nodes.chain(given).collect()
     }
 
@@ -298,7 +298,7 @@ impl Follower {
             let listening = self.listening.borrow();
             listening.iter().filter(|(_, open)| open.is_ok()).map(|(at, _)| at.ip()).collect()
         };
-        let update = |ingress: &Arc<Object>| status::update(ingress, &open, &is_here);
+        let update = |ingress: &Arc<Object>| status::update(ingress, &open, &is_local);
         let changes: Vec<Vec<Change>> =
             self.config.ingresses.iter().filter_map(update).map(|change| vec![change]).collect();
         if changes.is_empty() {
@@ -323,9 +323,4 @@ async fn serve(server: Arc<Server>, listening: Arc<Listening>, address: SocketAd
     let listener = bind_when_free(|| TcpListener::bind(address), &clock, RETRY, failed).await;
     listening.send_modify(|all| drop(all.insert(address, Ok(()))));
     server.accept(listener, address, tls).await;
-}
-
-/// Whether an address belongs to this machine.
-fn is_here(address: IpAddr) -> bool {
-    UdpSocket::bind((address, 0)).is_ok()
 }

@@ -154,6 +154,8 @@ impl Forwarder {
         let changed = answer.status() == StatusCode::SWITCHING_PROTOCOLS;
         let protocol = changed.then(|| headers::upgrade(answer.headers())).flatten();
         headers::strip(answer.headers_mut());
+        // An intermediary sends its own version, not the pod's (RFC 9112, section 2.3). hyper adapts it to the client.
+        *answer.version_mut() = Version::HTTP_11;
         if let (Some((client, place)), Some(protocol)) = (client, protocol) {
             headers::set_upgrade(answer.headers_mut(), protocol);
             let pod = hyper::upgrade::on(&mut answer);

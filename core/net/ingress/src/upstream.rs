@@ -27,10 +27,11 @@ pub(crate) struct Upstream {
 pub(crate) struct Upstreams(BTreeMap<Backend, Arc<Upstream>>);
 
 impl Upstream {
-    /// Whether a request is sent to the pods over HTTP/2, as gRPC always is.
+    /// Whether a request is sent to the pods over HTTP/2, as gRPC always is. gRPC-Web works over any HTTP.
     pub(crate) fn speaks_http2(&self, headers: &HeaderMap) -> bool {
         let content = headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
-        let grpc = content.is_some_and(|content| content.starts_with(b"application/grpc"));
+        let rest = content.and_then(|content| content.strip_prefix(b"application/grpc"));
+        let grpc = matches!(rest, Some([] | [b'+' | b';' | b' ', ..]));
         grpc || self.http2.load(Ordering::Relaxed)
     }
 }

@@ -5,33 +5,47 @@ mod families;
 mod inherit;
 mod node_ports;
 
-use crate::{AgreedRange, ClusterRange};
+pub use node_ports::NODE_PORTS;
+mod service_ranges;
+
+use crate::{AgreedRange, ClusterRange, DeclaredCidrs, cidr_rules, cidrs};
 use async_trait::async_trait;
+use futures::future::try_join;
+use quorate_pod_network::ClusterCidrs;
 use quorate_resources::{
     Admission, Claims, Error, FieldError, FieldReason, Object, Objects, Operation,
 };
 use quorate_store::{Compare, Op, RangeRequest, SharedStore, Txn};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
+use std::ops::RangeInclusive;
 
 const CLAIMS: &str = "/quorate/network/services/";
 /// The path under which Kubernetes reports an address that cannot be assigned.
 const CLUSTER_IP: &str = "spec.clusterIPs";
 
-/// Admission plugin that assigns `spec.clusterIP` from the cluster's range, and a `nodePort` to
+/// Admission plugin that assigns `spec.clusterIP` from the cluster's ranges, and a `nodePort` to
 /// each port of Services of the types `NodePort` and `LoadBalancer`. Both are freed with the
-/// Service.
+/// Service. It also checks ServiceCIDRs.
 #[derive(Clone, Copy, Debug)]
 pub struct ServiceAddresses {
     range: ClusterRange,
+    /// The first and the last node port.
+    node_ports: (u16, u16),
 }
 
 impl ServiceAddresses {
     /// Assigns from this range, or from the range that the cluster's members have agreed on.
     #[must_use]
     pub fn new(range: ClusterRange) -> Self {
-        Self { range }
+        Self { range, node_ports: NODE_PORTS.into_inner() }
+    }
+
+    /// Assigns node ports from this range instead of [`NODE_PORTS`].
+    #[must_use]
+    pub fn node_ports(self, range: RangeInclusive<u16>) -> Self {
+        Self { node_ports: range.into_inner(), ..self }
     }
 
     /// Assigns an address to the Service, unless it has one or needs none.
@@ -57,24 +71,19 @@ impl ServiceAddresses {
             // Validation rejects any other value, and a malformed one.
             return Ok(Claims::default());
         }
-        let agreed = AgreedRange::read(objects.store()).await?;
-        let range = agreed.get().unwrap_or(self.range);
-        let taken = taken(objects).await?;
+        let (agreed, declared) = read_ranges(objects).await?;
+        let ranges = declared.extend(declared.first(agreed.get().unwrap_or(self.range)));
         let address = if wanted.is_empty() {
-            let seed = seed(&service.key().to_string());
-            range.service_addresses(seed).find(|address| !taken.contains(address))
+            let address = free(objects, &ranges, service).await?;
+            address.ok_or_else(|| invalid(service, CLUSTER_IP, full(&ranges)))?
         } else {
-            let address = checked(range, service, &wanted)?;
-            if taken.contains(&address) {
+            let address = checked(&ranges, service, &wanted)?;
+            if is_taken(objects, address).await? {
                 let message = format!("{address}: provided IP is already allocated");
                 return Err(invalid(service, CLUSTER_IP, message));
             }
-            Some(address)
+            address
         };
-        let address = address.ok_or_else(|| {
-            let message = "every service address of the cluster is in use".to_owned();
-            invalid(service, CLUSTER_IP, message)
-        })?;
         if let Some(Value::Object(spec)) = service.body.get_mut("spec") {
             spec.insert("clusterIP".to_owned(), json!(address.to_string()));
             spec.insert("clusterIPs".to_owned(), json!([address.to_string()]));
@@ -87,15 +96,51 @@ impl ServiceAddresses {
     }
 }
 
-fn checked(range: ClusterRange, service: &Object, wanted: &str) -> Result<Ipv4Addr, Error> {
-    let address = wanted.parse().ok().filter(|address| range.is_service_address(*address));
+/// Reads the agreed range and the declared ones concurrently.
+pub(crate) async fn read_ranges(objects: &Objects) -> Result<(AgreedRange, DeclaredCidrs), Error> {
+    let agreed = async { Ok::<_, Error>(AgreedRange::read(objects.store()).await?) };
+    try_join(agreed, DeclaredCidrs::load(objects)).await
+}
+
+/// A free address for a Service. All claims are read only if its first choice is taken.
+async fn free(
+    objects: &Objects,
+    ranges: &ClusterCidrs,
+    service: &Object,
+) -> Result<Option<Ipv4Addr>, Error> {
+    let name = service.key().to_string();
+    let choices = || {
+        let first = service_ranges::api_address(ranges).filter(|_| name == "default/kubernetes");
+        first.into_iter().chain(service_ranges::addresses(ranges, seed(&name)))
+    };
+    let Some(first) = choices().next() else { return Ok(None) };
+    if !is_taken(objects, first).await? {
+        return Ok(Some(first));
+    }
+    let taken = taken(objects).await?;
+    Ok(choices().find(|address| !taken.contains_key(address)))
+}
+
+/// What to do when no address is free.
+fn full(ranges: &ClusterCidrs) -> String {
+    let remedy = match ranges.is_loopback() {
+        true => cidr_rules::NEEDS_POD_NETWORKS,
+        false => "create a ServiceCIDR (networking.k8s.io/v1) with a further range in spec.cidrs",
+    };
+    let ranges = cidrs::text(ranges.services());
+    format!("every service address of the cluster is in use ({ranges}): {remedy}")
+}
+
+fn checked(ranges: &ClusterCidrs, service: &Object, wanted: &str) -> Result<Ipv4Addr, Error> {
+    let address = wanted.parse().ok().filter(|it| service_ranges::is_assignable(ranges, *it));
     address.ok_or_else(|| {
-        let example = range.service_addresses(0).next();
+        let example = service_ranges::addresses(ranges, 0).next();
         let example = example.map(|address| address.to_string()).unwrap_or_default();
+        let ranges = cidrs::text(ranges.services());
         invalid(
             service,
             CLUSTER_IP,
-            format!("{wanted:?} is not a service address of this cluster (such as {example}); leave it out to get one"),
+            format!("{wanted:?} is not a service address of this cluster (such as {example}, in {ranges}); leave it out to get one"),
         )
     })
 }
@@ -113,6 +158,9 @@ impl Admission for ServiceAddresses {
         object: &mut Object,
         old: Option<&Object>,
     ) -> Result<Claims, Error> {
+        if object.kind == "ServiceCIDR" && object.group_kind() == cidrs::service_cidr_kind() {
+            cidr_rules::admit_service_cidr(objects, self.range, operation, object, old).await?;
+        }
         if object.kind != "Service" || object.api_version != "v1" {
             return Ok(Claims::default());
         }
@@ -124,7 +172,8 @@ impl Admission for ServiceAddresses {
         }
         families::assign(object, old)?;
         let mut claims = self.assign(objects, object, old).await?;
-        let ports = node_ports::assign(objects, object, old).await?;
+        let ports =
+            node_ports::assign(objects, object, old, self.node_ports.0..=self.node_ports.1).await?;
         claims.compares.extend(ports.compares);
         claims.ops.extend(ports.ops);
         Ok(claims)
@@ -142,10 +191,16 @@ fn address(service: &Object) -> Option<Ipv4Addr> {
     field(service, "clusterIP").and_then(|text| text.parse().ok())
 }
 
-async fn taken(objects: &Objects) -> Result<BTreeSet<Ipv4Addr>, Error> {
+async fn is_taken(objects: &Objects, address: Ipv4Addr) -> Result<bool, Error> {
+    Ok(!objects.store().range(RangeRequest::key(claim_key(address))).await?.kvs.is_empty())
+}
+
+/// The Service of each address in use.
+pub(crate) async fn taken(objects: &Objects) -> Result<BTreeMap<Ipv4Addr, String>, Error> {
     let found = objects.store().range(RangeRequest::prefix(CLAIMS)).await?;
     let address = |key: &[u8]| std::str::from_utf8(key.get(CLAIMS.len()..)?).ok()?.parse().ok();
-    Ok(found.kvs.iter().filter_map(|kv| address(&kv.key)).collect())
+    let owner = |value: &[u8]| String::from_utf8_lossy(value).into_owned();
+    Ok(found.kvs.iter().filter_map(|kv| Some((address(&kv.key)?, owner(&kv.value)))).collect())
 }
 
 /// Moves the claims of Services' addresses to another range.

@@ -23,6 +23,17 @@ pub(crate) struct HostPort {
     pub(crate) pod: SocketAddr,
 }
 
+impl HostPort {
+    /// Whether the pod may listen on the port itself: its address is one that the user has routed
+    /// to this machine. `here` returns whether this machine has an address.
+    pub(crate) fn shares_network(&self, here: &dyn Fn(IpAddr) -> bool) -> bool {
+        // In a default range, a local address is that of a WebAssembly pod.
+        let is_default =
+            matches!(self.pod.ip(), IpAddr::V4(ip) if ClusterRange::containing(ip).is_some());
+        !is_default && here(self.pod.ip())
+    }
+}
+
 /// The host ports of all pods. Few pods have any.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HostPorts(BTreeMap<ObjectKey, Vec<HostPort>>);
@@ -66,7 +77,7 @@ fn read(pod: &Object) -> Vec<HostPort> {
     let text = |path: &str| pod.pointer(path).and_then(Value::as_str);
     let ended = matches!(text("/status/phase"), Some("Succeeded" | "Failed"));
     let address = text("/status/podIP").and_then(|ip| ip.parse::<Ipv4Addr>().ok());
-    let own = address.filter(|ip| !ip.is_loopback() && ClusterRange::containing(*ip).is_some());
+    let own = address.filter(|ip| !ip.is_loopback());
     let (Some(ip), Some(node), false) = (own, text("/spec/nodeName"), ended) else {
         return Vec::new();
     };

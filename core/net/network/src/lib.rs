@@ -3,10 +3,11 @@
 //! Every cluster has a range of loopback addresses on its machine, `127.C.0.0/16`, on which Linux
 //! lets every user listen without any setup. Pods with their own network namespaces use private
 //! addresses of the same form. See [`ClusterRange`] for the layout of a range and [`RangeRegistry`]
-//! for how clusters on one machine get different ones.
+//! for how clusters on one machine get different ones. A cluster with private addresses can have
+//! other or further ranges: see [`CidrOptions`] and [`DeclaredCidrs`].
 //!
 //! [`ServiceAddresses`] and [`NodeAddresses`] assign `spec.clusterIP` and `spec.podCIDR` from the
-//! range. The [`Proxy`] does the work of kube-proxy: it listens on all addresses in the [`table`]
+//! range. The [`Proxy`] does the work of kube-proxy: it listens for all addresses in the [`table`]
 //! of Services, and forwards connections and datagrams to ready pods. Where pods have their own
 //! network namespaces, the kernel does most of this with nftables rules built from the same table.
 //!
@@ -17,6 +18,9 @@ mod admission;
 mod affinity;
 mod agreement;
 mod backend;
+mod cidr_options;
+mod cidr_rules;
+mod cidrs;
 mod connection_limit;
 mod error;
 mod files;
@@ -24,9 +28,11 @@ mod held_range;
 mod host_ports;
 mod keep_alive;
 mod listen;
+mod listeners;
 mod load_balancer;
 mod machine;
 mod nftables;
+mod node_subnets;
 mod nodes;
 pub mod policy;
 mod pool;
@@ -40,18 +46,22 @@ pub mod table;
 mod traffic;
 mod udp;
 
-pub use admission::ServiceAddresses;
+pub use admission::{NODE_PORTS, ServiceAddresses};
 pub use agreement::AgreedRange;
 pub use backend::{Backends, Connection};
+pub use cidr_options::CidrOptions;
+pub use cidrs::DeclaredCidrs;
 pub use error::Error;
 pub use files::open_files;
 pub use held_range::HeldRange;
 pub use keep_alive::keep_alive;
 pub use listen::bind_when_free;
 pub use load_balancer::LoadBalancers;
+pub use machine::is_local;
 pub use nodes::NodeAddresses;
 pub use pool::{ClusterRange, LoopbackRange, RangeClaim};
 pub use proxy::{Proxy, ProxyMode, ProxyOptions, ProxyStats};
+pub use quorate_pod_network::{ClusterCidrs, Subnet};
 pub use registry::{RangeEntry, RangeOwner, RangeRegistry};
 pub use renumber::renumber;
 pub use traffic::{Connections, ServiceTraffic};

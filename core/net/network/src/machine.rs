@@ -1,15 +1,37 @@
-//! Finds out which addresses and paths processes on this machine use, from what `/proc` shows to
-//! every user. What is not visible counts as unused.
+//! Finds out which addresses and paths processes on this machine use, from what the kernel shows
+//! to every user. What is not visible counts as unused.
 
+use crate::table::Protocol;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
-use std::net::Ipv4Addr;
+use std::io::ErrorKind;
+use std::net::{IpAddr, Ipv4Addr, TcpListener, UdpSocket};
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
 /// TCP state of a closed connection that no process owns any more.
 const TIME_WAIT: &str = "06";
+
+/// Whether this machine has an address. Sends nothing.
+#[must_use]
+pub fn is_local(address: IpAddr) -> bool {
+    // With `ip_nonlocal_bind` every address can be bound, but only a local one can be a source.
+    let socket = UdpSocket::bind((address, 0));
+    socket.and_then(|socket| socket.connect(socket.local_addr()?)).is_ok()
+}
+
+/// Whether a program listens on a port of all addresses: then it is in use even on a random
+/// loopback address outside the ranges of clusters.
+pub(crate) fn is_taken_everywhere(protocol: Protocol, port: u16, random: u64) -> bool {
+    let [.., third, fourth] = random.to_be_bytes();
+    let address = (Ipv4Addr::new(127, 255, third & 0x7f, fourth), port);
+    let bound = match protocol {
+        Protocol::Tcp => TcpListener::bind(address).map(drop),
+        Protocol::Udp => UdpSocket::bind(address).map(drop),
+    };
+    bound.is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
+}
 
 /// The second octets of all addresses in 127.0.0.0/8 on which a process has a socket.
 pub(crate) fn octets_in_use() -> BTreeSet<u8> {
@@ -50,7 +72,6 @@ pub(crate) fn arguments() -> Vec<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::net::{TcpListener, UdpSocket};
 
     #[test]
     fn sockets_on_loopback_addresses_are_seen_while_they_are_open() {

@@ -1,13 +1,16 @@
 //! Services in the kernel, for pods with their own network namespaces: nftables rules built from
 //! the same table as the proxy's.
 //!
-//! The proxy still listens on all addresses. It handles everything while the kernel does not accept
-//! the rules, and in any case:
+//! The proxy still listens for all addresses, and the rules redirect to it what they do not forward:
 //!
-//! - connections to and from pods that NetworkPolicies restrict, because it knows both ends;
-//! - connections to pods in their node's network, and to endpoints outside the cluster;
-//! - load balancers that admit only some clients;
-//! - connections to loopback addresses, and to Services without a ready pod.
+//! - connections from pods whose egress NetworkPolicies restrict, because it knows both ends;
+//! - connections to pods whose ingress they restrict, and to endpoints that are not pods, unless
+//!   the client is a pod and keeps its address;
+//! - connections to the API, to loopback addresses, and to Services without a ready pod;
+//! - load balancers that admit only some clients.
+//!
+//! While the kernel does not accept the rules, the proxy handles everything on the ports of the
+//! Services themselves.
 //!
 //! A port of a node on which another program listens, such as a login server, stays that program's.
 //!
@@ -20,14 +23,14 @@
 mod desired;
 mod kernel;
 
-use crate::ClusterRange;
 use crate::proxy::Shared;
-use crate::table::{Changed, Frontend};
+use crate::table::Changed;
+use crate::{ClusterRange, DeclaredCidrs};
 use desired::DesiredRules;
 use kernel::Kernel;
-use quorate_pod_network::{ServiceRules, Subnet};
+use quorate_pod_network::{ClusterCidrs, PodNetwork, ServiceRules};
+use quorate_reconcile::{Cache, Changes};
 use quorate_seams::spawn_blocking;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::mpsc::UnboundedReceiver;
 
@@ -39,19 +42,28 @@ pub(crate) struct TableUpdate {
     pub(crate) is_whole: bool,
 }
 
-/// Keeps the rules in line with the table and the policies until the future is dropped.
-pub(crate) async fn follow(shared: Arc<Shared>, mut updates: UnboundedReceiver<TableUpdate>) {
+/// Keeps the rules in line with the table, the policies and the ranges that are declared in `cache`
+/// until the future is dropped.
+pub(crate) async fn follow(
+    shared: Arc<Shared>,
+    cache: Arc<Cache>,
+    mut updates: UnboundedReceiver<TableUpdate>,
+) {
     let (clock, mut policies) = (Arc::clone(&shared.seams.clock), shared.policies.subscribe());
-    let mut occupied = shared.occupied.subscribe();
+    let mut occupied = shared.listeners.occupied.subscribe();
+    let (mut redirects, mut declarations) =
+        (shared.listeners.redirects.subscribe(), cache.changes());
     let (mut kernel, mut desired, mut cleared) =
         (Kernel::new(shared), DesiredRules::default(), None);
-    let mut ports = desired.set_policies(&policies.borrow_and_update());
+    desired.set_declared(DeclaredCidrs::read(declarations.seen()));
+    let here = || PodNetwork::machine_addresses().unwrap_or_default();
+    let mut ports = desired.set_policies(&policies.borrow_and_update(), &here());
     ports.extend(desired.set_occupied(&occupied.borrow_and_update()));
     loop {
         let next = kernel.follow(&desired, &mut ports).await;
-        if desired.addresses() != cleared {
-            cleared = desired.addresses();
-            remove_unused(cleared, desired.range).await;
+        if let Some(cidrs) = desired.cidrs.as_ref().filter(|it| Some(*it) != cleared.as_ref()) {
+            remove_abandoned(relatives(cidrs)).await;
+            cleared = Some(cidrs.clone());
         }
         let resync = async {
             match next {
@@ -70,47 +82,60 @@ pub(crate) async fn follow(shared: Arc<Shared>, mut updates: UnboundedReceiver<T
                 ports.extend(desired.change(update.changed));
             }
             _ = policies.changed() => {
-                ports.extend(desired.set_policies(&policies.borrow_and_update()));
+                ports.extend(desired.set_policies(&policies.borrow_and_update(), &here()));
             }
             _ = occupied.changed() => {
                 ports.extend(desired.set_occupied(&occupied.borrow_and_update()));
             }
+            _ = redirects.changed() => kernel.redirect(&redirects.borrow_and_update()),
+            declared = next_declared(&mut declarations) => desired.set_declared(declared),
             () = resync => {}
         }
     }
 }
 
+/// Waits until the declared ranges may have changed; for ever once the cache is gone. Cancel safe.
+async fn next_declared(changes: &mut Changes) -> DeclaredCidrs {
+    while let Some(update) = changes.next().await {
+        if update.changes.iter().any(DeclaredCidrs::concerns) {
+            return DeclaredCidrs::read(&update.snapshot);
+        }
+    }
+    std::future::pending().await
+}
+
 /// Removes the rules that earlier processes have left for a cluster that now only uses the proxy.
-pub(crate) async fn yield_to_proxy(mut updates: UnboundedReceiver<TableUpdate>) {
+pub(crate) async fn yield_to_proxy(cache: Arc<Cache>, mut updates: UnboundedReceiver<TableUpdate>) {
+    let mut desired = DesiredRules::default();
     while let Some(TableUpdate { changed, .. }) = updates.recv().await {
-        if let Some(addresses) = changed.keys().find_map(|frontend| services_of(*frontend)) {
-            return remove_unused(Some(addresses), None).await;
+        desired.set_declared(DeclaredCidrs::read(&cache.snapshot()));
+        desired.change(changed);
+        if let Some(cidrs) = desired.cidrs.take() {
+            let mut all = relatives(&cidrs);
+            all.extend(Some(cidrs).filter(|cidrs| !cidrs.is_loopback()));
+            return remove_abandoned(all).await;
         }
     }
 }
 
-/// Removes rules that earlier processes have left for unused address ranges of the same cluster.
-async fn remove_unused(addresses: Option<ClusterRange>, range: Option<ClusterRange>) {
-    let all = addresses.into_iter().flat_map(ClusterRange::private);
-    let former: Vec<ClusterRange> = all.filter(|it| Some(*it) != range).collect();
+/// The other private ranges that a cluster with default ranges may have had before.
+fn relatives(cidrs: &ClusterCidrs) -> Vec<ClusterCidrs> {
+    let around = |range: ClusterRange| ClusterCidrs::around(range.node_subnet(0));
+    let own = cidrs.pods().first().and_then(|pods| ClusterRange::containing(pods.first()));
+    let own = own.filter(|range| around(*range).id() == cidrs.id());
+    let all = own.into_iter().flat_map(ClusterRange::private).map(around);
+    all.filter(|other| other.id() != cidrs.id()).collect()
+}
+
+/// Removes the rules that earlier processes have left for these ranges.
+async fn remove_abandoned(all: Vec<ClusterCidrs>) {
     let remove = move || {
-        for range in former {
+        for cidrs in all {
             // A process without the rights has never made any rules.
-            if let Err(error) = ServiceRules::remove_abandoned(subnet(range)) {
-                tracing::debug!(%error, %range, "cannot delete the nftables rules of an unused address range");
+            if let Err(error) = ServiceRules::remove_abandoned_in(&cidrs) {
+                tracing::debug!(%error, ?cidrs, "cannot delete the nftables rules of an unused address range");
             }
         }
     };
     spawn_blocking(remove).await;
-}
-
-/// The range of the cluster, if the address is that of a Service.
-fn services_of(frontend: Frontend) -> Option<ClusterRange> {
-    let SocketAddr::V4(address) = frontend.address else { return None };
-    let range = ClusterRange::containing(*address.ip())?;
-    range.is_service_address(*address.ip()).then_some(range)
-}
-
-fn subnet(range: ClusterRange) -> Subnet {
-    Subnet::new(range.node_subnet(0), 16)
 }

@@ -1,74 +1,91 @@
 //! Assigns `spec.podCIDR` to nodes, in the transaction that stores the node.
 
-use crate::{AgreedRange, LoopbackRange};
+use crate::admission::read_ranges;
+use crate::cidrs::{self, PODS};
+use crate::node_subnets::{ADDRESSED, NUMBERED, NodeSubnets};
+use crate::{LoopbackRange, cidr_rules};
 use async_trait::async_trait;
-use futures::future::try_join;
+use quorate_pod_network::{ClusterCidrs, Subnet};
 use quorate_resources::{
     Admission, Claims, Error, FieldError, FieldReason, Object, Objects, Operation,
 };
 use quorate_store::{Compare, Op, RangeRequest};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
-const CLAIMS: &str = "/quorate/network/nodes/";
+/// How many random subnets of a range are tried before the claims of all nodes are read.
+const PROBES: u32 = 8;
+/// The most nodes in a cluster's own process. They take subnets from the bottom up.
+const LOCAL_NODES: u32 = 100;
 
-/// Admission plugin that assigns `spec.podCIDR` from the cluster's range to nodes that are created
+/// Admission plugin that assigns `spec.podCIDR` from the cluster's ranges to nodes that are created
 /// without one. A node that names the subnet of another node is rejected. When all subnets are
-/// taken, a node is created without one.
+/// taken, a node is created without one, unless it has the annotation [`Self::REQUIRED`].
+///
+/// It also checks changes of the ranges: see [`DeclaredCidrs`](crate::DeclaredCidrs).
 #[derive(Clone, Copy, Debug)]
 pub struct NodeAddresses {
     range: LoopbackRange,
 }
 
 impl NodeAddresses {
-    /// Assigns from this range, or from the range that the cluster's members have agreed on.
+    /// The annotation of a new node that is to be rejected if no subnet is left. It is not stored.
+    pub const REQUIRED: &str = "quorate.dev/pod-cidr-required";
+
+    /// Assigns from this range, or from the ranges that the cluster has agreed on or declared.
     #[must_use]
     pub fn new(range: LoopbackRange) -> Self {
         Self { range }
     }
 
     async fn assign(&self, objects: &Objects, node: &mut Object) -> Result<Claims, Error> {
-        let is_named = node.pointer("/spec/podCIDR").is_some_and(|range| range != "");
+        let is_named = node.pointer("/spec/podCIDR").is_some_and(|range| range != "")
+            || node.pointer("/spec/podCIDRs/0").is_some();
         let given = match given(node) {
             // It is a range of IPv6, or validation refuses it.
             None if is_named => return Ok(Claims::default()),
             Some(address) if is_foreign(address) => return Ok(Claims::default()),
             given => given,
         };
-        let (agreed, taken) = read_allocated(objects).await?;
-        let range = agreed.get().unwrap_or(self.range);
+        let (agreed, declared) = read_ranges(objects).await?;
+        let cidrs = declared.first(agreed.get().unwrap_or(self.range));
+        let ranges = NodeSubnets::of(&cidrs, declared.mask_size());
+        let name = node.metadata.name.clone();
         if let Some(given) = given {
-            let Some(subnet) = range.node_of(given) else { return Ok(Claims::default()) };
-            let compares = match taken.get(&subnet) {
-                Some(owner) if *owner != node.metadata.name => {
-                    return Err(already_allocated(node, owner));
-                }
+            let Some(key) = key_of(&ranges, given) else { return Ok(Claims::default()) };
+            let compares = match owner(objects, &key).await? {
+                Some(owner) if owner != name => return Err(already_allocated(node, &owner)),
                 Some(_) => Vec::new(),
-                None => vec![Compare::absent(key(subnet))],
+                None => vec![Compare::absent(key.clone())],
             };
-            return Ok(Claims { compares, ops: vec![claim(subnet, node)] });
+            return Ok(Claims { compares, ops: vec![Op::put(key, name)] });
         }
-        let random = objects.seams().random.next_u64();
-        let Some(subnet) = free(&taken, random) else { return Ok(Claims::default()) };
-        let text = format!("{}/24", range.node_subnet(subnet));
+        let is_required = node.metadata.annotations.remove(Self::REQUIRED).is_some();
+        let Some((subnets, position)) = find_free(objects, &ranges).await? else {
+            return match is_required {
+                true => Err(Error::denied(node, full(&declared.extend(cidrs), &ranges))),
+                false => Ok(Claims::default()),
+            };
+        };
+        let (text, key) = (subnets.at(position).to_string(), subnets.key(position));
         let spec = node.body.entry("spec").or_insert_with(|| json!({}));
         if let Value::Object(spec) = spec {
             spec.insert("podCIDR".to_owned(), json!(text));
             spec.insert("podCIDRs".to_owned(), json!([text]));
         }
-        let compares = vec![Compare::absent(key(subnet)), agreed.unchanged()];
-        Ok(Claims { compares, ops: vec![claim(subnet, node)] })
+        let compares = vec![Compare::absent(key.clone()), agreed.unchanged()];
+        Ok(Claims { compares, ops: vec![Op::put(key, name)] })
     }
 
     async fn release(&self, objects: &Objects, node: &Object) -> Result<Claims, Error> {
         let Some(given) = given(node).filter(|given| !is_foreign(*given)) else {
             return Ok(Claims::default());
         };
-        let range = AgreedRange::read(objects.store()).await?.get().unwrap_or(self.range);
-        let subnet = range.node_of(given);
-        let ops = subnet.map(|subnet| Op::delete(key(subnet))).into_iter().collect();
-        Ok(Claims { compares: Vec::new(), ops })
+        let (agreed, declared) = read_ranges(objects).await?;
+        let cidrs = declared.first(agreed.get().unwrap_or(self.range));
+        let key = key_of(&NodeSubnets::of(&cidrs, declared.mask_size()), given);
+        Ok(Claims { compares: Vec::new(), ops: key.map(Op::delete).into_iter().collect() })
     }
 }
 
@@ -83,48 +100,92 @@ impl Admission for NodeAddresses {
         objects: &Objects,
         operation: Operation,
         object: &mut Object,
-        _old: Option<&Object>,
+        old: Option<&Object>,
     ) -> Result<Claims, Error> {
-        if object.kind != "Node" || object.api_version != "v1" {
-            return Ok(Claims::default());
-        }
-        match operation {
-            Operation::Create => self.assign(objects, object).await,
-            Operation::Delete => self.release(objects, object).await,
+        match (object.api_version.as_str(), object.kind.as_str(), operation) {
+            ("v1", "Node", Operation::Create) => self.assign(objects, object).await,
+            ("v1", "Node", Operation::Delete) => self.release(objects, object).await,
+            ("v1", "Namespace", Operation::Update) if object.metadata.name == "default" => {
+                cidr_rules::admit_namespace(objects, self.range, object, old).await?;
+                Ok(Claims::default())
+            }
             _ => Ok(Claims::default()),
         }
     }
 }
 
-/// Whether an address is outside of all ranges for clusters. Such an address was chosen and is
-/// managed by the user, and nothing has to be read for it.
+/// Whether no cluster can have an address in its ranges, as with those of simulated nodes. Nothing
+/// has to be read for it.
 fn is_foreign(address: Ipv4Addr) -> bool {
-    !address.is_loopback() && LoopbackRange::containing(address).is_none()
+    !address.is_loopback() && cidr_rules::check_usable(Subnet::new(address, 32)).is_err()
 }
 
-/// Reads the agreed range and the subnets of all nodes concurrently.
-async fn read_allocated(objects: &Objects) -> Result<(AgreedRange, BTreeMap<u8, String>), Error> {
-    let agreed = async { Ok::<_, Error>(AgreedRange::read(objects.store()).await?) };
-    try_join(agreed, taken(objects)).await
+/// A free subnet. The default range is used up first, because agents of earlier releases reach no
+/// other. The others are probed, so that a new node rarely costs a read of the claims of all nodes.
+async fn find_free(
+    objects: &Objects,
+    ranges: &[NodeSubnets],
+) -> Result<Option<(NodeSubnets, u32)>, Error> {
+    let random = &objects.seams().random;
+    let (default, others): (Vec<NodeSubnets>, _) = ranges.iter().partition(|it| it.is_default);
+    for subnets in default {
+        if let Some(position) = free(subnets, &taken(objects, NUMBERED).await?, random.next_u64()) {
+            return Ok(Some((subnets, position)));
+        }
+    }
+    for subnets in others.iter().copied() {
+        let end = subnets.positions().end;
+        let start = LOCAL_NODES.min(end / 2);
+        for _ in 0..PROBES.min(end - start) {
+            let offset = random.next_u64() % u64::from(end - start);
+            let position = start + u32::try_from(offset).unwrap_or(0);
+            if owner(objects, &subnets.key(position)).await?.is_none() {
+                return Ok(Some((subnets, position)));
+            }
+        }
+    }
+    if others.is_empty() {
+        return Ok(None);
+    }
+    let taken = taken(objects, ADDRESSED).await?;
+    Ok(others.into_iter().find_map(|it| Some((it, free(it, &taken, random.next_u64())?))))
 }
 
 /// A random free subnet from the upper half of the free ones. Nodes inside a cluster's own process
 /// take subnets from the bottom up, and nodes that register at the same time would otherwise
 /// collide repeatedly.
-fn free(taken: &BTreeMap<u8, String>, random: u64) -> Option<u8> {
-    let free: Vec<u8> =
-        (0..LoopbackRange::NODES).filter(|subnet| !taken.contains_key(subnet)).collect();
+fn free(subnets: NodeSubnets, taken: &BTreeSet<String>, random: u64) -> Option<u32> {
+    let free: Vec<u32> =
+        subnets.positions().filter(|position| !taken.contains(&subnets.key(*position))).collect();
     let later = &free[free.len() / 2..];
     let choices = u64::try_from(later.len()).ok().filter(|choices| *choices > 0)?;
     later.get(usize::try_from(random % choices).ok()?).copied()
 }
 
-fn key(subnet: u8) -> String {
-    format!("{CLAIMS}{subnet}")
+/// What to do when no subnet is free.
+fn full(cidrs: &ClusterCidrs, ranges: &[NodeSubnets]) -> String {
+    let count: usize = ranges.iter().map(|subnets| subnets.positions().len()).sum();
+    let present = cidrs::text(cidrs.pods());
+    let remedy = match cidrs.is_loopback() {
+        true => cidr_rules::NEEDS_POD_NETWORKS.to_owned(),
+        false => {
+            let examples = (0..8).map(|at| Subnet::new([10, 32 * (7 - at), 0, 0].into(), 11));
+            let mut examples = examples.filter(|it| !cidrs.all().any(|range| range.overlaps(*it)));
+            let further = examples.next().map_or("RANGE".to_owned(), |it| it.to_string());
+            format!(
+                "add a range that your network does not use, as in `kubectl annotate namespace default \
+                 --overwrite {PODS}={present},{further}`"
+            )
+        }
+    };
+    format!(
+        "all {count} subnets of the cluster CIDR {present} are in use: delete a node, or extend it; {remedy}"
+    )
 }
 
-fn claim(subnet: u8, node: &Object) -> Op {
-    Op::put(key(subnet), node.metadata.name.clone())
+/// The key of the claim of the subnet that contains an address.
+fn key_of(ranges: &[NodeSubnets], address: Ipv4Addr) -> Option<String> {
+    ranges.iter().find_map(|subnets| Some(subnets.key(subnets.position_of(address)?)))
 }
 
 /// The first address of a node's range.
@@ -133,12 +194,16 @@ fn given(node: &Object) -> Option<Ipv4Addr> {
     text.split('/').next()?.parse().ok()
 }
 
-/// The node of each subnet in use.
-async fn taken(objects: &Objects) -> Result<BTreeMap<u8, String>, Error> {
-    let found = objects.store().range(RangeRequest::prefix(CLAIMS)).await?;
-    let read = |key: &[u8]| std::str::from_utf8(key.get(CLAIMS.len()..)?).ok()?.parse().ok();
-    let owner = |value: &[u8]| String::from_utf8_lossy(value).into_owned();
-    Ok(found.kvs.iter().filter_map(|kv| Some((read(&kv.key)?, owner(&kv.value)))).collect())
+/// The node that has a claim.
+async fn owner(objects: &Objects, key: &str) -> Result<Option<String>, Error> {
+    let found = objects.store().range(RangeRequest::key(key.to_owned())).await?;
+    Ok(found.kvs.first().map(|kv| String::from_utf8_lossy(&kv.value).into_owned()))
+}
+
+/// The keys of the claims below a prefix.
+async fn taken(objects: &Objects, prefix: &'static str) -> Result<BTreeSet<String>, Error> {
+    let found = objects.store().range(RangeRequest::prefix(prefix)).await?;
+    Ok(found.kvs.iter().map(|kv| String::from_utf8_lossy(&kv.key).into_owned()).collect())
 }
 
 fn already_allocated(node: &Object, owner: &str) -> Error {
@@ -161,6 +226,7 @@ mod tests {
     use quorate_resources::DeleteOptions;
     use quorate_seams::{Seams, spawn};
     use quorate_store::MemoryStore;
+    use std::collections::BTreeMap;
     use std::sync::Arc;
 
     async fn add(objects: &Objects, name: &str, range: Option<&str>) -> Result<String, Error> {
@@ -173,6 +239,10 @@ mod tests {
     #[tokio::test]
     async fn a_malformed_range_is_refused_and_not_replaced() {
         let refused = add(&world(), "a", Some("other")).await.unwrap_err();
+        assert_eq!(refused.causes()[0].path, "spec.podCIDRs[0]");
+        let node = json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": "b" },
+            "spec": { "podCIDRs": ["", "2001:db8::/64"] } });
+        let refused = world().create(Object::from_value(node).unwrap()).await.unwrap_err();
         assert_eq!(refused.causes()[0].path, "spec.podCIDRs[0]");
     }
 
@@ -201,12 +271,13 @@ mod tests {
 
     #[test]
     fn a_free_range_is_found_as_long_as_there_is_one() {
-        let mut taken = BTreeMap::new();
+        let subnets = NodeSubnets::of(&LoopbackRange::new(40).cidrs(), 24)[0];
+        let mut taken = BTreeSet::new();
         for random in 0..u64::from(LoopbackRange::NODES) {
-            let subnet = free(&taken, random * 7).unwrap();
-            assert!(taken.insert(subnet, String::new()).is_none(), "{subnet} was taken");
+            let position = free(subnets, &taken, random * 7).unwrap();
+            assert!(taken.insert(subnets.key(position)), "{position} was taken");
         }
-        assert_eq!(free(&taken, 3), None);
+        assert_eq!(free(subnets, &taken, 3), None);
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

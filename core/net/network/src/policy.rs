@@ -34,8 +34,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-/// More addresses than all pods of a cluster can have, unless a user gives nodes larger ranges.
-const MAX_UNKNOWN: usize = 1 << 15;
+/// The most unknown addresses that the kernel is told of: as many as a node can have.
+const MAX_UNKNOWN: usize = 1 << 16;
+
+/// The annotation of a Node object with the address from which the node checks the network of its pods. No policy
+/// restricts that address.
+pub const CHECK_ADDRESS: &str = "quorate.dev/network-check-address";
 
 /// An allowed combination of peers and ports.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,7 +100,7 @@ impl PolicyTable {
                 differs(change, &seen)
             }
             ("", "Namespace") => differs(change, &["/metadata/labels"]),
-            ("", "Node") => differs(change, &["/status/addresses", "/spec/podCIDR"]),
+            ("", "Node") => differs(change, &["/status/addresses", "/spec/podCIDR", CHECK_ADDRESS]),
             _ => false,
         }
     }
@@ -124,15 +128,21 @@ impl PolicyTable {
     }
 
     /// The addresses of pods with restricted ingress, and of those whose egress is restricted or
-    /// may be.
-    pub(crate) fn restricted(&self) -> [BTreeSet<Ipv4Addr>; 2] {
+    /// may be. `here` has the addresses of this machine: in a large cluster, unknown addresses of
+    /// other machines are left out, whose own rules see their connections first.
+    pub(crate) fn restricted(&self, here: &BTreeSet<Ipv4Addr>) -> [BTreeSet<Ipv4Addr>; 2] {
         let among = |direction: fn(&PodPolicy) -> &Direction| {
             let is_among =
                 |pod: &ObjectKey| self.pods.get(pod).is_some_and(|it| direction(it).is_some());
             self.addresses.iter().filter(|(_, pod)| is_among(pod)).map(|(ip, _)| *ip).collect()
         };
         let mut egress: BTreeSet<Ipv4Addr> = among(|policy| &policy.egress);
-        let unknown = self.unknown.iter();
+        // A node's own address comes before those of its pods.
+        let is_here = |(first, _): &(Ipv4Addr, Ipv4Addr)| {
+            self.nodes.range(..*first).next_back().is_some_and(|node| here.contains(node))
+        };
+        let (near, far): (Vec<_>, Vec<_>) = self.unknown.iter().partition(is_here);
+        let unknown = near.into_iter().chain(far);
         let unknown = unknown.flat_map(|(first, last)| first.to_bits()..=last.to_bits());
         egress.extend(unknown.take(MAX_UNKNOWN).map(Ipv4Addr::from_bits));
         [among(|policy| &policy.ingress), egress]
@@ -179,6 +189,7 @@ fn differs(change: &CacheChange, parts: &[&str]) -> bool {
     let labels = |object: &Object| object.metadata.labels.clone();
     parts.iter().any(|part| match *part {
         "/metadata/labels" => labels(old) != labels(new),
+        CHECK_ADDRESS => old.metadata.annotations.get(*part) != new.metadata.annotations.get(*part),
         part => old.pointer(part) != new.pointer(part),
     })
 }

@@ -14,6 +14,7 @@
 
 use crate::range_lock::RangeLock;
 use crate::{Error, RangeRegistry};
+use quorate_pod_network::ClusterCidrs;
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
@@ -90,6 +91,18 @@ impl ClusterRange {
         let range = Self { net, octet };
         let possible = range.is_loopback() || range.is_private();
         (possible && (FIRST..=LAST).contains(&octet)).then_some(range)
+    }
+
+    /// The range with the first two octets of an address.
+    pub(crate) fn of(address: Ipv4Addr) -> Self {
+        let [net, octet, _, _] = address.octets();
+        Self { net, octet }
+    }
+
+    /// The halves of the range: the default ranges of pods and Services.
+    #[must_use]
+    pub fn cidrs(self) -> ClusterCidrs {
+        ClusterCidrs::around(self.node_subnet(0))
     }
 
     /// The second octet.

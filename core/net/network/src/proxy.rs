@@ -4,7 +4,8 @@
 use crate::backend::{Backends, Connection};
 use crate::connection_limit::{AddressShare, ConnectionLimit, ConnectionPermit};
 use crate::keep_alive::keep_alive;
-use crate::listen::bind_when_free;
+use crate::listeners::{Listeners, Port, listen};
+use crate::machine::is_local;
 use crate::nftables::{self, TableUpdate};
 use crate::policy::{PolicyTable, PolicyWatch};
 use crate::refusals::{Refusals, report};
@@ -17,10 +18,9 @@ use quorate_reconcile::{Cache, EventRecorder, EventType};
 use quorate_resources::{Object, Objects};
 use quorate_seams::{Seams, Task, TaskSet, spawn, timeout};
 use rustix::net::sockopt::set_tcp_nodelay;
-use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
+use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd;
 use std::pin::pin;
 use std::sync::Arc;
@@ -70,7 +70,8 @@ pub enum ProxyMode {
     /// does the rest.
     #[default]
     Nftables,
-    /// This process forwards everything.
+    /// This process forwards everything. It listens on the ports of Services themselves, which
+    /// other programs of the machine then cannot bind on all addresses.
     Userspace,
 }
 
@@ -147,6 +148,7 @@ impl Proxy {
         options: ProxyOptions,
     ) -> Self {
         let shared = Arc::new(Shared::new(seams, options));
+        let declared = Arc::clone(&policies);
         let mut policies = PolicyWatch::new(policies, Arc::clone(&shared.seams.clock));
         // Before any connection is accepted.
         shared.set_policies(policies.table());
@@ -159,16 +161,19 @@ impl Proxy {
         };
         let (tell, updates) = unbounded_channel();
         let kernel = match mode {
-            ProxyMode::Nftables => spawn(nftables::follow(Arc::clone(&shared), updates)),
-            ProxyMode::Userspace => spawn(nftables::yield_to_proxy(updates)),
+            ProxyMode::Nftables => spawn(nftables::follow(Arc::clone(&shared), declared, updates)),
+            ProxyMode::Userspace => {
+                shared.listeners.services.send_replace(Some(Port::Own));
+                spawn(nftables::yield_to_proxy(declared, updates))
+            }
         };
         let follower = spawn(follow(cache, Arc::clone(&shared), tell));
         let _policies = spawn(follow_policies);
         Self { shared, _policies, _kernel: kernel, _follower: follower, _events: None }
     }
 
-    /// Also writes an event for each Service on whose address this process is not permitted to
-    /// listen.
+    /// Also writes an event for each Service on whose address this process cannot listen, because
+    /// it lacks the right or another program has the port.
     #[must_use]
     pub fn with_events(self, cache: Arc<Cache>, objects: Objects) -> Self {
         let events = EventRecorder::start("service-proxy", Arc::clone(&cache), objects);
@@ -236,17 +241,16 @@ impl Proxy {
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) seams: Seams,
-    options: ProxyOptions,
+    pub(crate) options: ProxyOptions,
     pub(crate) counters: Counters,
     pub(crate) traffic: ServiceTraffic,
     pub(crate) connection_limit: ConnectionLimit,
     pipes: Pipes,
     pub(crate) policies: watch::Sender<Arc<PolicyTable>>,
-    /// The addresses on which somebody else on this machine listens.
-    pub(crate) occupied: watch::Sender<BTreeSet<Frontend>>,
+    pub(crate) listeners: Listeners,
     /// The number of Service ports that the kernel serves.
     pub(crate) in_kernel: AtomicUsize,
-    refusals: Refusals,
+    pub(crate) refusals: Refusals,
 }
 
 impl Shared {
@@ -260,7 +264,7 @@ impl Shared {
             pipes: Pipes::new(connection_limit.all() / 32),
             connection_limit,
             policies: watch::Sender::default(),
-            occupied: watch::Sender::default(),
+            listeners: Listeners::default(),
             in_kernel: AtomicUsize::default(),
             refusals: Refusals::default(),
         }
@@ -322,8 +326,7 @@ async fn follow(cache: Arc<Cache>, shared: Arc<Shared>, kernel: UnboundedSender<
     let connections = Arc::new(TaskSet::new());
     let mut served: BTreeMap<Frontend, Served> = BTreeMap::new();
     let (snapshot, mut changes) = cache.subscribe();
-    let here = |ip: IpAddr| UdpSocket::bind((ip, 0)).is_ok();
-    let (mut table, mut changed) = LiveTable::read(&snapshot, here);
+    let (mut table, mut changed) = LiveTable::read(&snapshot, is_local);
     let mut is_whole = is_listed(&snapshot);
     // If the last kind to be listed has no objects, no change announces that the listing is
     // complete.
@@ -339,13 +342,16 @@ async fn follow(cache: Arc<Cache>, shared: Arc<Shared>, kernel: UnboundedSender<
             };
             let one = served.entry(*frontend).or_insert_with(|| {
                 let backends = Arc::new(Backends::default());
-                let (backends_too, shared) = (backends.clone(), shared.clone());
-                let _serving = match frontend.protocol {
-                    Protocol::Tcp => {
-                        spawn(accept(frontend.address, backends_too, shared, connections.clone()))
-                    }
-                    Protocol::Udp => spawn(udp::serve(frontend.address, backends_too, shared)),
-                };
+                let is_redirectable = backing.is_cluster_ip && !frontend.address.ip().is_loopback();
+                let (backends_too, shared, connections) =
+                    (backends.clone(), shared.clone(), connections.clone());
+                let _serving = spawn(serve_frontend(
+                    *frontend,
+                    is_redirectable,
+                    backends_too,
+                    shared,
+                    connections,
+                ));
                 Served { backends, _serving }
             });
             one.backends.replace(backing);
@@ -377,39 +383,44 @@ async fn follow(cache: Arc<Cache>, shared: Arc<Shared>, kernel: UnboundedSender<
     }
 }
 
-/// An address on which somebody else listens, for as long as this value exists.
-struct Occupied<'s> {
-    shared: &'s Shared,
-    frontend: Frontend,
-}
-
-impl<'s> Occupied<'s> {
-    fn new(shared: &'s Shared, frontend: Frontend) -> Self {
-        shared.occupied.send_modify(|all| {
-            all.insert(frontend);
-        });
-        Self { shared, frontend }
-    }
-}
-
-impl Drop for Occupied<'_> {
-    fn drop(&mut self) {
-        self.shared.occupied.send_modify(|all| {
-            all.remove(&self.frontend);
-        });
+/// Serves a frontend on its own port or, if it is redirectable, where the kernel's rules need it.
+async fn serve_frontend(
+    Frontend { protocol, address }: Frontend,
+    is_redirectable: bool,
+    backends: Arc<Backends>,
+    shared: Arc<Shared>,
+    connections: Arc<TaskSet>,
+) {
+    let mut wanted = shared.listeners.services.subscribe();
+    loop {
+        let port = if is_redirectable { *wanted.borrow_and_update() } else { Some(Port::Own) };
+        let (backends, shared, connections) =
+            (backends.clone(), shared.clone(), connections.clone());
+        let serving = async move {
+            match (port, protocol) {
+                (None, _) => std::future::pending().await,
+                (Some(port), Protocol::Tcp) => {
+                    accept(address, port, backends, shared, connections).await;
+                }
+                (Some(port), Protocol::Udp) => udp::serve(address, port, backends, shared).await,
+            }
+        };
+        tokio::select! {
+            () = serving => {}
+            _ = wanted.changed(), if is_redirectable => {}
+        }
     }
 }
 
 async fn accept(
     address: SocketAddr,
+    port: Port,
     backends: Arc<Backends>,
     shared: Arc<Shared>,
     connections: Arc<TaskSet>,
 ) {
-    let (listener, flow) = (
-        bind(Protocol::Tcp, address, &shared, TcpListener::bind).await,
-        shared.traffic.at(address),
-    );
+    let (listener, _notice) = listen::<TcpListener>(address, port, &shared).await;
+    let flow = shared.traffic.at(address);
     // Accepted connections inherit these options.
     prepare(&listener);
     let share = AddressShare::default();
@@ -448,30 +459,6 @@ pub(crate) fn origin(from: SocketAddr, to: io::Result<SocketAddr>) -> IpAddr {
         Ok(to) if to.ip() == from.ip() => Ipv4Addr::LOCALHOST.into(),
         _ => from.ip(),
     }
-}
-
-/// Binds an address as soon as that is possible.
-pub(crate) async fn bind<T, Bound: Future<Output = io::Result<T>>>(
-    protocol: Protocol,
-    address: SocketAddr,
-    shared: &Shared,
-    bind: impl Fn(SocketAddr) -> Bound,
-) -> T {
-    let mut occupied = None;
-    let refused = |error: io::Error| {
-        tracing::warn!(%address, %error, "cannot listen on the address of a Service, retrying");
-        match error.kind() {
-            io::ErrorKind::PermissionDenied => shared.refusals.record(address),
-            io::ErrorKind::AddrInUse => {
-                occupied = Some(Occupied::new(shared, Frontend { protocol, address }));
-            }
-            _ => {}
-        }
-    };
-    let retry = shared.options.bind_retry;
-    let bound = bind_when_free(|| bind(address), &shared.seams.clock, retry, refused).await;
-    drop(occupied);
-    bound
 }
 
 /// Serves one connection. No data is sent before a pod has accepted, so trying another pod is safe.
@@ -523,6 +510,7 @@ mod tests {
     use super::*;
     use crate::table::Backing;
     use quorate_seams::unused_loopback;
+    use std::collections::BTreeSet;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::task::yield_now;
 
@@ -530,7 +518,7 @@ mod tests {
     fn lead(address: SocketAddr, pod: &TcpListener, shared: &Arc<Shared>) -> Task<()> {
         let (backends, pods) = (Backends::default(), BTreeSet::from([pod.local_addr().unwrap()]));
         backends.replace(&Backing { pods, ..Backing::default() });
-        spawn(accept(address, Arc::new(backends), Arc::clone(shared), Arc::default()))
+        spawn(accept(address, Port::Own, Arc::new(backends), Arc::clone(shared), Arc::default()))
     }
 
     async fn pod() -> TcpListener {

@@ -224,6 +224,15 @@ impl RangeRegistry {
         }
     }
 
+    /// Removes the entries of a data directory that this user may remove.
+    pub fn leave(&self, data_dir: &Path) {
+        for (path, entry) in self.files() {
+            if entry.owner.data_dir().starts_with(data_dir) {
+                let _ = fs::remove_file(path);
+            }
+        }
+    }
+
     fn create_dir(&self) -> io::Result<()> {
         if !self.dir.exists() {
             fs::create_dir_all(&self.dir)?;
@@ -372,6 +381,10 @@ mod tests {
         assert!(registry.is_free(range.private().next().unwrap_or(range)));
         assert_eq!(claim(&registry, &second, Some(range)).await.range(), range);
         assert_eq!(registry.entries().len(), 1, "a directory has one range");
+        registry.leave(first.data_dir());
+        assert_eq!(registry.entries().len(), 1);
+        registry.leave(second.data_dir());
+        assert_eq!(registry.entries(), []);
     }
 
     #[tokio::test]

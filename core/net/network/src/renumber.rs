@@ -3,7 +3,7 @@
 //! An address keeps its position: `127.16.130.7` becomes `127.20.130.7`. So no two objects can end
 //! up with the same address, and repeating an interrupted move completes it.
 
-use crate::{ClusterRange, admission};
+use crate::{ClusterRange, DeclaredCidrs, admission};
 use quorate_resources::{Error, GroupKind, Object, Objects, decode_stored};
 use quorate_store::{Compare, KeyValue, RangeRequest, SharedStore, Txn};
 use serde_json::Value;
@@ -21,7 +21,7 @@ const ADDRESS_FIELDS: [(&str, &str, &[&str]); 4] = [
 const ATTEMPTS: u32 = 20;
 
 /// Moves the addresses of Services, nodes, pods and endpoints from one range to the same positions
-/// in another.
+/// in another. A cluster whose ranges were chosen or extended keeps its addresses.
 ///
 /// # Errors
 /// The store does not answer, or has an invalid object. Objects that were already moved stay moved.
@@ -30,6 +30,9 @@ pub async fn renumber(
     from: ClusterRange,
     to: ClusterRange,
 ) -> Result<(), Error> {
+    if DeclaredCidrs::load(objects).await?.is_fixed() {
+        return Ok(());
+    }
     admission::renumber_claims(objects.store(), from, to).await?;
     for (group, kind, parts) in ADDRESS_FIELDS {
         let info = objects.registry().require(&GroupKind::new(group, kind))?;

@@ -80,6 +80,11 @@ pub struct Backing {
     /// The clients that may connect (`loadBalancerSourceRanges`), besides this machine itself;
     /// `None` for all.
     pub sources: Option<Ranges>,
+    /// Whether the frontend is at the Service's own address, and not at one of the machine.
+    pub(crate) is_cluster_ip: bool,
+    /// Whether this is the Service of the API. Its clients should not notice a server that has
+    /// failed, and only the proxy tries another one.
+    pub(crate) is_api: bool,
 }
 
 /// Everything that the proxy of one machine serves.
@@ -140,11 +145,17 @@ fn of_service(
 ) -> Vec<(Frontend, Backing)> {
     let (key, mut all) = (service.object.key(), Vec::new());
     let Some(spec) = &service.spec else { return all };
+    let cluster_ip = spec.cluster_ip.as_ref().and_then(|ip| ip.parse::<IpAddr>().ok());
+    let is_api = key.name == "kubernetes" && key.namespace.as_deref() == Some("default");
     for port in spec.ports.iter().flatten() {
         for ServiceFrontend { frontend, local, balanced } in frontends_of(spec, port, here, nodes) {
             let pods = slices.pods(&key, port, local.then_some(nodes));
             let sources = if balanced { sources(spec) } else { None };
-            all.push((frontend, Backing { pods, affinity: affinity(spec), sources }));
+            let is_cluster_ip = cluster_ip == Some(frontend.address.ip());
+            all.push((
+                frontend,
+                Backing { pods, affinity: affinity(spec), sources, is_cluster_ip, is_api },
+            ));
         }
     }
     all
@@ -170,7 +181,9 @@ fn of_port(
     here: &dyn Fn(IpAddr) -> bool,
     nodes: &Nodes,
 ) -> Vec<(Frontend, Backing)> {
-    let Some(node) = nodes.get(&port.node) else { return Vec::new() };
+    let Some(node) = nodes.get(&port.node).filter(|_| !port.shares_network(here)) else {
+        return Vec::new();
+    };
     let asked = port.host.map_or_else(|| vec![*node, Ipv4Addr::LOCALHOST.into()], |it| vec![it]);
     let serve = |ip: IpAddr| {
         let frontend =

@@ -9,7 +9,8 @@
 
 use crate::backend::{Backends, Connection};
 use crate::connection_limit::{AddressShare, ConnectionPermit};
-use crate::proxy::{ERROR_BACKOFF, Shared, bind, origin};
+use crate::listeners::{Port, listen};
+use crate::proxy::{ERROR_BACKOFF, Shared, origin};
 use crate::table::Protocol;
 use crate::traffic::{Flow, Forwarded};
 use quorate_seams::{Monotonic, TaskSet, timeout};
@@ -34,22 +35,31 @@ const BUFFER_BYTES: usize = 1 << 16;
 const BATCH_SIZE: usize = 64;
 
 /// Serves an address until the future is dropped.
-pub(crate) async fn serve(address: SocketAddr, backends: Arc<Backends>, shared: Arc<Shared>) {
-    serve_at_most(MAX_SESSIONS, address, backends, shared).await;
+pub(crate) async fn serve(
+    address: SocketAddr,
+    port: Port,
+    backends: Arc<Backends>,
+    shared: Arc<Shared>,
+) {
+    serve_at_most(MAX_SESSIONS, address, port, backends, shared).await;
 }
 
 /// The same with another limit on the number of clients.
 async fn serve_at_most(
     most: usize,
     address: SocketAddr,
+    port: Port,
     backends: Arc<Backends>,
     shared: Arc<Shared>,
 ) {
-    let socket = Arc::new(bind(Protocol::Udp, address, &shared, UdpSocket::bind).await);
+    let (socket, notice) = listen::<UdpSocket>(address, port, &shared).await;
+    let (socket, shared) = (Arc::new(socket), Arc::clone(&shared));
     let (flow, answering) = (shared.traffic.at(address), TaskSet::new());
     let (sessions, share) = (BTreeMap::new(), AddressShare::default());
     let mut relay =
         Relay { most, address, socket, backends, shared, flow, answering, sessions, share };
+    // Dropped before the socket, whose port the next socket for this address may get.
+    let _notice = notice;
     loop {
         let result = match relay.socket.readable().await {
             Ok(()) => relay.round().await,
@@ -287,7 +297,7 @@ mod tests {
         backends.replace(&Backing { pods: BTreeSet::from([a]), ..Backing::default() });
         let service = unused_loopback(1).unwrap()[0];
         let shared = Arc::new(Shared::new(Seams::system(), Default::default()));
-        let _serving = spawn(serve_at_most(2, service, backends, shared.clone()));
+        let _serving = spawn(serve_at_most(2, service, Port::Own, backends, shared.clone()));
         let oldest = first(service, &shared).await;
         let kept = connect(service).await.unwrap();
         assert_eq!(asked(&kept, "1").await, "a1");
@@ -309,7 +319,8 @@ mod tests {
         backends.replace(&backing);
         let service = unused_loopback(1).unwrap()[0];
         let shared = Arc::new(Shared::new(Seams::system(), Default::default()));
-        let _serving = spawn(serve_at_most(1, service, backends.clone(), shared.clone()));
+        let _serving =
+            spawn(serve_at_most(1, service, Port::Own, backends.clone(), shared.clone()));
         let client = first(service, &shared).await;
         assert_eq!(asked(&client, "1").await, "a1");
         backends.replace(&Backing::default());
@@ -333,7 +344,7 @@ mod tests {
         replace(&[a]);
         let service = unused_loopback(1).unwrap()[0];
         let shared = Arc::new(Shared::new(Seams::system(), Default::default()));
-        let _serving = spawn(serve(service, backends.clone(), shared.clone()));
+        let _serving = spawn(serve(service, Port::Own, backends.clone(), shared.clone()));
         let client = first(service, &shared).await;
         assert_eq!(asked(&client, "1").await, "a1");
         replace(&[a, b]);

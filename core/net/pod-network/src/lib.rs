@@ -1,7 +1,7 @@
 //! A network namespace for every pod, a bridge that connects them, and routes to the pods of other machines.
 //!
-//! The node agent uses this crate. Everything goes through netlink; no program such as `ip` or `nft` is needed. The
-//! process needs the capabilities `CAP_NET_ADMIN` and `CAP_SYS_ADMIN`.
+//! The node agent uses this crate. Everything goes through netlink; no program such as `ip` or `nft` is needed, except
+//! those of a [`firewall`] that cannot be changed otherwise. The process needs the capabilities `CAP_NET_ADMIN` and `CAP_SYS_ADMIN`.
 //!
 //! ```text
 //! pod's namespace                          this machine                              other machines
@@ -30,15 +30,22 @@
 //! assert_eq!(pods.to_string(), "10.20.1.0/24");
 //! ```
 
+mod cidrs;
 mod error;
+mod features;
 mod filter;
+pub mod firewall;
+mod forwarding;
 mod guard;
 mod kernel;
 mod link;
 mod message;
+mod monitor;
+mod namespace;
 mod network;
 mod next_hop;
 mod nftables;
+mod own_table;
 mod restrict;
 mod route;
 mod services;
@@ -46,14 +53,19 @@ mod socket;
 mod subnet;
 mod sysctl;
 mod tunnel;
+mod uplink;
 mod wireguard;
 
+pub use cidrs::ClusterCidrs;
 pub use error::Error;
+pub use features::KernelFeature;
+pub use monitor::Monitor;
+pub use namespace::Namespace;
 pub use network::PodNetwork;
 #[expect(deprecated, reason = "the former name stays")]
 pub use next_hop::{NextHop, Way};
 pub use restrict::{Exception, Restrictions};
-pub use services::{Endpoints, ServicePort, ServiceRules};
+pub use services::{DnsRedirect, Endpoints, ServicePort, ServiceRules};
 pub use subnet::Subnet;
 pub use tunnel::Tunnel;
 pub use wireguard::{WireGuard, WireGuardPeer};

@@ -131,6 +131,12 @@ pub(crate) fn part(bytes: &[u8], wanted: u16) -> Option<&[u8]> {
     attributes(bytes).find(|(kind, _)| *kind == wanted).map(|(_, value)| value)
 }
 
+/// The null-terminated string in the first attribute of a type; empty if there is none.
+pub(crate) fn text(bytes: &[u8], wanted: u16) -> String {
+    let text = part(bytes, wanted).and_then(|it| it.split(|byte| *byte == 0).next());
+    String::from_utf8_lossy(text.unwrap_or_default()).into_owned()
+}
+
 /// `N` bytes at an offset, if there are that many.
 pub(crate) fn array<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..at + N)?.try_into().ok()

@@ -106,13 +106,13 @@ pub(crate) fn compare(of: &mut Attributes<'_>, is: Is, value: &[u8]) {
 }
 
 /// Keeps only these bits of register 1.
-pub(crate) fn mask(of: &mut Attributes<'_>, bits: [u8; 4]) {
+pub(crate) fn mask<const N: usize>(of: &mut Attributes<'_>, bits: [u8; N]) {
     expression(of, "bitwise", |of| {
-        for (kind, value) in [(1, 1), (2, 1), (3, 4)] {
+        for (kind, value) in [(1, 1), (2, 1), (3, u32::try_from(N).unwrap_or(u32::MAX))] {
             big(of, kind, value);
         }
         of.nest(4, |of| of.put(1, &bits));
-        of.nest(5, |of| of.put(1, &[0; 4]));
+        of.nest(5, |of| of.put(1, &[0; N]));
     });
 }
 

@@ -90,7 +90,7 @@ pub(crate) fn holder(socket: &Socket, address: Ipv4Addr) -> io::Result<Option<u3
 }
 
 /// The addresses of this machine, each with its interface.
-fn all_addresses(socket: &Socket) -> io::Result<Vec<(u32, Ipv4Addr)>> {
+pub(crate) fn all_addresses(socket: &Socket) -> io::Result<Vec<(u32, Ipv4Addr)>> {
     let mut found = Vec::new();
     let all =
         Batch::default().add(RTM_GETADDR, NLM_F_DUMP, &[AF_INET, 0, 0, 0, 0, 0, 0, 0], |_| {});
@@ -164,7 +164,8 @@ pub(crate) fn all(socket: &Socket) -> io::Result<Vec<Route>> {
     Ok(routes)
 }
 
-fn read(body: &[u8]) -> Option<Route> {
+/// The route in a message.
+pub(crate) fn read(body: &[u8]) -> Option<Route> {
     let [_, prefix, _, _, _, protocol, _, kind] = array::<8>(body, 0)?;
     let value = |wanted| {
         let mut parts = attributes(body.get(ROUTE..).unwrap_or_default());

@@ -9,14 +9,17 @@
 //!   services   protocol . address . port           : goto one-of-3
 //!   endpoints  protocol . address . port . number  : pod . port
 //!   one-of-3   a random number below 3, the pod with it, DNAT
+//!   redirects  protocol . address . port           : address . another port
 //! ```
 //!
 //! With session affinity, a third map holds the clients of a Service and the pod that each of them has.
 //!
 //! Invariants:
-//! - Connections to anything that is not in the map reach whoever listens on the address of the Service.
+//! - Connections that are not forwarded to a pod are redirected to the port on which the proxy listens. Without a
+//!   redirection they reach whoever listens on the very address of the Service, and nobody else (see `shield`).
+//! - A pod that calls another one keeps its address (see `detour`).
 //! - A change of a Service is atomic, unless it affects a thousand of its pods. Open connections stay as they are.
-//!   A first packet that is passing the rules at that instant may match none, and then reaches that listener, too.
+//!   A first packet that is passing the rules at that instant may match none, and then reaches the proxy, too.
 //! - A response that is not translated back, because it comes too late for its connection, is dropped: the client would
 //!   answer it by a reset, which ends the connection.
 //! - One process owns the table at a time. From Linux 6.9 on, the kernel refuses changes by others.
@@ -25,22 +28,30 @@
 
 mod chains;
 mod claim;
+mod detour;
+mod dns;
 mod flows;
 mod known;
 mod machine;
+mod redirects;
 mod rules;
 mod sets;
+mod shield;
 
-use crate::filter::Net;
+use crate::kernel::AF_INET;
 use crate::message::Batch;
+use crate::network::BRIDGE;
 use crate::nftables::transaction;
-use crate::socket::Socket;
-use crate::{Error, Subnet};
-pub(crate) use claim::clear;
+use crate::socket::{Socket, unless};
+use crate::{ClusterCidrs, Error, Subnet};
 use claim::{Claim, remove};
+use detour::{BRIDGES, Detour};
+pub use dns::DnsRedirect;
 use known::{Change, Known};
 use machine::Machine;
+use rules::Layout;
 use rustix::io::Errno;
+pub(crate) use shield::shield;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -48,7 +59,8 @@ use std::time::Duration;
 
 /// Messages of about this size, in bytes, go into one transaction. Every socket may send three times as much.
 const TRANSACTION_BYTES: usize = 64 * 1024;
-/// The number of UDP among the IP protocols.
+/// The numbers of TCP and UDP among the IP protocols.
+const TCP: u8 = 6;
 const UDP: u8 = 17;
 
 /// A port of a Service at one of its addresses.
@@ -70,13 +82,16 @@ pub struct Endpoints {
     pub pods: BTreeSet<SocketAddrV4>,
     /// Session affinity: how long a client keeps its pod. `None` if each connection may go to another one.
     pub affinity: Option<Duration>,
+    /// Whether connections are forwarded only if they come from a pod and keep its address. Others are left to the
+    /// proxy. This is for endpoints that judge callers by their addresses, or that are not pods.
+    pub only_for_pods: bool,
 }
 
 impl Endpoints {
     /// These pods, with or without session affinity.
     #[must_use]
     pub fn new(pods: BTreeSet<SocketAddrV4>, affinity: Option<Duration>) -> Self {
-        Self { pods, affinity }
+        Self { pods, affinity, only_for_pods: false }
     }
 }
 
@@ -85,45 +100,71 @@ impl Endpoints {
 #[derive(Debug)]
 pub struct ServiceRules {
     socket: Socket,
-    table: String,
+    layout: Layout,
     claim: Claim,
-    net: Net,
+    detour: Option<Detour>,
     machine: Machine,
     /// Addresses of this machine, outside the cluster's range, at which Services are or were reached.
     outer: BTreeSet<Ipv4Addr>,
     known: Known,
     passed_over: BTreeSet<Ipv4Addr>,
+    redirects: BTreeMap<ServicePort, u16>,
+    /// The redirections that the next update makes.
+    next_redirects: Option<BTreeMap<ServicePort, u16>>,
     /// Whether the table has the rules of this process, and no longer those of a former one.
     is_synced: bool,
 }
 
 impl ServiceRules {
+    /// Like [`Self::open_in`], for a cluster with the default ranges in this /16.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn open(range: Subnet) -> Result<Option<Self>, Error> {
+        Self::open_in(&ClusterCidrs::around(range.first()))
+    }
+
     /// Creates an empty table, or takes over the table of a process that has ended: its rules stay in force until the
-    /// first update. `range` is that of the cluster. Returns `None` if its pods have no network on this machine.
+    /// first update. Returns `None` if the cluster's pods have no network on this machine.
     ///
     /// # Errors
     /// The kernel refuses. If permission is denied, another process may own the table.
-    pub fn open(range: Subnet) -> Result<Option<Self>, Error> {
-        let net = net(range);
+    pub fn open_in(cidrs: &ClusterCidrs) -> Result<Option<Self>, Error> {
         let open = || -> io::Result<Option<Self>> {
-            let Some(machine) = Machine::read(&Machine::default(), net, &BTreeSet::new())? else {
-                return Ok(None);
-            };
-            let (socket, table) = (Socket::filter()?, name(net));
-            let claim = Claim::take(&socket, &table)?;
+            let (bridge, links) = (bridge(cidrs), Socket::route()?);
+            let Some(index) = links.index(&bridge)? else { return Ok(None) };
+            let mut machine = Machine::default();
+            machine.hardware = machine::hardware(&links, index)?;
+            let (socket, table) = (Socket::filter()?, name(&bridge));
+            let claim = Claim::take(&socket, AF_INET, &table)?;
+            let detour = Detour::open(&socket, &bridge, cidrs.pods(), machine.hardware);
             Ok(Some(Self {
                 socket,
-                table,
+                layout: Layout {
+                    table,
+                    bridge,
+                    cidrs: cidrs.clone(),
+                    has_detour: detour.is_some(),
+                },
                 claim,
-                net,
+                detour,
                 machine,
                 outer: BTreeSet::new(),
                 known: Known::default(),
                 passed_over: BTreeSet::new(),
+                redirects: BTreeMap::new(),
+                next_redirects: None,
                 is_synced: false,
             }))
         };
         open().map_err(Error::doing("creating nftables rules for Services"))
+    }
+
+    /// Whether a pod keeps its address when it calls a pod of the same machine. That needs a kernel with nftables for
+    /// bridges.
+    #[must_use]
+    pub fn keeps_sources(&self) -> bool {
+        self.layout.has_detour
     }
 
     /// Whether rules of a process that has ended are still in force. The first update replaces them all.
@@ -137,22 +178,43 @@ impl ServiceRules {
     /// # Errors
     /// The kernel refuses.
     pub fn remove(self) -> Result<(), Error> {
-        let removed = remove(&self.socket, &self.table);
-        removed.map_err(Error::doing("removing the nftables rules for Services"))
+        self.remove_tables().map_err(Error::doing("removing the nftables rules for Services"))
     }
 
-    /// Removes the rules that a process has left behind for the cluster with this range.
+    fn remove_tables(&self) -> io::Result<()> {
+        remove(&self.socket, AF_INET, &self.layout.table)?;
+        match self.detour {
+            Some(_) => remove(&self.socket, BRIDGES, &detour::name(&self.layout.bridge)),
+            None => Ok(()),
+        }
+    }
+
+    /// Like [`Self::remove_abandoned_in`], for a cluster with the default ranges in this /16.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn remove_abandoned(range: Subnet) -> Result<(), Error> {
+        Self::remove_abandoned_in(&ClusterCidrs::around(range.first()))
+    }
+
+    /// Removes the rules that a process has left behind for the cluster with these ranges.
     ///
     /// # Errors
     /// The kernel refuses, for example because another process owns the rules.
-    pub fn remove_abandoned(range: Subnet) -> Result<(), Error> {
-        clear(&name(net(range)))
+    pub fn remove_abandoned_in(cidrs: &ClusterCidrs) -> Result<(), Error> {
+        clear_services(&bridge(cidrs))
             .map_err(Error::doing("removing former nftables rules for Services"))
     }
 
+    /// Replaces all redirections with the next update. Connections to each of these ports that are not forwarded to a
+    /// pod go to the other port, at the same address.
+    pub fn redirect(&mut self, ports: BTreeMap<ServicePort, u16>) {
+        self.next_redirects = Some(ports);
+    }
+
     /// Replaces the endpoints of these ports. A port without pods is no longer served. Other ports stay as they are, at
-    /// no cost. The rules skip connections of pods that are `passed_over`: these reach whoever listens on the address
-    /// of the Service. After an error the rules are gone, and this value cannot be used any more.
+    /// no cost. The rules skip connections of pods that are `passed_over`: these are left to the proxy.
+    /// After an error the rules are gone, and this value cannot be used any more.
     ///
     /// # Errors
     /// The kernel refuses, or the network of the pods is gone. [`Error::Outdated`] if the rules could not be removed.
@@ -168,7 +230,7 @@ impl ServiceRules {
     /// Removes the rules after an error, because nobody would keep them up to date. Connections then reach whoever
     /// listens on the addresses of Services.
     fn give_up(&self, doing: &str, error: io::Error) -> Error {
-        match remove(&self.socket, &self.table) {
+        match remove(&self.socket, AF_INET, &self.layout.table) {
             Ok(()) => Error::doing(doing)(error),
             Err(_) => Error::Outdated { source: error },
         }
@@ -188,7 +250,7 @@ impl ServiceRules {
         if !self.is_synced {
             return Ok(BTreeMap::new());
         }
-        let counted = sets::connections(&self.socket, &self.table);
+        let counted = sets::connections(&self.socket, &self.layout.table);
         counted.map_err(|error| self.give_up("reading the counters of Services", error))
     }
 
@@ -205,14 +267,17 @@ impl ServiceRules {
             [(&self.passed_over - passed_over, false), (passed_over - &self.passed_over, true)]
         {
             for pod in pods {
-                batch = rules::pass_over(batch, &self.table, pod, there);
+                batch = rules::pass_over(batch, &self.layout.table, pod, there);
                 batch = self.carry_out(batch, least.max(TRANSACTION_BYTES))?;
             }
         }
         self.passed_over.clone_from(passed_over);
 
-        let mut lost = BTreeSet::new();
+        let (mut lost, nobody) = (BTreeSet::new(), Endpoints::default());
+        batch = self.replace_redirects(batch, least.max(TRANSACTION_BYTES), &mut lost)?;
         for (port, endpoints) in changed {
+            let endpoints =
+                if endpoints.only_for_pods && !self.keeps_sources() { &nobody } else { endpoints };
             for change in self.known.set(*port, endpoints) {
                 if let Change::Pod { pod, there: false, .. } = change
                     && port.protocol == UDP
@@ -220,19 +285,19 @@ impl ServiceRules {
                 {
                     lost.insert((*port, pod));
                 }
-                batch = rules::write(batch, &self.table, change);
+                batch = rules::write(batch, &self.layout.table, change);
                 batch = self.carry_out(batch, least.max(2 * TRANSACTION_BYTES))?;
             }
             batch = self.carry_out(batch, least.max(TRANSACTION_BYTES))?;
         }
         for change in self.known.tidy() {
-            batch = rules::write(batch, &self.table, change);
+            batch = rules::write(batch, &self.layout.table, change);
         }
         self.carry_out(batch, 0)?;
         self.is_synced = true;
         // A UDP flow has no end at which the kernel would forget its pod.
         if is_first && changed.keys().any(|port| port.protocol == UDP) {
-            flows::forget(|way| is_stale(changed, way))
+            flows::forget(|way| lost.contains(way) || is_stale(changed, way))
         } else if lost.is_empty() {
             Ok(())
         } else {
@@ -240,23 +305,48 @@ impl ServiceRules {
         }
     }
 
+    /// Adds the changes of the redirections to a batch, and the UDP flows that they outdate to `lost`.
+    fn replace_redirects(
+        &mut self,
+        mut batch: Batch,
+        most: usize,
+        lost: &mut BTreeSet<flows::Flow>,
+    ) -> io::Result<Batch> {
+        let Some(next) = self.next_redirects.take() else { return Ok(batch) };
+        for (of, other, there) in [(&self.redirects, &next, false), (&next, &self.redirects, true)]
+        {
+            for (port, to) in of.iter().filter(|(port, to)| other.get(port) != Some(to)) {
+                if port.protocol == UDP {
+                    // Flows that began before a redirection go to the port itself.
+                    let former = if there { port.port } else { *to };
+                    lost.insert((*port, SocketAddrV4::new(port.address, former)));
+                }
+                batch = redirects::write(batch, &self.layout.table, (*port, *to), there);
+                batch = self.carry_out(batch, most)?;
+            }
+        }
+        self.redirects = next;
+        Ok(batch)
+    }
+
     /// Starts a batch with what has changed in this machine's network, and at its addresses at which there are
     /// Services.
     fn look_around(&mut self, changed: &BTreeMap<ServicePort, Endpoints>) -> io::Result<Batch> {
+        let Layout { bridge, cidrs, .. } = &self.layout;
         let served = changed.iter().filter(|(_, endpoints)| !endpoints.pods.is_empty());
         let outer = served.map(|(port, _)| port.address);
-        let outer = outer.filter(|address| !address.octets().starts_with(&self.net));
-        self.outer.extend(outer);
-        let now = Machine::read(&self.machine, self.net, &self.outer)?.ok_or(Errno::NODEV)?;
+        self.outer.extend(outer.filter(|address| !cidrs.contains(*address)));
+        let now = Machine::read(&self.machine, bridge, &self.outer)?.ok_or(Errno::NODEV)?;
+        if let Some(detour) = self.detour.as_ref().filter(|_| now.hardware != self.machine.hardware)
+        {
+            detour.set(&self.socket, bridge, cidrs.pods(), now.hardware)?;
+        }
         let before = std::mem::replace(&mut self.machine, now);
         let (batch, before) = match self.is_synced {
-            true => (Batch::default(), before),
-            false => {
-                let new = rules::create(Batch::default(), &self.table, &self.claim, self.net);
-                (new, Machine::default())
-            }
+            true => (Batch::default(), Some(&before)),
+            false => (rules::create(Batch::default(), &self.layout, &self.claim), None),
         };
-        Ok(rules::follow(batch, &self.table, self.net, &before, &self.machine))
+        Ok(rules::follow(batch, &self.layout, before, &self.machine))
     }
 
     /// Sends the messages if they have more than `most` bytes. Returns those that are still to be sent.
@@ -272,22 +362,37 @@ impl ServiceRules {
 impl Drop for ServiceRules {
     fn drop(&mut self) {
         // Whoever has removed the pods' network could not remove the table, which this socket owns.
-        if matches!(self.socket.index(&self.machine.bridge), Ok(None)) {
+        if matches!(self.socket.index(&self.layout.bridge), Ok(None)) {
             // If this fails, the rules lead nowhere, and the next process replaces them.
-            let _ = remove(&self.socket, &self.table);
+            let _ = self.remove_tables();
         }
     }
 }
 
-/// The first two bytes of a cluster's addresses.
-fn net(range: Subnet) -> Net {
-    let [first, second, ..] = range.first().octets();
-    [first, second]
+/// Removes all rules for Services and DNS of the cluster with this bridge, except those that a process still owns: it
+/// removes them itself.
+pub(crate) fn clear(bridge: &str) -> io::Result<()> {
+    unless(Errno::PERM, clear_services(bridge))?;
+    let (socket, dns) = (Socket::filter()?, dns::prefix(bridge));
+    for table in claim::tables(&socket)?.iter().filter(|table| table.starts_with(&dns)) {
+        unless(Errno::PERM, claim::clear(AF_INET, table))?;
+    }
+    remove(&socket, AF_INET, &shield::name(bridge))
+}
+
+fn clear_services(bridge: &str) -> io::Result<()> {
+    claim::clear(AF_INET, &name(bridge))?;
+    unless(Errno::OPNOTSUPP, claim::clear(BRIDGES, &detour::name(bridge)))
+}
+
+/// The name of a cluster's bridge.
+fn bridge(cidrs: &ClusterCidrs) -> String {
+    format!("{BRIDGE}{}", cidrs.id())
 }
 
 /// The name of a cluster's table.
-pub(crate) fn name([first, second]: Net) -> String {
-    format!("quorate-{first}-{second}-services")
+fn name(bridge: &str) -> String {
+    format!("{bridge}-services")
 }
 
 /// Whether a UDP flow still goes to a pod that was withdrawn while no process maintained the rules. Flows to the port

@@ -8,8 +8,8 @@ use crate::message::{Batch, array, messages};
 use rustix::buffer::spare_capacity;
 use rustix::io::Errno;
 use rustix::net::{
-    AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, SocketType, netdevice, netlink,
-    recv, send, socket_with, sockopt,
+    AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, SocketType, bind, netdevice,
+    netlink, recv, send, socket_with, sockopt,
 };
 use std::io;
 use std::os::fd::OwnedFd;
@@ -27,6 +27,13 @@ impl Socket {
     /// For interfaces, addresses and routes.
     pub(crate) fn route() -> io::Result<Self> {
         Self::open(None)
+    }
+
+    /// For the kernel's notifications about them, in these groups.
+    pub(crate) fn subscribed(groups: u32) -> io::Result<Self> {
+        let socket = Self::route()?;
+        bind(&socket.0, &netlink::SocketAddrNetlink::new(0, groups))?;
+        Ok(socket)
     }
 
     /// For nftables.
@@ -59,8 +66,13 @@ impl Socket {
     }
 
     /// The same, and passes the type and body of each response to `hear`.
-    pub(crate) fn ask(&self, batch: &Batch, mut hear: impl FnMut(u16, &[u8])) -> io::Result<()> {
+    pub(crate) fn ask(&self, batch: &Batch, hear: impl FnMut(u16, &[u8])) -> io::Result<()> {
         send(&self.0, batch.bytes(), SendFlags::empty())?;
+        self.receive(hear)
+    }
+
+    /// Passes the messages that have arrived to `hear`.
+    pub(crate) fn receive(&self, mut hear: impl FnMut(u16, &[u8])) -> io::Result<()> {
         let (mut outcome, mut buffer) = (Ok(()), Vec::<u8>::with_capacity(BUFFER));
         loop {
             buffer.clear();

@@ -9,6 +9,8 @@ use rustix::ioctl::{Opcode, Updater, ioctl, opcode};
 use std::fs::{File, OpenOptions};
 use std::io;
 
+/// The prefix of the names of these interfaces.
+pub(crate) const PREFIX: &str = "qtun-";
 const DEVICE: &str = "/dev/net/tun";
 /// `TUNSETIFF`.
 const ATTACH: Opcode = opcode::write::<i32>(b'T', 202);
@@ -24,9 +26,9 @@ struct Request {
 }
 
 /// The name of the interface of a cluster whose pods have these addresses.
-pub(crate) fn name(pods: Subnet) -> String {
+fn name(pods: Subnet) -> String {
     let [first, second, ..] = pods.first().octets();
-    format!("qtun-{first}-{second}")
+    format!("{PREFIX}{first}-{second}")
 }
 
 /// A `tun` interface whose packets this program carries. All nodes of a cluster on one machine share it, whatever

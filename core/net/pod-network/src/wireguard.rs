@@ -41,7 +41,9 @@ const ADDRESS_PREFIX: u16 = 3;
 /// An entry of a list.
 const ENTRY: u16 = 0;
 
-/// The usual port of WireGuard. The kernel picks another one if it is taken.
+/// The prefix of the names of these interfaces.
+pub(crate) const PREFIX: &str = "qwg-";
+/// The usual port of WireGuard.
 const PORT: u16 = 51820;
 /// Seconds between keepalive packets. They also keep the mapping in a NAT router alive.
 const KEEPALIVE: u16 = 25;
@@ -95,9 +97,15 @@ struct Device {
 }
 
 /// The name of the interface of a cluster whose pods have these addresses.
-pub(crate) fn name(pods: Subnet) -> String {
+fn name(pods: Subnet) -> String {
     let [first, second, ..] = pods.first().octets();
-    format!("qwg-{first}-{second}")
+    format!("{PREFIX}{first}-{second}")
+}
+
+/// The addresses for which the interface of this name is; `None` for other interfaces.
+pub(crate) fn range_of(name: &str) -> Option<Subnet> {
+    let (first, second) = name.strip_prefix(PREFIX)?.split_once('-')?;
+    Some(Subnet::new(Ipv4Addr::new(first.parse().ok()?, second.parse().ok()?, 0, 0), 16))
 }
 
 impl WireGuard {
@@ -107,8 +115,22 @@ impl WireGuard {
     /// # Errors
     /// The kernel refuses, or has no WireGuard.
     pub fn open(pods: Subnet, address: Ipv4Addr, secret: &[u8; 32]) -> Result<Self, Error> {
+        Self::open_on(pods, address, secret, &[PORT, 0])
+    }
+
+    /// Like [`Self::open`], on the first of these UDP ports that is free; 0 stands for any. An interface that has one
+    /// of them keeps it.
+    ///
+    /// # Errors
+    /// The same, or all ports are in use.
+    pub fn open_on(
+        pods: Subnet,
+        address: Ipv4Addr,
+        secret: &[u8; 32],
+        ports: &[u16],
+    ) -> Result<Self, Error> {
         let name = name(pods);
-        let opened = open(&name, address, secret, PORT);
+        let opened = open(&name, address, secret, ports);
         let device = opened.map_err(|error| match error.raw_os_error() {
             Some(errno) if errno == Errno::OPNOTSUPP.raw_os_error() => {
                 let reason = "this kernel has no WireGuard (its module wireguard is missing)";
@@ -150,8 +172,10 @@ impl WireGuard {
     pub fn set_peers(&self, peers: &BTreeMap<[u8; 32], WireGuardPeer>) -> Result<(), Error> {
         let set = || -> io::Result<()> {
             let (socket, family) = socket()?;
-            if Socket::route()?.index(&self.name)?.is_none() {
-                open(&self.name, self.address, &self.private_key.0, self.port)?;
+            let links = Socket::route()?;
+            match links.index(&self.name)? {
+                Some(index) => follow_mtu(&links, index, self.address)?,
+                None => drop(open(&self.name, self.address, &self.private_key.0, &[self.port])?),
             }
             let present = read(&socket, family, &self.name)?.peers;
             let gone = present.keys().filter(|key| !peers.contains_key(*key));
@@ -206,36 +230,50 @@ fn socket_address(address: SocketAddrV4) -> [u8; 16] {
     bytes
 }
 
-/// Creates the interface if there is none, with this key and, if that is free, this port. Returns its state.
-fn open(name: &str, address: Ipv4Addr, secret: &Key, port: u16) -> io::Result<Device> {
+/// Creates the interface if there is none, with this key and the first free one of these ports. Returns its state.
+fn open(name: &str, address: Ipv4Addr, secret: &Key, ports: &[u16]) -> io::Result<Device> {
     let links = Socket::route()?;
     if links.index(name)?.is_none() {
-        let below = route::holder(&links, address)?.map(|index| link::mtu(&links, index));
-        let below = below.transpose()?.flatten().unwrap_or(DEFAULT_MTU);
-        let mtu = below.saturating_sub(OVERHEAD).max(MIN_MTU);
         // Another node of this machine may be creating it at the same time.
-        unless(Errno::EXIST, links.tell(&link::of_kind(name, "wireguard", mtu)))?;
+        unless(
+            Errno::EXIST,
+            links.tell(&link::of_kind(name, "wireguard", DEFAULT_MTU - OVERHEAD)),
+        )?;
     }
     let index = links.index(name)?.ok_or(Errno::NODEV)?;
+    follow_mtu(&links, index, address)?;
     let (socket, family) = socket()?;
-    if read(&socket, family, name)?.public_key.is_none() {
-        socket.tell(&set(Batch::default(), family, name, |of| {
-            of.put(DEVICE_PRIVATE_KEY, secret);
-            of.put(DEVICE_PORT, &port.to_ne_bytes());
-        }))?;
+    let change = |kind, value: &[u8]| {
+        socket.tell(&set(Batch::default(), family, name, |of| of.put(kind, value)))
+    };
+    let present = read(&socket, family, name)?;
+    if present.public_key.is_none() {
+        change(DEVICE_PRIVATE_KEY, secret)?;
     }
-    let switch_on = || links.tell(&link::up(Batch::default(), index));
-    if let Err(error) = switch_on() {
-        if error.kind() != io::ErrorKind::AddrInUse {
-            return Err(error);
+    let kept = Some(present.port)
+        .filter(|port| *port != 0 && (ports.contains(port) || ports.contains(&0)));
+    for port in kept.iter().chain(ports) {
+        // An interface takes its port when it is brought up.
+        let changed = change(DEVICE_PORT, &port.to_ne_bytes());
+        match changed.and_then(|()| links.tell(&link::up(Batch::default(), index))) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
+            outcome => return outcome.and_then(|()| read(&socket, family, name)),
         }
-        // Let the kernel pick a port.
-        socket.tell(&set(Batch::default(), family, name, |of| {
-            of.put(DEVICE_PORT, &0_u16.to_ne_bytes());
-        }))?;
-        switch_on()?;
     }
-    read(&socket, family, name)
+    let ports: Vec<String> = ports.iter().map(u16::to_string).collect();
+    let reason = format!("UDP port {} is in use, choose another one", ports.join(", "));
+    Err(io::Error::new(io::ErrorKind::AddrInUse, reason))
+}
+
+/// Leaves room for the encryption within the MTU of the interface that has an address.
+fn follow_mtu(links: &Socket, index: u32, address: Ipv4Addr) -> io::Result<()> {
+    let Some(below) = route::holder(links, address)? else { return Ok(()) };
+    let mtu = link::get(links, below)?.mtu.saturating_sub(OVERHEAD).max(MIN_MTU);
+    // A node without an address of the machine has that of its bridge, and later this interface has it, too.
+    if below == index || link::get(links, index)?.mtu == mtu {
+        return Ok(());
+    }
+    links.tell(&link::set_mtu(index, mtu))
 }
 
 /// A socket, and the kernel's number for the WireGuard family.

@@ -1,5 +1,6 @@
 //! Pod addresses from the node's own range.
 
+use quorate_network::DeclaredCidrs;
 use quorate_pod_network::{PodNetwork, Subnet};
 use quorate_types::Uid;
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,7 +61,16 @@ impl PodAddresses {
     /// # Errors
     /// Why this is not possible.
     pub fn try_networks(&self) -> Result<(), String> {
-        PodNetwork::open(self.subnet()).map(drop).map_err(|error| error.to_string())
+        self.try_networks_in(&DeclaredCidrs::default())
+    }
+
+    /// Like [`Self::try_networks`], in a cluster that has declared these ranges.
+    ///
+    /// # Errors
+    /// Why this is not possible.
+    pub fn try_networks_in(&self, cidrs: &DeclaredCidrs) -> Result<(), String> {
+        let opened = PodNetwork::open_in(self.subnet(), &cidrs.around(self.subnet()));
+        opened.map(drop).map_err(|error| error.to_string())
     }
 
     /// Whether this process has the privileges that pod networks require. Only
@@ -126,11 +136,13 @@ pub(crate) struct AddressPool {
     used: BTreeMap<Ipv4Addr, Uid>,
     ended: BTreeSet<Uid>,
     next: u32,
+    /// The address of the node's network check, which a pod gets only if there is no other.
+    spare: Option<Ipv4Addr>,
 }
 
 impl AddressPool {
     pub(crate) fn new(range: PodAddresses) -> Self {
-        Self { range, used: BTreeMap::new(), ended: BTreeSet::new(), next: 2 }
+        Self { range, used: BTreeMap::new(), ended: BTreeSet::new(), next: 2, spare: None }
     }
 
     pub(crate) fn range(&self) -> PodAddresses {
@@ -172,11 +184,22 @@ impl AddressPool {
         let last = self.range.size() - 2;
         let offsets = (self.next..=last).chain(2..self.next);
         let mut free = offsets.map(|offset| (offset, Ipv4Addr::from(self.range.base + offset)));
-        let free = free.find(|(_, address)| !self.used.contains_key(address));
-        let Some((offset, address)) = free else { return self.take_over(pod) };
+        let free = free.find(|(_, it)| !self.used.contains_key(it) && Some(*it) != self.spare);
+        let Some((offset, address)) = free else {
+            return self.take_over(pod).or_else(|| self.spare.filter(|it| self.claim(*it, pod)));
+        };
         self.next = if offset == last { 2 } else { offset + 1 };
         self.used.insert(address, pod.clone());
         Some(address)
+    }
+
+    /// An address that no pod has, and that stays the same until a pod needs it: at first the
+    /// highest free one.
+    pub(crate) fn spare(&mut self) -> Option<Ipv4Addr> {
+        let highest = (2..self.range.size() - 1).rev().map(|it| (self.range.base + it).into());
+        let mut candidates = self.spare.into_iter().chain(highest);
+        self.spare = candidates.find(|it| self.range.contains(*it) && !self.used.contains_key(it));
+        self.spare
     }
 
     /// Gives a pod the address of another pod that has terminated.
@@ -250,6 +273,20 @@ mod tests {
         assert!(pool.is_of_another(address, &pod("2")));
         pool.free(&pod("2"));
         assert_eq!(pool.allocate(&pod("more")), Some(address));
+    }
+
+    #[test]
+    fn pods_get_the_spare_address_last() {
+        let mut pool = AddressPool::new("127.0.5.0/29".parse().unwrap());
+        pool.keep(Ipv4Addr::new(127, 0, 5, 6), &pod("adopted"));
+        assert_eq!(pool.spare(), Some(Ipv4Addr::new(127, 0, 5, 5)));
+        let mut allocate = |name| {
+            pool.note_end(&pod("a"));
+            pool.allocate(&pod(name)).map(|address| address.octets()[3])
+        };
+        let given = ["a", "b", "c", "d", "e", "f"].map(&mut allocate);
+        assert_eq!(given, [Some(2), Some(3), Some(4), Some(2), Some(5), None]);
+        assert_eq!(pool.spare(), None);
     }
 
     #[test]

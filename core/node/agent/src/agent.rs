@@ -24,6 +24,7 @@ use crate::{
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use quorate_executor::{ExecSession, ExecSpec};
+use quorate_network::DeclaredCidrs;
 use quorate_reconcile::{Cache, SyncingCache};
 use quorate_resources::Object;
 use quorate_seams::sync::Mutex;
@@ -62,6 +63,15 @@ pub enum StopMode {
         /// Grace period of critical pods, which starts after that of the others.
         critical_grace: Duration,
     },
+    /// Like [`StopMode::ShutDown`], for a machine that is expected back. Pods that no controller
+    /// would replace on another node stop in the same order, but are not terminated: the next agent
+    /// restarts their containers unless their restart policy is `Never`.
+    Reboot {
+        /// Grace period of ordinary pods.
+        grace: Duration,
+        /// Grace period of critical pods, which starts after that of the others.
+        critical_grace: Duration,
+    },
 }
 
 /// Starts an [`Agent`].
@@ -76,6 +86,8 @@ pub struct AgentBuilder {
     options: AgentOptions,
     resources: NodeResources,
     own_networks: bool,
+    cidrs: DeclaredCidrs,
+    has_service_proxy: bool,
     refused: Option<String>,
     nodes: Option<SyncingCache>,
     policies: Option<SyncingCache>,
@@ -92,6 +104,20 @@ impl AgentBuilder {
     #[must_use]
     pub fn pod_networks(self) -> Self {
         Self { own_networks: true, ..self }
+    }
+
+    /// Sets the address ranges of the cluster, for the time until the cache of nodes has synced. By
+    /// default they are read from the agent's own cache.
+    #[must_use]
+    pub fn cidrs(self, cidrs: DeclaredCidrs) -> Self {
+        Self { cidrs, ..self }
+    }
+
+    /// Declares whether a service proxy runs for this node; by default none does. If so, the check of
+    /// the pods' networks expects them to reach the API through its Service.
+    #[must_use]
+    pub fn service_proxy(self, has_service_proxy: bool) -> Self {
+        Self { has_service_proxy, ..self }
     }
 
     /// Lets pods share the node's network, and records the reason as an event on each pod.
@@ -186,8 +212,8 @@ impl AgentBuilder {
         let policies = self.policies.or_else(|| self.nodes.is_none().then(|| node.cache.clone()));
         let (own_networks, enforces) = (self.own_networks, self.own_networks && policies.is_some());
         let connected = records.iter().map(|entry| entry.record.uid.clone()).collect();
-        let config =
-            NetworkConfig { mode, own_networks, backends: self.backends, policies, connected };
+        let (cidrs, backends) = (self.cidrs, self.backends);
+        let config = NetworkConfig { mode, cidrs, own_networks, backends, policies, connected };
         let network = Arc::new(NetworkManager::new(node.clone(), pods.clone(), config));
         let drivers = Arc::new(Drivers::new(node.clone(), self.drivers));
         drivers.await_node_info().await;
@@ -233,6 +259,8 @@ impl AgentBuilder {
             spawn(images.run()),
         ];
         let nodes = self.nodes.unwrap_or_else(|| node.cache.clone());
+        let check = status.network_check.clone().run(nodes.clone(), self.has_service_proxy);
+        upkeep.extend(own_networks.then(|| spawn(check)));
         upkeep.extend(own_networks.then(|| spawn(network.clone().run(nodes))));
         upkeep.extend(enforces.then(|| spawn(network.policies.clone().run(pods))));
         upkeep.push(spawn(broadcaster.run(node.objects.clone(), node.options.node_name.clone())));
@@ -254,10 +282,12 @@ impl AgentBuilder {
 
     /// The addresses that pods get on this machine, and how they are connected.
     async fn open_network(&self) -> (PodAddresses, NetworkMode) {
-        let range = self.options.pod_addresses;
+        let (range, cidrs) = (self.options.pod_addresses, self.cidrs.clone());
         let opened = match &self.refused {
             Some(reason) => Some((range, NetworkMode::Refused(reason.as_str().into()))),
-            None if self.own_networks => spawn_blocking(move || NetworkMode::open(range)).await,
+            None if self.own_networks => {
+                spawn_blocking(move || NetworkMode::open(range, &cidrs)).await
+            }
             None => None,
         };
         opened.unwrap_or((range, NetworkMode::Shared))
@@ -325,12 +355,14 @@ impl Agent {
     ) -> AgentBuilder {
         AgentBuilder {
             objects: Arc::new(objects),
+            cidrs: cache.snapshot().map(|known| DeclaredCidrs::read(&known)).unwrap_or_default(),
             cache,
             starts_unsynced: true,
             assigned_addresses: false,
             options,
             resources: NodeResources::default(),
             own_networks: false,
+            has_service_proxy: false,
             refused: None,
             nodes: None,
             policies: None,
@@ -489,7 +521,7 @@ impl Agent {
     /// nothing.
     ///
     /// # Errors
-    /// With [`StopMode::StopTasks`] or [`StopMode::ShutDown`], an executor could not stop its
+    /// With any mode but [`StopMode::LeaveTasks`], an executor could not stop its
     /// tasks. The agent has stopped nevertheless.
     pub async fn stop(&self, mode: StopMode) -> Result<(), Error> {
         let Some(running) = self.running.lock().take() else { return Ok(()) };
@@ -502,9 +534,7 @@ impl Agent {
         {
             tracing::warn!(%error, "cannot mark the node as not ready");
         }
-        if let StopMode::ShutDown { grace, critical_grace } = mode {
-            shutdown::end_pods(&self.node, &self.managers.pods, grace, critical_grace).await;
-        }
+        shutdown::end_pods(&self.node, &self.managers.pods, mode).await;
         // An error means that the supervisor has ended already.
         let _ = running.sender.send(Message::Detach).await;
         // The supervisor ends by itself after this message, or has ended because it panicked.
@@ -515,7 +545,9 @@ impl Agent {
         running.status_manager.stop().await;
         let stopped = match mode {
             StopMode::LeaveTasks => Ok(()),
-            StopMode::StopTasks { grace } | StopMode::ShutDown { critical_grace: grace, .. } => {
+            StopMode::StopTasks { grace }
+            | StopMode::ShutDown { critical_grace: grace, .. }
+            | StopMode::Reboot { critical_grace: grace, .. } => {
                 workloads::stop(&self.node, &self.managers.journal, StopTasks::Within(grace))
                     .await
                     .map(drop)

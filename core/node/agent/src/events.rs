@@ -44,6 +44,13 @@ impl EventQueue {
         self.record_about(reference(pod, uid), event);
     }
 
+    /// Like [`EventQueue::record`], for a node. Its name stands for its UID, as in the events of a
+    /// kubelet.
+    pub(crate) fn record_of_node(&self, name: &str, event: ContainerEvent) {
+        let node = reference(&ObjectKey::cluster(name), &Uid::from_stored(name));
+        self.record_about(Object { kind: "Node".to_owned(), ..node }, event);
+    }
+
     /// Like [`EventQueue::record`], for any object.
     pub(crate) fn record_about(&self, regarding: Object, event: ContainerEvent) {
         if self.0.try_send((regarding, event)).is_err() {

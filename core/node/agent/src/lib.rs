@@ -21,7 +21,7 @@
 //! | shared by all parts | `options`, `events`, `context`, `pod_manager` |
 //! | parts of the node | `admission`, `logs`, `usage`, `images`, `volumes`, `network`, `node_status`, `eviction` |
 //! | running pods | `pod`, `supervise`, `streams`, `workloads` |
-//! | entry points | `stop_pods`, `agent` |
+//! | entry points | `stop_pods`, `uninstall`, `agent`, `init` |
 //!
 //! Invariants:
 //! - The journal records a decision before its first action. After a crash, an action has either
@@ -59,6 +59,8 @@ mod fuzz;
 mod guard;
 pub mod hooks;
 mod images;
+#[doc(hidden)]
+pub mod init;
 mod journal;
 mod logs;
 pub mod machine;
@@ -71,6 +73,7 @@ mod pod_manager;
 #[doc(hidden)]
 pub mod pod_range;
 mod pod_spec;
+mod ports;
 pub mod probe;
 mod state;
 pub mod status;
@@ -79,6 +82,7 @@ mod stop_pods;
 mod streams;
 mod supervise;
 mod time;
+mod uninstall;
 mod usage;
 mod volumes;
 mod with_tokens;
@@ -92,6 +96,8 @@ pub use error::Error;
 pub use logs::LogOptions;
 pub use machine::RestartBackOff;
 pub use options::{AgentOptions, MemoryPressure};
+pub use ports::Ports;
 pub use state::{AgentStatus, LeaseState};
 pub use stop_pods::stop_pods;
+pub use uninstall::{check_unmounted, uninstall};
 pub use with_tokens::{CreateToken, WithTokens};

@@ -18,7 +18,8 @@ pub struct MemoryPressure {
     pub most_stalled_percent: u8,
     /// Time between two checks; 10 s by default.
     pub every: Duration,
-    /// The directory with the kernel's statistics; `/proc` by default.
+    /// The directory with the kernel's statistics; `/proc` by default. The limits of a container are
+    /// read from `sys/fs/cgroup` beside it.
     pub kernel: PathBuf,
 }
 

@@ -1,9 +1,10 @@
-//! Decides whether the pods and Services of a cluster have private or loopback addresses.
+//! Decides whether the pods and Services of a cluster have private or loopback addresses, and which.
 
 use crate::PodAddresses;
-use quorate_kinds::Node;
-use quorate_network::{AgreedRange, ClusterRange};
-use quorate_resources::{Error, Kind, Objects, Selector};
+use quorate_kinds::{Namespace, Node};
+use quorate_network::{AgreedRange, CidrOptions, ClusterRange, DeclaredCidrs};
+use quorate_pod_network::PodNetwork;
+use quorate_resources::{Error, Kind, ObjectKey, Objects, Selector};
 use quorate_seams::spawn_blocking;
 
 /// The reason why private addresses have to wait.
@@ -12,6 +13,10 @@ const SERVERS_TOO_OLD: &str = "a server does not respond or runs a release that 
 
 /// The privileges that network namespaces for pods require.
 const PRIVILEGES_MISSING: &str = "pod networks require root, or CAP_NET_ADMIN and CAP_SYS_ADMIN";
+
+/// Why a cluster with chosen ranges does not start without pod networks.
+const NETWORKS_DISABLED: &str = "chosen or extended ranges need pods with networks of their own: enable pod networks, \
+                                 or leave out --shared-network";
 
 /// Whether pods get network namespaces of their own.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,10 +46,12 @@ pub enum AddressUsers {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PodRange {
-    /// The range.
+    /// The default range. It is not used if other ranges were chosen.
     pub range: ClusterRange,
     /// Why pods share the network of their node although network namespaces were requested.
     pub refused: Option<String>,
+    /// The ranges that were chosen or added.
+    pub declared: DeclaredCidrs,
 }
 
 impl PodRange {
@@ -56,6 +63,69 @@ impl PodRange {
         users: AddressUsers,
         servers_support_private: impl Future<Output = bool>,
     ) -> Result<Self, Error> {
+        let chosen = CidrOptions::default();
+        Self::settle_with(objects, loopback, own, users, &chosen, servers_support_private).await
+    }
+
+    /// Like [`Self::settle`], with ranges that a new cluster gets in place of the default ones, and an existing one
+    /// besides them.
+    pub async fn settle_with(
+        objects: &Objects,
+        loopback: ClusterRange,
+        own: PodNetworks,
+        users: AddressUsers,
+        chosen: &CidrOptions,
+        servers_support_private: impl Future<Output = bool>,
+    ) -> Result<Self, Error> {
+        chosen.check().map_err(rejected)?;
+        let mut is_fixed = DeclaredCidrs::load(objects).await?.is_fixed();
+        let has_nodes = users == AddressUsers::Nodes;
+        if own == PodNetworks::Never && (!chosen.is_empty() || is_fixed && has_nodes) {
+            return Err(rejected(NETWORKS_DISABLED.to_owned()));
+        }
+        if !is_fixed && !chosen.is_empty() && CidrOptions::is_new(objects).await? {
+            let candidates = chosen.candidates(loopback).map_err(rejected)?;
+            checked(move || vacant(candidates, loopback, has_nodes))
+                .await?
+                .declare(objects)
+                .await?;
+            is_fixed = true;
+        }
+        let (range, refused) = match is_fixed {
+            true => (loopback, None),
+            false => {
+                Self::default_range(objects, loopback, own, users, servers_support_private).await?
+            }
+        };
+        if !chosen.is_empty() {
+            chosen.extend(objects, range).await?;
+        }
+        let settled = Self { range, refused, declared: DeclaredCidrs::load(objects).await? };
+        if is_fixed && has_nodes {
+            // There are no loopback addresses to fall back to.
+            let (pods, declared) = (settled.node(0).map_err(rejected)?, settled.declared.clone());
+            checked(move || permitted().and_then(|()| pods.try_networks_in(&declared))).await?;
+        }
+        Ok(settled)
+    }
+
+    /// The pod addresses of a node in the cluster's process, by its number from 0.
+    ///
+    /// # Errors
+    /// The ranges are too small.
+    pub fn node(&self, number: u8) -> Result<PodAddresses, String> {
+        let subnet = self.declared.node_subnet(self.range, number)?;
+        PodAddresses::new(subnet.first(), subnet.prefix())
+    }
+
+    /// Settles on the private or the loopback range. Returns it, with the reason if it is not the one that was wanted.
+    async fn default_range(
+        objects: &Objects,
+        loopback: ClusterRange,
+        own: PodNetworks,
+        users: AddressUsers,
+        servers_support_private: impl Future<Output = bool>,
+    ) -> Result<(ClusterRange, Option<String>), Error> {
         let agreed = AgreedRange::read(objects.store()).await?.get();
         let agreed = agreed.filter(|range| !range.is_loopback() && range.loopback() == loopback);
         let mut wanted = agreed.into_iter().chain(loopback.private());
@@ -87,8 +157,57 @@ impl PodRange {
             None => {}
         }
         AgreedRange::settle_on(objects, range).await?;
-        Ok(Self { range, refused })
+        Ok((range, refused))
     }
+}
+
+fn rejected(message: String) -> Error {
+    let (kind, key) = (Namespace::group_kind(), ObjectKey::cluster("default"));
+    Error::Rejected { kind, key, code: 422, message: format!("address ranges: {message}") }
+}
+
+/// Runs a check that blocks.
+async fn checked<T: Send + 'static>(
+    check: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, Error> {
+    let outcome = spawn_blocking(check).await;
+    outcome.unwrap_or_else(|| Err("the check panicked, see the log".to_owned())).map_err(rejected)
+}
+
+fn permitted() -> Result<(), String> {
+    match PodAddresses::may_have_networks() {
+        true => Ok(()),
+        false => Err(format!("chosen ranges need pod networks, and {PRIVILEGES_MISSING}")),
+    }
+}
+
+/// The first candidate whose ranges nothing else on this machine uses. They cannot be replaced later. A process that
+/// runs no nodes needs no more than that, and may be unable to tell.
+fn vacant(
+    candidates: Vec<DeclaredCidrs>,
+    loopback: ClusterRange,
+    has_nodes: bool,
+) -> Result<DeclaredCidrs, String> {
+    if has_nodes {
+        permitted()?;
+    }
+    let mut refused = String::new();
+    for declared in candidates {
+        let pods = declared.node_subnet(loopback, 0)?;
+        let cidrs = declared.around(pods);
+        let tried = PodNetwork::open_in(pods, &cidrs).and_then(|network| {
+            let routed = network.set_cidrs(&cidrs);
+            routed.and(network.close())
+        });
+        match tried {
+            Err(error @ quorate_pod_network::Error::Routed { .. }) => {
+                refused = format!("{error}: choose other addresses");
+            }
+            Err(error) if has_nodes => return Err(error.to_string()),
+            _ => return Ok(declared),
+        }
+    }
+    Err(refused)
 }
 
 /// Why a cluster without nodes in this process keeps loopback addresses, unless private ones were explicitly requested.

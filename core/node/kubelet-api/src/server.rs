@@ -50,15 +50,20 @@ pub struct NodeServer {
 impl NodeServer {
     /// Listens on a free port of this address.
     pub async fn open(address: IpAddr) -> io::Result<Self> {
-        let listener = TcpListener::bind((address, 0)).await?;
-        let made = rcgen::generate_simple_self_signed([address.to_string()]);
+        Self::new(TcpListener::bind((address, 0)).await?)
+    }
+
+    /// Uses a socket that listens already.
+    pub fn new(listener: TcpListener) -> io::Result<Self> {
+        let address = listener.local_addr()?;
+        let made = rcgen::generate_simple_self_signed([address.ip().to_string()]);
         let made = made.map_err(io::Error::other)?;
         let certificate = Fingerprint::of(made.cert.der());
         let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
         let (chain, key) = (vec![made.cert.der().clone()], PrivateKeyDer::from(key));
         let shown = CertifiedKey::from_der(chain, key, &quorate_tls::provider());
         let shown = Arc::new(SingleCertAndKey::from(shown.map_err(io::Error::other)?));
-        Ok(Self { address: listener.local_addr()?, listener, shown, certificate })
+        Ok(Self { address, listener, shown, certificate })
     }
 
     /// The port on which it listens.

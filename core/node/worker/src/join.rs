@@ -3,15 +3,15 @@
 use crate::error::{Error, failed};
 use crate::identity::Identity;
 use crate::remote::Remote;
-use crate::{duplicate, follow, network, nodes, pod_cidr, range, servers};
-use quorate_agent::{Agent, AgentBuilder, AgentOptions, PodAddresses};
+use crate::{cidrs, duplicate, follow, network, nodes, pod_cidr, range, servers};
+use quorate_agent::{Agent, AgentBuilder, AgentOptions, PodAddresses, Ports};
 use quorate_api_client::{Client, ClientOptions, JoinToken};
 use quorate_kubelet_api::{Authenticator, NodeServer};
-use quorate_network::{Proxy, ProxyOptions};
+use quorate_network::{DeclaredCidrs, Proxy, ProxyOptions};
 use quorate_reconcile::{Cache, SyncingCache};
 use quorate_resources::{Object, Registry};
 use quorate_seams::{Seams, Task, TaskSet, spawn_blocking};
-use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +30,8 @@ pub struct JoinOptions {
     pub pod_addresses: Option<PodAddresses>,
     /// Options of the service proxy; `None` disables it.
     pub proxy: Option<ProxyOptions>,
+    /// The port of its kubelet API.
+    pub ports: Ports,
     /// Clock, randomness and disk.
     pub seams: Seams,
 }
@@ -38,7 +40,15 @@ impl JoinOptions {
     /// A node with a service proxy, and addresses that the cluster assigns.
     pub fn new(name: String, dir: PathBuf) -> Self {
         let (proxy, seams) = (Some(ProxyOptions::default()), Seams::system());
-        Self { name, dir, address: None, pod_addresses: None, proxy, seams }
+        Self {
+            name,
+            dir,
+            address: None,
+            pod_addresses: None,
+            proxy,
+            ports: Ports::default(),
+            seams,
+        }
     }
 }
 
@@ -49,6 +59,7 @@ pub struct Registration {
     registry: Arc<Registry>,
     client: Client,
     pods: PodAddresses,
+    cidrs: DeclaredCidrs,
     address: IpAddr,
     server: NodeServer,
     authenticator: Authenticator,
@@ -93,28 +104,34 @@ impl Registration {
             .map_err(|error| failed(name, error))?;
         servers::load(&client, dir, seams).await;
         identity.join(&client).await?;
-        let pods = match options.pod_addresses {
-            Some(range) => range,
+        let (pods, cidrs) = match options.pod_addresses {
+            Some(range) => (range, DeclaredCidrs::default()),
             None => pod_cidr::of_node(&client, name, dir, seams).await?,
         };
         let address = match options.address {
             Some(address) => address,
-            None => IpAddr::V4(own_address(pods, options.pod_addresses.is_some()).await),
+            None => IpAddr::V4(own_address(pods, &cidrs, options.pod_addresses.is_some()).await),
         };
         duplicate::check(&client, name, address, heartbeat, &seams.clock).await?;
-        let server = NodeServer::open(address).await.map_err(|error| {
+        let listener = options.ports.listen_as_kubelet(address, &seams.clock).await;
+        let server = listener.and_then(NodeServer::new).map_err(|error| {
             failed(name, format!("cannot serve the logs of its pods at {address}: {error}"))
         })?;
         let tasks = TaskSet::new();
         tasks.spawn(identity.clone().keep(client.clone()));
         tasks.spawn(servers::follow(client.clone(), dir.clone(), seams.clone()));
         let authenticator = Authenticator::new(identity, token.secret());
-        Ok(Self { options, registry, client, pods, address, server, authenticator, tasks })
+        Ok(Self { options, registry, client, pods, cidrs, address, server, authenticator, tasks })
     }
 
     /// The addresses of the node's pods.
     pub fn pod_addresses(&self) -> PodAddresses {
         self.pods
+    }
+
+    /// The address ranges that the node's cluster has declared.
+    pub fn cidrs(&self) -> &DeclaredCidrs {
+        &self.cidrs
     }
 
     /// Starts the agent with these options and the node's addresses. `configure` adds what options cannot express.
@@ -123,7 +140,8 @@ impl Registration {
         mut agent: AgentOptions,
         configure: impl FnOnce(AgentBuilder) -> AgentBuilder,
     ) -> Result<RunningNode, Error> {
-        let Self { options, registry, client, pods, address, server, authenticator, tasks } = self;
+        let Self { options, registry, client, pods, cidrs, address, server, authenticator, tasks } =
+            self;
         let JoinOptions { name, dir, seams, proxy, .. } = options;
         let (is_assigned, clock) = (options.pod_addresses.is_none(), seams.clock.clone());
         let (cache, feeder) = Cache::builder().syncing(Arc::clone(&registry), follow::kinds());
@@ -137,6 +155,7 @@ impl Registration {
             client.clone(),
             cache.clone(),
             pods.host(),
+            cidrs.clone(),
             journal,
             clock.clone(),
         ));
@@ -146,16 +165,19 @@ impl Registration {
             (pods, Some(address), Some(server.port()));
         let remote = Remote { client: client.clone(), seams: seams.clone() };
         let mut agent = configure(Agent::builder_syncing(remote, cache.clone(), agent));
+        agent = agent.service_proxy(proxy.is_some());
         if is_assigned {
             agent =
                 agent.pod_networks().assigned_pod_addresses().nodes_and_policies(common.clone());
+            agent = agent.cidrs(cidrs);
         }
         let agent = Arc::new(agent.start().await.map_err(|error| failed(&name, error))?);
 
         tasks.spawn(network::follow(client.clone(), Arc::clone(&common_feeder), clock.clone()));
         tasks.spawn(network::serve(Arc::clone(&agent), common.clone(), seams.clone(), address));
         if is_assigned {
-            tasks.spawn(nodes::follow(client, common_feeder, cache.clone(), name));
+            tasks.spawn(nodes::follow(client, common_feeder, cache.clone(), name, clock.clone()));
+            tasks.spawn(cidrs::follow(common.clone(), dir.clone(), seams.disk.clone()));
             tasks.spawn(pod_cidr::follow(
                 Arc::clone(&agent),
                 cache.clone(),
@@ -188,14 +210,15 @@ async fn run_proxy(
 
 /// The address of a node for which none was configured: the first one of its pod range if this machine has it or may
 /// add it, and otherwise the corresponding loopback address.
-async fn own_address(pods: PodAddresses, chosen: bool) -> Ipv4Addr {
+async fn own_address(pods: PodAddresses, cidrs: &DeclaredCidrs, chosen: bool) -> Ipv4Addr {
     if pods.is_loopback() || chosen {
         return pods.host();
     }
     // This adds the address if it can. If not, the agent finds out again and reports the reason.
-    let _ = spawn_blocking(move || pods.try_networks()).await;
-    match UdpSocket::bind((pods.host(), 0)) {
-        Ok(_) => pods.host(),
-        Err(_) => pods.on_loopback().host(),
+    let cidrs = cidrs.clone();
+    let _ = spawn_blocking(move || pods.try_networks_in(&cidrs)).await;
+    match quorate_network::is_local(pods.host().into()) {
+        true => pods.host(),
+        false => pods.on_loopback().host(),
     }
 }

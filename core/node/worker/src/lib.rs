@@ -10,6 +10,7 @@
 //! servers may read logs of pods and run commands in them.
 
 mod adopt;
+mod cidrs;
 mod duplicate;
 mod error;
 mod follow;

@@ -31,11 +31,11 @@ pub(crate) fn kind() -> GroupKind {
 
 /// Fills the cache from any server that answers. Runs for as long as it is polled.
 pub(crate) async fn follow(client: Client, feeder: Arc<Feeder>, clock: SharedClock) {
-    let mut streamed = StreamedObjects { feeder, known: BTreeSet::new() };
+    let mut streamed = StreamedObjects::new(feeder, kind());
     loop {
-        if let Err(error) = streamed.follow(&client).await {
-            tracing::debug!(%error, "watch of other nodes failed, retrying");
-        }
+        streamed.follow_while_served(&client, PATH, &clock).await;
+        // Services must work nevertheless. Without namespaces in the cache, the rules of pods stay as they are.
+        streamed.feeder.mark_synced(&kind());
         clock.sleep(RETRY_INTERVAL).await;
     }
 }
@@ -53,20 +53,44 @@ pub(crate) async fn serve(agent: Arc<Agent>, cache: SyncingCache, seams: Seams, 
 }
 
 /// The objects in the cache that came from a server's stream.
-struct StreamedObjects {
+pub(crate) struct StreamedObjects {
     feeder: Arc<Feeder>,
+    /// The kind that is marked as synced once all objects have arrived.
+    kind: GroupKind,
     known: BTreeSet<ObjectId>,
 }
 
 impl StreamedObjects {
-    /// Reads one stream, which ends when its server stops.
-    async fn follow(&mut self, client: &Client) -> io::Result<()> {
-        let answer = client.channel().download(&Call::get(PATH)).await;
+    pub(crate) fn new(feeder: Arc<Feeder>, kind: GroupKind) -> Self {
+        Self { feeder, kind, known: BTreeSet::new() }
+    }
+
+    /// Reads the stream from any server that answers, until one refuses it: servers of earlier releases have no such
+    /// stream, and nodes with their shared secret may not read it.
+    pub(crate) async fn follow_while_served(
+        &mut self,
+        client: &Client,
+        path: &str,
+        clock: &SharedClock,
+    ) {
+        loop {
+            match self.follow(client, path).await {
+                Ok(false) => return,
+                Ok(true) => {}
+                Err(error) => {
+                    tracing::debug!(%error, path, "watch of other nodes failed, retrying");
+                }
+            }
+            clock.sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Reads one stream, which ends when its server stops. Returns whether the server has served it.
+    async fn follow(&mut self, client: &Client, path: &str) -> io::Result<bool> {
+        let answer = client.channel().download(&Call::get(path)).await;
         let mut answer = answer.map_err(io::Error::other)?;
         if matches!(answer.status(), StatusCode::NOT_FOUND | StatusCode::FORBIDDEN) {
-            // Servers of earlier releases have no such stream, and nodes with their shared secret may not read it.
-            // Services must work nevertheless. Without namespaces in the cache, the rules of pods stay as they are.
-            self.feeder.mark_synced(&kind());
+            return Ok(false);
         }
         if !answer.status().is_success() {
             return Err(io::Error::other(answer.status().to_string()));
@@ -82,7 +106,7 @@ impl StreamedObjects {
             }
             text = rest;
         }
-        Ok(())
+        Ok(true)
     }
 
     fn take(&mut self, line: &[u8], missing: &mut BTreeSet<ObjectId>) -> io::Result<()> {
@@ -90,7 +114,7 @@ impl StreamedObjects {
             [] => {}
             b"." => {
                 std::mem::take(missing).into_iter().rev().for_each(|id| self.remove(id));
-                self.feeder.mark_synced(&kind());
+                self.feeder.mark_synced(&self.kind);
             }
             [b'-', name @ ..] => {
                 let object: Object = serde_json::from_slice(name)?;
@@ -134,7 +158,7 @@ mod tests {
     fn objects_missing_from_a_new_stream_are_removed() {
         let (cache, feeder) =
             Cache::builder().syncing(Arc::new(quorate_kinds::registry()), [kind()]);
-        let mut streamed = StreamedObjects { feeder: Arc::new(feeder), known: BTreeSet::new() };
+        let mut streamed = StreamedObjects::new(Arc::new(feeder), kind());
         let namespace = |name: &str, label: &str| {
             let metadata = format!(r#"{{"name":"{name}","labels":{{"is":"{label}"}}}}"#);
             format!(r#"{{"apiVersion":"v1","kind":"Namespace","metadata":{metadata}}}"#)

@@ -1,11 +1,12 @@
 //! The pod addresses of this node: the cluster assigns them, and a file remembers them.
 
-use crate::Error;
 use crate::error::failed;
 use crate::retry_log::RetryLog;
+use crate::{Error, cidrs};
 use quorate_agent::{Agent, PodAddresses};
 use quorate_api_client::Client;
 use quorate_executor::record;
+use quorate_network::{DeclaredCidrs, NodeAddresses};
 use quorate_reconcile::SyncingCache;
 use quorate_resources::{Error as ObjectError, Metadata, Object};
 use quorate_seams::{Disk, Seams, SharedDisk, disk};
@@ -21,25 +22,27 @@ const CHECKSUMMED_FILE: &str = "pod-addresses.json";
 const PLAIN_FILE: &str = "pod-addresses";
 /// Pause between two attempts to reach a server.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-const NO_ADDRESSES: &str =
-    "the cluster has no addresses left for its pods: configure some, or delete a node";
+const NO_ADDRESSES: &str = "the cluster had no addresses left for its pods when it registered: delete another node, or \
+                            add a range with --cluster-cidr; then delete this node, so that it registers again";
 
-/// The node's range of pod addresses: from its directory, or at the first start from the cluster, where this creates
-/// the node's object.
+/// The node's range of pod addresses, and the ranges of its cluster: from its directory, or at the first start from the
+/// cluster, where this creates the node's object.
 pub(crate) async fn of_node(
     client: &Client,
     name: &str,
     dir: &Path,
     seams: &Seams,
-) -> Result<PodAddresses, Error> {
+) -> Result<(PodAddresses, DeclaredCidrs), Error> {
     let io = |source| Error::Io { path: dir.join(PLAIN_FILE), source };
-    if let Some(range) = load(&*seams.disk, dir).map_err(io)? {
-        return Ok(range);
+    let declared = cidrs::load(&*seams.disk, dir).map_err(io)?;
+    if let Some(known) = load(&*seams.disk, dir).map_err(io)?.zip(declared) {
+        return Ok(known);
     }
     let mut retry_log = RetryLog::new(&seams.clock);
-    let range = loop {
-        match register(client, name).await {
-            Ok(range) => break range,
+    let (range, declared) = loop {
+        let ask = async { Ok((register(client, name).await?, declared_cidrs(client).await?)) };
+        match ask.await {
+            Ok(found) => break found,
             Err(error @ ObjectError::Store(_)) => {
                 retry_log.warn(&error);
                 seams.clock.sleep(RETRY_INTERVAL).await;
@@ -50,8 +53,9 @@ pub(crate) async fn of_node(
     let range: String = range.ok_or_else(|| failed(name, NO_ADDRESSES))?;
     let addresses = range.parse().map_err(|reason: String| failed(name, reason))?;
     seams.disk.create_dir_all(dir).map_err(io)?;
+    cidrs::save(&*seams.disk, dir, &declared).map_err(io)?;
     save(&*seams.disk, dir, &range).map_err(io)?;
-    Ok(addresses)
+    Ok((addresses, declared))
 }
 
 /// Gives the agent new addresses whenever the cluster assigns another range. Runs for as long as it is polled.
@@ -67,10 +71,7 @@ pub(crate) async fn follow(agent: Arc<Agent>, cache: SyncingCache, dir: PathBuf,
             continue;
         }
         let Some(range) = range else {
-            tracing::error!(
-                node = key.name,
-                "{NO_ADDRESSES}; then delete this node, so that it registers again"
-            );
+            tracing::error!(node = key.name, "{NO_ADDRESSES}");
             continue;
         };
         let Ok(addresses) = range.parse::<PodAddresses>() else { continue };
@@ -112,13 +113,24 @@ async fn register(client: &Client, name: &str) -> Result<Option<String>, ObjectE
     let (kind, key) = (GroupKind::new("", "Node"), ObjectKey::cluster(name));
     let node = match client.get(&kind, &key).await {
         Err(error) if error.is_not_found() => {
-            let metadata = Metadata { name: name.to_owned(), ..Metadata::default() };
+            let annotations = [(NodeAddresses::REQUIRED.to_owned(), "true".to_owned())].into();
+            let metadata = Metadata { name: name.to_owned(), annotations, ..Metadata::default() };
             let (api_version, kind) = ("v1".to_owned(), "Node".to_owned());
             client.create(&Object { api_version, kind, metadata, body: Map::new() }).await?
         }
         found => found?,
     };
     Ok(given(&node))
+}
+
+/// The ranges in the annotations of the namespace `default`. Servers that do not let nodes read it know only default
+/// ranges.
+async fn declared_cidrs(client: &Client) -> Result<DeclaredCidrs, ObjectError> {
+    match client.get(&GroupKind::new("", "Namespace"), &ObjectKey::cluster("default")).await {
+        Ok(namespace) => Ok(DeclaredCidrs::from_annotations(&namespace.metadata.annotations)),
+        Err(error @ ObjectError::Store(_)) => Err(error),
+        Err(_) => Ok(DeclaredCidrs::default()),
+    }
 }
 
 fn given(node: &Object) -> Option<String> {

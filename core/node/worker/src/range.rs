@@ -6,7 +6,7 @@
 
 use quorate_api_client::Client;
 use quorate_kinds::{Namespace, Service};
-use quorate_network::{LoopbackRange, RangeOwner, RangeRegistry};
+use quorate_network::{DeclaredCidrs, LoopbackRange, RangeOwner, RangeRegistry};
 use quorate_reconcile::{Snapshot, SyncingCache};
 use quorate_resources::{Error, Kind};
 use quorate_seams::SharedClock;
@@ -24,6 +24,7 @@ pub(crate) async fn enter(
     client: Client,
     cache: SyncingCache,
     node: Ipv4Addr,
+    declared: DeclaredCidrs,
     file: PathBuf,
     clock: SharedClock,
 ) {
@@ -32,7 +33,7 @@ pub(crate) async fn enter(
     let (cache, mut entered) = (cache.wait_for_sync().await, None);
     let mut seen = Revision::NONE;
     loop {
-        if let Some(range) = range(&cache.snapshot(), node)
+        if let Some(range) = range(&cache.snapshot(), node, &declared)
             && entered != Some(range)
         {
             match registry.other_owner(range, &owner) {
@@ -60,12 +61,12 @@ async fn cluster(client: &Client, clock: &SharedClock) -> Option<Uid> {
     }
 }
 
-/// The range of the Services, or of the node as long as there are no Services.
-fn range(snapshot: &Snapshot, node: Ipv4Addr) -> Option<LoopbackRange> {
-    let mut services = snapshot.list::<Service>();
-    let service = services.find_map(|service| {
-        let address = service.spec.as_ref()?.cluster_ip.as_ref()?.parse().ok();
-        address.and_then(LoopbackRange::containing)
-    });
-    service.or_else(|| LoopbackRange::containing(node))
+/// The default range, if the cluster's pods have it: that of the Services, or of the node as long as there are none.
+fn range(snapshot: &Snapshot, node: Ipv4Addr, declared: &DeclaredCidrs) -> Option<LoopbackRange> {
+    // This one is never in a range that was added later.
+    let api = snapshot.get::<Service>(&ObjectKey::namespaced("default", "kubernetes"));
+    let services = api.into_iter().chain(snapshot.list::<Service>());
+    let services = services.filter_map(|it| it.spec.as_ref()?.cluster_ip.as_ref()?.parse().ok());
+    let pods = declared.resolve(services.chain([node]))?.pods()[0];
+    LoopbackRange::containing(pods.first()).filter(|range| range.cidrs().pods() == [pods])
 }

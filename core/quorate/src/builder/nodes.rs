@@ -64,6 +64,16 @@ impl ClusterBuilder {
         self
     }
 
+    /// Chooses the ranges of pods and Services for a new cluster, or adds them to an existing one. This needs
+    /// [`Self::pod_networks`], which it enables.
+    #[must_use]
+    pub fn cidrs(mut self, cidrs: crate::network::CidrOptions) -> Self {
+        self.pod_networks =
+            self.pod_networks.or((!cidrs.is_empty()).then_some(PodNetworks::Always));
+        self.node.cidrs = cidrs;
+        self
+    }
+
     /// The address of this machine at which nodes on other machines reach the pods of this process, and at which node
     /// ports are open. By default each node has an address that is only reachable on this machine.
     #[must_use]

@@ -85,6 +85,7 @@ impl ClusterBuilder {
                 options: self.node,
                 executors,
                 dir: nodes_dir,
+                has_proxy: self.proxy.is_some(),
                 #[cfg(feature = "server")]
                 clients: None,
             },

@@ -181,8 +181,9 @@ impl Parts {
     }
 
     fn objects(&self, store: SharedStore, range: LoopbackRange) -> Objects {
+        let node_ports = self.nodes.options.ports.node_port_range();
         let mut objects = Objects::new(store, self.registry.clone(), self.seams.clone())
-            .with_admission(Arc::new(ServiceAddresses::new(range)))
+            .with_admission(Arc::new(ServiceAddresses::new(range).node_ports(node_ports)))
             .with_admission(Arc::new(NodeAddresses::new(range)));
         for plugin in quorate_controllers::admission() {
             objects = objects.with_admission(plugin);

@@ -1,10 +1,11 @@
 //! Running until a signal ends the process.
 
-use crate::signals::Signals;
 use crate::{Cluster, Error};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use quorate_agent::StopMode;
+use quorate_agent::init::Signals;
 use std::time::Duration;
 
 /// Interval of the checks that the data directory still exists.
@@ -13,6 +14,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 impl Cluster {
     /// Runs until the process receives SIGINT (Ctrl-C) or SIGTERM, then stops in order like [`Cluster::shutdown`]; pods
     /// keep running. A second signal ends the process at once, which the next start handles like a crash.
+    ///
+    /// Pods are stopped first if they could not keep running: when systemd shuts the machine down, at SIGPWR, and if
+    /// this is the main process of a container. A service with `Type=notify` is ready once this is called.
     ///
     /// ```no_run
     /// # async fn example() -> quorate::Result<()> {
@@ -36,13 +40,14 @@ impl Cluster {
         work: impl IntoFuture<Output = Result<(), E>>,
     ) -> Result<(), Error> {
         let mut signals = Signals::listen()?;
-        let failure = tokio::select! {
-            _ = signals.next() => None,
-            failure = self.boxed_failed() => Some(failure),
-            ended = work.into_future() => ended.err().map(Into::into),
+        let (mode, failure) = tokio::select! {
+            biased;
+            mode = signals.next() => (mode, None),
+            failure = self.boxed_failed() => (StopMode::LeaveTasks, Some(failure)),
+            ended = work.into_future() => (StopMode::LeaveTasks, ended.err().map(Into::into)),
         };
-        let _exit = signals.exit_on_next();
-        let stopped = self.shutdown().await;
+        let _exit = signals.exit_on_next(mode);
+        let stopped = self.stop(mode).await;
         failure.map_or(stopped, Err)
     }
 

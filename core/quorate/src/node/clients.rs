@@ -69,10 +69,11 @@ impl Clients {
         }
         let mut join = JoinOptions::new(name.clone(), dir.clone());
         (join.address, join.proxy, join.seams) = (self.address, self.proxy, seams.clone());
+        join.ports = nodes.options.ports.for_node(number);
         let heartbeat = nodes.options.timing.heartbeat;
         let registration = Registration::new(join, &self.urls, &self.token, heartbeat).await?;
         let (address, store) = (registration.pod_addresses().host(), Some(objects.store().clone()));
-        let configure = nodes.options.configure(&seams)?;
+        let configure = nodes.options.configure(&seams, number)?;
         let context = NodeContext { name, dir: dir.join("run"), address, store, seams };
         let options = nodes.options.agent(context, &dir, &nodes.executors).await?;
         let node = registration.start(options, configure).await?;

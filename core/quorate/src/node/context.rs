@@ -17,7 +17,7 @@ pub struct NodeContext {
     pub name: String,
     /// Directory for the executor's files, separate for each node.
     pub dir: PathBuf,
-    /// Address of the node. The cluster's pods and Services have other addresses in the same /16.
+    /// Address of the node. With default ranges, the cluster's pods and Services have others in the same /16.
     pub address: Ipv4Addr,
     /// The store, if the node shares a process with it.
     pub store: Option<SharedStore>,

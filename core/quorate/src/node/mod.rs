@@ -17,8 +17,9 @@ pub(crate) use options::{NodeOptions, node_settings};
 pub use quorate_control_plane::NodeTiming;
 
 use crate::Error;
+use futures::future::join_all;
 use quorate_agent::pod_range::PodNetworks;
-use quorate_agent::{Agent, PodAddresses};
+use quorate_agent::{Agent, PodAddresses, StopMode, init};
 use quorate_network::LoopbackRange;
 use quorate_reconcile::Cache;
 use quorate_resources::Objects;
@@ -32,6 +33,7 @@ pub(crate) struct NodeLauncher {
     pub(crate) options: NodeOptions,
     pub(crate) executors: Vec<ExecutorFactory>,
     pub(crate) dir: PathBuf,
+    pub(crate) has_proxy: bool,
     /// Set if the nodes are clients of the API.
     #[cfg(feature = "server")]
     pub(crate) clients: Option<clients::Clients>,
@@ -69,7 +71,8 @@ impl NodeLauncher {
         }
         let dir = self.dir.join(&name);
         let seams = objects.seams().clone();
-        let pods = PodAddresses::new(self.options.pod_range(range).node_subnet(number), 24);
+        let default = || PodAddresses::new(range.node_subnet(number), 24);
+        let pods = self.options.networks.as_ref().map_or_else(default, |it| it.node(number));
         let pods = pods.map_err(|reason| Error::Node { node: name.clone(), reason })?;
         let context = NodeContext {
             name: name.clone(),
@@ -81,6 +84,7 @@ impl NodeLauncher {
         let mut options = self.options.agent(context, &dir, &self.executors).await?;
         options.pod_addresses = pods;
         let mut agent = Agent::builder(control_plane(objects), cache, options);
+        agent = agent.service_proxy(self.has_proxy);
         agent =
             match (self.options.refused_networks().map(str::to_owned), self.options.pod_networks) {
                 (_, PodNetworks::Never) => agent,
@@ -88,9 +92,22 @@ impl NodeLauncher {
                 (Some(reason), PodNetworks::Always) => agent.shared_network(reason),
                 _ => agent.pod_networks(),
             };
-        let agent = self.options.configure(&seams)?(agent).start().await;
+        let agent = self.options.configure(&seams, number)?(agent).start().await;
         agent.map(Arc::new).map_err(|error| Error::node(&name, &error))
     }
+}
+
+/// Stops all nodes at once with their pods, if the mode or a shutdown of the machine asks for that. The API still
+/// serves, because pods may need it to terminate.
+pub(crate) async fn stop_with_pods(nodes: &Nodes, mode: StopMode) -> Result<(), Error> {
+    let nodes: Vec<Arc<Agent>> = nodes.lock().await.values().cloned().collect();
+    let mode = if nodes.is_empty() { StopMode::LeaveTasks } else { init::stop_mode(mode).await };
+    let stop = |node: Arc<Agent>| async move {
+        node.stop(mode).await.map_err(|error| Error::node(node.node_name(), &error))
+    };
+    let stopping: Vec<_> =
+        nodes.into_iter().filter(|_| mode != StopMode::LeaveTasks).map(stop).collect();
+    join_all(stopping).await.into_iter().collect()
 }
 
 /// The view of the control plane for an agent in this process.

@@ -11,13 +11,13 @@ use quorate_agent::pod_range::{AddressUsers, PodNetworks, PodRange};
 use quorate_agent::{AgentBuilder, AgentOptions, Capacity, NodeResources};
 use quorate_embedded::Members;
 use quorate_kinds::runtime_class::{IMAGE_SOURCE, ImageSource};
-use quorate_network::ClusterRange;
+use quorate_network::{CidrOptions, ClusterRange, DeclaredCidrs};
 use quorate_resources::Objects;
 use quorate_seams::Seams;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// The cluster version from which on all members know private addresses. The first release does not start in a cluster
 /// that has them.
@@ -43,14 +43,18 @@ pub(crate) struct NodeOptions {
     pub(crate) executors: Vec<ExecutorFactory>,
     pub(crate) drivers: Vec<Arc<dyn VolumeDriver>>,
     pub(crate) backend: Backend,
+    pub(crate) ports: quorate_agent::Ports,
     /// Whether pods get network namespaces of their own.
     pub(crate) pod_networks: PodNetworks,
+    pub(crate) cidrs: CidrOptions,
+    /// The cluster's ranges, for executors. They are known before the first one is created.
+    pub(crate) declared: Arc<OnceLock<DeclaredCidrs>>,
     /// Whether further nodes are expected on other machines.
     pub(crate) are_elsewhere: bool,
     /// The address at which nodes on other machines reach this one.
     pub(crate) address: Option<IpAddr>,
     /// The resulting pod network, once it is decided.
-    networks: Option<PodRange>,
+    pub(super) networks: Option<PodRange>,
 }
 
 /// Defines the setters that both builders have, for one of them.
@@ -125,6 +129,13 @@ macro_rules! node_settings {
                 self
             }
 
+            /// The ports on which other machines reach the nodes, and the range of node ports.
+            #[must_use]
+            pub fn ports(mut self, ports: quorate_agent::Ports) -> Self {
+                self.node.ports = ports;
+                self
+            }
+
             /// Runs the runtime class `docker` on the Docker Engine that listens on this socket, usually
             /// `/var/run/docker.sock`. It is the default class unless a node has [`Self::images`].
             #[cfg(feature = "docker")]
@@ -168,14 +179,11 @@ impl NodeOptions {
         let asked: Vec<_> =
             members.values().map(|member| member.all_read(PRIVATE_SINCE, clock)).collect();
         let supported = async { join_all(asked).await.into_iter().all(|knows| knows) };
-        let settled = PodRange::settle(objects, range, self.pod_networks, users, supported).await?;
+        let (own, cidrs) = (self.pod_networks, &self.cidrs);
+        let settled = PodRange::settle_with(objects, range, own, users, cidrs, supported).await?;
+        self.declared.get_or_init(|| settled.declared.clone());
         self.networks = Some(settled);
         Ok(())
-    }
-
-    /// The range that [`Self::settle_networks`] has chosen; `range` if it has not run.
-    pub(crate) fn pod_range(&self, range: ClusterRange) -> ClusterRange {
-        self.networks.as_ref().map_or(range, |networks| networks.range)
     }
 
     /// Why pods share the network of their nodes although network namespaces were requested.
@@ -192,7 +200,7 @@ impl NodeOptions {
             (!self.shim_failed)
                 .then(|| super::process::factory(self.images.clone(), self.shim.clone())),
             #[cfg(feature = "wasm")]
-            Some(super::wasm::factory(nodes)),
+            Some(super::wasm::factory(nodes, Arc::clone(&self.declared))),
             #[cfg(feature = "docker")]
             super::docker::factory(self.docker.as_deref(), dir),
         ];
@@ -230,8 +238,10 @@ impl NodeOptions {
     pub(crate) fn configure(
         &self,
         seams: &Seams,
+        number: u8,
     ) -> Result<impl FnOnce(AgentBuilder) -> AgentBuilder + use<>, Error> {
-        let backends = self.backend.of_node(seams).map_err(|error| Error::Builder {
+        let backends = self.backend.with_ports(seams, self.ports.for_node(number));
+        let backends = backends.map_err(|error| Error::Builder {
             field: "network_backend",
             reason: format!("cannot create a certificate: {error}"),
         })?;

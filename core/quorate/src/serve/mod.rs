@@ -132,6 +132,7 @@ impl Cluster {
         let pods = Arc::new(Pods::new(self.cache().clone(), nodes, remote));
         reach.set(pods.clone());
         let api = Api::new(self.objects().clone())
+            .with_cache(self.cache().clone())
             .with_metrics(Arc::new(ClusterMetrics::of(self)))
             .with_paths(Arc::new(ExplainPaths::new(self.explainer())));
         #[cfg(feature = "raft")]

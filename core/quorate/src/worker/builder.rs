@@ -135,6 +135,7 @@ impl WorkerBuilder {
         token: &JoinToken,
     ) -> Result<Worker, Error> {
         self.node.check().await?;
+        self.options.ports = self.node.ports;
         #[cfg(feature = "server")]
         if let Some(host) = &self.host {
             self.options.address = quorate_serving::node_address(host).await;
@@ -144,8 +145,9 @@ impl WorkerBuilder {
         let lock = DirLock::take(&dir)?;
         let registration =
             Registration::new(self.options, servers, token, self.node.timing.heartbeat).await?;
+        self.node.declared.get_or_init(|| registration.cidrs().clone());
         let (configure, address) =
-            (self.node.configure(&seams)?, registration.pod_addresses().host());
+            (self.node.configure(&seams, 0)?, registration.pod_addresses().host());
         let context = NodeContext { name, dir: dir.join("run"), address, store: None, seams };
         let mut options =
             self.node.agent(context, &dir, &self.node.factories(1, Some(&dir))).await?;

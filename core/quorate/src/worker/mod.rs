@@ -8,7 +8,7 @@ pub use builder::WorkerBuilder;
 pub use node_endpoints::NodeEndpoints;
 
 use crate::Error;
-use quorate_agent::{Agent, StopMode};
+use quorate_agent::{Agent, StopMode, init};
 use quorate_embedded::DirLock;
 use quorate_worker::RunningNode;
 use std::fmt;
@@ -42,7 +42,8 @@ impl Worker {
         self.node.agent()
     }
 
-    /// Stops the agent in order. Its pods keep running, and the next start adopts them.
+    /// Stops the agent in order. Its pods keep running, and the next start adopts them, unless systemd is shutting the
+    /// machine down: then they are stopped first, as with [`StopMode::Reboot`].
     ///
     /// # Errors
     /// The agent has stopped, but not in order.
@@ -59,7 +60,7 @@ impl Worker {
     }
 
     async fn end(self, mode: StopMode) -> Result<(), Error> {
-        let stopped = self.agent().stop(mode).await;
+        let stopped = self.agent().stop(init::stop_mode(mode).await).await;
         stopped.map_err(|error| Error::node(self.agent().node_name(), &error))
     }
 }

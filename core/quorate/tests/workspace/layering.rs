@@ -13,6 +13,7 @@ const WINGS: &[(&str, &[&str])] = &[
     ("core/node", &["core/base", "core/api", "core/net", "executors/api"]),
     ("raft-store", &["core/base"]),
     ("executors", &["core/base"]),
+    ("core/doctor", &["core/base", "core/net", "core/node", "executors"]),
     ("core/quorate", &["core", "raft-store", "executors"]),
     ("core/test", &["core", "raft-store", "executors"]),
 ];

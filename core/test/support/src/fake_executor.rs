@@ -11,6 +11,7 @@ use quorate_seams::SystemClock;
 use quorate_types::Uid;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::broadcast;
@@ -32,6 +33,9 @@ pub struct State {
     /// `adopt` fails.
     pub mute: bool,
     pub images: BTreeMap<String, u64>,
+    /// The directory of images, and files in it that no task needs.
+    pub image_filesystem: Option<PathBuf>,
+    pub unused_images: Vec<PathBuf>,
     /// Pulling the image `held` never completes.
     pub held: bool,
     /// Calls that panic.
@@ -252,6 +256,18 @@ impl Executor for FakeExecutor {
 
     async fn images(&self) -> Result<BTreeMap<String, u64>, Error> {
         Ok(self.state().images.clone())
+    }
+
+    async fn image_filesystem(&self) -> Result<Option<PathBuf>, Error> {
+        Ok(self.state().image_filesystem.clone())
+    }
+
+    async fn remove_unused_images(&self) -> Result<(), Error> {
+        let unused = std::mem::take(&mut self.state().unused_images);
+        unused
+            .iter()
+            .try_for_each(std::fs::remove_file)
+            .map_err(|error| Error::io("an image", error))
     }
 
     async fn observe(&self, task: &TaskId) -> Observed {

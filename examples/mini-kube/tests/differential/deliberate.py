@@ -1,5 +1,5 @@
 #!/usr/bin/env -S python3 -B
-"""Checks that deliberate.toml or faults.toml lists each difference that a run has found.
+"""Checks that deliberate.toml lists each difference that a run has found.
 
 Usage: deliberate.py DIFFERENCES.JSONL
 """
@@ -14,11 +14,7 @@ from pathlib import Path
 from typing import Any
 
 SHOWN = 40
-ENTRIES: dict[str, dict[str, str]] = {
-    f"{title}: {name}": entry
-    for title, file in (("deliberate", "deliberate.toml"), ("known fault", "faults.toml"))
-    for name, entry in tomllib.loads(Path(__file__).with_name(file).read_text()).items()
-}
+ENTRIES: dict[str, dict[str, str]] = tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
 
 
 def parts(line: dict[str, Any]) -> Iterator[dict[str, str]]:

@@ -6,7 +6,6 @@ A probe is a generator that takes a server and yields (name, observation).
 import base64
 import functools
 import json
-import time
 from collections.abc import Callable, Iterator
 from urllib.parse import quote
 
@@ -571,10 +570,17 @@ def compare(comparison: Comparison, suite: str, prefix: str, function: Probe) ->
         comparison.check(suite, prefix + name, answers.get)
 
 
+def succeeds(request: Callable[[], Answer]) -> bool:
+    return request().ok
+
+
 def run(comparison: Comparison) -> None:
     compare(comparison, "discovery", "", lambda server: discovery(server, comparison.servers[0]))
     for server in comparison.servers:
         server.make_namespace("probes")
-    time.sleep(1)  # admission reads from caches
+        # Admission reads the namespace and its account from caches.
+        pod = {"metadata": {"name": "a"}, "spec": {"containers": [{"name": "a", "image": "a"}]}}
+        attempt = functools.partial(server.post, f"{PODS}?dryRun=All", pod)
+        wait_until(functools.partial(succeeds, attempt))
     for function in PROBES:
         compare(comparison, "machinery", f"{function.__name__}: ", function)

@@ -24,6 +24,25 @@ fn options_come_from_the_environment_unless_the_command_line_has_them() {
 }
 
 #[test]
+fn variables_override_the_configuration_file_and_flags_override_both() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let content = "{server: 'https://127.0.0.1:1', name: n1, token-file: /missing/file, data-dir: /dev/null/d}";
+    std::fs::write(&file, content).unwrap();
+    for (variable, flags, cause) in [
+        (("MINI_KUBE_TOKEN_FILE", ""), "", "/missing/file"),
+        (("MINI_KUBE_TOKEN_FILE", "/missing/variable"), "", "/missing/variable"),
+        (("MINI_KUBE_TOKEN", "sesame"), "", "invalid join token"),
+        (("MINI_KUBE_TOKEN", "sesame"), "--token-file /missing/flag", "/missing/flag"),
+    ] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
+        command.env("MINI_KUBE_CONFIG", file.path()).envs([variable]);
+        let error =
+            text(&command.arg("agent").args(flags.split_whitespace()).output().unwrap().stderr);
+        assert!(error.contains(cause), "{variable:?} {flags}: {error}");
+    }
+}
+
+#[test]
 fn version_and_completions_succeed_and_usage_errors_exit_with_2() {
     let output = |line| succeeded(line, &mini_kube(line));
     assert!(output("--version").starts_with(concat!("mini-kube ", env!("CARGO_PKG_VERSION"))));

@@ -114,9 +114,14 @@ impl MiniKube {
     }
 
     /// Stops the cluster with SIGTERM.
-    pub(crate) fn stop(mut self) {
+    pub(crate) fn stop(self) {
+        self.stop_with("-TERM");
+    }
+
+    /// Stops the cluster with the signal that this option of `kill` names.
+    pub(crate) fn stop_with(mut self, signal: &str) {
         let id = self.process.id().to_string();
-        assert!(Command::new("kill").args(["-TERM", &id]).status().unwrap().success());
+        assert!(Command::new("kill").args([signal, &id]).status().unwrap().success());
         assert!(self.process.wait().unwrap().success());
     }
 }

@@ -15,7 +15,7 @@ pub(super) const CASES: &[Case] = &[
 ];
 
 /// Variables that container engines set by themselves.
-const TOLERATED: [&str; 4] = ["PATH", "HOSTNAME", "HOME", "TERM"];
+const TOLERATED: [&str; 5] = ["PATH", "HOSTNAME", "HOME", "TERM", "container"];
 
 async fn arguments(b: &Bench<'_>) -> Verdict {
     let args = ["", "a b", "$HOME", "*", "'\"\\", "ü→", "--", "-x=1", "two\tparts"];

@@ -1,9 +1,10 @@
 //! The client for an engine behind a Unix socket. The only file that calls bollard.
 
-use super::convert::{body, container, fault, happening, message, update, usage};
+use super::convert::{body, container, fault, happening, message, names, update, usage};
+use super::log_file::LogReader;
 use super::{
-    Container, ContainerConfig, ContainerEvent, Enforced, Engine, EngineError, EngineResult, Image,
-    Message, Resources, Session, Terminal,
+    Container, ContainerConfig, ContainerEvent, Engine, EngineError, EngineInfo, EngineResult,
+    Image, Message, Resources, Session, Terminal,
 };
 use crate::image::{name_and_tag, registry};
 use async_trait::async_trait;
@@ -13,7 +14,7 @@ use bollard::query_parameters::{
     AttachContainerOptions, CreateContainerOptions, CreateImageOptions, EventsOptions,
     ImportImageOptions, InspectContainerOptions, KillContainerOptions, ListContainersOptions,
     ListImagesOptions, LogsOptions, RemoveContainerOptions, RemoveImageOptions,
-    ResizeContainerTTYOptions, StartContainerOptions, StatsOptions, TagImageOptions,
+    ResizeContainerTTYOptions, StartContainerOptions, StatsOptions,
 };
 use bollard::{API_DEFAULT_VERSION, ClientVersion, Docker, body_full};
 use bytes::Bytes;
@@ -23,7 +24,7 @@ use futures::stream::{BoxStream, StreamExt, TryStreamExt, once};
 use quorate_executor::{Error, ExecInput, Login, TerminalSize, Usage};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Moment, sleep_until, spawn_detached};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -34,13 +35,17 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 /// for everything except streams.
 const RESPONSE_TIMEOUT_SECS: u64 = 3600;
 
-/// The events that change the observed state of a container.
-const ACTIONS: [&str; 5] = ["create", "start", "die", "oom", "destroy"];
+/// The events that change the observed state of a container. The last two are Podman's words for
+/// `die` and `destroy`.
+const ACTIONS: [&str; 7] = ["create", "start", "die", "oom", "destroy", "died", "remove"];
 
-/// The error of container runtimes if a container's program cannot be executed.
-const NO_PROCESS: &str = "unable to start container process";
+/// Words in the errors of container runtimes, such as for a program that cannot be executed.
+const RUNTIME_ERRORS: [&str; 2] = ["unable to start container process", "OCI "];
 
-/// How often to check a container that is being cleaned up, and the time between two checks.
+/// Podman's states for a container that is being started, and one that is being cleaned up.
+const PASSING_STATES: [&str; 2] = ["`initialized`", "`stopped`"];
+
+/// How often to check a container in such a state, and the time between two checks.
 const CLEANUP_POLLS: u32 = 500;
 const CLEANUP_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -52,30 +57,55 @@ const STDIN_BUFFER_CHUNKS: usize = 8;
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
     socket: PathBuf,
-    /// The newest version of the API that both sides support, once negotiated.
-    version: Arc<Mutex<Option<ClientVersion>>>,
+    known: Arc<Mutex<Option<Known>>>,
 }
+
+/// The newest version of the API that both sides support, and the engine.
+type Known = (ClientVersion, Arc<EngineInfo>);
 
 impl Client {
     pub(crate) fn new(socket: PathBuf) -> Self {
-        Self { socket, version: Arc::default() }
+        Self { socket, known: Arc::default() }
     }
 
     async fn docker(&self) -> EngineResult<Docker> {
-        let known = *self.version.lock();
-        match known {
-            Some(version) => self.connect(&version),
-            None => self.negotiate().await,
-        }
+        Ok(self.engine().await?.0)
+    }
+
+    async fn engine(&self) -> EngineResult<(Docker, Arc<EngineInfo>)> {
+        let known = self.known.lock().clone();
+        let (version, info) = match known {
+            Some(known) => known,
+            None => self.negotiate().await?,
+        };
+        Ok((self.connect(&version)?, info))
     }
 
     /// Negotiates the version of the API. The engine may have been replaced by another version
     /// since.
-    async fn negotiate(&self) -> EngineResult<Docker> {
-        let docker = self.connect(API_DEFAULT_VERSION)?.negotiate_version().await.map_err(fault)?;
-        let version = docker.client_version();
-        *self.version.lock() = Some(version);
-        Ok(docker)
+    async fn negotiate(&self) -> EngineResult<Known> {
+        let described = self.connect(API_DEFAULT_VERSION)?.version().await.map_err(fault)?;
+        let offered = described.api_version.as_deref().and_then(|text| {
+            let (major, minor) = text.split_once('.')?;
+            let (major_version, minor_version) = (major.parse().ok()?, minor.parse().ok()?);
+            Some(ClientVersion { major_version, minor_version })
+        });
+        let offered = offered.ok_or_else(|| EngineError::Lost("no API version".to_owned()))?;
+        let version = if offered < *API_DEFAULT_VERSION { offered } else { *API_DEFAULT_VERSION };
+        let info = self.connect(&version)?.info().await.map_err(fault)?;
+        let known = (version, Arc::new(EngineInfo::new(described, info)));
+        *self.known.lock() = Some(known.clone());
+        Ok(known)
+    }
+
+    /// The file with a container's output, if the engine is Podman and this process may read it.
+    async fn log_file(&self, name: &str) -> EngineResult<Option<LogReader>> {
+        let (docker, info) = self.engine().await?;
+        if !info.is_podman {
+            return Ok(None);
+        }
+        let found = settled(|| docker.inspect_container(name, None::<InspectContainerOptions>));
+        Ok(found.await?.log_path.and_then(|path| LogReader::open(path.into()).ok()))
     }
 
     fn connect(&self, version: &ClientVersion) -> EngineResult<Docker> {
@@ -102,6 +132,21 @@ fn connected<T: Send + 'static>(
     once(async move { client.docker().await.map(open) }).try_flatten().boxed()
 }
 
+/// Repeats a question while the answer has a container in a state that Docker's API lacks.
+async fn settled<T, Answer>(ask: impl Fn() -> Answer) -> EngineResult<T>
+where
+    Answer: Future<Output = Result<T, bollard::errors::Error>>,
+{
+    for _ in 0..CLEANUP_POLLS {
+        match ask().await.map_err(fault) {
+            Err(EngineError::Lost(why)) if PASSING_STATES.iter().any(|it| why.contains(it)) => {}
+            answer => return answer,
+        }
+        sleep_until(Moment::now() + CLEANUP_POLL_INTERVAL).await;
+    }
+    ask().await.map_err(fault)
+}
+
 /// Waits for the end of a long operation that reports its progress.
 async fn finish<T>(
     progress: impl futures::Stream<Item = Result<T, bollard::errors::Error>>,
@@ -111,11 +156,8 @@ async fn finish<T>(
 
 #[async_trait]
 impl Engine for Client {
-    async fn probe(&self) -> EngineResult<Enforced> {
-        let info = self.negotiate().await?.info().await.map_err(fault)?;
-        let yes = |flag: Option<bool>| flag.unwrap_or_default();
-        let cpu = yes(info.cpu_cfs_quota) && yes(info.cpu_cfs_period);
-        Ok(Enforced { cpu, memory: yes(info.memory_limit), pids: yes(info.pids_limit) })
+    async fn probe(&self) -> EngineResult<EngineInfo> {
+        Ok(EngineInfo::clone(&self.negotiate().await?.1))
     }
 
     async fn image(&self, image: &str) -> EngineResult<Option<Image>> {
@@ -124,21 +166,21 @@ impl Engine for Client {
                 let user = found.config.and_then(|config| config.user).unwrap_or_default();
                 let bytes =
                     found.size.and_then(|size| u64::try_from(size).ok()).unwrap_or_default();
-                Ok(Some(Image { user, bytes }))
+                let names = names(found.repo_tags.unwrap_or_default());
+                Ok(Some(Image { id: found.id.unwrap_or_default(), names, user, bytes }))
             }
             Err(EngineError::Missing(_)) => Ok(None),
             Err(other) => Err(other),
         }
     }
 
-    async fn images(&self) -> EngineResult<BTreeMap<String, u64>> {
+    async fn images(&self) -> EngineResult<Vec<Image>> {
         let listed = self.docker().await?.list_images(None::<ListImagesOptions>).await;
-        let named = listed.map_err(fault)?.into_iter().flat_map(|image| {
+        let images = listed.map_err(fault)?.into_iter().map(|image| {
             let bytes = u64::try_from(image.size).unwrap_or_default();
-            image.repo_tags.into_iter().map(move |name| (name, bytes))
+            Image { id: image.id, names: names(image.repo_tags), user: String::new(), bytes }
         });
-        // An image that has lost its name to a newer one is listed as `<none>`.
-        Ok(named.filter(|(name, _)| !name.starts_with("<none>")).collect())
+        Ok(images.collect())
     }
 
     fn pull(&self, image: &str, login: Option<&Login>) -> BoxStream<'static, EngineResult<()>> {
@@ -169,27 +211,17 @@ impl Engine for Client {
     }
 
     async fn import(&self, rootfs: Bytes, image: &str, entrypoint: &[String]) -> EngineResult<()> {
-        let (repo, tag) = name_and_tag(image);
         let entrypoint = serde_json::to_string(entrypoint)
             .map_err(|error| EngineError::Refused(format!("entry point: {error}")))?;
         let options = CreateImageOptions {
             from_src: Some("-".to_owned()),
-            repo: Some(repo.to_owned()),
-            tag: tag.map(str::to_owned),
+            // With its tag, because Podman ignores one that is passed separately.
+            repo: Some(image.to_owned()),
             changes: vec![format!("ENTRYPOINT {entrypoint}")],
             ..Default::default()
         };
         let docker = self.docker().await?;
-        finish(docker.create_image(Some(options), Some(body_full(rootfs)), None)).await?;
-        if let Some(tag) = tag
-            && self.image(image).await?.is_none()
-        {
-            // Podman always imports as `latest`.
-            let options =
-                TagImageOptions { repo: Some(repo.to_owned()), tag: Some(tag.to_owned()) };
-            docker.tag_image(repo, Some(options)).await.map_err(fault)?;
-        }
-        Ok(())
+        finish(docker.create_image(Some(options), Some(body_full(rootfs)), None)).await
     }
 
     async fn remove_image(&self, image: &str) -> EngineResult<()> {
@@ -200,7 +232,8 @@ impl Engine for Client {
 
     async fn create(&self, name: &str, blueprint: &ContainerConfig) -> EngineResult<()> {
         let options = CreateContainerOptions { name: Some(name.to_owned()), ..Default::default() };
-        let created = self.docker().await?.create_container(Some(options), body(blueprint)).await;
+        let (docker, info) = self.engine().await?;
+        let created = docker.create_container(Some(options), body(blueprint, &info)?).await;
         created.map(drop).map_err(fault)
     }
 
@@ -208,7 +241,9 @@ impl Engine for Client {
         let docker = self.docker().await?;
         match docker.start_container(name, None::<StartContainerOptions>).await.map_err(fault) {
             // Podman reports a missing program as an internal error.
-            Err(EngineError::Failed(reason)) if reason.contains(NO_PROCESS) => {
+            Err(EngineError::Failed(reason))
+                if RUNTIME_ERRORS.iter().any(|it| reason.contains(it)) =>
+            {
                 Err(EngineError::Refused(reason))
             }
             started => started,
@@ -220,22 +255,11 @@ impl Engine for Client {
     }
 
     async fn inspect(&self, name: &str) -> EngineResult<Option<Container>> {
-        let docker = self.docker().await?;
-        let mut asks = 0;
-        loop {
-            let found = docker.inspect_container(name, None::<InspectContainerOptions>).await;
-            match found.map_err(fault) {
-                Ok(found) => return container(found).map(Some),
-                Err(EngineError::Missing(_)) => return Ok(None),
-                // Podman's state for a container that has exited and is being cleaned up.
-                Err(EngineError::Lost(reason))
-                    if reason.contains("`stopped`") && asks < CLEANUP_POLLS =>
-                {
-                    asks += 1;
-                    sleep_until(Moment::now() + CLEANUP_POLL_INTERVAL).await;
-                }
-                Err(other) => return Err(other),
-            }
+        let (docker, info) = self.engine().await?;
+        match settled(|| docker.inspect_container(name, None::<InspectContainerOptions>)).await {
+            Ok(found) => container(found, &info).map(Some),
+            Err(EngineError::Missing(_)) => Ok(None),
+            Err(other) => Err(other),
         }
     }
 
@@ -249,10 +273,18 @@ impl Engine for Client {
         self.docker().await?.remove_container(name, Some(options)).await.map_err(fault)
     }
 
+    async fn destroy(&self, name: &str) -> EngineResult<()> {
+        // Podman would wait for a grace period. This fails if the container is not running.
+        let _ = self.kill(name, crate::signal::KILL).await;
+        let options = RemoveContainerOptions { v: true, force: true, link: false };
+        self.docker().await?.remove_container(name, Some(options)).await.map_err(fault)
+    }
+
     async fn list(&self, labels: &[(String, String)]) -> EngineResult<Vec<String>> {
         let filters = Some(label_filters(labels));
         let options = ListContainersOptions { all: true, filters, ..Default::default() };
-        let found = self.docker().await?.list_containers(Some(options)).await.map_err(fault)?;
+        let docker = self.docker().await?;
+        let found = settled(|| docker.list_containers(Some(options.clone()))).await?;
         let first = |names: Vec<String>| names.into_iter().next();
         let names = found.into_iter().filter_map(|found| found.names.and_then(first));
         Ok(names.map(|name| name.trim_start_matches('/').to_owned()).collect())
@@ -272,11 +304,15 @@ impl Engine for Client {
             since: i32::try_from(since_secs).unwrap_or(0),
             ..Default::default()
         };
-        let name = name.to_owned();
-        connected(self, move |docker| {
-            let output = docker.logs(&name, Some(options));
-            output.map(|piece| piece.map_err(fault).and_then(message)).boxed()
-        })
+        let (client, name) = (self.clone(), name.to_owned());
+        let opened = async move {
+            if let Some(reader) = client.log_file(&name).await? {
+                return Ok::<_, EngineError>(reader.messages(follow));
+            }
+            let output = client.docker().await?.logs(&name, Some(options));
+            Ok(output.map(|piece| piece.map_err(fault).and_then(message)).boxed())
+        };
+        once(opened).try_flatten().boxed()
     }
 
     fn events(
@@ -364,9 +400,9 @@ impl Engine for Client {
     }
 
     async fn written(&self, name: &str) -> EngineResult<u64> {
-        let options = InspectContainerOptions { size: true };
-        let found = self.docker().await?.inspect_container(name, Some(options)).await;
-        let bytes = found.map_err(fault)?.size_rw.and_then(|bytes| u64::try_from(bytes).ok());
+        let (docker, options) = (self.docker().await?, InspectContainerOptions { size: true });
+        let found = settled(|| docker.inspect_container(name, Some(options.clone()))).await?;
+        let bytes = found.size_rw.and_then(|bytes| u64::try_from(bytes).ok());
         bytes.ok_or_else(|| EngineError::Lost("no size in the response".to_owned()))
     }
 }

@@ -2,8 +2,8 @@
 //! missing.
 
 use super::{
-    Bind, CPU_PERIOD_US, Container, ContainerConfig, ContainerEvent, EngineError, EngineResult,
-    Message, Phase, Resources, SHAREABLE,
+    Bind, CPU_PERIOD_US, Container, ContainerConfig, ContainerEvent, EngineError, EngineInfo,
+    EngineResult, Message, Phase, Resources, SHAREABLE,
 };
 use bollard::container::LogOutput;
 use bollard::errors::Error;
@@ -22,6 +22,9 @@ use std::path::PathBuf;
 /// Limits the engine's copy of a container's output. The copy that counts is our log file.
 const LOG_SIZE: [(&str, &str); 2] = [("max-size", "64m"), ("max-file", "4")];
 
+/// Words in the conflicts that Podman reports as internal errors.
+const CONFLICTS: [&str; 2] = ["container state improper", "that name is already in use"];
+
 #[allow(clippy::needless_pass_by_value, reason = "fits map_err")]
 pub(super) fn fault(error: Error) -> EngineError {
     match error {
@@ -29,6 +32,7 @@ pub(super) fn fault(error: Error) -> EngineError {
             404 => EngineError::Missing(message),
             409 => EngineError::Conflict(message),
             400..=499 => EngineError::Refused(message),
+            _ if CONFLICTS.iter().any(|it| message.contains(it)) => EngineError::Conflict(message),
             _ => EngineError::Failed(message),
         },
         // The operation had begun: a pull that the network interrupted or a full disk, for example.
@@ -37,9 +41,14 @@ pub(super) fn fault(error: Error) -> EngineError {
     }
 }
 
-pub(super) fn body(blueprint: &ContainerConfig) -> ContainerCreateBody {
+pub(super) fn body(
+    blueprint: &ContainerConfig,
+    engine: &EngineInfo,
+) -> EngineResult<ContainerCreateBody> {
     let filled = |list: &[String]| (!list.is_empty()).then(|| list.to_vec());
-    ContainerCreateBody {
+    // With Docker, a container that shares another one's network also shares its host name.
+    let shares_host_name = !engine.is_podman && blueprint.network.starts_with("container:");
+    Ok(ContainerCreateBody {
         image: Some(blueprint.image.clone()),
         entrypoint: filled(&blueprint.entrypoint),
         cmd: filled(&blueprint.args),
@@ -47,7 +56,7 @@ pub(super) fn body(blueprint: &ContainerConfig) -> ContainerCreateBody {
         working_dir: blueprint.working_dir.clone(),
         labels: Some(blueprint.labels.clone().into_iter().collect()),
         user: blueprint.user.clone(),
-        hostname: blueprint.host_name.clone(),
+        hostname: blueprint.host_name.clone().filter(|_| !shares_host_name),
         tty: Some(blueprint.console.tty),
         open_stdin: Some(blueprint.console.stdin),
         stdin_once: Some(blueprint.console.stdin_once),
@@ -57,15 +66,19 @@ pub(super) fn body(blueprint: &ContainerConfig) -> ContainerCreateBody {
             test: Some(vec!["NONE".to_owned()]),
             ..HealthConfig::default()
         }),
-        host_config: Some(host_config(blueprint)),
+        host_config: Some(host_config(blueprint, engine)?),
         ..ContainerCreateBody::default()
-    }
+    })
 }
 
-fn host_config(blueprint: &ContainerConfig) -> HostConfig {
+fn host_config(blueprint: &ContainerConfig, engine: &EngineInfo) -> EngineResult<HostConfig> {
     let never = Some(RestartPolicyNameEnum::NO);
+    let driver = match blueprint.log_driver.as_str() {
+        "local" if engine.is_podman => "k8s-file",
+        driver => driver,
+    };
     let log = HostConfigLogConfig {
-        typ: Some(blueprint.log_driver.clone()),
+        typ: Some(driver.to_owned()),
         config: Some(LOG_SIZE.map(|(name, value)| (name.to_owned(), value.to_owned())).into()),
     };
     let (security, resources) = (&blueprint.security, &blueprint.resources);
@@ -74,7 +87,8 @@ fn host_config(blueprint: &ContainerConfig) -> HostConfig {
         blueprint.seccomp.as_ref().map(|profile| format!("seccomp={profile}")),
     ];
     let sysctls = blueprint.sysctls.iter().map(|it| (it.name.clone(), it.value.clone()));
-    HostConfig {
+    let (binds, mounts) = mounts(&blueprint.binds, engine)?;
+    Ok(HostConfig {
         memory: resources.memory_bytes,
         // No swap in addition to the memory limit.
         memory_swap: resources.memory_bytes,
@@ -83,7 +97,8 @@ fn host_config(blueprint: &ContainerConfig) -> HostConfig {
         cpu_quota: resources.cpu_quota_us,
         cpu_shares: resources.cpu_shares,
         oom_score_adj: resources.oom_score,
-        pids_limit: resources.pids,
+        // Podman has a limit by default.
+        pids_limit: resources.pids.or((engine.is_podman && engine.enforced.pids).then_some(-1)),
         network_mode: Some(blueprint.network.clone()),
         pid_mode: blueprint.processes.clone(),
         ipc_mode: blueprint.ipc.clone(),
@@ -92,7 +107,8 @@ fn host_config(blueprint: &ContainerConfig) -> HostConfig {
         log_config: Some(log),
         restart_policy: Some(RestartPolicy { name: never, maximum_retry_count: None }),
         auto_remove: Some(false),
-        mounts: Some(blueprint.binds.iter().map(mount).collect()),
+        binds: Some(binds),
+        mounts: Some(mounts),
         privileged: Some(security.privileged),
         readonly_rootfs: Some(security.read_only_root),
         group_add: Some(security.groups.iter().map(ToString::to_string).collect()),
@@ -100,7 +116,7 @@ fn host_config(blueprint: &ContainerConfig) -> HostConfig {
         cap_drop: Some(security.drop_capabilities.clone()),
         security_opt: Some(options.into_iter().flatten().collect()),
         ..HostConfig::default()
-    }
+    })
 }
 
 pub(super) fn update(resources: &Resources) -> ContainerUpdateBody {
@@ -112,6 +128,37 @@ pub(super) fn update(resources: &Resources) -> ContainerUpdateBody {
         cpu_shares: resources.cpu_shares,
         ..ContainerUpdateBody::default()
     }
+}
+
+/// The mounts in the engine's two notations. Only the older one, `source:target:options`, can ask
+/// for an SELinux label, and only the newer one allows a colon in a path.
+fn mounts(all: &[Bind], engine: &EngineInfo) -> EngineResult<(Vec<String>, Vec<Mount>)> {
+    let (mut binds, mut mounts) = (Vec::new(), Vec::new());
+    for bind in all {
+        let paths = format!("{}:{}", bind.source.display(), bind.target.display());
+        let relabel = bind.relabel && engine.selinux;
+        // Podman joins the fields of the newer notation with commas and splits them again, so that
+        // a path could name another source.
+        let is_ambiguous = engine.is_podman && paths.contains([',', '"', '\n', '\r']);
+        if !relabel && !is_ambiguous {
+            mounts.push(mount(bind));
+            continue;
+        }
+        if paths.matches(':').count() > 1 {
+            let (source, target) = (bind.source.display(), bind.target.display());
+            let reason =
+                format!("{engine} cannot mount {source} at {target}: use paths without ':'");
+            return Err(EngineError::Refused(reason));
+        }
+        let propagation = match bind.propagation {
+            None => "rprivate",
+            Some(MountPropagation::Bidirectional) => "rshared",
+            Some(_) => "rslave",
+        };
+        let access = if bind.read_only { "ro" } else { "rw" };
+        binds.push(format!("{paths}:{access},{propagation}{}", if relabel { ",z" } else { "" }));
+    }
+    Ok((binds, mounts))
 }
 
 fn mount(bind: &Bind) -> Mount {
@@ -132,7 +179,16 @@ fn mount(bind: &Bind) -> Mount {
     }
 }
 
-pub(super) fn container(found: ContainerInspectResponse) -> EngineResult<Container> {
+/// The names of an image. One that has lost its name to a newer one may be listed as `<none>`.
+pub(super) fn names(mut tags: Vec<String>) -> Vec<String> {
+    tags.retain(|name| !name.starts_with("<none>"));
+    tags
+}
+
+pub(super) fn container(
+    found: ContainerInspectResponse,
+    engine: &EngineInfo,
+) -> EngineResult<Container> {
     let state = found.state.unwrap_or_default();
     let config = found.config.unwrap_or_default();
     let labels = config.labels.unwrap_or_default();
@@ -154,6 +210,7 @@ pub(super) fn container(found: ContainerInspectResponse) -> EngineResult<Contain
         exit_code: i32::try_from(code).unwrap_or(i32::MAX),
         error: state.error.unwrap_or_default(),
         oom_killed: state.oom_killed.unwrap_or_default(),
+        hides_oom: !engine.reports_oom(),
         stop_signal: config.stop_signal.filter(|signal| !signal.is_empty()),
         layer: layer.map(PathBuf::from),
         memory_bytes: memory.and_then(|bytes| u64::try_from(bytes).ok()),
@@ -167,7 +224,7 @@ pub(super) fn container(found: ContainerInspectResponse) -> EngineResult<Contain
 fn phase(status: ContainerStateStatusEnum) -> Phase {
     use ContainerStateStatusEnum as S;
     match status {
-        S::RUNNING | S::PAUSED | S::RESTARTING => Phase::Running,
+        S::RUNNING | S::PAUSED | S::RESTARTING | S::STOPPING => Phase::Running,
         S::EXITED => Phase::Exited,
         S::REMOVING | S::DEAD => Phase::Dying,
         _ => Phase::Created,
@@ -187,7 +244,7 @@ pub(crate) fn stamp_millis(text: &str) -> i64 {
 
 /// Normalizes a time stamp to UTC with nine digits, because engines write different time zones and
 /// lengths. Only then do comparisons of the text compare the times.
-fn stamp(text: &str) -> Option<String> {
+pub(super) fn stamp(text: &str) -> Option<String> {
     const LENGTH: usize = "2026-01-01T00:00:00.000000000Z".len();
     if text.len() == LENGTH && text.ends_with('Z') {
         return Some(text.to_owned());
@@ -243,7 +300,7 @@ mod tests {
             let (mut spec, options) = (spec("web"), DockerOptions::new("node-1", "/tmp"));
             spec.security = security;
             let blueprint = crate::blueprint::of(&spec, &TaskExtras::default(), &options).unwrap();
-            let body = body(&blueprint);
+            let body = body(&blueprint, &EngineInfo::default()).unwrap();
             let host = body.host_config.unwrap();
             (body.user, host.privileged, host.cap_add.unwrap_or_default())
         };
@@ -256,6 +313,24 @@ mod tests {
         };
         let given = (Some("1000".to_owned()), Some(true), vec!["NET_ADMIN".to_owned()]);
         assert_eq!(rights(asked), given);
+    }
+
+    #[test]
+    fn a_mount_is_relabelled_only_if_it_may_be_and_the_engine_uses_selinux() {
+        let bind = |target: &str, relabel| Bind {
+            source: "/a".into(),
+            target: target.into(),
+            read_only: true,
+            propagation: None,
+            relabel,
+        };
+        let both = [bind("/own", true), bind("/host", false)];
+        assert!(mounts(&both, &EngineInfo::default()).unwrap().0.is_empty());
+        let engine = EngineInfo { selinux: true, ..EngineInfo::default() };
+        let (binds, others) = mounts(&both, &engine).unwrap();
+        assert_eq!(binds, ["/a:/own:ro,rprivate,z"]);
+        assert_eq!(others, [mount(&both[1])]);
+        assert!(matches!(mounts(&[bind("/b:rw", true)], &engine), Err(EngineError::Refused(_))));
     }
 
     #[test]

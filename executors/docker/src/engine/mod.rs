@@ -1,16 +1,19 @@
 //! What the executor needs from a container engine.
 //!
 //! [`Engine`] is the only access to it. `client` implements it with bollard, whose types appear
-//! nowhere else; the tests use a scripted engine.
+//! only in this module; the tests use a scripted engine.
 //!
 //! Invariant: an error says whether the engine has responded. Without a response ([`EngineError::Lost`]),
 //! the request may have been carried out, so the caller must check before it repeats it.
 
 mod client;
 mod convert;
+mod info;
+mod log_file;
 
 pub(crate) use client::Client;
 pub(crate) use convert::stamp_millis;
+pub(crate) use info::{Enforced, EngineInfo};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -104,11 +107,16 @@ pub(crate) struct Bind {
     pub(crate) target: PathBuf,
     pub(crate) read_only: bool,
     pub(crate) propagation: Option<MountPropagation>,
+    /// Whether the source may get the SELinux label that all containers can use.
+    pub(crate) relabel: bool,
 }
 
 /// An image as the engine describes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Image {
+    pub(crate) id: String,
+    /// Each with its tag.
+    pub(crate) names: Vec<String>,
     /// The user that it runs as: a name, a number, or empty for root.
     pub(crate) user: String,
     pub(crate) bytes: u64,
@@ -125,6 +133,8 @@ pub(crate) struct Container {
     /// Why its last start failed; otherwise empty.
     pub(crate) error: String,
     pub(crate) oom_killed: bool,
+    /// Whether the engine leaves `oom_killed` unset even after an OOM kill.
+    pub(crate) hides_oom: bool,
     /// The stop signal of the container or its image.
     pub(crate) stop_signal: Option<String>,
     /// The directory on the engine's host that holds the container's writable layer, if the storage
@@ -193,23 +203,15 @@ pub(crate) enum Terminal {
     Container(String),
 }
 
-/// The limits that an engine enforces on its host.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Enforced {
-    pub(crate) cpu: bool,
-    pub(crate) memory: bool,
-    pub(crate) pids: bool,
-}
-
 /// A container engine. Containers are identified by name.
 #[async_trait]
 pub(crate) trait Engine: Send + Sync + fmt::Debug + 'static {
-    /// Checks whether it responds, and returns which limits it enforces.
-    async fn probe(&self) -> EngineResult<Enforced>;
+    /// Checks whether it responds, and returns what it says about itself.
+    async fn probe(&self) -> EngineResult<EngineInfo>;
     /// Describes an image; `None` if there is no such image.
     async fn image(&self, image: &str) -> EngineResult<Option<Image>>;
-    /// Lists its images by name and tag, with their sizes in bytes.
-    async fn images(&self) -> EngineResult<BTreeMap<String, u64>>;
+    /// Lists its images, without their users.
+    async fn images(&self) -> EngineResult<Vec<Image>>;
     /// Pulls an image from its registry. Each item is a sign of progress.
     fn pull(&self, image: &str, login: Option<&Login>) -> BoxStream<'static, EngineResult<()>>;
     /// Loads the images of an archive that `docker save` has written.
@@ -230,10 +232,12 @@ pub(crate) trait Engine: Send + Sync + fmt::Debug + 'static {
     async fn kill(&self, name: &str, signal: i32) -> EngineResult<()>;
     /// Removes a container that is not running.
     async fn remove(&self, name: &str) -> EngineResult<()>;
+    /// Kills and removes a container.
+    async fn destroy(&self, name: &str) -> EngineResult<()>;
     /// Lists the names of all containers with these labels.
     async fn list(&self, labels: &[(String, String)]) -> EngineResult<Vec<String>>;
-    /// The output since a wall time in seconds. With `follow`, the stream lasts until the container
-    /// ends.
+    /// The output since a wall time in seconds. With `follow`, the stream lasts at least until
+    /// the container ends. Earlier output may be included.
     fn logs(
         &self,
         name: &str,

@@ -1,8 +1,8 @@
 //! An in-memory engine with scripted failures.
 
 use crate::engine::{
-    Container, ContainerConfig, ContainerEvent, Enforced, Engine, EngineError, EngineResult, Image,
-    Message, Phase, Resources, SHAREABLE, Session, Terminal,
+    Container, ContainerConfig, ContainerEvent, Engine, EngineError, EngineInfo, EngineResult,
+    Image, Message, Phase, Resources, SHAREABLE, Session, Terminal,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -12,6 +12,10 @@ use quorate_executor::{Login, TerminalSize, Usage};
 use quorate_seams::sync::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard};
+
+/// The sizes of an image in its description and in the list, as with the containerd image store.
+const PACKED_BYTES: u64 = 300;
+const UNPACKED_BYTES: u64 = 1000;
 
 /// How one call fails.
 #[derive(Clone, Debug)]
@@ -123,6 +127,11 @@ impl FakeEngine {
 }
 
 impl EngineState {
+    fn image(&self, name: &str, bytes: u64) -> Image {
+        let (id, names) = (format!("sha256:{name}"), vec![name.to_owned()]);
+        Image { id, names, user: self.user.clone(), bytes }
+    }
+
     fn container(&mut self, name: &str) -> Result<&mut Container, EngineError> {
         let missing = || EngineError::Missing(format!("no such container: {name}"));
         self.containers.get_mut(name).ok_or_else(missing)
@@ -182,22 +191,20 @@ impl EngineState {
 
 #[async_trait]
 impl Engine for FakeEngine {
-    async fn probe(&self) -> EngineResult<Enforced> {
-        let all = Enforced { cpu: true, memory: true, pids: true };
-        self.act("probe", "", |_| Ok(all)).await
+    async fn probe(&self) -> EngineResult<EngineInfo> {
+        self.act("probe", "", |_| Ok(EngineInfo::default())).await
     }
 
     async fn image(&self, image: &str) -> EngineResult<Option<Image>> {
         self.act("image", image, |world| {
-            let described = Image { user: world.user.clone(), bytes: 1000 };
-            Ok(world.images.contains(image).then_some(described))
+            Ok(world.images.contains(image).then(|| world.image(image, PACKED_BYTES)))
         })
         .await
     }
 
-    async fn images(&self) -> EngineResult<BTreeMap<String, u64>> {
+    async fn images(&self) -> EngineResult<Vec<Image>> {
         self.act("images", "", |world| {
-            Ok(world.images.iter().map(|image| (image.clone(), 1000)).collect())
+            Ok(world.images.iter().map(|image| world.image(image, UNPACKED_BYTES)).collect())
         })
         .await
     }
@@ -290,6 +297,10 @@ impl Engine for FakeEngine {
             Ok(())
         })
         .await
+    }
+
+    async fn destroy(&self, name: &str) -> EngineResult<()> {
+        self.remove(name).await
     }
 
     async fn list(&self, labels: &[(String, String)]) -> EngineResult<Vec<String>> {

@@ -44,7 +44,7 @@ async fn tasks_share_the_sandboxs_network_and_host_name() {
     let options = crate::DockerOptions::new("node-1", "/tmp");
     let joined = blueprint::of(&node.spec, &extras, &options).unwrap();
     assert_eq!(joined.network, format!("container:{}", names::sandbox(&node.spec.id.pod)));
-    assert_eq!(joined.host_name, None, "engines refuse another one");
+    assert_eq!(joined.host_name.as_deref(), Some("web-0"));
 }
 
 #[tokio::test]

@@ -19,17 +19,20 @@ pub(crate) fn socket() -> String {
 
 /// A symbolic link to the engine's socket, which a test can remove to disconnect the executor.
 #[derive(Debug)]
-pub(crate) struct Link(pub(crate) PathBuf);
+pub(crate) struct Link {
+    pub(crate) path: PathBuf,
+    pub(crate) socket: PathBuf,
+}
 
 impl Cut for Link {
     fn cut(&self) {
         // The link may already be gone.
-        let _ = std::fs::remove_file(&self.0);
+        let _ = std::fs::remove_file(&self.path);
     }
 
     fn restore(&self) {
         // The link may already exist.
-        let _ = symlink(socket(), &self.0);
+        let _ = symlink(&self.socket, &self.path);
     }
 }
 
@@ -43,8 +46,7 @@ pub(crate) struct Bench {
 impl Bench {
     /// Requires this machine's engine.
     pub(crate) async fn open(dir: &Path) -> Option<Self> {
-        let socket = dir.join("engine.sock");
-        Link(socket.clone()).restore();
+        let socket = PathBuf::from(socket());
         require(Need::Peer("a Docker Engine"), Self::on(dir, socket).await)
     }
 
@@ -54,9 +56,6 @@ impl Bench {
         let mut options = DockerOptions::new(format!("test-{unique}"), dir.join("notes"));
         options.pull = PullPolicy::Never;
         options.socket = socket;
-        if let Ok(driver) = std::env::var("DOCKER_LOG_DRIVER") {
-            options.log_driver = driver;
-        }
         let executor = DockerExecutor::connect(options.clone(), Seams::system()).await?;
         if let Health::Unhealthy(reason) = executor.health().await {
             return Err(reason.into());
@@ -74,8 +73,13 @@ impl Bench {
         options.node = format!("{}-{}", options.node, dir.file_name().unwrap().display());
         (options.dir, options.socket) = (dir.join("notes"), dir.join("engine.sock"));
         std::fs::create_dir(dir).unwrap();
-        Link(options.socket.clone()).restore();
+        self.link(&options).restore();
         options
+    }
+
+    /// The link of a neighbour.
+    pub(crate) fn link(&self, neighbour: &DockerOptions) -> Link {
+        Link { path: neighbour.socket.clone(), socket: self.options.socket.clone() }
     }
 
     /// Removes the containers with this test's node label, and its image.

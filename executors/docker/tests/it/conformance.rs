@@ -1,10 +1,10 @@
 //! The conformance suite for executors.
 
-use crate::bench::{Bench, Link, clear, socket};
+use crate::bench::{Bench, clear, socket};
 use bollard::{API_DEFAULT_VERSION, Docker};
 use bytes::Bytes;
 use futures::StreamExt;
-use quorate_conformance::{Probe, Subject, cases, run_side_by_side};
+use quorate_conformance::{Case, Probe, Report, Subject, cases, run_side_by_side};
 use quorate_docker::DockerExecutor;
 use quorate_executor::{Error, Executor, SharedExecutor};
 use quorate_seams::Seams;
@@ -40,7 +40,7 @@ const CONCURRENCY: usize = 4;
 
 fn subject(bench: &Bench, dir: &Path) -> Subject {
     let options = bench.neighbour(dir);
-    let link = Link(options.socket.clone());
+    let link = bench.link(&options);
     let open = Subject::opener(move || {
         let options = options.clone();
         async move {
@@ -55,18 +55,24 @@ fn subject(bench: &Bench, dir: &Path) -> Subject {
     subject
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_docker_executor_holds_to_the_contract() {
-    let dir = tempfile::tempdir().unwrap();
-    let Some(bench) = Bench::open(dir.path()).await else { return };
-    let subjects = (0..CONCURRENCY).map(|at| subject(&bench, &dir.path().join(at.to_string())));
+/// Runs cases, prints the report, and removes what they have left.
+pub(crate) async fn run(bench: &Bench, dir: &Path, cases: &[Case]) -> Report {
+    let subjects = (0..CONCURRENCY).map(|at| subject(bench, &dir.join(at.to_string())));
     let subjects: Vec<Subject> = subjects.collect();
-    let report = run_side_by_side(&subjects, &cases()).await;
+    let report = run_side_by_side(&subjects, cases).await;
     println!("{report}");
     for subject in &subjects {
         clear(&*(subject.open)().await.unwrap()).await;
     }
     bench.clean().await;
+    report
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_docker_executor_holds_to_the_contract() {
+    let dir = tempfile::tempdir().unwrap();
+    let Some(bench) = Bench::open(dir.path()).await else { return };
+    let report = run(&bench, dir.path(), &cases()).await;
     assert!(report.failures().next().is_none(), "{report}");
     assert!(report.passed() > 100, "{report}");
 }

@@ -1,10 +1,12 @@
-//! Tests with this machine's Docker Engine. Whatever a test creates has its own label or name and
-//! is removed at the end.
+//! Tests with this machine's Docker Engine, and with Podman. Whatever a test creates has its own
+//! label or name and is removed at the end.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests panic and print reports")]
 
 mod agent;
 mod bench;
 mod conformance;
+mod podman;
 mod reach;
+mod registry;
 mod restarts;

@@ -12,16 +12,20 @@ use std::time::Duration;
 /// How often to check a container before the test fails, every 20 ms.
 const MAX_POLLS: u32 = 3000;
 
-async fn run_out(bench: &Bench, spec: &TaskSpec) -> ExitRecord {
+pub(crate) async fn run_out(bench: &Bench, spec: &TaskSpec) -> ExitRecord {
     bench.executor.create(spec).await.unwrap();
     bench.executor.start(&spec.id).await.unwrap();
+    exit(bench, &spec.id).await
+}
+
+pub(crate) async fn exit(bench: &Bench, task: &TaskId) -> ExitRecord {
     for _ in 0..MAX_POLLS {
-        if let Observed::Exited(record) = bench.executor.observe(&spec.id).await {
+        if let Observed::Exited(record) = bench.executor.observe(task).await {
             return record;
         }
         Seams::system().clock.sleep(Duration::from_millis(20)).await;
     }
-    panic!("{} does not end", spec.id);
+    panic!("{task} does not end");
 }
 
 #[tokio::test(flavor = "multi_thread")]

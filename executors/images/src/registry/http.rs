@@ -1,11 +1,15 @@
 //! A minimal HTTP client. It opens one connection per request, because programs are few and large.
 
+use super::proxy::{Origin, Proxies, Proxy};
 use crate::Trust;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty};
 use hyper::body::Body as _;
-use hyper::header::{AUTHORIZATION, HOST, HeaderName, LOCATION, USER_AGENT, WWW_AUTHENTICATE};
-use hyper::{HeaderMap, Request, Uri};
+use hyper::header::{
+    AUTHORIZATION, HOST, HeaderName, LOCATION, PROXY_AUTHORIZATION, USER_AGENT, WWW_AUTHENTICATE,
+};
+use hyper::{HeaderMap, Request, StatusCode, Uri};
+use hyper_util::rt::TokioIo;
 use quorate_http::{Connection, Io};
 use quorate_metrics::Progress;
 use quorate_seams::{SharedClock, timeout};
@@ -15,8 +19,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-/// Time limit for connecting and for the TLS handshake.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time limit for connecting, with the tunnel of a proxy and the TLS handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a server may send nothing, before its response and within it.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum number of redirects.
@@ -39,6 +43,7 @@ pub(super) struct Client {
     /// A file of certificate authorities that replaces the system's. Read for each connection,
     /// because it may change.
     authorities: Option<PathBuf>,
+    proxies: Proxies,
 }
 
 impl fmt::Debug for Client {
@@ -48,8 +53,8 @@ impl fmt::Debug for Client {
 }
 
 impl Client {
-    pub(super) fn new(clock: SharedClock, authorities: Option<PathBuf>) -> Self {
-        Self { clock, authorities }
+    pub(super) fn new(clock: SharedClock, authorities: Option<PathBuf>, proxies: Proxies) -> Self {
+        Self { clock, authorities, proxies }
     }
 
     /// Gets a resource of at most `limit` bytes and follows redirects. Credentials are not sent to
@@ -76,23 +81,50 @@ impl Client {
     }
 
     async fn ask(&self, url: &Uri, headers: &Headers, limit: u64) -> io::Result<HttpResponse> {
-        let host = url.host().ok_or_else(|| io::Error::other("the URL has no host"))?;
-        let host = host.trim_matches(['[', ']']);
-        let secure = url.scheme_str() == Some("https");
-        let port = url.port_u16().unwrap_or(if secure { 443 } else { 80 });
-        let late = || io::Error::new(io::ErrorKind::TimedOut, "timed out connecting");
-        let connect = TcpStream::connect((host, port));
-        let stream = timeout(&*self.clock, CONNECT_TIMEOUT, connect).await.ok_or_else(late)??;
-        let request = request(url, headers)?;
-        if !secure {
-            return self.talk(stream, request, limit).await;
+        let server = Origin::of(url)?;
+        let proxy = self.proxies.to(&server)?;
+        let connecting = async {
+            let late = || Err(io::Error::new(io::ErrorKind::TimedOut, "timed out connecting"));
+            let connect = self.connect(&server, proxy.as_ref());
+            timeout(&*self.clock, CONNECT_TIMEOUT, connect).await.unwrap_or_else(late)
+        };
+        let stream = connecting.await.map_err(|error| match &proxy {
+            Some(Proxy { origin, variable, .. }) => {
+                let through = format!("through the proxy {} of {variable}", origin.authority());
+                io::Error::new(error.kind(), format!("{through}: {error}"))
+            }
+            None => error,
+        })?;
+        let mut request = request(url, headers)?;
+        if let Some(proxy) = proxy.filter(|_| !server.secure) {
+            // Without a tunnel, the request itself tells the proxy where to go.
+            *request.uri_mut() = url.clone();
+            authorize(&mut request, &proxy)?;
+        }
+        self.talk(stream, request, limit).await
+    }
+
+    /// A stream that takes requests for a server.
+    async fn connect(&self, server: &Origin, proxy: Option<&Proxy>) -> io::Result<Box<dyn Io>> {
+        let first = proxy.map_or(server, |proxy| &proxy.origin);
+        let stream = TcpStream::connect((first.host.as_str(), first.port)).await?;
+        let stream = self.secure(first, Box::new(stream)).await?;
+        match proxy.filter(|_| server.secure) {
+            Some(proxy) => self.secure(server, tunnel(stream, server, proxy).await?).await,
+            None => Ok(stream),
+        }
+    }
+
+    /// Starts TLS if the other end expects it.
+    async fn secure(&self, to: &Origin, stream: Box<dyn Io>) -> io::Result<Box<dyn Io>> {
+        if !to.secure {
+            return Ok(stream);
         }
         let trust = match &self.authorities {
             Some(path) => Trust::of_file(path)?,
             None => Trust::of_system()?,
         };
-        let shaken = timeout(&*self.clock, CONNECT_TIMEOUT, trust.shake(host, stream)).await;
-        self.talk(shaken.ok_or_else(late)??, request, limit).await
+        Ok(Box::new(trust.shake_over(&to.host, stream).await?))
     }
 
     async fn talk(
@@ -131,6 +163,32 @@ impl Client {
             body: bytes,
         })
     }
+}
+
+/// Asks a proxy for a tunnel to a server.
+async fn tunnel(stream: Box<dyn Io>, server: &Origin, proxy: &Proxy) -> io::Result<Box<dyn Io>> {
+    let request = Request::connect(server.authority()).header(HOST, server.authority());
+    let mut request = request.body(Empty::new()).map_err(io::Error::other)?;
+    authorize(&mut request, proxy)?;
+    let mut connection = Connection::http1(stream).await.map_err(io::Error::other)?;
+    let answer = connection.send(request).await.map_err(io::Error::other)?;
+    let status = answer.status();
+    if !status.is_success() {
+        let advice = match status {
+            StatusCode::PROXY_AUTHENTICATION_REQUIRED => "give its URL a valid user:password@",
+            _ => "if the registry is reached directly, add it to NO_PROXY",
+        };
+        return Err(io::Error::other(format!("it responded with {status}; {advice}")));
+    }
+    let upgraded = hyper::upgrade::on(answer).await.map_err(io::Error::other)?;
+    Ok(Box::new(TokioIo::new(upgraded)))
+}
+
+fn authorize(request: &mut Request<Empty<Bytes>>, proxy: &Proxy) -> io::Result<()> {
+    if let Some(value) = &proxy.authorization {
+        request.headers_mut().insert(PROXY_AUTHORIZATION, value.parse().map_err(io::Error::other)?);
+    }
+    Ok(())
 }
 
 fn texts(headers: &HeaderMap, name: &HeaderName) -> impl Iterator<Item = String> {
@@ -199,7 +257,7 @@ mod tests {
             // Sends nothing more while the client is connected.
             let _ = stream.read_to_end(&mut Vec::new()).await;
         });
-        let client = Client::new(SystemClock::shared(), None);
+        let client = Client::new(SystemClock::shared(), None, Proxies::read(|_| None));
         let refused = client.get(url, Vec::new(), 999).await.err().unwrap();
         assert_eq!(refused.kind(), io::ErrorKind::FileTooLarge);
     }
@@ -239,7 +297,11 @@ mod tests {
         let _greeting = spawn(greet(listener, made.cert.der().clone(), key));
         let get = async |host: &str, authorities: &PathBuf| {
             let url = format!("https://{host}:{port}/").parse().unwrap();
-            let client = Client::new(SystemClock::shared(), Some(authorities.clone()));
+            let client = Client::new(
+                SystemClock::shared(),
+                Some(authorities.clone()),
+                Proxies::read(|_| None),
+            );
             client.get(url, Vec::new(), 10).await.map(|answer| answer.body)
         };
         assert_eq!(get("localhost", &authorities).await.unwrap(), b"hi");
@@ -248,5 +310,51 @@ mod tests {
         let others = dir.path().join("others.pem");
         std::fs::write(&others, other.cert.pem()).unwrap();
         assert!(get("localhost", &others).await.is_err(), "nobody vouches for it");
+    }
+
+    /// A proxy that requires the login `u:p`, and knows one server: `registry.test`, at this port.
+    async fn forward(listener: TcpListener, port: u16) {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let mut head = Vec::new();
+            while !head.ends_with(b"\r\n\r\n") {
+                head.push(stream.read_u8().await.unwrap());
+            }
+            let head = String::from_utf8(head).unwrap();
+            if !head.contains("proxy-authorization: Basic dTpw\r\n") {
+                stream.write_all(b"HTTP/1.1 407 No\r\ncontent-length: 0\r\n\r\n").await.unwrap();
+            } else if head.starts_with("GET http://registry.test/ ") {
+                stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nho").await.unwrap();
+            } else if head.starts_with("CONNECT registry.test:443 ") {
+                let mut server = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+                stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
+                let _ = tokio::io::copy_bidirectional(&mut stream, &mut server).await;
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_registry_is_reached_through_a_proxy_with_a_login() {
+        let dir = tempfile::tempdir().unwrap();
+        let made = rcgen::generate_simple_self_signed(["registry.test".to_owned()]).unwrap();
+        let authorities = dir.path().join("authorities.pem");
+        std::fs::write(&authorities, made.cert.pem()).unwrap();
+        let registry = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+        let proxy = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+        let (port, at) = (registry.local_addr().unwrap().port(), proxy.local_addr().unwrap());
+        let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
+        let _servers =
+            (spawn(greet(registry, made.cert.der().clone(), key)), spawn(forward(proxy, port)));
+        let get = async |login: &str, url: &'static str| {
+            let value =
+                |name: &str| name.starts_with("HTTP").then(|| format!("http://{login}@{at}"));
+            let (authorities, proxies) = (Some(authorities.clone()), Proxies::read(value));
+            let client = Client::new(SystemClock::shared(), authorities, proxies);
+            client.get(Uri::from_static(url), Vec::new(), 10).await.map(|answer| answer.body)
+        };
+        assert_eq!(get("u:p", "https://registry.test/").await.unwrap(), b"hi");
+        assert_eq!(get("u:p", "http://registry.test/").await.unwrap(), b"ho");
+        let refused = get("u:wrong", "https://registry.test/").await.unwrap_err().to_string();
+        assert!(refused.contains("HTTPS_PROXY") && refused.contains("407"), "{refused}");
+        assert!(!refused.contains("wrong"), "{refused}");
     }
 }

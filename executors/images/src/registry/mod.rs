@@ -9,12 +9,14 @@ mod auth;
 mod fuzz;
 mod http;
 mod manifest;
+mod proxy;
 
 use crate::{Digest, Failure, Remote};
 use auth::Challenge;
 use http::{Client, HttpResponse};
 use hyper::Uri;
 use hyper::header::{ACCEPT, AUTHORIZATION};
+use proxy::Proxies;
 use quorate_executor::Login;
 use quorate_seams::SharedClock;
 use std::path::PathBuf;
@@ -24,8 +26,9 @@ pub(crate) use manifest::{Manifest, Part};
 /// Maximum size of a manifest in bytes, the limit of registries.
 const MAX_MANIFEST_BYTES: u64 = 4 << 20;
 
-/// The usual name of Docker Hub, and its actual host.
-const DOCKER: (&str, &str) = ("docker.io", "registry-1.docker.io");
+/// The names of Docker Hub, and its actual host.
+const DOCKER_HUB: [&str; 2] = ["docker.io", "index.docker.io"];
+const DOCKER_HUB_HOST: &str = "registry-1.docker.io";
 
 /// A client for registries.
 #[derive(Debug)]
@@ -45,7 +48,7 @@ pub(crate) struct RepositoryClient<'a> {
 
 impl Registries {
     pub(crate) fn new(clock: SharedClock, authorities: Option<PathBuf>) -> Self {
-        Self { client: Client::new(clock, authorities) }
+        Self { client: Client::new(clock, authorities, Proxies::from_env()) }
     }
 
     pub(crate) fn visit<'a>(
@@ -75,6 +78,16 @@ fn is_local(registry: &str) -> bool {
     host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
 }
 
+/// The URL of a repository. On Docker Hub, a name without a namespace is in `library`.
+fn repository_url(Remote { registry, name, .. }: &Remote) -> String {
+    if DOCKER_HUB.contains(&registry.as_str()) {
+        let namespace = if name.contains('/') { "" } else { "library/" };
+        return format!("https://{DOCKER_HUB_HOST}/v2/{namespace}{name}");
+    }
+    let scheme = if is_local(registry) { "http" } else { "https" };
+    format!("{scheme}://{registry}/v2/{name}")
+}
+
 impl RepositoryClient<'_> {
     /// The manifest with this digest.
     pub(crate) async fn manifest(&mut self, digest: &Digest) -> Result<Vec<u8>, Failure> {
@@ -87,10 +100,7 @@ impl RepositoryClient<'_> {
     }
 
     async fn fetch(&mut self, sort: &str, digest: &Digest, limit: u64) -> Result<Vec<u8>, Failure> {
-        let Remote { registry, name, .. } = self.remote;
-        let host = if registry == DOCKER.0 { DOCKER.1 } else { registry.as_str() };
-        let scheme = if is_local(registry) { "http" } else { "https" };
-        let what = format!("{scheme}://{host}/v2/{name}/{sort}/{digest}");
+        let what = format!("{}/{sort}/{digest}", repository_url(self.remote));
         let url: Uri = what.parse().map_err(|_| {
             Failure::Form("its registry must be a host with an optional port".into())
         })?;
@@ -146,7 +156,9 @@ impl RepositoryClient<'_> {
             status @ (401 | 403) => {
                 let advice = match self.logins.is_empty() {
                     false => "the pull secret's user may lack access to it",
-                    true => "name a pull secret with a login for it",
+                    true => {
+                        "name a pull secret with a login for it, or run `docker login` on the node"
+                    }
                 };
                 Err(Failure::Refused { registry, status, advice })
             }
@@ -161,6 +173,18 @@ impl RepositoryClient<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_short_name_on_docker_hub_is_in_the_library() {
+        for (registry, name, url) in [
+            ("docker.io", "web", "https://registry-1.docker.io/v2/library/web"),
+            ("index.docker.io", "team/web", "https://registry-1.docker.io/v2/team/web"),
+            ("a.test", "web", "https://a.test/v2/web"),
+        ] {
+            let (registry, name, digest) = (registry.into(), name.into(), Digest::of(b""));
+            assert_eq!(repository_url(&Remote { registry, name, digest }), url);
+        }
+    }
 
     #[test]
     fn only_registries_of_this_machine_go_without_tls() {

@@ -5,14 +5,13 @@
 //! and the capabilities are applied while the process is root, and the user is changed next to
 //! last.
 
-use super::{landlock_rules, seccomp};
+use super::{landlock_rules, seccomp, sys};
 use quorate_executor::{Seccomp, Security};
 use rustix::process::{Gid, Uid};
 use rustix::thread::{
     CapabilitySet, remove_capability_from_bounding_set, set_no_new_privs, set_thread_groups,
     set_thread_res_gid, set_thread_res_uid,
 };
-use seccompiler::BpfProgram;
 use std::io;
 use std::path::PathBuf;
 
@@ -24,7 +23,7 @@ pub(super) struct Confinement {
     groups: Option<Vec<Gid>>,
     /// Capabilities that the process and everything that it executes lose.
     capabilities: CapabilitySet,
-    filters: Vec<BpfProgram>,
+    filters: Vec<seccomp::Filter>,
     no_new_privileges: bool,
     /// The only paths to which it can write, if Landlock has to enforce that.
     writable: Option<Vec<PathBuf>>,
@@ -40,7 +39,7 @@ impl Confinement {
         let (dropped, added): (CapabilitySet, CapabilitySet) =
             (named(&security.drop_capabilities)?, named(&security.add_capabilities)?);
         let filters = match &security.seccomp {
-            Seccomp::RuntimeDefault => seccomp::filters(added),
+            Seccomp::RuntimeDefault => seccomp::filters(added)?,
             _ => Vec::new(),
         };
         let switches = security.user.is_some() || security.group.is_some();
@@ -73,7 +72,11 @@ impl Confinement {
             landlock_rules::write_only_to(writable)?;
         }
         for filter in &self.filters {
-            seccompiler::apply_filter(filter).map_err(io::Error::other)?;
+            // Only a process without `CAP_SYS_ADMIN` has to give up set-user-ID programs for this.
+            if sys::add_filter(filter).is_err() {
+                set_no_new_privs(true)?;
+                sys::add_filter(filter)?;
+            }
         }
         for capability in self.capabilities.iter() {
             match remove_capability_from_bounding_set(capability) {

@@ -1,6 +1,7 @@
 //! The last steps in a task's own process before its program starts.
 
 use super::confine::Confinement;
+use super::file_mounts::FileMounts;
 use super::sandbox::Sandbox;
 use super::setup::Inherited;
 use super::{OOM_SCORE, explain, mount_ns, sys, userns};
@@ -184,9 +185,9 @@ impl Program {
         self.cgroup_procs.iter().map(AsRawFd::as_raw_fd).chain(sandbox)
     }
 
-    /// Gives this process, and everything that it forks, the program's namespaces. The error says why
-    /// that failed.
-    pub(super) fn enter_namespaces(&self) -> io::Result<()> {
+    /// Gives this process, and everything that it forks, the program's namespaces. Returns the mounts
+    /// that it has to maintain. The error says which step failed.
+    pub(super) fn enter_namespaces(&self) -> io::Result<Option<FileMounts>> {
         for sandbox in &self.sandboxes {
             sandbox.enter().context("entering the pod's namespaces")?;
         }
@@ -203,15 +204,15 @@ impl Program {
         }
         let Some(MountNamespace { mounts, downstream, read_only_root }) = &self.mount_namespace
         else {
-            return Ok(());
+            return Ok(None);
         };
         // The user of the program needs access to the directories of its mounts.
         umask(Mode::from_raw_mode(UMASK));
-        mount_ns::enter(mounts, downstream, *read_only_root)?;
+        let files = mount_ns::enter(mounts, downstream, *read_only_root)?;
         if unprivileged {
             userns::give_up_capabilities().context("dropping capabilities")?;
         }
-        Ok(())
+        Ok(files.filter(|_| !unprivileged))
     }
 
     /// Explains why the program could not be executed. Only this process can do that, because

@@ -6,7 +6,7 @@
 //! Modules: `entry` takes over before `main`, `setup` turns the process into a shim, `server` is
 //! its main loop, `task` the state of a task, `conn` the connections, and `pump` copies output to
 //! the log. `reaper` and `exec` run in forked processes. `sandbox` is the network that a pod's
-//! tasks share. `mount_ns`, `userns`, `landlock_rules`, `confine` and `seccomp` restrict what a
+//! tasks share. `mount_ns`, `file_mounts`, `userns`, `landlock_rules`, `confine`, `seccomp` and `syscalls` restrict what a
 //! task sees and does. `explain` describes why a program does not start, `sweep` replaces dead
 //! reapers, `watchdog` is the timer of a deadline, and `sys` contains the unsafe system calls.
 
@@ -15,6 +15,7 @@ mod conn;
 mod entry;
 mod exec;
 mod explain;
+mod file_mounts;
 mod landlock_rules;
 mod mount_ns;
 mod pump;
@@ -25,6 +26,7 @@ mod server;
 mod setup;
 mod sweep;
 mod sys;
+mod syscalls;
 mod task;
 mod userns;
 mod watchdog;
@@ -40,6 +42,10 @@ pub(crate) use userns::is_unprivileged;
 /// Name and first argument of a process that should become a shim. The second argument is the
 /// runtime directory.
 pub(crate) const MARKER: &str = "quorate-shim";
+
+/// The variable with the directory of a control group that a new shim joins. If it is empty, the
+/// shim stays in that of the agent.
+pub(crate) const CGROUP_VARIABLE: &str = "QUORATE_SHIM_CGROUP";
 
 /// Takes the place of the runtime directory if the process should only check whether its user can
 /// have mounts without privileges. The process fails if not.

@@ -10,6 +10,7 @@
 //! Invariant: nothing is created on the host, except mount points inside the task's own writable
 //! mounts.
 
+use super::file_mounts::FileMounts;
 use super::{ALWAYS_WRITABLE, sys, userns};
 use crate::context::Context;
 use quorate_executor::Mount;
@@ -24,7 +25,7 @@ use std::collections::BTreeSet;
 use std::ffi::{CStr, OsString};
 use std::fs::{self, File};
 use std::io;
-use std::os::fd::OwnedFd;
+use std::os::fd::{BorrowedFd, OwnedFd};
 use std::os::unix::fs::{MetadataExt, chown, symlink};
 use std::path::{Path, PathBuf};
 
@@ -59,12 +60,13 @@ pub(super) fn rehearse() -> io::Result<()> {
 }
 
 /// Gives this process and its children a mount namespace. The mounts at the paths in `downstream`
-/// receive later mounts of the host. The error says which step failed.
+/// receive later mounts of the host. Returns those of single files. The error says which step
+/// failed.
 pub(super) fn enter(
     mounts: &[Mount],
     downstream: &[PathBuf],
     read_only_root: bool,
-) -> io::Result<()> {
+) -> io::Result<Option<FileMounts>> {
     sys::unshare_mounts().context("creating a mount namespace")?;
     let own_root = read_only_root || mounts.iter().any(|mount| lies_at_root(&mount.task_path));
     // Replacing the root requires private mounts. If the root stays, later mounts of the host
@@ -85,24 +87,11 @@ pub(super) fn enter(
     // Mounts that contain others come first.
     given.sort_by_key(|(mount, _)| mount.task_path.components().count());
     let mut namespace = Namespace::default();
-    let step = "changing its root directory";
     if own_root {
-        namespace.take_root().context(step)?;
+        namespace.take_root().context("changing its root directory")?;
     }
-    for (mount, tree) in &given {
-        let inside = |(other, _): &&(&Mount, OwnedFd)| lies_in(mount, other);
-        if given.iter().find(inside).is_none() {
-            namespace.make(&mount.task_path, is_directory(tree)).context(at(mount))?;
-        }
-    }
-    if read_only_root {
-        close_root().context(step)?;
-    }
-    for (mount, tree) in given {
-        namespace.make(&mount.task_path, is_directory(&tree)).context(at(mount))?;
-        place(&tree, &mount.task_path).context(at(mount))?;
-    }
-    Ok(())
+    let files = given.iter().filter(|(_, tree)| !is_directory(tree)).map(|(mount, _)| *mount);
+    FileMounts::watch(&files.collect::<Vec<_>>(), || namespace.attach(&given, read_only_root))
 }
 
 /// Makes everything read-only except the paths that are always writable.
@@ -145,12 +134,33 @@ impl Namespace {
         Ok(chdir("/")?)
     }
 
+    /// Puts each copy in its place.
+    fn attach(&mut self, given: &[(&Mount, OwnedFd)], read_only_root: bool) -> io::Result<()> {
+        for (mount, tree) in given {
+            if !given.iter().any(|(other, _)| lies_in(mount, other)) {
+                self.make(&mount.task_path, is_directory(tree)).context(at(mount))?;
+            }
+        }
+        if read_only_root {
+            close_root().context("changing its root directory")?;
+        }
+        for (mount, tree) in given {
+            self.make(&mount.task_path, is_directory(tree)).context(at(mount))?;
+            place(tree, &mount.task_path).context(at(mount))?;
+        }
+        Ok(())
+    }
+
     /// Makes sure that a path exists, without creating it on the host.
     fn make(&mut self, path: &Path, directory: bool) -> io::Result<()> {
         if let Ok(found) = fs::metadata(path) {
             let fits = found.is_dir() == directory;
             let other = if directory { "it is not a directory" } else { "it is a directory" };
             return if fits { Ok(()) } else { Err(io::Error::other(other)) };
+        }
+        // A link that leads nowhere is as good a mount point for a file as any.
+        if !directory && path.is_symlink() {
+            return Ok(());
         }
         let parent = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
         if !parent.exists() {
@@ -219,10 +229,16 @@ fn pieces(dir: &Path) -> io::Result<Vec<(OsString, Remount)>> {
 
 /// A detached copy of the mounts at a path and below.
 fn clone(path: &Path, read_only: bool) -> io::Result<OwnedFd> {
+    clone_at(CWD, path, read_only)
+}
+
+/// Like [`clone`], for a path relative to a descriptor. The empty path stands for that itself.
+pub(super) fn clone_at(base: BorrowedFd<'_>, path: &Path, read_only: bool) -> io::Result<OwnedFd> {
     let flags = OpenTreeFlags::OPEN_TREE_CLONE
         | OpenTreeFlags::OPEN_TREE_CLOEXEC
+        | OpenTreeFlags::AT_EMPTY_PATH
         | OpenTreeFlags::AT_RECURSIVE;
-    let tree = match open_tree(CWD, path, flags) {
+    let tree = match open_tree(base, path, flags) {
         Err(Errno::NOSYS) => {
             return Err(io::Error::other("the kernel is too old, Linux 5.12 is needed"));
         }
@@ -234,10 +250,17 @@ fn clone(path: &Path, read_only: bool) -> io::Result<OwnedFd> {
     Ok(tree)
 }
 
+/// Attaches mounts at a path. If that is a symbolic link, a directory goes where it leads, but a file
+/// covers the link itself: `/etc/resolv.conf` often leads to a file that the host keeps replacing.
 fn place(tree: &OwnedFd, path: &Path) -> io::Result<()> {
-    // The mount point may be a symbolic link, as `/etc/resolv.conf` often is.
-    let flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH | MoveMountFlags::MOVE_MOUNT_T_SYMLINKS;
-    Ok(move_mount(tree, "", CWD, path, flags)?)
+    place_at(tree, CWD, path)
+}
+
+/// Like [`place`], for a path relative to a descriptor.
+pub(super) fn place_at(tree: &OwnedFd, base: BorrowedFd<'_>, path: &Path) -> io::Result<()> {
+    let mut flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH;
+    flags.set(MoveMountFlags::MOVE_MOUNT_T_SYMLINKS, is_directory(tree));
+    Ok(move_mount(tree, "", base, path, flags)?)
 }
 
 fn is_directory(tree: &OwnedFd) -> bool {

@@ -8,6 +8,7 @@
 //! deadline.
 
 use super::exec::{Failure, Program, Streams};
+use super::file_mounts::FileMounts;
 use super::setup::Inherited;
 use super::sys;
 use super::watchdog::Watchdog;
@@ -90,6 +91,7 @@ struct Reaper<'p> {
     /// The task's own program.
     program: &'p Program,
     watchdog: Option<&'p Watchdog>,
+    files: Option<FileMounts>,
     /// Additional commands that are running, and the pipes for reporting their exits.
     execs: Vec<(Pid, OwnedFd)>,
     control: OwnedFd,
@@ -123,13 +125,13 @@ impl<'p> Reaper<'p> {
             streams_and_all.into_iter().chain(program.descriptors()).collect();
         keep.extend(watchdog.map(|watchdog| watchdog.as_fd().as_raw_fd()));
         sys::close_all_but(&keep)?;
-        let begun = program.enter_namespaces().and_then(|()| {
+        let begun = program.enter_namespaces().and_then(|files| {
             if watchdog.is_some_and(Watchdog::has_expired) {
                 return Err(io::Error::other("its deadline has passed"));
             }
-            Main::fork(program, &streams).context("creating its process")
+            Ok((files, Main::fork(program, &streams).context("creating its process")?))
         });
-        let Main { pid: main, children, executing } = match begun {
+        let (files, Main { pid: main, children, executing }) = match begun {
             Ok(begun) => begun,
             Err(error) => {
                 tell(&control, &Report::Failed(error.to_string()))?;
@@ -146,6 +148,7 @@ impl<'p> Reaper<'p> {
         Ok(Self {
             program,
             watchdog,
+            files,
             execs,
             control,
             children,
@@ -161,6 +164,10 @@ impl<'p> Reaper<'p> {
     fn run(mut self) -> io::Result<()> {
         loop {
             let ready = self.wait_ready()?;
+            // This comes first, so that additional commands never see the host's files.
+            if let Some(files) = &mut self.files {
+                files.restore();
+            }
             if ready.executing {
                 self.executed()?;
             }
@@ -187,8 +194,11 @@ impl<'p> Reaper<'p> {
         let watchdog_at = executing_at + usize::from(executing.is_some());
         let watchdog = self.watchdog.filter(|_| !self.ending);
         let watchdog = watchdog.map(|watchdog| PollFd::new(watchdog, PollFlags::IN));
-        fds.extend(control.into_iter().chain(executing).chain(watchdog));
-        match poll(&mut fds, self.ending.then_some(&EXIT_POLL_INTERVAL)) {
+        let is_watched = watchdog.is_some();
+        let files = self.files.as_ref().map(|files| PollFd::new(files, PollFlags::PRI));
+        fds.extend(control.into_iter().chain(executing).chain(watchdog).chain(files));
+        let retry = self.files.as_ref().and_then(FileMounts::timeout);
+        match poll(&mut fds, self.ending.then_some(EXIT_POLL_INTERVAL).or(retry).as_ref()) {
             Ok(_) | Err(rustix::io::Errno::INTR) => {}
             Err(errno) => return Err(errno.into()),
         }
@@ -196,7 +206,7 @@ impl<'p> Reaper<'p> {
         Ok(Ready {
             control: !self.alone && ready(1),
             executing: self.executing.is_some() && ready(executing_at),
-            expired: ready(watchdog_at),
+            expired: is_watched && ready(watchdog_at),
         })
     }
 
@@ -311,7 +321,7 @@ struct Main {
 impl Main {
     fn fork(program: &Program, streams: &Streams) -> io::Result<Self> {
         set_child_subreaper(Some(getpid()))?;
-        let children = sys::child_events()?;
+        let children = sys::signal_events(libc::SIGCHLD)?;
         let (reading, writing) = pipe_with(PipeFlags::CLOEXEC)?;
         let parent = getpid();
         let Some(pid) = sys::fork()? else {

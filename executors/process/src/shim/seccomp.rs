@@ -5,118 +5,12 @@
 //! Invariant: the filter covers all system call ABIs of this machine's kernel. A 64-bit program can
 //! also use the 32-bit ABI, which has different numbers.
 
+use super::syscalls::{ABIS, Abi};
+use libc::{c_long, sock_filter};
 use rustix::thread::CapabilitySet;
-use seccompiler::{BpfProgram, sock_filter};
 
-/// A system call ABI: its audit architecture, and the numbers of the relevant calls.
-struct Abi {
-    audit: u32,
-    clone: i64,
-    /// Its flags are in memory, where filters cannot read them. Libraries fall back to `clone` if
-    /// it is unavailable.
-    clone3: i64,
-    refused: &'static [(CapabilitySet, &'static [i64])],
-}
-
-/// Calls that no capability permits: keys, access that bypasses other checks, and new interfaces
-/// whose bugs have allowed programs to escape from containers.
-const ALWAYS_DENIED: CapabilitySet = CapabilitySet::empty();
-
-const NATIVE: Abi = Abi {
-    #[cfg(target_arch = "x86_64")]
-    audit: 0xc000_003e,
-    #[cfg(target_arch = "aarch64")]
-    audit: 0xc000_00b7,
-    #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
-    audit: 0xc000_00f3,
-    clone: libc::SYS_clone,
-    clone3: libc::SYS_clone3,
-    refused: &[
-        (
-            ALWAYS_DENIED,
-            &[
-                libc::SYS_add_key,
-                libc::SYS_io_uring_enter,
-                libc::SYS_io_uring_register,
-                libc::SYS_io_uring_setup,
-                libc::SYS_kexec_file_load,
-                libc::SYS_kexec_load,
-                libc::SYS_keyctl,
-                libc::SYS_pivot_root,
-                libc::SYS_request_key,
-                libc::SYS_swapoff,
-                libc::SYS_swapon,
-                libc::SYS_userfaultfd,
-            ],
-        ),
-        (
-            CapabilitySet::SYS_ADMIN,
-            &[
-                libc::SYS_bpf,
-                libc::SYS_fanotify_init,
-                libc::SYS_fsconfig,
-                libc::SYS_fsmount,
-                libc::SYS_fsopen,
-                libc::SYS_fspick,
-                libc::SYS_lookup_dcookie,
-                libc::SYS_mount,
-                libc::SYS_mount_setattr,
-                libc::SYS_move_mount,
-                libc::SYS_open_tree,
-                libc::SYS_perf_event_open,
-                libc::SYS_quotactl,
-                libc::SYS_setdomainname,
-                libc::SYS_sethostname,
-                libc::SYS_setns,
-                libc::SYS_syslog,
-                libc::SYS_umount2,
-                libc::SYS_unshare,
-            ],
-        ),
-        (CapabilitySet::DAC_READ_SEARCH, &[libc::SYS_open_by_handle_at]),
-        (CapabilitySet::SYS_BOOT, &[libc::SYS_reboot]),
-        (
-            CapabilitySet::SYS_MODULE,
-            &[libc::SYS_delete_module, libc::SYS_finit_module, libc::SYS_init_module],
-        ),
-        (CapabilitySet::SYS_PACCT, &[libc::SYS_acct]),
-        (CapabilitySet::SYS_PTRACE, &[libc::SYS_kcmp, libc::SYS_pidfd_getfd]),
-        #[cfg(target_arch = "x86_64")]
-        (CapabilitySet::SYS_RAWIO, &[libc::SYS_ioperm, libc::SYS_iopl]),
-        (CapabilitySet::SYS_TIME, &[libc::SYS_clock_settime, libc::SYS_settimeofday]),
-        (CapabilitySet::SYS_TTY_CONFIG, &[libc::SYS_vhangup]),
-    ],
-};
-
-/// 32-bit programs on x86-64, according to the kernel's `syscall_32.tbl`, in the order above.
-#[cfg(target_arch = "x86_64")]
-const COMPATIBLE: &[Abi] = &[Abi {
-    audit: 0x4000_0003,
-    clone: 120,
-    clone3: 435,
-    refused: &[
-        (ALWAYS_DENIED, &[286, 426, 427, 425, 283, 288, 217, 287, 115, 87, 374]),
-        (
-            CapabilitySet::SYS_ADMIN,
-            &[
-                357, 338, 431, 432, 430, 433, 253, 21, 442, 429, 428, 336, 131, 121, 74, 346, 103,
-                22, 52, 310,
-            ],
-        ),
-        (CapabilitySet::DAC_READ_SEARCH, &[342]),
-        (CapabilitySet::SYS_BOOT, &[88]),
-        (CapabilitySet::SYS_MODULE, &[129, 350, 128]),
-        (CapabilitySet::SYS_PACCT, &[51]),
-        (CapabilitySet::SYS_PTRACE, &[349, 438]),
-        (CapabilitySet::SYS_RAWIO, &[101, 110]),
-        // Includes `stime` and the variant with 64-bit times.
-        (CapabilitySet::SYS_TIME, &[264, 404, 79, 25]),
-        (CapabilitySet::SYS_TTY_CONFIG, &[111]),
-    ],
-}];
-/// On other architectures, the filter only covers the native ABI.
-#[cfg(not(target_arch = "x86_64"))]
-const COMPATIBLE: &[Abi] = &[];
+/// A BPF program.
+pub(super) type Filter = Vec<sock_filter>;
 
 /// Flags of `clone` that create namespaces.
 const NAMESPACES: i32 = libc::CLONE_NEWNS
@@ -137,18 +31,23 @@ const ARG0_OFFSET: u32 = 16;
 
 /// The filters for a task with these additional capabilities. The kernel evaluates all of them for
 /// each call.
-pub(super) fn filters(added: CapabilitySet) -> Vec<BpfProgram> {
-    let forms = || std::iter::once(&NATIVE).chain(COMPATIBLE);
+pub(super) fn filters(added: CapabilitySet) -> Result<Vec<Filter>, String> {
+    if ABIS.is_empty() {
+        let architecture = std::env::consts::ARCH;
+        return Err(format!(
+            "seccompProfile: there is no RuntimeDefault for {architecture}; use Unconfined"
+        ));
+    }
     let mut known = vec![load(ARCH_OFFSET)];
-    for form in forms() {
+    for form in ABIS {
         known.extend([jump(libc::BPF_JEQ, form.audit, 0, 1), answer(libc::SECCOMP_RET_ALLOW)]);
     }
     known.push(answer(libc::SECCOMP_RET_KILL_PROCESS));
-    std::iter::once(known).chain(forms().map(|form| form.filter(added))).collect()
+    Ok(std::iter::once(known).chain(ABIS.iter().map(|form| form.filter(added))).collect())
 }
 
 impl Abi {
-    fn filter(&self, added: CapabilitySet) -> BpfProgram {
+    fn filter(&self, added: CapabilitySet) -> Filter {
         let mut program = vec![
             load(ARCH_OFFSET),
             jump(libc::BPF_JEQ, self.audit, 1, 0),
@@ -204,19 +103,22 @@ fn short(code: u32) -> u16 {
 }
 
 /// System call numbers are small.
-fn word(call: i64) -> u32 {
+fn word(call: c_long) -> u32 {
     u32::try_from(call).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shim::syscalls::{ALWAYS_DENIED, ARM, X86};
+
+    const NATIVE: &Abi = &ABIS[0];
 
     /// Evaluates a filter for a call.
-    fn run(program: &BpfProgram, data: [u32; 5]) -> u32 {
+    fn run(program: &Filter, data: [u32; 5]) -> u32 {
         let (mut at, mut value) = (0, 0);
         loop {
-            let sock_filter { code, jt, jf, k } = program[at].clone();
+            let sock_filter { code, jt, jf, k } = program[at];
             at += 1;
             let code = u32::from(code);
             let holds = match code & 0xf0 {
@@ -235,9 +137,10 @@ mod tests {
     }
 
     /// The strictest result of all filters, which the kernel applies. A lower value is stricter.
-    fn asked(added: CapabilitySet, form: u32, call: i64, first: i32) -> u32 {
+    fn asked(added: CapabilitySet, form: u32, call: c_long, first: i32) -> u32 {
         let data = [word(call), form, 0, 0, first.cast_unsigned()];
-        let answers = filters(added).iter().map(|program| run(program, data)).collect::<Vec<_>>();
+        let answers =
+            filters(added).unwrap().iter().map(|program| run(program, data)).collect::<Vec<_>>();
         answers.into_iter().min_by_key(|answer| answer.cast_signed()).unwrap()
     }
 
@@ -260,14 +163,24 @@ mod tests {
     }
 
     #[test]
+    fn the_filter_for_32_bit_arm_refuses_by_its_own_numbers() {
+        let (filter, (read, mount, unshare)) = (ARM.filter(ALWAYS_DENIED), (3, 21, 337));
+        let answers = [read, mount, unshare].map(|call| run(&filter, [call, ARM.audit, 0, 0, 0]));
+        assert_eq!(answers, [ALLOWED, REFUSED, REFUSED]);
+        let count = |abi: &Abi| abi.refused.iter().map(|(_, calls)| calls.len()).sum::<usize>();
+        // x86 also has `umount`, `stime`, `ioperm` and `iopl`, but no `kexec_file_load`.
+        assert_eq!(count(&ARM) + 3, count(&X86));
+    }
+
+    #[test]
     #[cfg(target_arch = "x86_64")]
     fn a_32_bit_program_gets_the_same_filter() {
-        let narrow = COMPATIBLE[0].audit;
+        let narrow = X86.audit;
         let (read, mount) = (3, 21);
         assert_eq!(asked(ALWAYS_DENIED, narrow, read, 0), ALLOWED);
         assert_eq!(asked(ALWAYS_DENIED, narrow, mount, 0), REFUSED);
         assert_eq!(
-            asked(ALWAYS_DENIED, NATIVE.audit, i64::from(X32_SYSCALL_BIT) + 165, 0),
+            asked(ALWAYS_DENIED, NATIVE.audit, c_long::from(X32_SYSCALL_BIT) + 165, 0),
             libc::SECCOMP_RET_ERRNO | 38
         );
     }

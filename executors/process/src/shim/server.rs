@@ -6,7 +6,7 @@ use super::sandbox::Sandbox;
 use super::setup::{Inherited, complain};
 use super::task::{Active, Message, Task};
 use super::watchdog::Watchdog;
-use super::{sweep, task};
+use super::{sweep, sys, task};
 use crate::cgroup::Group;
 use crate::launch::Launch;
 use crate::records::{Records, Run, Stored};
@@ -40,6 +40,8 @@ pub(super) struct Server {
     tasks: BTreeMap<TaskId, Task>,
     /// When to check next whether the runtime directory still exists.
     look: Monotonic,
+    /// Becomes readable at SIGTERM; `None` once that has arrived.
+    terminate: Option<OwnedFd>,
     done: bool,
 }
 
@@ -47,6 +49,7 @@ pub(super) struct Server {
 #[derive(Clone, Debug)]
 enum Source {
     Listener,
+    Terminate,
     Conn(ConnId),
     Reaper(TaskId),
     Watchdog(TaskId),
@@ -76,11 +79,15 @@ impl Server {
         let (clock, conns) = (SystemClock::shared(), Conns::default());
         rustix::io::ioctl_fionbio(&listener, true)?;
         let look = clock.now() + DIR_CHECK_INTERVAL;
-        Ok(Self { records, listener, inherited, clock, conns, tasks, look, done: false })
+        let terminate = Some(sys::signal_events(libc::SIGTERM)?);
+        Ok(Self { records, listener, inherited, clock, conns, tasks, look, terminate, done: false })
     }
 
     /// Serves until it is asked to shut down, or until its runtime directory is removed. In the
     /// second case its tasks are killed.
+    ///
+    /// After SIGTERM it ends as soon as no task runs. systemd sends that to all processes of a unit,
+    /// and waits for them. The tasks' last output and their exits are still recorded.
     pub(super) fn run(mut self) -> io::Result<()> {
         while !self.done {
             self.check_directory()?;
@@ -89,6 +96,7 @@ impl Server {
             }
             self.enforce_deadlines();
             self.sweep();
+            self.done |= self.terminate.is_none() && self.active().next().is_none();
         }
         Ok(())
     }
@@ -98,6 +106,10 @@ impl Server {
         if self.conns.has_room() {
             sources.push(Source::Listener);
             fds.push(PollFd::new(&self.listener, PollFlags::IN));
+        }
+        if let Some(terminate) = &self.terminate {
+            sources.push(Source::Terminate);
+            fds.push(PollFd::new(terminate, PollFlags::IN));
         }
         for (id, socket, unsent) in self.conns.sockets() {
             let flags = if unsent { PollFlags::IN | PollFlags::OUT } else { PollFlags::IN };
@@ -169,6 +181,7 @@ impl Server {
     fn serve(&mut self, source: Source) {
         match source {
             Source::Listener => self.conns.accept(&self.listener),
+            Source::Terminate => self.terminate = None,
             Source::Conn(id) => {
                 self.conns.flush(id);
                 for request in self.conns.read(id) {

@@ -5,7 +5,8 @@
 
 use super::sandbox::Sandbox;
 use super::server::Server;
-use super::{OOM_SCORE, REFUSAL, USERNS_PROBE, mount_ns, sys};
+use super::{CGROUP_VARIABLE, OOM_SCORE, REFUSAL, USERNS_PROBE, mount_ns, sys};
+use crate::context::Context;
 use crate::records::Records;
 use quorate_types::Uid;
 use rustix::io::{fcntl_dupfd_cloexec, fcntl_getfd};
@@ -91,6 +92,10 @@ fn background(dir: &Path) -> io::Result<()> {
     // Rust's runtime has not made sure of these. If one were closed, a file would get its number.
     fcntl_getfd(stdout()).and(fcntl_getfd(stderr()))?;
     let records = records(dir)?;
+    if let Some(group) = std::env::var_os(CGROUP_VARIABLE).filter(|group| !group.is_empty()) {
+        let file = Path::new(&group).join("cgroup.procs");
+        std::fs::write(&file, "0").context(file.display())?;
+    }
     if sys::fork()?.is_some() {
         return Ok(());
     }

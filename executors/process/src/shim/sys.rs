@@ -11,8 +11,8 @@ use std::ffi::CString;
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 
-/// Signals that the shim ignores. It only exits when its pod is removed, or by SIGKILL.
-const IGNORED: [i32; 4] = [libc::SIGHUP, libc::SIGINT, libc::SIGTERM, libc::SIGPIPE];
+/// Signals that the shim ignores. SIGTERM is blocked instead, so that the shim can wait for it.
+const IGNORED: [i32; 3] = [libc::SIGHUP, libc::SIGINT, libc::SIGPIPE];
 
 /// Number of signals in the kernel.
 const KERNEL_SIGNALS: i32 = 64;
@@ -107,6 +107,17 @@ pub(super) fn set_read_only(tree: &OwnedFd) -> io::Result<()> {
     if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
+/// Adds a system call filter to this thread. Requires `CAP_SYS_ADMIN` or `no_new_privs`.
+pub(super) fn add_filter(filter: &[libc::sock_filter]) -> io::Result<()> {
+    let len = u16::try_from(filter.len()).map_err(io::Error::other)?;
+    let program = libc::sock_fprog { len, filter: filter.as_ptr().cast_mut() };
+    // SAFETY: the length matches the instructions, which the kernel only copies.
+    let done = unsafe {
+        libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, 0, &raw const program)
+    };
+    if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
 /// Sends a signal to all processes in a group. rustix does not support signals without a name.
 pub(super) fn signal_group(group: Pid, signal: i32) -> io::Result<()> {
     // SAFETY: takes no pointer; an invalid signal number is rejected.
@@ -120,7 +131,7 @@ pub(super) fn exit_now(code: i32) -> ! {
     unsafe { libc::_exit(code) }
 }
 
-/// Ignores signals that terminals and a system shutdown send to many processes.
+/// Ignores signals that terminals send to many processes.
 pub(super) fn ignore_signals() {
     for signal in IGNORED {
         // SAFETY: SIG_IGN is a valid disposition and installs no handler.
@@ -134,7 +145,7 @@ pub(super) fn reset_signals() {
     // two signals and would refuse to reset them, although spawning leaves them ignored.
     let default = [0u64; 4];
     for signal in 1..=KERNEL_SIGNALS {
-        // SAFETY: on every 64-bit Linux, the structure is at most as long as the array, and the
+        // SAFETY: on Linux for x86, ARM and RISC-V, the structure is at most as long as the array, and the
         // kernel's signal sets have eight bytes. No old disposition is requested. Signals that
         // cannot be set are rejected without effect.
         unsafe {
@@ -147,9 +158,10 @@ pub(super) fn reset_signals() {
     unsafe { libc::sigprocmask(libc::SIG_SETMASK, &raw const empty, std::ptr::null_mut()) };
 }
 
-/// Blocks SIGCHLD and returns a descriptor that becomes readable when a child changes its state.
-pub(super) fn child_events() -> io::Result<OwnedFd> {
-    let set = signal_set(&[libc::SIGCHLD]);
+/// Blocks a signal, also in processes that are forked later, and returns a descriptor that is
+/// readable while the signal is pending.
+pub(super) fn signal_events(signal: i32) -> io::Result<OwnedFd> {
+    let set = signal_set(&[signal]);
     // SAFETY: the set is initialised, and no old mask is requested.
     if unsafe { libc::sigprocmask(libc::SIG_BLOCK, &raw const set, std::ptr::null_mut()) } != 0 {
         return Err(io::Error::last_os_error());

@@ -9,6 +9,7 @@
 mod adoption;
 mod deadline;
 mod descendants;
+mod file_mounts;
 mod images;
 mod latency;
 mod lifecycle;

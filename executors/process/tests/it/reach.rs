@@ -2,7 +2,7 @@
 //! a file, a process and a socket of these tests.
 
 use crate::support::{Node, lines, pod};
-use quorate_executor::{Error, Executor, Security, TaskSpec};
+use quorate_executor::{Error, Executor, Seccomp, Security, TaskSpec};
 use quorate_test_support::{Need, require};
 use rustix::process::geteuid;
 use std::net::{Ipv4Addr, TcpListener};
@@ -87,6 +87,20 @@ async fn privileged_adds_no_capabilities_beyond_the_agents() {
     let security = Security { privileged: true, ..Security::default() };
     let Some(privileged) = said(security, script).await else { return };
     assert_eq!(Some(privileged), said(Security::default(), script).await);
+}
+
+#[tokio::test]
+async fn the_seccomp_filter_leaves_privilege_escalation_to_its_own_setting() {
+    let Some(()) = require(Need::Privilege("root"), geteuid().is_root()) else { return };
+    for no_new_privileges in [false, true] {
+        let (seccomp, user) = (Seccomp::RuntimeDefault, Some(4321));
+        let security = Security { seccomp, user, no_new_privileges, ..Security::default() };
+        let script = "grep -E '^(NoNewPrivs|Seccomp):' /proc/self/status";
+        let Some(said) = said(security, script).await else { return };
+        let set =
+            if no_new_privileges { "NoNewPrivs:\t1".into() } else { own_status("NoNewPrivs") };
+        assert_eq!(said, [set.as_str(), "Seccomp:\t2"]);
+    }
 }
 
 #[tokio::test]

@@ -1,7 +1,9 @@
 //! The shim is killed: none of its processes survives, and the executor does not report states that
 //! it cannot know.
 
-use crate::support::{Node, kill, parent_of, pod, processes, signal, token, until};
+use crate::support::{
+    Node, kill, parent_of, pod, processes, said, shims_below, signal, token, until,
+};
 use futures::StreamExt;
 use quorate_executor::{ExecSpec, Executor, ExitCause, Observed};
 use rustix::process::Signal;
@@ -138,4 +140,20 @@ async fn removing_the_runtime_directory_kills_its_tasks() {
     until("its daemon runs", || processes(&token).len() >= 2).await;
     std::fs::remove_dir_all(node.runtime()).unwrap();
     until("all of it is gone", || processes(&token).is_empty()).await;
+}
+
+#[tokio::test]
+async fn after_sigterm_a_shim_ends_with_its_last_task() {
+    let (node, pod) = (Node::new(), pod());
+    let script = "trap 'echo last; exit 3' TERM; echo up; while :; do sleep 0.01; done";
+    let spec = node.shell(&pod, "main", script);
+    let task = i32::try_from(node.run(&spec).await.pid.unwrap()).unwrap();
+    said(&spec, "up").await;
+    // As systemd stops a unit.
+    for process in [node.shim(&pod), parent_of(task).unwrap(), task] {
+        signal(process, Signal::TERM);
+    }
+    until("the shim has ended", || shims_below(&node.runtime()).is_empty()).await;
+    assert_eq!(node.exit(&spec.id).await.code, Some(3));
+    said(&spec, "last").await;
 }

@@ -74,12 +74,16 @@ pub(crate) struct CallMetrics {
 }
 
 impl CallMetrics {
-    /// Creates counters for every described method.
-    pub(crate) fn new(descriptors: &Descriptors, clock: quorate_seams::SharedClock) -> Self {
+    /// Creates counters for every described method; with `extensive`, all of them are timed.
+    pub(crate) fn new(
+        descriptors: &Descriptors,
+        clock: quorate_seams::SharedClock,
+        extensive: bool,
+    ) -> Self {
         let methods: Vec<_> = descriptors
             .methods()
             .map(|(service, method, kind)| MethodCounts {
-                took: is_timed(&method).then(durations),
+                took: (extensive || is_timed(&method)).then(durations),
                 service,
                 method,
                 kind,

@@ -1,4 +1,5 @@
-//! The configuration file: YAML with the flag names as keys, and two sections for TLS.
+//! The configuration file: YAML with the flag names as keys, and sections for TLS, sockets and
+//! discovery.
 
 use super::error::ConfigError;
 use super::flags::{self, Flag, Kind};
@@ -7,18 +8,33 @@ use serde_json::{Map, Value};
 use std::path::Path;
 
 /// The sections, and the prefix of their names as flags.
-const SECTIONS: [(&str, &str); 2] =
-    [("client-transport-security", ""), ("peer-transport-security", "peer-")];
-/// Names in the sections that differ from the flags.
-const RENAMED: [(&str, &str); 4] = [
+const SECTIONS: [(&str, &str); 4] = [
+    ("client-transport-security", ""),
+    ("peer-transport-security", "peer-"),
+    ("socket-options", "socket-"),
+    ("discovery-config", "discovery-"),
+];
+/// Names that differ from the flags.
+const RENAMED: [(&str, &str); 5] = [
+    ("experimental-snapshot-catch-up-entries", "snapshot-catchup-entries"),
     ("crl-file", "client-crl-file"),
     ("allowed-cn", "client-cert-allowed-cn"),
     ("allowed-hostname", "client-cert-allowed-hostname"),
     ("cert-allowed-cn", "client-cert-allowed-cn"),
 ];
 
+/// Reads a configuration file.
+pub(crate) fn read(path: &Path) -> Result<FlagValues, ConfigError> {
+    let failed = |reason: String| ConfigError::File { path: path.to_owned(), reason };
+    let bytes = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
+    // UTF-16 without a byte order mark is valid UTF-8, with a zero after each letter.
+    let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
+    let text = text.ok_or_else(|| failed("it has another encoding: save it as UTF-8".into()))?;
+    parse(path, text.trim_start_matches('\u{feff}'))
+}
+
 /// Parses a configuration file. Unknown names are logged and ignored, as in etcd.
-pub(crate) fn parse(path: &Path, text: &str) -> Result<FlagValues, ConfigError> {
+fn parse(path: &Path, text: &str) -> Result<FlagValues, ConfigError> {
     let failed = |reason: String| ConfigError::File { path: path.to_owned(), reason };
     let read: Option<Map<String, Value>> =
         serde_saphyr::from_str(text).map_err(|error| failed(error.to_string()))?;
@@ -26,7 +42,7 @@ pub(crate) fn parse(path: &Path, text: &str) -> Result<FlagValues, ConfigError> 
     for (name, value) in read.unwrap_or_default() {
         match SECTIONS.iter().find(|(section, _)| *section == name) {
             Some((_, prefix)) => section(&mut given, prefix, value),
-            None => set(&mut given, &name, &name, value),
+            None => set(&mut given, renamed(&name), &name, value),
         }
         .map_err(|reason| failed(format!("{name}: {reason}")))?;
     }
@@ -40,8 +56,12 @@ fn section(given: &mut FlagValues, prefix: &str, values: Value) -> Result<(), St
         other => return Err(format!("expected a section, found {other}")),
     };
     for (name, value) in values {
-        let renamed = RENAMED.iter().find(|(known, _)| *known == name).map(|(_, to)| *to);
-        let own = renamed.unwrap_or(&name);
+        // Discovery has sections of its own.
+        if value.is_object() {
+            section(given, prefix, value)?;
+            continue;
+        }
+        let own = renamed(&name);
         // Flags for members have `peer-` in place of `client-`, except `peer-client-cert-auth`.
         let full = format!("{prefix}{own}");
         let flag = match flags::find(&full) {
@@ -51,6 +71,10 @@ fn section(given: &mut FlagValues, prefix: &str, values: Value) -> Result<(), St
         set(given, &flag, &name, value).map_err(|reason| format!("{name}: {reason}"))?;
     }
     Ok(())
+}
+
+fn renamed(name: &str) -> &str {
+    RENAMED.iter().find(|(known, _)| *known == name).map_or(name, |(_, to)| *to)
 }
 
 fn set(given: &mut FlagValues, flag: &str, name: &str, value: Value) -> Result<(), String> {

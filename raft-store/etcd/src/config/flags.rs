@@ -19,9 +19,13 @@ pub(crate) enum Kind {
 pub(crate) enum Effect {
     /// The same as in etcd.
     Full,
-    /// None, with the reason why that is correct; logged once if the flag is set.
+    /// The same as in etcd, but for this difference.
+    Partial(&'static str),
+    /// None, with the reason why that is correct: the flag only tunes something that does not exist
+    /// here, or requests what happens anyway. Logged once if the flag is set.
     None(&'static str),
-    /// The feature does not exist here, with the reason: any value except the default is refused.
+    /// The feature does not exist here, with what to do instead: any value except the default is
+    /// refused.
     Absent(&'static str),
 }
 
@@ -54,11 +58,22 @@ const fn absent(name: &'static str, default: &'static str, kind: Kind, why: &'st
     Flag { name, default, kind, effect: Effect::Absent(why), help: "Not supported." }
 }
 
+impl Flag {
+    const fn but(self, difference: &'static str) -> Self {
+        Self { effect: Effect::Partial(difference), ..self }
+    }
+}
+
 const ONE_LOG: &str = "the log removes its own files";
 const NO_BBOLT: &str = "the state is not kept in bbolt";
-const NO_V2: &str = "the v2 API and its proxy are not supported";
-const NO_DISCOVERY: &str = "members are named with --initial-cluster";
+const NO_V2: &str = "there is no v2 API and no v2 proxy";
+const USE_V3: &str =
+    "there is no v2 API and no v2 proxy; remove it, and let clients use the v3 API";
+const NO_DISCOVERY: &str = "there is no discovery";
+const NAME_MEMBERS: &str = "there is no discovery; name the members with --initial-cluster";
 const NO_TRACING: &str = "traces are not exported";
+const NO_SLOW_LOG: &str = "slow requests are not logged; --metrics extensive counts them";
+const NO_ALARM: &str = "a mismatch is logged as an error, and raises no alarm";
 const OFF: Kind = Kind::Choice(&["off", "readonly", "on"]);
 
 pub(crate) const GROUPS: &[Group] = &[
@@ -86,7 +101,7 @@ const MEMBER: &[Flag] = &[
     ),
     flag("heartbeat-interval", "100", Kind::Unsigned, "Heartbeat interval in milliseconds."),
     flag("election-timeout", "1000", Kind::Unsigned, "Election timeout in milliseconds."),
-    idle("initial-election-tick-advance", "true", Kind::Switch, "there are no ticks"),
+    idle("initial-election-tick-advance", "true", Kind::Switch, "elections are not timed in ticks"),
     flag(
         "listen-peer-urls",
         "http://localhost:2380",
@@ -99,7 +114,12 @@ const MEMBER: &[Flag] = &[
         Kind::Urls,
         "URLs to listen on for client traffic.",
     ),
-    idle("listen-client-http-urls", "", Kind::Urls, "gRPC and HTTP share the client URLs"),
+    flag(
+        "listen-client-http-urls",
+        "",
+        Kind::Urls,
+        "URLs to listen on for HTTP; the client URLs then serve only gRPC.",
+    ),
     idle("max-snapshots", "5", Kind::Unsigned, "the state is not kept in snapshot files"),
     idle("max-wals", "5", Kind::Unsigned, ONE_LOG),
     flag(
@@ -112,13 +132,10 @@ const MEMBER: &[Flag] = &[
     idle("backend-batch-interval", "0s", Kind::Duration, NO_BBOLT),
     idle("backend-batch-limit", "0", Kind::Signed, NO_BBOLT),
     idle("backend-bbolt-freelist-type", "map", Kind::Text, NO_BBOLT),
-    flag("max-txn-ops", "128", Kind::Unsigned, "Maximum number of operations in a transaction."),
-    flag(
-        "max-request-bytes",
-        "1572864",
-        Kind::Unsigned,
-        "Maximum size of a request in bytes, at most 32 MiB.",
-    ),
+    flag("max-txn-ops", "128", Kind::Unsigned, "Maximum number of operations in a transaction.")
+        .but("at most 4096"),
+    flag("max-request-bytes", "1572864", Kind::Unsigned, "Maximum size of a request in bytes.")
+        .but("at most 32 MiB"),
     flag(
         "max-concurrent-streams",
         "4294967295",
@@ -143,8 +160,8 @@ const MEMBER: &[Flag] = &[
         Kind::Duration,
         "Time to wait for the answer to a keepalive ping before closing the connection.",
     ),
-    idle("socket-reuse-port", "false", Kind::Switch, "ports are not shared"),
-    idle("socket-reuse-address", "false", Kind::Switch, "addresses are always reused"),
+    flag("socket-reuse-port", "false", Kind::Switch, "Set SO_REUSEPORT on all listeners."),
+    idle("socket-reuse-address", "false", Kind::Switch, "SO_REUSEADDR is always set"),
     idle(
         "raft-read-timeout",
         "5s",
@@ -190,13 +207,13 @@ const CLUSTERING: &[Flag] = &[
         Kind::Urls,
         "This member's client URLs, advertised to clients and members.",
     ),
-    absent("discovery", "", Kind::Text, NO_DISCOVERY),
+    absent("discovery", "", Kind::Text, NAME_MEMBERS),
     idle("discovery-fallback", "proxy", Kind::Choice(&["proxy", "exit"]), NO_DISCOVERY),
-    absent("discovery-proxy", "", Kind::Text, NO_DISCOVERY),
-    absent("discovery-srv", "", Kind::Text, NO_DISCOVERY),
-    absent("discovery-srv-name", "", Kind::Text, NO_DISCOVERY),
-    absent("discovery-token", "", Kind::Text, NO_DISCOVERY),
-    absent("discovery-endpoints", "", Kind::List, NO_DISCOVERY),
+    absent("discovery-proxy", "", Kind::Text, NAME_MEMBERS),
+    absent("discovery-srv", "", Kind::Text, NAME_MEMBERS),
+    absent("discovery-srv-name", "", Kind::Text, NAME_MEMBERS),
+    absent("discovery-token", "", Kind::Text, NAME_MEMBERS),
+    absent("discovery-endpoints", "", Kind::List, NAME_MEMBERS),
     idle("discovery-dial-timeout", "2s", Kind::Duration, NO_DISCOVERY),
     idle("discovery-request-timeout", "5s", Kind::Duration, NO_DISCOVERY),
     idle("discovery-keepalive-time", "2s", Kind::Duration, NO_DISCOVERY),
@@ -214,7 +231,7 @@ const CLUSTERING: &[Flag] = &[
         Kind::Switch,
         "Refuse membership changes that would lose the quorum.",
     ),
-    idle("pre-vote", "true", Kind::Switch, "pre-vote is always on"),
+    absent("pre-vote", "true", Kind::Switch, "pre-vote is always on; remove the flag"),
     flag(
         "auto-compaction-retention",
         "0",
@@ -228,7 +245,7 @@ const CLUSTERING: &[Flag] = &[
         "Unit of --auto-compaction-retention: a duration (hours if it has no unit) or a number of \
          revisions.",
     ),
-    idle("enable-v2", "false", Kind::Switch, NO_V2),
+    absent("enable-v2", "false", Kind::Switch, USE_V3),
     idle("v2-deprecation", "write-only", Kind::Text, NO_V2),
 ];
 
@@ -314,11 +331,12 @@ const SECURITY: &[Flag] = &[
         Kind::List,
         "Host names accepted in HTTP requests without TLS; * for all.",
     ),
-    idle(
+    absent(
         "peer-skip-client-san-verification",
-        "false",
+        "true",
         Kind::Switch,
-        "peers' IP addresses are not compared with their certificates",
+        "a peer's IP address is never compared with its certificate; restrict peers with \
+         --peer-cert-allowed-hostname or --peer-cert-allowed-cn",
     ),
 ];
 
@@ -340,14 +358,24 @@ const AUTH: &[Flag] = &[
 
 const MONITORING: &[Flag] = &[
     idle("enable-pprof", "false", Kind::Switch, "there are no Go profiles"),
-    idle("metrics", "basic", Kind::Choice(&["basic", "extensive"]), "all metrics are always shown"),
+    flag(
+        "metrics",
+        "basic",
+        Kind::Choice(&["basic", "extensive"]),
+        "With extensive, also a histogram of durations for each gRPC method.",
+    ),
     flag(
         "listen-metrics-urls",
         "",
         Kind::Urls,
         "Additional URLs to listen on for metrics and health checks only.",
     ),
-    idle("enable-distributed-tracing", "false", Kind::Switch, NO_TRACING),
+    absent(
+        "enable-distributed-tracing",
+        "false",
+        Kind::Switch,
+        "traces are not exported; remove it, and measure calls with --metrics extensive",
+    ),
     idle("distributed-tracing-address", "localhost:4317", Kind::Text, NO_TRACING),
     idle("distributed-tracing-service-name", "etcd", Kind::Text, NO_TRACING),
     idle("distributed-tracing-instance-id", "", Kind::Text, NO_TRACING),
@@ -372,12 +400,17 @@ const LOGGING: &[Flag] = &[
     flag("log-format", "json", Kind::Choice(&["json", "console"]), "JSON lines or plain text."),
     flag("debug", "false", Kind::Switch, "Same as --log-level debug."),
     idle("log-package-levels", "", Kind::Text, "the log level is the same for all packages"),
-    idle("enable-log-rotation", "false", Kind::Switch, "rotate log files with an external tool"),
-    idle("log-rotation-config-json", "", Kind::Text, "rotate log files with an external tool"),
+    absent(
+        "enable-log-rotation",
+        "false",
+        Kind::Switch,
+        "log files are not rotated; log to stderr, or use logrotate with copytruncate",
+    ),
+    idle("log-rotation-config-json", "", Kind::Text, "log files are not rotated"),
 ];
 
 const PROXY: &[Flag] = &[
-    absent("proxy", "off", OFF, NO_V2),
+    absent("proxy", "off", OFF, USE_V3),
     idle("proxy-failure-wait", "5000", Kind::Unsigned, NO_V2),
     idle("proxy-refresh-interval", "30000", Kind::Unsigned, NO_V2),
     idle("proxy-dial-timeout", "1000", Kind::Unsigned, NO_V2),
@@ -397,10 +430,22 @@ const EXPERIMENTAL: &[Flag] = &[
         "0s",
         Kind::Duration,
         "Interval of checks for data corruption against the other members.",
+    )
+    .but(NO_ALARM),
+    flag(
+        "compact-hash-check-enabled",
+        "false",
+        Kind::Switch,
+        "Check for data corruption against the other members after compactions.",
+    )
+    .but("each check reads the whole history; a mismatch is logged, and raises no alarm"),
+    flag(
+        "compact-hash-check-time",
+        "1m0s",
+        Kind::Duration,
+        "Shortest interval between two checks after compactions.",
     ),
-    idle("compact-hash-check-enabled", "false", Kind::Switch, "use --corrupt-check-time"),
-    idle("compact-hash-check-time", "1m0s", Kind::Duration, "use --corrupt-check-time"),
-    absent("enable-v2v3", "", Kind::Text, NO_V2),
+    absent("enable-v2v3", "", Kind::Text, USE_V3),
     idle("enable-lease-checkpoint", "false", Kind::Switch, "lease checkpoints are always on"),
     idle(
         "enable-lease-checkpoint-persist",
@@ -416,26 +461,16 @@ const EXPERIMENTAL: &[Flag] = &[
         Kind::Duration,
         "Interval of progress notifications on idle watches.",
     ),
-    idle(
-        "warning-apply-duration",
-        "100ms",
-        Kind::Duration,
-        "slow requests are counted in the metrics",
-    ),
-    idle(
-        "warning-unary-request-duration",
-        "300ms",
-        Kind::Duration,
-        "slow requests are counted in the metrics",
-    ),
+    idle("warning-apply-duration", "100ms", Kind::Duration, NO_SLOW_LOG),
+    idle("warning-unary-request-duration", "300ms", Kind::Duration, NO_SLOW_LOG),
     idle(
         "bootstrap-defrag-threshold-megabytes",
         "0",
         Kind::Unsigned,
         "space is freed while serving",
     ),
-    idle("max-learners", "1", Kind::Signed, "only one learner is allowed at a time"),
-    idle("memory-mlock", "false", Kind::Switch, "memory is not locked"),
+    flag("max-learners", "1", Kind::Unsigned, "Maximum number of learners in the cluster."),
+    idle("memory-mlock", "false", Kind::Switch, "there is no mapped bbolt file to lock"),
     idle("txn-mode-write-with-shared-buffer", "true", Kind::Switch, NO_BBOLT),
     flag(
         "snapshot-catchup-entries",
@@ -461,7 +496,19 @@ const EXPERIMENTAL: &[Flag] = &[
         Kind::Duration,
         "members of two releases can form one cluster",
     ),
-    idle("feature-gates", "", Kind::Text, "each feature has its own flag"),
+    absent(
+        "set-member-localaddr",
+        "false",
+        Kind::Switch,
+        "the kernel picks the source address for other members; set it on their route with \
+         `ip route replace NETWORK dev LINK src ADDRESS`",
+    ),
+    flag(
+        "feature-gates",
+        "",
+        Kind::Text,
+        "NAME=true or NAME=false, separated by commas; each gate sets one of these switches.",
+    ),
     flag("enable-grpc-gateway", "true", Kind::Switch, "Serve the JSON gateway under /v3/."),
 ];
 
@@ -476,7 +523,7 @@ const UNSAFE: &[Flag] = &[
         "unsafe-no-fsync",
         "false",
         Kind::Switch,
-        "acknowledged writes are always synced to disk",
+        "writes are always synced; remove it, and put --data-dir on a tmpfs for tests",
     ),
 ];
 

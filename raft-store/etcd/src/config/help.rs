@@ -34,6 +34,7 @@ pub fn flags() -> impl Iterator<Item = FlagNote> {
     all().map(|flag| {
         let departs = match flag.effect {
             Effect::Full => String::new(),
+            Effect::Partial(difference) => difference.to_owned(),
             Effect::None(why) => format!("without effect: {why}"),
             Effect::Absent(why) => format!("refused: {why}"),
         };
@@ -52,7 +53,7 @@ pub fn help() -> String {
             let _ = writeln!(text, "  --{} '{}'", flag.name, flag.default);
             let _ = match flag.effect {
                 Effect::Full => writeln!(text, "    {}", flag.help),
-                Effect::None(why) | Effect::Absent(why) => {
+                Effect::Partial(why) | Effect::None(why) | Effect::Absent(why) => {
                     writeln!(text, "    {} ({why})", flag.help)
                 }
             };

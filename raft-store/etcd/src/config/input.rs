@@ -39,8 +39,14 @@ impl FlagValues {
             value: value.clone(),
             reason,
         })?;
+        let value = match (flag.kind, self.get(flag.name)) {
+            (Kind::Switch, _) => (value::switch(&value) == Some(true)).to_string(),
+            // The one flag whose repetitions add up.
+            (_, Some(earlier)) if flag.name == "feature-gates" => format!("{earlier},{value}"),
+            _ => value,
+        };
         match flag.effect {
-            Effect::Full => {}
+            Effect::Full | Effect::Partial(_) => {}
             _ if value == flag.default => {}
             Effect::None(why) => {
                 self.notes.push(format!("flag --{} has no effect here: {why}", flag.name));
@@ -117,6 +123,13 @@ pub(crate) fn environment(
             continue;
         };
         if value.is_empty() {
+            continue;
+        }
+        // etcd 3.6 starts with this variable too, and Kubespray sets it for every cluster.
+        if flag.name == "enable-v2" {
+            if value::switch(&value) != Some(false) {
+                given.notes.push(format!("{name} is ignored, as by etcd 3.6: there is no v2 API"));
+            }
             continue;
         }
         if given.is_set(flag.name) {

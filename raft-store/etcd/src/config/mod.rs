@@ -3,12 +3,13 @@
 //! It is read before anything starts. Parsing is pure; only [`Config::load`] reads the environment
 //! and the file.
 //!
-//! Invariants: an unknown flag is an error; a flag without effect is logged; precedence and error
-//! texts are etcd's.
+//! Invariants: an unknown flag is an error; a flag that changes behaviour works or is refused; a
+//! flag without effect is logged; precedence and error texts are etcd's.
 
 mod error;
 mod file;
 mod flags;
+mod gates;
 mod help;
 mod input;
 mod typed;
@@ -19,7 +20,7 @@ pub use help::{FlagNote, flags, help};
 pub use quorate_store::AutoCompaction as Compaction;
 pub use typed::{Config, LogOptions};
 
-use input::{Invocation, command_line, environment};
+use input::{FlagValues, Invocation, command_line, environment};
 use std::path::Path;
 
 /// What a command line requests.
@@ -51,16 +52,17 @@ impl Config {
         let variables: Vec<_> = variables.collect();
         let named = variables.iter().find(|(name, _)| name == "ETCD_CONFIG_FILE");
         let file = file.or_else(|| named.map(|(_, value)| value.clone()));
-        let given = match file.filter(|file| !file.is_empty()) {
+        let mut given = match file.filter(|file| !file.is_empty()) {
             Some(path) => {
-                let text = std::fs::read_to_string(&path).map_err(|error| ConfigError::File {
-                    path: path.clone().into(),
-                    reason: error.to_string(),
-                })?;
-                file::parse(Path::new(&path), &text)?
+                let mut read = file::read(Path::new(&path))?;
+                if given != FlagValues::default() {
+                    read.notes.push(format!("all other flags are ignored: {path} is used instead"));
+                }
+                read
             }
             None => environment(given, variables.into_iter())?,
         };
+        gates::apply(&mut given)?;
         Ok(Command::Serve(Box::new(Self::from_given(&given)?)))
     }
 }

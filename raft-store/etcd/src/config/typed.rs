@@ -6,11 +6,17 @@ use super::input::FlagValues;
 use super::value;
 use quorate_member::net::{TlsOptions, TlsVersion, Url};
 use quorate_store::AutoCompaction as Compaction;
+use quorate_types::limits::MAX_TXN_OPS;
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// The longest election timeout (etcd's limit).
 const MAX_ELECTION: Duration = Duration::from_millis(50_000);
+/// The interval of progress notifications if it is set to 0, and the shortest one (etcd's rules).
+const PROGRESS: Duration = Duration::from_secs(600);
+const MIN_PROGRESS: Duration = Duration::from_millis(100);
+/// The largest request that a member accepts.
+const MAX_REQUEST_BYTES: usize = 32 << 20;
 
 /// Where and how events are logged.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +43,12 @@ pub struct Config {
     pub listen_peer: Vec<Url>,
     /// URLs on which it listens for clients.
     pub listen_client: Vec<Url>,
+    /// URLs on which it serves HTTP to clients; if there are any, the others serve only gRPC.
+    pub listen_client_http: Vec<Url>,
+    /// Whether its ports can be shared with other sockets (`SO_REUSEPORT`).
+    pub reuse_port: bool,
+    /// Whether the metrics have a histogram of durations for each gRPC method.
+    pub extensive_metrics: bool,
     /// URLs on which it serves only metrics and health checks.
     pub listen_metrics: Vec<Url>,
     /// URLs at which other members reach it.
@@ -74,6 +86,8 @@ pub struct Config {
     pub keep_alive_timeout: Duration,
     /// Whether to refuse membership changes that would cost the quorum.
     pub strict_reconfig: bool,
+    /// Most learners at a time.
+    pub max_learners: usize,
     /// Automatic compaction of the history.
     pub compaction: Compaction,
     /// TLS for clients.
@@ -96,6 +110,8 @@ pub struct Config {
     pub initial_corrupt_check: bool,
     /// Interval between comparisons of hashes; `None` for never.
     pub corrupt_check: Option<Duration>,
+    /// Shortest interval between comparisons of hashes after compactions; `None` for never.
+    pub compact_hash_check: Option<Duration>,
     /// Interval between progress notifications of an idle watch.
     pub progress_interval: Duration,
     /// Whether to serve the JSON gateway.
@@ -141,6 +157,11 @@ impl Reader<'_> {
 
     fn time(&self, name: &str) -> Duration {
         value::duration(&self.text(name)).unwrap_or_default()
+    }
+
+    /// A duration for which 0 means none.
+    fn interval(&self, name: &str) -> Option<Duration> {
+        Some(self.time(name)).filter(|every| !every.is_zero())
     }
 
     fn list(&self, name: &str) -> Vec<String> {
@@ -214,13 +235,17 @@ impl Config {
                     .into(),
             );
         }
-        let keep_alive = read.time("grpc-keepalive-interval");
-        let corrupt = read.time("corrupt-check-time");
-        let config = Self {
+        let pings = read.interval("grpc-keepalive-timeout").is_some();
+        let checks_compactions = read.on("compact-hash-check-enabled");
+        let progress = read.interval("watch-progress-notify-interval").unwrap_or(PROGRESS);
+        let mut config = Self {
             data_dir: read.path("data-dir").unwrap_or_else(|| format!("{name}.etcd").into()),
             wal_dir: read.path("wal-dir"),
             listen_peer: read.urls("listen-peer-urls")?,
             listen_client: read.urls("listen-client-urls")?,
+            listen_client_http: read.urls("listen-client-http-urls")?,
+            reuse_port: read.on("socket-reuse-port"),
+            extensive_metrics: read.text("metrics") == "extensive",
             listen_metrics: read.urls("listen-metrics-urls")?,
             advertise_client: read.urls("advertise-client-urls")?,
             initial_cluster: initial_cluster(
@@ -241,9 +266,10 @@ impl Config {
             max_txn_ops: read.number("max-txn-ops")?,
             max_request_bytes: read.number("max-request-bytes")?,
             max_streams: read.number("max-concurrent-streams")?,
-            keep_alive_interval: Some(keep_alive).filter(|every| !every.is_zero()),
+            keep_alive_interval: read.interval("grpc-keepalive-interval").filter(|_| pings),
             keep_alive_timeout: read.time("grpc-keepalive-timeout"),
             strict_reconfig: read.on("strict-reconfig-check"),
+            max_learners: read.number("max-learners")?,
             compaction: compaction(&read)?,
             client_tls: read.tls("", "client-crl-file", "client-cert"),
             client_auto_tls: read.on("auto-tls"),
@@ -254,8 +280,9 @@ impl Config {
             bcrypt_cost: read.number("bcrypt-cost")?,
             auth_token_ttl: Duration::from_secs(read.number("auth-token-ttl")?),
             initial_corrupt_check: read.on("initial-corrupt-check"),
-            corrupt_check: Some(corrupt).filter(|every| !every.is_zero()),
-            progress_interval: read.time("watch-progress-notify-interval"),
+            corrupt_check: read.interval("corrupt-check-time"),
+            compact_hash_check: checks_compactions.then(|| read.time("compact-hash-check-time")),
+            progress_interval: progress.max(MIN_PROGRESS),
             gateway: read.on("enable-grpc-gateway"),
             cors: read.list("cors"),
             host_whitelist: read.list("host-whitelist"),
@@ -265,12 +292,37 @@ impl Config {
             notes: given.notes.clone(),
         };
         config.check()?;
+        config.note_limits();
         Ok(config)
     }
 
+    /// Charts raise these flags far beyond what their clients need, so that is no error.
+    fn note_limits(&mut self) {
+        for (flag, value, most) in [
+            ("max-txn-ops", self.max_txn_ops, MAX_TXN_OPS),
+            ("max-request-bytes", self.max_request_bytes, MAX_REQUEST_BYTES),
+        ] {
+            if value > most {
+                self.notes.push(format!("--{flag} is {value}, but more than {most} are refused"));
+            }
+        }
+    }
+
     fn check(&self) -> Result<(), ConfigError> {
-        for urls in [&self.listen_peer, &self.listen_client, &self.listen_metrics] {
+        for urls in
+            [&self.listen_peer, &self.listen_client, &self.listen_client_http, &self.listen_metrics]
+        {
             check_bound(urls)?;
+        }
+        let is_taken =
+            |http: &&Url| self.listen_client.iter().any(|url| url.address() == http.address());
+        if let Some(url) = self.listen_client_http.iter().find(is_taken) {
+            return invalid(format!(
+                "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url {url}"
+            ));
+        }
+        if self.compact_hash_check == Some(Duration::ZERO) {
+            return invalid("--compact-hash-check-time must be >0 (set to 0s)".into());
         }
         check_hosts("initial-advertise-peer-urls", &self.advertise_peer)?;
         check_hosts("advertise-client-urls", &self.advertise_client)?;

@@ -3,6 +3,7 @@
 use super::LaunchError;
 use quorate_member::Member;
 use quorate_seams::SharedClock;
+use quorate_store::Store;
 use std::time::Duration;
 
 /// Refuses to serve a history that differs from that of other members. A cluster without a leader,
@@ -31,20 +32,42 @@ pub(crate) async fn check_at_start(member: &Member, limit: Duration) -> Result<(
 pub(crate) async fn check_forever(member: Member, clock: SharedClock, every: Duration) {
     loop {
         clock.sleep(every).await;
-        if member.wait_ready(every).await.is_err() || !leads(&member) {
-            continue;
-        }
-        match member.verify().await {
-            Ok(found) => {
-                for other in found.diverged(member.id()) {
-                    tracing::error!(member = %format!("{:x}", other.0), "found hash mismatch with a member");
-                }
-            }
-            Err(error) => tracing::warn!(%error, "corruption check failed to run"),
+        if member.wait_ready(every).await.is_ok() && leads(&member) {
+            check(&member).await;
         }
     }
 }
 
+/// Repeats the comparison after each compaction while this member leads, at most once an interval.
+pub(crate) async fn check_compactions(member: Member, clock: SharedClock, every: Duration) {
+    let mut checked = Store::status(&member).compacted;
+    loop {
+        clock.sleep(every).await;
+        let compacted = Store::status(&member).compacted;
+        if compacted != checked && leads(&member) && check(&member).await {
+            checked = compacted;
+        }
+    }
+}
+
+/// Compares the hashes and logs the result; `false` if the check could not run.
+async fn check(member: &Member) -> bool {
+    let found = match member.verify().await {
+        Ok(found) => found,
+        Err(error) => {
+            tracing::warn!(%error, "corruption check failed to run");
+            return false;
+        }
+    };
+    if found.is_whole() {
+        tracing::info!(revision = found.revision.0, "successfully checked hash on whole cluster");
+    }
+    for other in found.diverged(member.id()) {
+        tracing::error!(member = %format!("{:x}", other.0), "found hash mismatch with a member");
+    }
+    true
+}
+
 fn leads(member: &Member) -> bool {
-    quorate_store::Store::status(member).leading().is_some()
+    Store::status(member).leading().is_some()
 }

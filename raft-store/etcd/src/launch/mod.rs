@@ -18,7 +18,7 @@ use crate::context::Shared;
 use crate::version::cluster_version;
 use crate::{Listener, Server, ServerOptions, TokenKind};
 use bootstrap::Bootstrap;
-use quorate_member::net::{ClientTls, ServerTls, TlsError, TlsOptions, Url, self_signed};
+use quorate_member::net::{ClientTls, ServerTls, Sockets, TlsError, TlsOptions, Url, self_signed};
 use quorate_member::{Member, MemberOptions, PeerSockets, Timing, force_new_cluster, owner};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, SharedClock, Task, spawn};
@@ -52,11 +52,7 @@ impl Etcd {
         let clock = SharedClock::clone(&seams.clock);
         let options = server_options(config)?;
         let peer = peer_tls(config, &clock)?;
-        let clients = listen(config, &clock).await?;
-        let metrics = match &config.listen_metrics[..] {
-            [] => None,
-            urls => Some(Listener::bind_urls(urls, client_tls(config, &clock)?).await?),
-        };
+        let listeners = Listeners::bind(config, client_tls(config, &clock)?).await?;
         let bootstrap = begin(config, &seams, peer.client_tls.clone()).await?;
         let known = bootstrap.known;
         tracing::info!(
@@ -81,7 +77,7 @@ impl Etcd {
                 return Err(error);
             }
         }
-        Ok(Self::serve(config, options, member, clock, clients, metrics))
+        Ok(Self::serve(config, options, member, clock, listeners))
     }
 
     fn serve(
@@ -89,8 +85,7 @@ impl Etcd {
         options: ServerOptions,
         member: Member,
         clock: SharedClock,
-        clients: Listener,
-        metrics: Option<Listener>,
+        Listeners { clients, http, metrics }: Listeners,
     ) -> Self {
         let mut tasks = vec![
             spawn(compact(member.clone(), clock.clone(), config.compaction)),
@@ -98,6 +93,9 @@ impl Etcd {
         ];
         if let Some(every) = config.corrupt_check {
             tasks.push(spawn(integrity::check_forever(member.clone(), clock.clone(), every)));
+        }
+        if let Some(every) = config.compact_hash_check {
+            tasks.push(spawn(integrity::check_compactions(member.clone(), clock.clone(), every)));
         }
         let name = config.name.clone();
         let urls: Vec<_> = config.advertise_client.iter().map(Url::to_string).collect();
@@ -112,7 +110,7 @@ impl Etcd {
             let minor = version.rsplit_once('.').map_or(&*version, |(minor, _)| minor);
             tracing::info!("enabled capabilities for version {minor}");
             tracing::info!("ready to serve client requests");
-            for url in clients.urls() {
+            for url in std::iter::once(&clients).chain(&http).flat_map(Listener::urls) {
                 if url.is_secure() {
                     tracing::info!("serving client requests on {}", url.address());
                 } else {
@@ -123,7 +121,7 @@ impl Etcd {
                 }
             }
             if let Some(server) = &mut *begun.lock() {
-                server.serve_clients(clients, &context);
+                server.serve_clients(clients, http, &context);
             }
             tell.send_replace(true);
         }));
@@ -182,8 +180,24 @@ async fn compact(member: Member, clock: SharedClock, rule: AutoCompaction) {
     auto_compact(&member, &clock, rule).await;
 }
 
-async fn listen(config: &Config, clock: &SharedClock) -> Result<Listener, LaunchError> {
-    Ok(Listener::bind_urls(&config.listen_client, client_tls(config, clock)?).await?)
+/// The sockets for clients.
+struct Listeners {
+    clients: Listener,
+    http: Option<Listener>,
+    metrics: Option<Listener>,
+}
+
+impl Listeners {
+    async fn bind(config: &Config, tls: Option<ServerTls>) -> Result<Self, LaunchError> {
+        let bind = |urls| Sockets::bind_with(urls, tls.clone(), config.reuse_port);
+        let optional =
+            |sockets: Sockets| (!sockets.urls().is_empty()).then(|| Listener::of(sockets));
+        Ok(Self {
+            clients: Listener::of(bind(config.listen_client.as_slice()).await?),
+            http: optional(bind(config.listen_client_http.as_slice()).await?),
+            metrics: optional(bind(config.listen_metrics.as_slice()).await?),
+        })
+    }
 }
 
 fn client_tls(config: &Config, clock: &SharedClock) -> Result<Option<ServerTls>, TlsError> {
@@ -198,7 +212,9 @@ fn peer_tls(config: &Config, clock: &SharedClock) -> Result<PeerSockets, LaunchE
     } else {
         (Some(options.server()?), Some(options.client()?))
     };
-    Ok(PeerSockets::new(config.listen_peer.clone(), server, client))
+    let mut sockets = PeerSockets::new(config.listen_peer.clone(), server, client);
+    sockets.reuse_port = config.reuse_port;
+    Ok(sockets)
 }
 
 /// TLS options, with a generated certificate if one is requested and none is set.
@@ -208,9 +224,10 @@ fn own_certificate(
     peers: bool,
 ) -> Result<TlsOptions, TlsError> {
     let (options, auto, urls, side) = if peers {
-        (&config.peer_tls, config.peer_auto_tls, &config.listen_peer, "peer")
+        (&config.peer_tls, config.peer_auto_tls, config.listen_peer.clone(), "peer")
     } else {
-        (&config.client_tls, config.client_auto_tls, &config.listen_client, "client")
+        let urls = [&config.listen_client[..], &config.listen_client_http[..]].concat();
+        (&config.client_tls, config.client_auto_tls, urls, "client")
     };
     if !auto {
         return Ok(options.clone());
@@ -274,6 +291,8 @@ fn server_options(config: &Config) -> Result<ServerOptions, LaunchError> {
         max_streams: config.max_streams,
         keep_alive: config.keep_alive_interval.map(|every| (every, config.keep_alive_timeout)),
         strict_reconfig: config.strict_reconfig,
+        max_learners: config.max_learners,
+        extensive_metrics: config.extensive_metrics,
         gateway: config.gateway,
         hosts: config.host_whitelist.clone(),
         origins: config.cors.clone(),

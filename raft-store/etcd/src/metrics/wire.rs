@@ -29,6 +29,19 @@ pub(super) fn wire(page: &mut Page, context: &Context) {
         page.value(name, &[("client_api_version", &version), ("type", kind)], count);
     }
     durations(page, context);
+    if context.options.extensive_metrics {
+        handling(page, context);
+    }
+}
+
+fn handling(page: &mut Page, context: &Context) {
+    let name = "grpc_server_handling_seconds";
+    page.head(name, Type::Histogram, "Duration of gRPC calls.");
+    for counts in context.call_metrics.methods() {
+        if let Some(took) = &counts.took {
+            page.buckets(name, &labels(counts), &took.read());
+        }
+    }
 }
 
 fn labels(counts: &MethodCounts) -> [(&'static str, &str); 3] {

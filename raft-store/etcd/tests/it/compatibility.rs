@@ -252,7 +252,10 @@ fn page() -> String {
 fn flags(text: &mut String) {
     text.push_str(
         "## Flags\n\nThese are the flags of etcd 3.4 to 3.6. Each can also be set by an environment \
-         variable `ETCD_…` or in the configuration file. Unknown flags are errors.\n\n\
+         variable `ETCD_…` or in the configuration file. Unknown flags are errors. A flag \
+         that is *refused* ends the start unless it has its default. One *without effect* only \
+         tunes what does not exist here, or requests what happens anyway, and is logged. [The \
+         operator's guide](docs/operations/quorate-etcd.md#flags) lists the feature gates.\n\n\
          | flag | default | differs from etcd |\n|---|---|---|\n",
     );
     for flag in quorate_etcd::config::flags() {

@@ -11,6 +11,7 @@ mod coordination;
 mod differential;
 mod election;
 mod failures;
+mod flags;
 mod gateway;
 mod health;
 mod http;

@@ -84,15 +84,25 @@ pub(crate) async fn first_of(
     transport: impl Transport,
     scratch: &Path,
 ) -> Consensus {
-    let options = options_of(members, scratch);
+    start(options_of(members, scratch), world, db, transport).await.0
+}
+
+/// Starts a member with these options; also returns its log.
+pub(crate) async fn start(
+    options: Options,
+    world: &World,
+    db: impl StateDb,
+    transport: impl Transport,
+) -> (Consensus, RaftLog) {
     let (disk, clock) = (SimDisk::new().shared(), world.clock(Host::HARNESS));
     let identity = Identity { cluster: options.cluster, member: options.id };
     let log =
-        RaftLog::open(disk.clone(), Path::new("/log"), identity, quorate_log::Options::default());
+        RaftLog::open(disk.clone(), Path::new("/log"), identity, quorate_log::Options::default())
+            .unwrap();
     let state = Mvcc::open(Arc::new(db), quorate_mvcc::Options::default()).unwrap();
     let seams = Seams { clock, random: world.random("member"), disk };
-    let parts = Parts { log: log.unwrap(), state, transport: Arc::new(transport), seams };
-    Consensus::start(options, parts).await.unwrap()
+    let parts = Parts { log: log.clone(), state, transport: Arc::new(transport), seams };
+    (Consensus::start(options, parts).await.unwrap(), log)
 }
 
 /// Makes a member follow another one, once it knows the incarnation of that one's log.

@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use thiserror::Error;
-use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream, lookup_host};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream, lookup_host};
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -23,6 +23,8 @@ use tokio_stream::wrappers::ReceiverStream;
 const HANDSHAKE: Duration = Duration::from_secs(10);
 /// Most accepted connections that wait for the server.
 const BACKLOG: usize = 128;
+/// Most connections that wait in the kernel to be accepted.
+const KERNEL_BACKLOG: u32 = 1024;
 /// Pause after a failure to accept a connection, most often because file descriptors have run out.
 const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 /// First byte of every TLS connection.
@@ -68,6 +70,19 @@ impl Sockets {
     /// # Errors
     /// Any error of the operating system, or an encrypted URL without a certificate.
     pub async fn bind(urls: &[Url], tls: Option<ServerTls>) -> Result<Self, ListenError> {
+        Self::bind_with(urls, tls, false).await
+    }
+
+    /// As [`Sockets::bind`]; `reuse_port` sets `SO_REUSEPORT`, with which sockets of the same user
+    /// can share a port.
+    ///
+    /// # Errors
+    /// As [`Sockets::bind`].
+    pub async fn bind_with(
+        urls: &[Url],
+        tls: Option<ServerTls>,
+        reuse_port: bool,
+    ) -> Result<Self, ListenError> {
         let mut addresses: BTreeMap<&str, (&Url, Accepts)> = BTreeMap::new();
         let mut order = Vec::new();
         for url in urls {
@@ -88,7 +103,7 @@ impl Sockets {
         for url in order {
             let accepts = addresses.get(url.address()).map_or(Accepts::default(), |found| found.1);
             let failed = |source| ListenError { url: url.clone(), source };
-            let socket = bind(url).await.map_err(failed)?;
+            let socket = bind(url, reuse_port).await.map_err(failed)?;
             let addr = match &socket {
                 Bound::Tcp(listener) => Some(listener.local_addr().map_err(failed)?),
                 Bound::Unix(..) => None,
@@ -151,7 +166,7 @@ impl Sockets {
     }
 }
 
-async fn bind(url: &Url) -> io::Result<Bound> {
+async fn bind(url: &Url, reuse_port: bool) -> io::Result<Bound> {
     if let Some(path) = url.path() {
         match std::fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -164,7 +179,14 @@ async fn bind(url: &Url) -> io::Result<Bound> {
     let mut addresses: Vec<_> = lookup_host((host, port)).await?.collect();
     addresses.sort_by_key(SocketAddr::is_ipv6);
     let first = addresses.first().copied().ok_or(io::ErrorKind::AddrNotAvailable)?;
-    TcpListener::bind(first).await.map(Bound::Tcp)
+    if !reuse_port {
+        return TcpListener::bind(first).await.map(Bound::Tcp);
+    }
+    let socket = if first.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    socket.set_reuseport(true)?;
+    socket.bind(first)?;
+    socket.listen(KERNEL_BACKLOG).map(Bound::Tcp)
 }
 
 type Accepted = mpsc::Sender<io::Result<Socket>>;

@@ -1,11 +1,12 @@
 //! Loads certificates, keys, authorities and revocation lists from files.
 
 use super::options::TlsError;
+use quorate_tls::{certificates_in_pem, certified_key};
 use rustls::RootCertStore;
 use rustls::client::ResolvesClientCert;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{SignatureScheme, pki_types};
@@ -38,9 +39,7 @@ impl Keys {
 
     fn read(&self) -> Result<CertifiedKey, TlsError> {
         let chain = certificates(&self.cert)?;
-        let pem = read(&self.key)?;
-        let key = PrivateKeyDer::from_pem_slice(&pem).map_err(content(&self.key))?;
-        CertifiedKey::from_der(chain, key, &self.provider).map_err(content(&self.key))
+        certified_key(chain, &read(&self.key)?, &self.provider).map_err(content(&self.key))
     }
 
     fn now(&self) -> Option<Arc<CertifiedKey>> {
@@ -79,14 +78,7 @@ fn content<E: std::fmt::Display>(path: &Path) -> impl Fn(E) -> TlsError + '_ {
 }
 
 pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let pem = read(path)?;
-    let found: Result<Vec<_>, pki_types::pem::Error> =
-        CertificateDer::pem_slice_iter(&pem).collect();
-    let found = found.map_err(content(path))?;
-    if found.is_empty() {
-        return Err(content(path)("it contains no certificate"));
-    }
-    Ok(found)
+    certificates_in_pem(&read(path)?).map_err(content(path))
 }
 
 /// Loads the authorities in a file.

@@ -20,6 +20,7 @@ pub use self_signed::self_signed;
 
 use crate::net::{Bytes, Url};
 use quorate_seams::sync::Mutex;
+use quorate_tls::Unsupported;
 use rustls::pki_types::ServerName;
 use rustls::{AlertDescription, CertificateError, ClientConfig, Error, ServerConfig};
 use std::fmt;
@@ -187,7 +188,10 @@ pub(crate) fn words(error: &io::Error) -> String {
         Some(Error::InvalidCertificate(CertificateError::NotValidForName)) => {
             "client certificate authentication failed".to_owned()
         }
-        Some(other) => format!("tls: {other}"),
+        Some(other) => match Unsupported::in_error(other) {
+            Some(cause) => format!("tls: failed to verify certificate: {cause}"),
+            None => format!("tls: {other}"),
+        },
         None => error.to_string(),
     }
 }

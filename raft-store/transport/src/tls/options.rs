@@ -4,7 +4,8 @@ use super::ciphers::provider;
 use super::files::{Keys, certificates, roots};
 use super::verify::{Authorities, ClientVerifier};
 use super::{ClientTls, ServerTls};
-use quorate_tls::{AnyServer, HTTP1, HTTP2, system_roots};
+use quorate_tls::{AnyServer, HTTP1, HTTP2, server_verifier, system_roots};
+use rustls::client::danger::ServerCertVerifier;
 use rustls::server::NoServerSessionStorage;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion, version};
@@ -136,7 +137,7 @@ impl TlsOptions {
         let builder = ServerConfig::builder_with_provider(keys.provider())
             .with_protocol_versions(&self.versions())
             .map_err(config)?;
-        let builder = match self.clients(&keys)? {
+        let builder = match self.clients()? {
             Some(verifier) => builder.with_client_cert_verifier(verifier),
             None => builder.with_no_client_auth(),
         };
@@ -150,7 +151,7 @@ impl TlsOptions {
     }
 
     /// The verifier for client certificates; `None` if clients need none.
-    fn clients(&self, keys: &Keys) -> Result<Option<Arc<dyn ClientCertVerifier>>, TlsError> {
+    fn clients(&self) -> Result<Option<Arc<dyn ClientCertVerifier>>, TlsError> {
         if self.trusted_ca_file.is_none() && !self.client_cert_auth {
             return Ok(None);
         }
@@ -164,8 +165,7 @@ impl TlsOptions {
             Some(path) if self.crl_file.is_none() => certificates(path)?,
             _ => Vec::new(),
         };
-        let (roots, provider) = (Arc::new(roots), keys.provider());
-        let authorities = Authorities { roots, provider, crl_file: self.crl_file.clone() };
+        let authorities = Authorities { roots: Arc::new(roots), crl_file: self.crl_file.clone() };
         let (names, hosts) = (self.allowed_cn.clone(), self.allowed_hostname.clone());
         Ok(Some(Arc::new(ClientVerifier::new(authorities, themselves, names, hosts)?)))
     }
@@ -179,17 +179,18 @@ impl TlsOptions {
         let builder = ClientConfig::builder_with_provider(keys.provider())
             .with_protocol_versions(&self.versions())
             .map_err(config)?;
-        let builder = if self.self_signed {
+        let verifier: Arc<dyn ServerCertVerifier> = if self.self_signed {
             // Members with generated certificates encrypt their connections but do not verify each
             // other, as with etcd's `--peer-auto-tls`.
-            let any = Arc::new(AnyServer::new(keys.provider()));
-            builder.dangerous().with_custom_certificate_verifier(any)
+            Arc::new(AnyServer::new(keys.provider()))
         } else {
-            builder.with_root_certificates(match &self.trusted_ca_file {
+            let roots = match &self.trusted_ca_file {
                 Some(path) => roots(path)?,
                 None => system_roots().map_err(config)?,
-            })
+            };
+            server_verifier(roots).map_err(config)?
         };
+        let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
         let mut client = builder.with_client_cert_resolver(keys);
         client.alpn_protocols = vec![HTTP2.to_vec()];
         Ok(ClientTls::new(client))

@@ -40,8 +40,13 @@ impl Authority {
 
     /// Options with a certificate that has a common name and is valid for `host` on this machine.
     fn options(&self, name: &str, host: &str, serial: u8) -> TlsOptions {
+        self.marked(IsCa::NoCa, name, host, serial)
+    }
+
+    fn marked(&self, is_ca: IsCa, name: &str, host: &str, serial: u8) -> TlsOptions {
         let hosts = vec![host.to_owned(), "127.0.0.1".to_owned()];
         let mut params = CertificateParams::new(hosts).unwrap();
+        params.is_ca = is_ca;
         params.distinguished_name.push(DnType::CommonName, name);
         params.serial_number = Some(SerialNumber::from_slice(&[serial]));
         let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
@@ -191,6 +196,18 @@ async fn an_authority_that_is_trusted_may_call_itself_and_another_may_not() {
     let (_server, addr) = serve(ANY, &ours.options("two", "two.local", 2)).await;
     assert!(call(&addr, Some(&as_itself(&ours))).await.is_ok());
     call(&addr, Some(&as_itself(&other))).await.unwrap_err();
+}
+
+#[tokio::test]
+async fn members_that_are_marked_as_authorities_reach_each_other_unless_revoked() {
+    let authority = Authority::new();
+    let marked = |name: &str, serial| {
+        authority.marked(IsCa::Ca(BasicConstraints::Unconstrained), name, "a.local", serial)
+    };
+    let two = TlsOptions { crl_file: Some(authority.revoke(9)), ..marked("two", 2) };
+    let (_server, addr) = serve(ANY, &two).await;
+    assert_eq!(call(&addr, Some(&marked("one", 1))).await.unwrap(), "hello");
+    call(&addr, Some(&marked("nine", 9))).await.unwrap_err();
 }
 
 #[tokio::test]

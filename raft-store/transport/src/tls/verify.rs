@@ -3,10 +3,9 @@
 use super::files::crl;
 use super::options::TlsError;
 use rustls::client::verify_server_name;
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use rustls::server::{ParsedCertificate, VerifierBuilderError};
 use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,21 +19,27 @@ pub(super) fn common_name(certificate: &[u8]) -> String {
 #[derive(Debug)]
 pub(crate) struct Authorities {
     pub(crate) roots: Arc<RootCertStore>,
-    pub(crate) provider: Arc<CryptoProvider>,
     pub(crate) crl_file: Option<PathBuf>,
 }
 
 impl Authorities {
     /// A verifier with the revocation list as it is now.
     fn verifier(&self) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
-        let (roots, provider) = (Arc::clone(&self.roots), Arc::clone(&self.provider));
-        let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider)
-            .allow_unknown_revocation_status();
-        let verifier = match &self.crl_file {
-            Some(path) => verifier.with_crls(crl(path)?).only_check_end_entity_revocation(),
-            None => verifier,
-        };
-        verifier.build().map_err(|error| TlsError::Config(error.to_string()))
+        let lists = self.crl_file.as_deref().map(crl).transpose()?.unwrap_or_default();
+        let verifier = quorate_tls::client_verifier(Arc::clone(&self.roots), |builder| {
+            let builder = builder.allow_unknown_revocation_status();
+            builder.with_crls(lists).only_check_end_entity_revocation()
+        });
+        verifier.map_err(|error| match (error, &self.crl_file) {
+            (VerifierBuilderError::InvalidCrl(error), Some(path)) => {
+                let reason = format!(
+                    "the revocation list cannot be used ({error:?}); it must have version 2, which `openssl ca \
+                     -gencrl` writes if its configuration sets `crlnumber`"
+                );
+                TlsError::Content { path: path.clone(), reason }
+            }
+            (error, _) => TlsError::Config(error.to_string()),
+        })
     }
 }
 
@@ -97,7 +102,10 @@ impl ClientCertVerifier for ClientVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let verified = match self.current()?.verify_client_cert(end_entity, intermediates, now) {
-            Err(error) if is_authority(&error) && self.trusted.contains(end_entity) => {
+            // Its dates and its usage have been checked before the issuer.
+            Err(Error::InvalidCertificate(CertificateError::UnknownIssuer))
+                if self.trusted.contains(end_entity) =>
+            {
                 ClientCertVerified::assertion()
             }
             verified => verified?,
@@ -109,12 +117,5 @@ impl ClientCertVerifier for ClientVerifier {
         }
     }
 
-    quorate_tls::signature_methods!();
-}
-
-/// Whether a certificate was refused only because it is an authority's; its validity period has
-/// already been checked.
-fn is_authority(error: &Error) -> bool {
-    let Error::InvalidCertificate(CertificateError::Other(other)) = error else { return false };
-    matches!(other.0.downcast_ref(), Some(webpki::Error::CaUsedAsEndEntity))
+    quorate_tls::signature_methods!(@clients);
 }

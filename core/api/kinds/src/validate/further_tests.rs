@@ -101,6 +101,17 @@ fn good_objects_have_no_faults() {
 }
 
 #[test]
+fn the_group_of_a_data_source_is_checked_only_in_a_new_claim() {
+    let claim = |group: &str| {
+        let source = json!({ "apiGroup": group, "kind": "Backup", "name": "a" });
+        with("PersistentVolumeClaim", "dataSourceRef", source)
+    };
+    expect(claim("Not valid!"), None, ("spec.dataSource.apiGroup", Invalid));
+    let found = faults(claim("Not valid!"), Some(claim("example.com")));
+    assert_eq!(found.iter().map(|fault| &fault.path).collect::<Vec<_>>(), ["spec"]);
+}
+
+#[test]
 fn every_rule_names_its_field() {
     let cases: Vec<(&str, &str, Value, &str, FieldReason)> = vec![
         ("Job", "parallelism", json!(-1), "spec.parallelism", Invalid),

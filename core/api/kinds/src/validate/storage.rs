@@ -51,6 +51,11 @@ pub(crate) fn claim(object: &Object, old: Option<&Object>) -> Faults {
     let mut faults = Vec::new();
     claim_spec(&At::top(object, "spec"), &mut faults);
     if let Some(old) = old {
+        // A data source is immutable, and Kubernetes does not check its group again.
+        let sources = ["spec.dataSource.apiGroup", "spec.dataSourceRef.apiGroup"];
+        if sources.iter().any(|path| table::at(old, path).is_set()) {
+            faults.retain(|fault| !sources.contains(&fault.path.as_str()));
+        }
         claim_update(object, old, &mut faults);
     }
     faults.extend(table::check(object, CLAIM_STATUS));

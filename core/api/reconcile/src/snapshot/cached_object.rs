@@ -170,13 +170,17 @@ impl CachedObject {
         f(whole.get_or_insert_with(|| Whole::new(self.unpacked(Excerpt::Whole))))
     }
 
-    fn unpacked(&self, wanted: Excerpt) -> Arc<Object> {
-        let stored = self.stored.as_ref().expect("only what has a stored form is packed");
-        let kv = KeyValue {
-            value: stored.json.to_vec().into(),
+    /// The value and revision in the store; `None` if the object does not come from one.
+    pub(super) fn stored(&self) -> Option<KeyValue> {
+        Some(KeyValue {
+            value: self.stored.as_ref()?.json.to_vec().into(),
             mod_revision: self.version.unwrap_or_default(),
             ..KeyValue::default()
-        };
+        })
+    }
+
+    fn unpacked(&self, wanted: Excerpt) -> Arc<Object> {
+        let kv = self.stored().expect("only what has a stored form is packed");
         Arc::new(decode_excerpt(&kv, wanted).expect("it was decoded from this text before"))
     }
 

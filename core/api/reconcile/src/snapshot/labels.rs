@@ -1,20 +1,19 @@
 //! An index of objects by their labels.
 //!
 //! It holds only the keys of the objects, so an entry changes only when labels do, and not with
-//! every status. It covers only kinds that are numerous and are looked up by selectors.
+//! every status.
 
 use super::tables::{file, unfile};
 use quorate_types::{GroupKind, ObjectKey, Requirement, Selector};
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The kinds that are covered.
-const COVERED: [(&str, &str); 3] =
-    [("", "Pod"), ("apps", "ReplicaSet"), ("discovery.k8s.io", "EndpointSlice")];
-
 type Labels = BTreeMap<String, String>;
-type Keys = RedBlackTreeSetSync<Arc<ObjectKey>>;
+pub(super) type Keys = RedBlackTreeSetSync<Arc<ObjectKey>>;
+
+/// Stands for the namespace of objects that have none. No namespace has this name.
+const NO_NAMESPACE: &str = "-";
 
 /// The keys of the objects with each label, by kind and namespace.
 #[derive(Clone, Debug, Default)]
@@ -30,45 +29,47 @@ impl LabelIndex {
         old: Option<&Labels>,
         new: Option<&Labels>,
     ) {
-        if old == new || !is_covered(kind) {
+        if old == new {
             return;
         }
+        let namespace = key.namespace.as_deref().unwrap_or(NO_NAMESPACE);
         for (label, value) in old.into_iter().flatten() {
-            unfile(&mut self.0, &name(kind, key.namespace.as_deref(), label, value), key);
+            unfile(&mut self.0, &name(kind, label, value, namespace), key);
         }
         for (label, value) in new.into_iter().flatten() {
-            let name = name(kind, key.namespace.as_deref(), label, value);
-            file(&mut self.0, name, Arc::clone(key));
+            file(&mut self.0, name(kind, label, value, namespace), Arc::clone(key));
         }
     }
 
-    /// The keys among which a selector's matches are: the smallest set that one of its requirements
-    /// leaves. `None` if only a look at every object can tell.
+    /// The keys among which a selector's matches are, in one namespace or all: the fewest that one of
+    /// its requirements leaves, each once and in no particular order. `None` if only a look at every
+    /// object can tell.
     pub(super) fn candidates(
         &self,
         kind: &GroupKind,
-        namespace: &str,
+        namespace: Option<&str>,
         selector: &Selector,
-    ) -> Option<Vec<&ObjectKey>> {
-        if !is_covered(kind) {
-            return None;
-        }
-        let groups = selector.requirements().iter().filter_map(|requirement| match requirement {
-            Requirement::In(label, values) => match &values[..] {
-                [value] => Some(self.0.get(&name(kind, Some(namespace), label, value))),
-                _ => None,
-            },
-            _ => None,
+    ) -> Option<Vec<&Keys>> {
+        let choices = selector.requirements().iter().filter_map(|requirement| {
+            let Requirement::In(label, values) = requirement else { return None };
+            let mut groups = Vec::new();
+            for value in BTreeSet::from_iter(values) {
+                let name = name(kind, label, value, namespace.unwrap_or_default());
+                if namespace.is_some() {
+                    groups.extend(self.0.get(&name));
+                } else {
+                    let after = self.0.range::<String, _>(name.clone()..);
+                    let all = after.take_while(|(own, _)| own.starts_with(&name));
+                    groups.extend(all.map(|(_, keys)| keys));
+                }
+            }
+            Some(groups)
         });
-        let fewest = groups.min_by_key(|keys| keys.map_or(0, RedBlackTreeSetSync::size))?;
-        Some(fewest.into_iter().flat_map(|keys| keys.iter().map(|key| &**key)).collect())
+        choices.min_by_key(|groups| groups.iter().map(|keys| keys.size()).sum::<usize>())
     }
 }
 
-fn is_covered(kind: &GroupKind) -> bool {
-    COVERED.iter().any(|(group, name)| kind.group == *group && kind.kind == *name)
-}
-
-fn name(kind: &GroupKind, namespace: Option<&str>, label: &str, value: &str) -> String {
-    format!("{}/{}/{label}={value}", kind.kind, namespace.unwrap_or_default())
+/// The namespace comes last, so that the groups of all namespaces are neighbours.
+fn name(kind: &GroupKind, label: &str, value: &str, namespace: &str) -> String {
+    format!("{}.{}/{label}={value}/{namespace}", kind.kind, kind.group)
 }

@@ -132,12 +132,24 @@ impl Tables {
     ) -> Vec<&Arc<CachedObject>> {
         let matches =
             |entry: &&Arc<CachedObject>| selector.matches_map(&entry.object().metadata.labels);
-        match self.labels.candidates(kind, namespace, selector) {
-            Some(keys) => {
-                keys.into_iter().filter_map(|key| self.entry(kind, key)).filter(matches).collect()
-            }
-            None => self.in_namespace(kind, namespace).filter(matches).collect(),
-        }
+        let Some(keys) = self.labelled(kind, Some(namespace), selector) else {
+            return self.in_namespace(kind, namespace).filter(matches).collect();
+        };
+        let mut found: Vec<_> =
+            keys.filter_map(|key| self.entry(kind, key)).filter(matches).collect();
+        found.sort();
+        found
+    }
+
+    /// See [`LabelIndex::candidates`].
+    pub(super) fn labelled(
+        &self,
+        kind: &GroupKind,
+        namespace: Option<&str>,
+        selector: &Selector,
+    ) -> Option<impl Iterator<Item = &Arc<ObjectKey>> + use<'_>> {
+        let groups = self.labels.candidates(kind, namespace, selector)?;
+        Some(groups.into_iter().flat_map(RedBlackTreeSetSync::iter))
     }
 
     pub(super) fn owned(&self, owner: &Uid) -> impl Iterator<Item = &Arc<CachedObject>> + use<'_> {

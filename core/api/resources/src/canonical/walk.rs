@@ -128,6 +128,8 @@ impl Walk {
                 *value = Value::String(text);
             }
             (FieldType::Time, Value::String(text)) => self.time(text),
+            // Otherwise it would be dropped as a missing value. Decoding reports all other mistakes.
+            (FieldType::MicroTime, Value::String(text)) if text.is_empty() => self.time(text),
             (FieldType::Bytes, Value::String(text)) => base64(text),
             _ => {}
         }

@@ -4,8 +4,9 @@ use super::{AuthenticateError, Authenticator, Credentials, Known, User};
 use async_trait::async_trait;
 use quorate_auth::certificate::subject;
 use quorate_seams::SharedClock;
+use quorate_tls::{Unsupported, client_verifier};
 use rustls::pki_types::UnixTime;
-use rustls::server::WebPkiClientVerifier;
+use rustls::server::ClientCertVerifierBuilder;
 use rustls::server::danger::ClientCertVerifier;
 use std::sync::Arc;
 use thiserror::Error;
@@ -46,10 +47,7 @@ pub(crate) fn verifier(
     authorities: &[u8],
 ) -> Result<Arc<dyn ClientCertVerifier>, CertificateError> {
     let roots = quorate_tls::roots_in_pem(authorities).map_err(CertificateError::new)?;
-    let provider = quorate_tls::provider();
-    let built = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider)
-        .allow_unauthenticated()
-        .build();
+    let built = client_verifier(Arc::new(roots), ClientCertVerifierBuilder::allow_unauthenticated);
     built.map_err(CertificateError::new)
 }
 
@@ -64,7 +62,14 @@ impl Authenticator for Certificates {
         let now = UnixTime::since_unix_epoch(self.clock.wall().0);
         let refused = |reason: String| AuthenticateError::Certificate { reason };
         let verified = self.verifier.verify_client_cert(own, others, now);
-        verified.map_err(|error| refused(error.to_string()))?;
+        verified.map_err(|error| match Unsupported::in_error(&error) {
+            Some(cause) => {
+                // The client only learns that it is unauthorized.
+                tracing::warn!(%cause, "refused the certificate of a client");
+                refused(cause.to_string())
+            }
+            None => refused(error.to_string()),
+        })?;
         let subject =
             subject(own).ok_or_else(|| refused("its subject cannot be decoded".to_owned()))?;
         if subject.common_name.is_empty() {

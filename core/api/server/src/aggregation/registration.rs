@@ -35,8 +35,13 @@ impl Aggregator {
         let mut own =
             Registration { aggregator: self, objects, reach, built_in, servers: BTreeMap::new() };
         loop {
-            if let Err(error) = own.follow().await {
-                tracing::debug!(%error, "cannot follow the APIServices, retrying");
+            match own.follow().await {
+                // The store reports its own outages.
+                Err(Error::Store(error)) => {
+                    tracing::debug!(%error, "cannot follow the APIServices, retrying");
+                }
+                Err(error) => tracing::warn!(%error, "cannot follow the APIServices, retrying"),
+                Ok(()) => {}
             }
             objects.seams().clock.sleep(RETRY_DELAY).await;
         }

@@ -101,9 +101,9 @@ fn document(served: &Served, call: &Call, route: Route<'_>) -> Result<Reply, Fai
     };
     match (route, call.accepted.form) {
         (Route::Version, _) => value(version()),
-        (Route::Core, Form::Groups(version)) => Ok(discovery::aggregated(registry, true, version)),
-        (Route::Groups, Form::Groups(version)) => {
-            Ok(discovery::aggregated(registry, false, version))
+        (route @ (Route::Core | Route::Groups), Form::Groups(version)) => {
+            let core = matches!(route, Route::Core);
+            Ok(served.discovery().reply(registry, core, version, call.cached))
         }
         (Route::Core, _) => value(discovery::core()),
         (Route::Groups, _) => value(discovery::groups(registry)),

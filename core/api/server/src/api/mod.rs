@@ -14,6 +14,7 @@ use crate::response::Failure;
 use crate::served::Served;
 use crate::streams::Streams;
 use crate::{Aggregator, Paths, PodLogs, PodStreams};
+use quorate_reconcile::Cache;
 use quorate_resources::Objects;
 use quorate_seams::SharedClock;
 use quorate_seams::sync::RwLock;
@@ -60,7 +61,7 @@ impl Api {
     #[must_use]
     pub fn new(objects: Objects) -> Self {
         let inner = Inner {
-            served: RwLock::new(Served::new(&objects)),
+            served: RwLock::new(Served::new(&objects, None)),
             providers: Providers::default(),
             access: Arc::new(Access::open()),
             metrics: Metrics::default(),
@@ -107,6 +108,16 @@ impl Api {
 
     pub(crate) fn flow_control(&self) -> &FlowControl {
         &self.inner.flow_control
+    }
+
+    /// Answers lists that select by a label or by the node from the indexes of a cache, instead of reading every
+    /// object of the kind. The cache must have been started on the same objects. The answers are the same.
+    #[must_use]
+    pub fn with_cache(self, cache: Arc<Cache>) -> Self {
+        let providers = self.inner.providers.clone();
+        let api = self.with_providers(providers);
+        *api.inner.served.write() = Served::new(api.objects(), Some(cache));
+        api
     }
 
     /// Also serves the logs of pods.

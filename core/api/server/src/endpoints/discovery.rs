@@ -2,13 +2,14 @@
 //! table.
 
 use crate::endpoints::{components, usage};
+use crate::openapi::Document;
 use crate::response::{Reply, reply};
 use crate::served::served_version;
-use bytes::Bytes;
-use hyper::header::{CONTENT_TYPE, HeaderValue};
+use hyper::header::{CONTENT_TYPE, HeaderValue, VARY};
 use quorate_resources::{KindInfo, Registry};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
 const ALL_VERBS: &[&str] =
     &["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
@@ -295,22 +296,41 @@ fn plain(resource: &Resource) -> Vec<Value> {
     std::iter::once(own).chain(parts).collect()
 }
 
-/// The aggregated discovery document, for `/api` or `/apis`.
-pub(crate) fn aggregated(registry: &Registry, core: bool, version: &'static str) -> Reply {
+/// The aggregated discovery documents, which nearly every client asks for first. Each is generated once.
+#[derive(Debug, Default)]
+pub(crate) struct Aggregated([[OnceLock<Document>; 2]; 2]);
+
+impl Aggregated {
+    /// That of `/api` or `/apis`; without a body if `cached` is its entity tag.
+    pub(crate) fn reply(
+        &self,
+        registry: &Registry,
+        core: bool,
+        version: &str,
+        cached: Option<u64>,
+    ) -> Reply {
+        let document = self.0[usize::from(core)][usize::from(version == "v2")]
+            .get_or_init(|| Document::new(aggregated(registry, core, version).to_string()));
+        let mut reply =
+            reply::tagged("application/json", document.bytes.clone(), document.tag, cached);
+        let media_type =
+            format!("application/json;g=apidiscovery.k8s.io;v={version};as=APIGroupDiscoveryList");
+        if let Ok(value) = HeaderValue::from_str(&media_type) {
+            reply.headers_mut().insert(CONTENT_TYPE, value);
+        }
+        reply.headers_mut().insert(VARY, HeaderValue::from_static("Accept"));
+        reply
+    }
+}
+
+fn aggregated(registry: &Registry, core: bool, version: &str) -> Value {
     let table = table(registry);
     let wanted = if core { vec![""] } else { names(&table) };
     let items: Vec<Value> = wanted.into_iter().map(|name| aggregated_group(&table, name)).collect();
-    let document = json!({
+    json!({
         "kind": "APIGroupDiscoveryList", "apiVersion": format!("apidiscovery.k8s.io/{version}"),
         "metadata": {}, "items": items,
-    });
-    let mut reply = reply::bytes("application/json", Bytes::from(document.to_string()));
-    let media_type =
-        format!("application/json;g=apidiscovery.k8s.io;v={version};as=APIGroupDiscoveryList");
-    if let Ok(value) = HeaderValue::from_str(&media_type) {
-        reply.headers_mut().insert(CONTENT_TYPE, value);
-    }
-    reply
+    })
 }
 
 fn aggregated_group(table: &Table, name: &str) -> Value {

@@ -33,7 +33,7 @@ pub(crate) struct Document {
 }
 
 impl Document {
-    fn new(bytes: impl Into<Bytes>) -> Self {
+    pub(crate) fn new(bytes: impl Into<Bytes>) -> Self {
         let bytes = bytes.into();
         Self { tag: hash(&bytes), bytes }
     }

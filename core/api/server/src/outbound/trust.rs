@@ -1,8 +1,8 @@
 //! Which certificates of webhooks and aggregated API servers are trusted.
 
-use quorate_tls::{HTTP1, ca_verifier, client_config};
+use quorate_tls::{HTTP1, client_config, server_verifier};
 use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
-use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::client::verify_server_name;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -25,12 +25,12 @@ pub(crate) fn verifier(bundle: &[u8]) -> Result<Arc<dyn ServerCertVerifier>, Str
             )
         };
         let roots = quorate_tls::system_roots().map_err(|error| text(&error))?;
-        return Ok(ca_verifier(roots).map_err(|error| text(&error))?);
+        return server_verifier(roots).map_err(|error| text(&error));
     }
     let invalid = |error: &dyn Display| format!("caBundle: {error}");
     let roots = quorate_tls::roots_in_pem(bundle).map_err(|error| invalid(&error))?;
     let known = CertificateDer::pem_slice_iter(bundle).flatten().collect();
-    let signed = ca_verifier(roots).map_err(|error| invalid(&error))?;
+    let signed = server_verifier(roots).map_err(|error| invalid(&error))?;
     Ok(Arc::new(CaBundleVerifier { known, signed }))
 }
 
@@ -39,7 +39,7 @@ pub(crate) fn verifier(bundle: &[u8]) -> Result<Arc<dyn ServerCertVerifier>, Str
 #[derive(Debug)]
 struct CaBundleVerifier {
     known: Vec<CertificateDer<'static>>,
-    signed: Arc<WebPkiServerVerifier>,
+    signed: Arc<dyn ServerCertVerifier>,
 }
 
 impl ServerCertVerifier for CaBundleVerifier {

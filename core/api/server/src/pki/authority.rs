@@ -2,11 +2,14 @@
 
 use super::PkiError;
 use crate::access::{User, verifier};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use quorate_auth::certificate::{SigningRequest, subject};
 use quorate_seams::WallTime;
+use quorate_tls::x509::{SEQUENCE, Tbs, encode};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyUsagePurpose, PublicKeyData, SignatureAlgorithm,
+    Issuer, KeyUsagePurpose, PublicKeyData, SignatureAlgorithm, SigningKey,
 };
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -48,7 +51,7 @@ pub struct Authority {
     issuer: Issuer<'static, rcgen::KeyPair>,
 }
 
-pub(super) fn failed(subject: &str) -> impl Fn(rcgen::Error) -> PkiError + '_ {
+fn failed(subject: &str) -> impl Fn(rcgen::Error) -> PkiError + '_ {
     |error| PkiError::Make { subject: subject.to_owned(), reason: error.to_string() }
 }
 
@@ -114,7 +117,7 @@ impl Authority {
     /// Whether one of its certificates is valid at both times.
     fn is_valid_at(&self, times: [Duration; 2]) -> Result<bool, PkiError> {
         let verifier = verifier(self.certificate.as_bytes()).map_err(unreadable)?;
-        // The verifier rejects an authority as a client, but checks the dates first. It cannot decode those before 1970.
+        // The verifier checks the dates first. It cannot decode those before 1970.
         let is_valid = |certificate: &CertificateDer<'_>, time| {
             !matches!(
                 verifier.verify_client_cert(certificate, &[], UnixTime::since_unix_epoch(time)),
@@ -128,10 +131,6 @@ impl Authority {
         let mut certificates =
             CertificateDer::pem_slice_iter(self.certificate.as_bytes()).flatten();
         Ok(certificates.any(|certificate| times.iter().all(|time| is_valid(&certificate, *time))))
-    }
-
-    pub(super) fn issuer(&self) -> &Issuer<'static, rcgen::KeyPair> {
-        &self.issuer
     }
 
     /// Its certificate, in PEM format, followed by those that [`Authority::renewed`] has added.
@@ -165,12 +164,12 @@ impl Authority {
         self.sign(params, &subject, now)
     }
 
-    /// Issues a certificate for a user and its group, valid for a year.
+    /// Issues a certificate for a user and its groups, valid for a year.
     ///
     /// # Errors
-    /// The names cannot be used in a certificate, or the user has several groups, which is not supported.
+    /// The certificate cannot be made.
     pub fn client(&self, user: &User, now: WallTime) -> Result<KeyPair, PkiError> {
-        self.sign(of_client(user, CertificateParams::default())?, &user.name, now)
+        self.client_with(CertificateParams::default(), user, now)
     }
 
     /// Issues a certificate by which nodes identify a calling server: it contains [`SERVER_NAME`]. Valid for a
@@ -182,7 +181,7 @@ impl Authority {
         let user = User::new("kube-apiserver-kubelet-client");
         let named =
             CertificateParams::new([SERVER_NAME.to_owned()]).map_err(failed(SERVER_NAME))?;
-        self.sign(of_client(&user, named)?, &user.name, now)
+        self.client_with(named, &user, now)
     }
 
     /// Issues a certificate to a user that holds the private key, in PEM format.
@@ -196,10 +195,41 @@ impl Authority {
         life: Duration,
         now: WallTime,
     ) -> Result<String, PkiError> {
-        let mut params = of_client(user, CertificateParams::default())?;
-        of_leaf(&mut params, life, now);
-        let signed = params.signed_by(&RequestedKey(&request.public_key), &self.issuer);
-        signed.map(|certificate| certificate.pem()).map_err(failed(&user.name))
+        let params = of_client(CertificateParams::default(), life, now);
+        let key = RequestedKey(&request.public_key).subject_public_key_info();
+        self.sign_for(params, &user.name, &name_of(user), &key)
+    }
+
+    fn client_with(
+        &self,
+        params: CertificateParams,
+        user: &User,
+        now: WallTime,
+    ) -> Result<KeyPair, PkiError> {
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+            .map_err(failed(&user.name))?;
+        let (params, public) = (of_client(params, LIFE, now), key.subject_public_key_info());
+        let certificate = self.sign_for(params, &user.name, &name_of(user), &public)?;
+        Ok(KeyPair { certificate, key: key.serialize_pem() })
+    }
+
+    /// Issues a certificate in PEM format for a subject and a public key in DER. They replace those of a draft,
+    /// because rcgen keeps only one organization of a subject.
+    pub(super) fn sign_for(
+        &self,
+        params: CertificateParams,
+        user: &str,
+        subject: &[u8],
+        public_key: &[u8],
+    ) -> Result<String, PkiError> {
+        // The serial number is derived from the draft's key.
+        let draft =
+            params.signed_by(&RequestedKey(public_key), &self.issuer).map_err(failed(user))?;
+        let tbs = Tbs::of(draft.der()).ok_or(rcgen::Error::CouldNotParseCertificate);
+        let mut tbs = tbs.map_err(failed(user))?;
+        (tbs.subject, tbs.public_key) = (subject, public_key);
+        let signature = self.issuer.key().sign(&tbs.to_der()).map_err(failed(user))?;
+        Ok(pem(&tbs.with_signature(&signature)))
     }
 
     fn sign(
@@ -239,23 +269,38 @@ impl PublicKeyData for RequestedKey<'_> {
     }
 }
 
-/// Sets the subject and the usage of a user's certificate.
-fn of_client(user: &User, mut params: CertificateParams) -> Result<CertificateParams, PkiError> {
-    if let [_, _, ..] = user.groups[..] {
-        let reason = format!("only one group is supported, got {}", user.groups.join(", "));
-        return Err(PkiError::Make { subject: user.name.clone(), reason });
-    }
-    params.distinguished_name = DistinguishedName::new();
-    for group in &user.groups {
-        params.distinguished_name.push(DnType::OrganizationName, group.as_str());
-    }
-    params.distinguished_name.push(DnType::CommonName, user.name.as_str());
+/// Sets the usage and the dates of a user's certificate.
+pub(super) fn of_client(
+    mut params: CertificateParams,
+    life: Duration,
+    now: WallTime,
+) -> CertificateParams {
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-    Ok(params)
+    of_leaf(&mut params, life, now);
+    params
+}
+
+/// The subject of a user in DER: an organization for each group, then the common name.
+fn name_of(user: &User) -> Vec<u8> {
+    const COMMON_NAME: &[u8] = &[0x06, 0x03, 0x55, 0x04, 0x03];
+    const ORGANIZATION: &[u8] = &[0x06, 0x03, 0x55, 0x04, 0x0a];
+    const UTF8_STRING: u8 = 0x0c;
+    const SET: u8 = 0x31;
+    let groups = user.groups.iter().map(|group| (ORGANIZATION, group));
+    let names = groups.chain([(COMMON_NAME, &user.name)]).flat_map(|(kind, text)| {
+        encode(SET, &[&encode(SEQUENCE, &[kind, &encode(UTF8_STRING, &[text.as_bytes()])])])
+    });
+    encode(SEQUENCE, &[&names.collect::<Vec<u8>>()])
+}
+
+fn pem(certificate: &[u8]) -> String {
+    // 48 bytes make a line of 64 characters.
+    let lines: String = certificate.chunks(48).map(|line| STANDARD.encode(line) + "\n").collect();
+    format!("-----BEGIN CERTIFICATE-----\n{lines}-----END CERTIFICATE-----\n")
 }
 
 /// Sets the properties of all certificates that sign no others.
-pub(super) fn of_leaf(params: &mut CertificateParams, life: Duration, now: WallTime) {
+fn of_leaf(params: &mut CertificateParams, life: Duration, now: WallTime) {
     params.not_before = (SystemTime::UNIX_EPOCH + now.0.saturating_sub(CLOCK_SKEW)).into();
     params.not_after = (SystemTime::UNIX_EPOCH + now.0 + life).into();
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];

@@ -1,48 +1,55 @@
 //! Issues certificates for signing requests (PKCS #10) with any common type of key.
 
 use super::PkiError;
-use super::authority::{Authority, failed, of_leaf};
+use super::authority::{Authority, of_client};
 use crate::BoxError;
+use quorate_auth::certificate::{Subject, subject};
 use quorate_seams::WallTime;
-use rcgen::{
-    CertificateParams, CertificateSigningRequestParams, DnType, DnValue, ExtendedKeyUsagePurpose,
-};
+use quorate_tls::Unsupported;
+use quorate_tls::x509::{Element, SEQUENCE, encode};
+use rcgen::{CertificateParams, CertificateSigningRequestParams};
+use rustls::pki_types::CertificateSigningRequestDer;
+use rustls::pki_types::pem::PemObject;
 use std::time::Duration;
 
 /// A request whose sender has proved that it holds the private key.
 #[derive(Debug)]
-pub(crate) struct CertificateRequest(CertificateSigningRequestParams);
+pub(crate) struct CertificateRequest {
+    /// Its subject and its public key in DER, which the certificate gets unchanged.
+    subject: Vec<u8>,
+    public_key: Vec<u8>,
+    /// What the API will read in that subject.
+    names: Subject,
+}
 
 impl CertificateRequest {
     /// Reads a request in PEM format.
     pub(crate) fn read(pem: &[u8]) -> Result<Self, BoxError> {
-        Ok(Self(CertificateSigningRequestParams::from_pem(std::str::from_utf8(pem)?)?))
-    }
-
-    /// The user name in the request; empty if there is none.
-    pub(crate) fn user(&self) -> String {
-        self.name(&DnType::CommonName)
-    }
-
-    /// The group in the request; empty if there is none.
-    pub(crate) fn group(&self) -> String {
-        self.name(&DnType::OrganizationName)
-    }
-
-    /// In every encoding in which the API reads the names of certificates.
-    fn name(&self, kind: &DnType) -> String {
-        match self.0.params.distinguished_name.get(kind) {
-            Some(DnValue::Utf8String(text)) => text.clone(),
-            Some(DnValue::PrintableString(text)) => text.to_string(),
-            Some(DnValue::Ia5String(text)) => text.to_string(),
-            Some(DnValue::TeletexString(text)) => text.to_string(),
-            Some(DnValue::BmpString(text)) => {
-                let (pairs, _) = text.as_bytes().as_chunks::<2>();
-                let units: Vec<u16> = pairs.iter().map(|pair| u16::from_be_bytes(*pair)).collect();
-                String::from_utf16_lossy(&units)
-            }
-            _ => String::new(),
+        let der = CertificateSigningRequestDer::from_pem_slice(pem)
+            .map_err(|_| "PEM block type must be CERTIFICATE REQUEST")?;
+        let request = Self::decode(&der).ok_or("the request or its subject cannot be decoded")?;
+        // This checks the signature.
+        let Err(error) = CertificateSigningRequestParams::from_der(&der) else {
+            return Ok(request);
+        };
+        match Unsupported::of_public_key(&request.public_key) {
+            Some(cause) => Err(cause.into()),
+            None => Err(error.into()),
         }
+    }
+
+    fn decode(der: &[u8]) -> Option<Self> {
+        let fields = Element::first(Element::first(der)?.content)?.children()?;
+        let [_version, name, key, ..] = fields[..] else { return None };
+        // The reader of certificates skips four fields before the subject.
+        let skipped = encode(SEQUENCE, &[]).repeat(4);
+        let names = subject(&encode(SEQUENCE, &[&encode(SEQUENCE, &[&skipped, name.whole])]))?;
+        Some(Self { subject: name.whole.to_vec(), public_key: key.whole.to_vec(), names })
+    }
+
+    /// Whether the certificate would make its holder a member of this group.
+    pub(crate) fn has_group(&self, group: &str) -> bool {
+        self.names.organizations.iter().any(|own| own == group)
     }
 }
 
@@ -54,19 +61,15 @@ impl Authority {
         life: Duration,
         now: WallTime,
     ) -> Result<String, PkiError> {
-        let mut params = CertificateParams::default();
-        params.distinguished_name = request.0.params.distinguished_name.clone();
-        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-        of_leaf(&mut params, life, now);
-        let signed = params.signed_by(&request.0.public_key, self.issuer());
-        signed.map(|certificate| certificate.pem()).map_err(failed(&request.user()))
+        let params = of_client(CertificateParams::default(), life, now);
+        self.sign_for(params, &request.names.common_name, &request.subject, &request.public_key)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rcgen::KeyPair;
+    use rcgen::{DnType, DnValue, KeyPair};
 
     #[test]
     fn a_group_is_read_in_every_encoding() {
@@ -81,11 +84,25 @@ mod tests {
             params.distinguished_name.push(DnType::OrganizationName, name.clone());
             let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
             let pem = params.serialize_request(&key).unwrap().pem().unwrap();
-            assert_eq!(
-                CertificateRequest::read(pem.as_bytes()).unwrap().group(),
-                GROUP,
-                "{name:?}"
-            );
+            assert!(CertificateRequest::read(pem.as_bytes()).unwrap().has_group(GROUP), "{name:?}");
         }
+    }
+
+    #[test]
+    fn a_certificate_has_all_groups_and_the_key_of_its_request() {
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::OrganizationName, "app1");
+        params.distinguished_name.push(DnType::CustomDnType(vec![2, 5, 4, 10]), "app2");
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).unwrap();
+        let pem = params.serialize_request(&key).unwrap().pem().unwrap();
+        let request = CertificateRequest::read(pem.as_bytes()).unwrap();
+        assert!(request.has_group("app1") && request.has_group("app2"));
+        let now = WallTime(Duration::from_secs(1_800_000_000));
+        let authority = Authority::create("test", now).unwrap();
+        let issued = authority.grant(&request, Duration::from_secs(600), now).unwrap();
+        let chain = quorate_tls::certificates_in_pem(issued.as_bytes()).unwrap();
+        assert_eq!(subject(&chain[0]).unwrap().organizations, ["app1", "app2"]);
+        let key = key.serialize_pem();
+        quorate_tls::certified_key(chain, key.as_bytes(), &quorate_tls::provider()).unwrap();
     }
 }

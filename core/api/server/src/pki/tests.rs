@@ -74,7 +74,7 @@ async fn certificates_of_others_of_servers_and_of_the_past_make_no_user() {
     let clock = ManualClock::new();
     clock.advance(now.0.saturating_sub(clock.wall().0));
     let users = Certificates::new(own.certificate().as_bytes(), clock.clone()).unwrap();
-    let alice = User::new("alice").with_group("dev");
+    let alice = User::new("alice").with_group("dev").with_group("ops").with_group("qa");
     let good = shown(&own.client(&alice, now).unwrap());
     assert_eq!(users.authenticate(&good).await.unwrap().unwrap().user, alice);
     assert!(users.authenticate(&shown(&other.client(&alice, now).unwrap())).await.is_err());
@@ -85,7 +85,6 @@ async fn certificates_of_others_of_servers_and_of_the_past_make_no_user() {
     clock.advance(Duration::from_secs(366 * 86_400));
     assert!(users.authenticate(&good).await.is_err(), "it has ended");
     assert!(Certificates::new(b"", clock).is_err());
-    assert!(own.client(&alice.with_group("ops"), now).is_err(), "one group is lost");
 }
 
 const YEAR: Duration = Duration::from_secs(365 * 86_400);

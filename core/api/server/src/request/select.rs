@@ -4,7 +4,26 @@ use crate::request::{Query, Target};
 use crate::response::Failure;
 use crate::served::ServedVersion;
 use quorate_resources::{KindInfo, Object, Selector};
+use quorate_types::Requirement as LabelRequirement;
 use serde_json::Value;
+
+const NODE_NAME: &str = "spec.nodeName";
+
+/// What selectors look at.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Attribute {
+    Field(String),
+    Label(String),
+}
+
+impl Attribute {
+    pub(crate) fn of(&self, object: &Object) -> Option<String> {
+        match self {
+            Self::Field(path) => Some(field(object, path)),
+            Self::Label(name) => object.metadata.labels.get(name).cloned(),
+        }
+    }
+}
 
 /// Which objects a request selects.
 #[derive(Clone, Debug, Default)]
@@ -84,6 +103,37 @@ impl Selection {
         self.fields.iter().find(|it| it.is_name()).map(|it| it.value.as_str())
     }
 
+    pub(crate) fn labels(&self) -> &Selector {
+        &self.labels
+    }
+
+    /// The node, if the selector requires one.
+    pub(crate) fn node(&self) -> Option<&str> {
+        let found = self.fields.iter().find(|it| it.equal && it.field == NODE_NAME)?;
+        Some(found.value.as_str()).filter(|name| !name.is_empty())
+    }
+
+    /// An attribute and the one value that it must have. Of several, it is the one that is likely to be rarest. Without
+    /// `any_field`, it is a label or the name.
+    pub(crate) fn required(&self, any_field: bool) -> Option<(Attribute, String)> {
+        let equal = self.fields.iter().filter(|it| it.equal && (any_field || it.is_name()));
+        let (rare, common): (Vec<_>, Vec<_>) =
+            equal.partition(|it| it.is_name() || it.field == NODE_NAME);
+        let of_field = |it: &&Requirement| (Attribute::Field(it.field.clone()), it.value.clone());
+        let labels = self.labels.requirements().iter().filter_map(|it| match it {
+            LabelRequirement::In(name, values) if values.len() == 1 => {
+                Some((Attribute::Label(name.clone()), values[0].clone()))
+            }
+            _ => None,
+        });
+        rare.iter().map(of_field).chain(labels).chain(common.iter().map(of_field)).next()
+    }
+
+    /// The number of requirements.
+    pub(crate) fn requirements(&self) -> usize {
+        self.labels.requirements().len() + self.fields.len() + self.converted.len()
+    }
+
     /// Removes the required name, if only that object is read anyway.
     pub(crate) fn without_name(&mut self) {
         if let Some(at) = self.fields.iter().position(Requirement::is_name) {
@@ -92,7 +142,7 @@ impl Selection {
     }
 
     pub(crate) fn is_everything(&self) -> bool {
-        self.labels.is_empty() && self.fields.is_empty() && !self.needs_conversion()
+        self.requirements() == 0
     }
 
     /// Whether a stored object meets the requirements that need no conversion.

@@ -8,8 +8,10 @@ pub(crate) mod served_version;
 
 pub(crate) use served_version::ServedVersion;
 
+use crate::endpoints::discovery::Aggregated;
 use crate::openapi::Documents;
-use crate::storage::{DryRun, RangeVersion, RangeVersionCache, WatchCache};
+use crate::storage::{DryRun, RangeVersion, RangeVersionCache, WatchCache, WatchIndex};
+use quorate_reconcile::Cache;
 use quorate_resources::custom::{definition_kind, extended};
 use quorate_resources::schema::Schemas;
 use quorate_resources::{Error, Objects, PageRequest, Registry};
@@ -29,15 +31,18 @@ struct Parts {
     version_cache: Option<Arc<RangeVersionCache>>,
     schemas: OnceLock<Schemas>,
     documents: OnceLock<Documents>,
+    discovery: Aggregated,
+    cache: Option<Arc<Cache>>,
     watch_cache: WatchCache,
+    watch_index: WatchIndex,
 }
 
 impl Served {
     /// The built-in kinds, before any definition is read.
-    pub(crate) fn new(base: &Objects) -> Self {
+    pub(crate) fn new(base: &Objects, cache: Option<Arc<Cache>>) -> Self {
         let definitions = base.key_range(&definition_kind(), None).ok();
         let version_cache = definitions.map(|range| Arc::new(RangeVersionCache::new(range)));
-        Self::with(base, Arc::clone(base.registry()), RangeVersion::default(), version_cache)
+        Self::with(base, Arc::clone(base.registry()), RangeVersion::default(), version_cache, cache)
     }
 
     fn with(
@@ -45,11 +50,11 @@ impl Served {
         registry: Arc<Registry>,
         version: RangeVersion,
         version_cache: Option<Arc<RangeVersionCache>>,
+        cache: Option<Arc<Cache>>,
     ) -> Self {
         let objects = base.with_registry(registry);
         let dry = objects.over(Arc::new(DryRun(objects.store().clone())));
         let (schemas, documents) = (OnceLock::new(), OnceLock::new());
-        let watch_cache = WatchCache::default();
         Self(Arc::new(Parts {
             objects,
             dry,
@@ -57,7 +62,10 @@ impl Served {
             version_cache,
             schemas,
             documents,
-            watch_cache,
+            discovery: Aggregated::default(),
+            cache,
+            watch_cache: WatchCache::default(),
+            watch_index: WatchIndex::default(),
         }))
     }
 
@@ -70,7 +78,8 @@ impl Served {
         }
         let definitions = base.page(PageRequest::new(definition_kind(), None)).await?.items;
         let registry = extended(base.registry(), &definitions);
-        Ok(Some(Self::with(base, Arc::new(registry), version, Some(Arc::clone(version_cache)))))
+        let (version_cache, cache) = (Some(Arc::clone(version_cache)), self.0.cache.clone());
+        Ok(Some(Self::with(base, Arc::new(registry), version, version_cache, cache)))
     }
 
     pub(crate) fn registry(&self) -> &Registry {
@@ -85,6 +94,16 @@ impl Served {
     /// The latest changes, decoded once for all watches.
     pub(crate) fn watch_cache(&self) -> &WatchCache {
         &self.0.watch_cache
+    }
+
+    /// The watches that require a value of a field or label.
+    pub(crate) fn watch_index(&self) -> &WatchIndex {
+        &self.0.watch_index
+    }
+
+    /// The cache that the controllers of this process read, if the application has passed it.
+    pub(crate) fn cache(&self) -> Option<&Arc<Cache>> {
+        self.0.cache.as_ref()
     }
 
     pub(crate) fn schemas(&self) -> &Schemas {
@@ -103,6 +122,10 @@ impl Served {
             }
             schemas
         })
+    }
+
+    pub(crate) fn discovery(&self) -> &Aggregated {
+        &self.0.discovery
     }
 
     pub(crate) fn documents(&self) -> &Documents {

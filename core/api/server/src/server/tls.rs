@@ -3,13 +3,14 @@
 //! Place: between the socket and HTTP. Client certificates are not verified here, but for each request by an
 //! authenticator. An invalid certificate therefore leads to a `Status` response like any other error, and a
 //! client that also has a valid token is not disconnected. What TLS does verify is that the client holds the
-//! key of its certificate.
+//! key of its certificate, which must therefore be of a supported type.
 
 use crate::access::{CertificateError, verifier};
 use quorate_seams::sync::RwLock;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use quorate_tls::{Unsupported, certificates_in_pem, certified_key};
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::sign::SingleCertAndKey;
 use rustls::{DistinguishedName, Error, ServerConfig, ServerConnection};
 use std::fmt;
 use std::io;
@@ -67,9 +68,9 @@ impl ServerTls {
         client_authorities: Option<&[u8]>,
     ) -> Result<Self, TlsError> {
         let fault = |what: &'static str| move |reason: String| TlsError::Server { what, reason };
-        let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(certificates).collect();
+        let chain = certificates_in_pem(certificates);
         let chain = chain.map_err(|error| fault("certificate")(error.to_string()))?;
-        let key = PrivateKeyDer::from_pem_slice(key);
+        let key = certified_key(chain, key, &quorate_tls::provider());
         let key = key.map_err(|error| fault("key")(error.to_string()))?;
         let builder = quorate_tls::server_builder()
             .map_err(|error| fault("TLS version")(error.to_string()))?;
@@ -79,8 +80,7 @@ impl ServerTls {
                 AcceptAnyClientCertificate(verifier(authorities)?),
             )),
         };
-        let config = builder.with_single_cert(chain, key);
-        let mut config = config.map_err(|error| fault("certificate")(error.to_string()))?;
+        let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(key)));
         config.alpn_protocols = PROTOCOLS.iter().map(|name| name.to_vec()).collect();
         Ok(Self(Arc::new(RwLock::new(Arc::new(config)))))
     }
@@ -97,7 +97,13 @@ impl ServerTls {
 
     /// Performs the handshake.
     pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
-        TlsAcceptor::from(self.config()).accept_with(stream, bound).await
+        let accepted = TlsAcceptor::from(self.config()).accept_with(stream, bound).await;
+        accepted.inspect_err(|error| {
+            let error = error.get_ref().and_then(|error| error.downcast_ref::<Error>());
+            if let Some(cause) = error.and_then(Unsupported::in_error) {
+                tracing::warn!(%cause, "refused the certificate of a client");
+            }
+        })
     }
 }
 
@@ -139,7 +145,7 @@ impl ClientCertVerifier for AcceptAnyClientCertificate {
         Ok(ClientCertVerified::assertion())
     }
 
-    quorate_tls::signature_methods!();
+    quorate_tls::signature_methods!(@clients);
 }
 
 #[cfg(test)]

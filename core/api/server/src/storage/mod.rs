@@ -1,11 +1,13 @@
-//! Layers over the store: dry runs, change detection and the cache of watches.
+//! Layers over the store: dry runs, change detection, and what watches share.
 
 mod dry_run;
 mod range_version;
 mod range_watcher;
 pub(crate) mod watch_cache;
+mod watch_index;
 
 pub(crate) use dry_run::DryRun;
 pub(crate) use range_version::{RangeVersion, RangeVersionCache};
 pub(crate) use range_watcher::RangeWatcher;
 pub(crate) use watch_cache::{EventType, WatchCache};
+pub(crate) use watch_index::WatchIndex;

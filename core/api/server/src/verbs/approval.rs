@@ -49,7 +49,7 @@ pub(super) fn signed_by(info: &KindInfo, object: &mut Object, user: &User) -> Re
         let causes = vec![FieldError::invalid("spec.request", reason)];
         Failure::Objects(Error::Invalid { kind: kind.clone(), key: key.clone(), causes })
     })?;
-    if text(object, "/spec/signerName") == CLIENT && request.group() == MASTERS {
+    if text(object, "/spec/signerName") == CLIENT && request.has_group(MASTERS) {
         let reason = format!("use of {CLIENT} signer with {MASTERS} group is not allowed");
         return Err(Failure::Objects(Error::Denied { kind, key, reason }));
     }

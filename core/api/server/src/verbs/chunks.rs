@@ -1,5 +1,6 @@
 //! Reads stored objects in pieces of similar size in bytes, however large the objects are, all at one revision.
 
+use super::indexed::Indexed;
 use super::list::one_key;
 use crate::flow_control::{CpuPool, LARGE_BYTES};
 use crate::request::{Selection, Target};
@@ -25,26 +26,45 @@ pub(super) struct ChunkReader {
     request: PageRequest,
     /// The expected size of the next piece.
     expected: usize,
+    indexed: Option<Indexed>,
     is_one: bool,
     is_over: bool,
 }
 
 impl ChunkReader {
-    /// All objects that the selection may match: if it names one object, only that is read. The caller must apply the
-    /// rest of the selection.
-    pub(super) fn new(
+    /// All objects that the selection may match: if it names one object, only that is read, and if an index helps, only
+    /// those in it. The caller must apply the rest of the selection.
+    pub(super) async fn new(
         api: &Served,
         target: &Target<'_>,
         selection: &Selection,
         mut request: PageRequest,
-    ) -> Self {
+    ) -> Result<Self, Error> {
         let after = request.after.take();
         let one = one_key(target, selection).filter(|_| after.is_none());
         let is_one = one.is_some();
         (request.after, request.limit) = (one.or(after), FIRST_CHUNK_OBJECTS);
+        let indexed =
+            if is_one { None } else { Indexed::look_up(api, target, selection, &request).await? };
+        if let Some(indexed) = &indexed {
+            (request.revision, request.limit) = (indexed.revision, MAX_CHUNK_OBJECTS);
+        }
         let objects = api.objects(false).clone();
         let expected = if is_one { OBJECT_BYTES } else { CHUNK_BYTES };
-        Self { objects, request, expected, is_one, is_over: false }
+        Ok(Self { objects, request, expected, indexed, is_one, is_over: false })
+    }
+
+    /// Settles the revision before the first object is read, and returns it.
+    pub(super) async fn pin(&mut self) -> Result<Revision, Error> {
+        if self.request.revision == Revision::NONE {
+            self.request.revision = newest(&self.objects).await?;
+        }
+        Ok(self.request.revision)
+    }
+
+    /// Whether an index has applied the whole selection.
+    pub(super) fn is_exact(&self) -> bool {
+        self.indexed.as_ref().is_some_and(|indexed| indexed.is_exact)
     }
 
     /// The expected size of the next piece.
@@ -88,6 +108,9 @@ impl ChunkReader {
     /// Reads a page with a permit, because each read occupies a thread. The newest revision is determined before
     /// that, because it may require other members of the store.
     async fn read(&self, request: PageRequest, cpu_pool: &CpuPool) -> Result<StoredPage, Error> {
+        if let Some(indexed) = &self.indexed {
+            return indexed.page(&self.objects, &request).await;
+        }
         let is_newest = request.consistency == Consistency::Linearizable;
         let at_least = match is_newest && request.revision == Revision::NONE {
             true => newest(&self.objects).await?,

@@ -6,6 +6,7 @@ use crate::access::may_write;
 use crate::request::{Call, Target};
 use crate::response::{Failure, Reply, reply};
 use crate::served::{Served, conversion};
+use quorate_resources::{Error, Object};
 
 pub(super) async fn create(
     api: &Served,
@@ -21,9 +22,7 @@ pub(super) async fn create(
     incoming.object.metadata.resource_version = None;
     let signed = approval::signed_by(target.info, &mut incoming.object, &call.caller.user);
     if let Err(failure) = signed {
-        // Errors in fields that all kinds have are reported first.
-        api.objects(true).create(incoming.object).await?;
-        return Err(failure);
+        return Err(with_other_errors(failure, api.objects(true).create(incoming.object).await));
     }
     incoming.warnings.extend(told(api, &incoming.object));
     let entries = managed::owners(api, call, target.info, "", None, &incoming.object);
@@ -36,4 +35,15 @@ pub(super) async fn create(
     }
     let answer = render::answer(api, call, target.info, created, 201).await?;
     Ok(reply::warn(answer, &incoming.warnings))
+}
+
+/// The refusal of a signing request, together with what a dry run has found in its other fields.
+fn with_other_errors(own: Failure, dry_run: Result<Object, Error>) -> Failure {
+    let Err(mut other) = dry_run else { return own };
+    if let (Failure::Objects(Error::Invalid { causes: own, .. }), Error::Invalid { causes, .. }) =
+        (own, &mut other)
+    {
+        causes.splice(..0, own);
+    }
+    other.into()
 }

@@ -240,7 +240,7 @@ async fn page(
     // A request that selects one object by name has no limit and needs none.
     let limit = if limit == 0 { usize::MAX } else { limit };
     let whole = selection.is_everything();
-    let mut chunks = ChunkReader::new(api, target, selection, options.request(target));
+    let mut chunks = ChunkReader::new(api, target, selection, options.request(target)).await?;
     let (mut items, mut bytes): (Vec<Object>, usize) = (Vec::new(), 0);
     let (mut memory, mut is_long) = (call.flow.reserve(chunks.expected()).await, false);
     let next = 'page: loop {
@@ -308,7 +308,7 @@ pub(super) async fn all(
     target: &Target<'_>,
     selection: &Selection,
 ) -> Result<(Revision, Vec<Object>), Failure> {
-    let mut chunks = ChunkReader::new(api, target, selection, everything(target));
+    let mut chunks = ChunkReader::new(api, target, selection, everything(target)).await?;
     let mut items = Vec::new();
     while !chunks.is_over() {
         let cpu_pool = CpuPool::default();

@@ -1,5 +1,6 @@
 //! Records who owns the fields of a write other than an apply.
 
+use super::approval;
 use crate::request::Call;
 use crate::served::Served;
 use quorate_resources::canonical::canonicalize;
@@ -16,6 +17,9 @@ const OWNED_AS_SENT: &[(&str, &[&str])] = &[
     ("PersistentVolumeClaim", &["dataSource", "dataSourceRef"]),
     ("Service", &["clusterIPs", "ipFamilies", "ipFamilyPolicy"]),
 ];
+
+/// The same for the fields of containers.
+const OF_CONTAINERS: &[&str] = &["restartPolicy", "restartPolicyRules"];
 
 /// The manager of the written fields.
 pub(super) fn manager(api: &Served, call: &Call, info: &KindInfo, part: &str) -> Manager {
@@ -45,7 +49,7 @@ pub(super) fn owners(
     info.normalize(&mut after);
     as_sent(info, &mut after, sent);
     if info.is_built_in() {
-        restore_empty_lists(&mut after.body, &sent.body);
+        restore_dropped(&mut after.body, &sent.body);
     }
     let mut before = live.cloned().unwrap_or_else(|| Object {
         api_version: sent.api_version.clone(),
@@ -56,6 +60,11 @@ pub(super) fn owners(
         Some(_) => info.normalize(&mut before),
         // What every object of the kind has is no change.
         None => canonicalize(&mut before),
+    }
+    if approval::is_request(info) {
+        // Nobody can change its spec, so nobody owns it.
+        before.body.remove("spec");
+        after.body.remove("spec");
     }
     let (schemas, mut forms) = (api.schemas(), [before, after].map(without_owners));
     let mut schema = schemas.of(&info.group_kind());
@@ -87,11 +96,20 @@ fn as_sent(info: &KindInfo, after: &mut Object, sent: &Object) {
     canonicalize(after);
 }
 
-/// An empty list that is stored as null has an owner all the same.
-fn restore_empty_lists(after: &mut Map<String, Value>, sent: &Map<String, Value>) {
+/// An empty list that is stored as null has an owner all the same, and so have [`OF_CONTAINERS`].
+fn restore_dropped(after: &mut Map<String, Value>, sent: &Map<String, Value>) {
     for (name, value) in after {
         match (value, sent.get(name)) {
-            (Value::Object(after), Some(Value::Object(sent))) => restore_empty_lists(after, sent),
+            (Value::Object(after), Some(Value::Object(sent))) => restore_dropped(after, sent),
+            (Value::Array(after), Some(Value::Array(sent)))
+                if name == "containers" || name == "initContainers" =>
+            {
+                for (after, sent) in after.iter_mut().filter_map(Value::as_object_mut).zip(sent) {
+                    for field in OF_CONTAINERS.iter().filter(|field| !sent[**field].is_null()) {
+                        after.entry(*field).or_insert_with(|| sent[*field].clone());
+                    }
+                }
+            }
             (value, Some(list)) if value.is_null() && list.is_array() => value.clone_from(list),
             _ => {}
         }

@@ -11,6 +11,7 @@ mod ephemeral;
 mod event;
 mod eviction;
 mod incoming;
+mod indexed;
 mod list;
 mod managed;
 mod namespace;

@@ -58,8 +58,9 @@ impl Reader {
 
     fn copied(&mut self, stored: &[KeyValue]) -> Result<Vec<u8>, Failure> {
         let mut text = Vec::with_capacity(stored.iter().map(|kv| kv.value.len() + 40).sum());
+        let are_selected = self.selection.is_everything() || self.chunks.is_exact();
         for kv in stored {
-            if !self.selection.is_everything() && !self.selection.matches(&decode_stored(kv)?) {
+            if !are_selected && !self.selection.matches(&decode_stored(kv)?) {
                 continue;
             }
             if std::mem::replace(&mut self.begun, true) {
@@ -117,7 +118,7 @@ pub(super) async fn list(
     selection: Selection,
     request: PageRequest,
 ) -> Result<Reply, Failure> {
-    let chunks = ChunkReader::new(api, target, &selection, request);
+    let chunks = ChunkReader::new(api, target, &selection, request).await?;
     let info = api.registry().shared(&target.info.group_kind())?;
     let call = Call { body: Bytes::new(), ..call.clone() };
     let (api, warnings) = (api.clone(), Some(Vec::new()));

@@ -17,7 +17,7 @@ use crate::storage::watch_cache::write_line;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
-use quorate_resources::{Error, KindInfo, Object, PageRequest, Request, Revision};
+use quorate_resources::{Error, KindInfo, Object, Request, Revision};
 use quorate_store::{
     Error as StoreError, Event, EventKind, KeyRange, ProgressBell, WatchBatch, WatchRequest,
     WatchStream,
@@ -114,7 +114,13 @@ pub(super) async fn watch(
     if let Some(bell) = &bell {
         request = request.with_bell(bell);
     }
-    let changes = api.objects(false).store().watch(request).await.map_err(Error::Store)?;
+    let is_one = matches!(request.range, KeyRange::Key(_));
+    // The default of a field may change with its definition, and the index knows only the one that it began with.
+    let has_fixed_fields = target.info.custom.is_none();
+    let changes = match lines.selection.required(has_fixed_fields).filter(|_| !is_one) {
+        Some(required) => api.watch_index().watch(api, &lines.info, request, required),
+        None => api.objects(false).store().watch(request).await.map_err(Error::Store)?,
+    };
     let mut reply = reply::stream(MEDIA_TYPE, lines.run(changes, bell, &options));
     reply.extensions_mut().insert(RequiresLeader);
     Ok(reply)
@@ -188,15 +194,14 @@ impl Lines {
     /// revision. They are read after the response has begun: thousands of clients may wait for their turn, and a
     /// request takes more memory than a watch.
     async fn start(&mut self, target: &Target<'_>, options: &Options) -> Result<Revision, Failure> {
-        let start = match options.from {
-            Some(from) if !options.initial => return Ok(from),
-            _ => list::current(&self.api).await?,
-        };
-        if options.initial {
-            let request = PageRequest { revision: start, ..list::everything(target) };
-            let existing = ChunkReader::new(&self.api, target, &self.selection, request);
-            self.existing = Some(Box::new(existing));
+        if !options.initial {
+            let Some(from) = options.from else { return list::current(&self.api).await };
+            return Ok(from);
         }
+        let request = list::everything(target);
+        let mut existing = ChunkReader::new(&self.api, target, &self.selection, request).await?;
+        let start = existing.pin().await?;
+        self.existing = Some(Box::new(existing));
         Ok(start)
     }
 
@@ -205,7 +210,7 @@ impl Lines {
         let (permit, _room) = self.call.flow.reserve_with_permit(existing.expected()).await;
         let cpu_pool = self.call.flow.cpu_pool.with_permit();
         let stored = existing.next(usize::MAX, &cpu_pool).await?;
-        if self.copies() && !self.info.evolves() {
+        if (self.copies() || self.as_stored && existing.is_exact()) && !self.info.evolves() {
             let (added, info, pending) = (EventType::Added.text(), &self.info, &mut self.pending);
             let write = || {
                 stored.iter().try_for_each(|kv| {

@@ -97,3 +97,18 @@ async fn an_approved_request_gets_a_certificate_that_authenticates() {
     let nonsense = request("bob", "-----BEGIN CERTIFICATE REQUEST-----");
     assert_eq!(send(&admin, "POST", REQUESTS, &nonsense).await.0, 422);
 }
+
+#[tokio::test]
+async fn all_errors_of_a_request_are_reported_and_nobody_owns_its_spec() {
+    let seams = Seams::system();
+    let store = MemoryStore::new(seams.clock.clone());
+    let api = Api::new(Objects::new(store, quorate_kinds::registry().into(), seams));
+    let mut empty = request("alice", ALICE);
+    empty["spec"] = json!({});
+    let (code, refusal) = send(&api, "POST", REQUESTS, &empty).await;
+    let causes = refusal["details"]["causes"].as_array().unwrap();
+    let fields: Vec<_> = causes.iter().map(|cause| cause["field"].as_str().unwrap()).collect();
+    assert_eq!((code, fields), (422, vec!["spec.request", "spec.signerName", "spec.usages"]));
+    let (code, created) = send(&api, "POST", REQUESTS, &request("alice", ALICE)).await;
+    assert_eq!((code, &created["metadata"]["managedFields"]), (201, &Value::Null));
+}

@@ -117,3 +117,15 @@ async fn a_document_that_the_client_has_is_not_sent_again() {
     );
     assert_eq!(client.send("GET", path, &[("if-none-match", &tag)], "").await.status(), 304);
 }
+
+#[tokio::test]
+async fn aggregated_discovery_is_not_sent_again_while_it_is_unchanged() {
+    let (_world, mut client) = Client::with_world().await;
+    let accept = ("accept", "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList");
+    let first = client.send("GET", "/apis", &[accept], "").await;
+    let tag = first.headers()["etag"].to_str().unwrap().to_owned();
+    assert_eq!(read(first).await.1["kind"], "APIGroupDiscoveryList");
+    let headers = [accept, ("if-none-match", &tag)];
+    assert_eq!(client.send("GET", "/apis", &headers, "").await.status(), 304);
+    assert_eq!(client.send("GET", "/api", &headers, "").await.status(), 200);
+}

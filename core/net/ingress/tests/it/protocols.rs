@@ -138,6 +138,27 @@ async fn read_head(stream: &mut TcpStream) -> usize {
 }
 
 #[tokio::test]
+async fn grpc_web_reaches_a_pod_with_http_1_0_and_the_client_keeps_its_connection() {
+    let world = World::start().await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    world.service("web", &[listener.local_addr().unwrap()]).await;
+    world.ingress("web", json!({ "rules": [{ "http": { "paths": [path("/", "web")] } }] })).await;
+    let _pod = spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            read_head(&mut stream).await;
+            stream.write_all(b"HTTP/1.0 200 OK\r\n\r\nuntil the end").await.unwrap();
+        }
+    });
+    let mut client = Client::connect(world.http).await;
+    for content in ["text/plain", "application/grpc-web+proto", "application/grpc-web-text"] {
+        let request = Request::post("/").header("host", "a.test").header("content-type", content);
+        let answer = client.send(request.body(Full::default()).unwrap()).await;
+        assert_eq!(answer.version(), hyper::Version::HTTP_11);
+        assert_eq!(text(answer).await, (200, "until the end".to_owned()), "{content}");
+    }
+}
+
+#[tokio::test]
 async fn a_client_may_send_everything_before_it_reads_the_answer() {
     // More than all buffers on the way can hold.
     const LENGTH: u64 = 64 * 1024 * 1024;

@@ -10,20 +10,21 @@ use std::ops::RangeInclusive;
 
 const CLAIMS: &str = "/quorate/network/node-ports/";
 
-/// The default range of Kubernetes.
-const RANGE: RangeInclusive<u16> = 30_000..=32_767;
+/// The default range of node ports, as in Kubernetes.
+pub const NODE_PORTS: RangeInclusive<u16> = 30_000..=32_767;
 
 /// Assigns missing node ports to a Service, claims new ones and frees those that it no longer has.
 pub(super) async fn assign(
     objects: &Objects,
     service: &mut Object,
     old: Option<&Object>,
+    range: RangeInclusive<u16>,
 ) -> Result<Claims, Error> {
     let held = old.map(numbers).unwrap_or_default();
     if needs_node_ports(service) {
         // As in Kubernetes, a dry run does not know the range.
         if !objects.request().is_some_and(|request| request.dry_run) {
-            check(service, &held)?;
+            check(service, &held, &range)?;
         }
         if old.is_none() {
             refuse_shared(service)?;
@@ -32,7 +33,7 @@ pub(super) async fn assign(
         if is_incomplete || !numbers(service).is_subset(&held) {
             let taken = taken(objects, service).await?;
             refuse_taken(service, &held, &taken)?;
-            fill(service, taken)?;
+            fill(service, taken, &range)?;
         }
     }
     let now = numbers(service);
@@ -93,16 +94,16 @@ fn lacks_health_check(service: &Object) -> bool {
 }
 
 /// Checks that requested node ports are in the range, unless the Service already has them.
-fn check(service: &Object, held: &BTreeSet<u16>) -> Result<(), Error> {
+fn check(service: &Object, held: &BTreeSet<u16>, range: &RangeInclusive<u16>) -> Result<(), Error> {
     let own = ports(service).enumerate().map(|(index, port)| (path(index), &port["nodePort"]));
     let health = (format!("spec.{HEALTH_CHECK}"), &service.body["spec"][HEALTH_CHECK]);
     let fits = |port: &Value| {
-        is_unset(port) || number(port).is_some_and(|it| RANGE.contains(&it) || held.contains(&it))
+        is_unset(port) || number(port).is_some_and(|it| range.contains(&it) || held.contains(&it))
     };
     let Some((path, port)) = own.chain([health]).find(|(_, port)| !fits(port)) else {
         return Ok(());
     };
-    let (first, last) = (*RANGE.start(), *RANGE.end());
+    let (first, last) = (*range.start(), *range.end());
     let message = format!(
         "{port}: provided port is not in the valid range. The range of valid ports is {first}-{last}"
     );
@@ -159,11 +160,15 @@ fn refuse_taken(
 
 /// Assigns a free node port wherever one is missing; the same field gets the same one if possible.
 /// Ports that differ only in their protocol share one.
-fn fill(service: &mut Object, mut taken: BTreeSet<u16>) -> Result<(), Error> {
+fn fill(
+    service: &mut Object,
+    mut taken: BTreeSet<u16>,
+    range: &RangeInclusive<u16>,
+) -> Result<(), Error> {
     taken.extend(numbers(service));
     let key = service.key().to_string();
     let mut draw = |service: &Object, name: &str, path: &str| {
-        let port = free(seed(&format!("{key}{name}")), &taken).ok_or_else(|| {
+        let port = free(seed(&format!("{key}{name}")), &taken, range).ok_or_else(|| {
             invalid(service, path, "every node port of the cluster is in use".to_owned())
         })?;
         taken.insert(port);
@@ -191,8 +196,8 @@ fn fill(service: &mut Object, mut taken: BTreeSet<u16>) -> Result<(), Error> {
 }
 
 /// The first free node port, starting from a position determined by the seed.
-fn free(seed: u64, taken: &BTreeSet<u16>) -> Option<u16> {
-    let skipped = usize::try_from(seed % RANGE.len() as u64).unwrap_or_default();
-    let mut from_there = RANGE.skip(skipped).chain(RANGE);
+fn free(seed: u64, taken: &BTreeSet<u16>, range: &RangeInclusive<u16>) -> Option<u16> {
+    let skipped = usize::try_from(seed.checked_rem(range.len() as u64)?).unwrap_or_default();
+    let mut from_there = range.clone().skip(skipped).chain(range.clone());
     from_there.find(|port| !taken.contains(port))
 }

@@ -24,6 +24,24 @@ fn port(service: &Object) -> Option<u64> {
 }
 
 #[tokio::test]
+async fn node_ports_come_from_the_chosen_range() {
+    let store = MemoryStore::new(Seams::system().clock);
+    let objects = Objects::new(store, Arc::new(quorate_kinds::registry()), Seams::system());
+    let space = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } });
+    objects.create(Object::from_value(space).unwrap()).await.unwrap();
+    let addresses = ServiceAddresses::new(ClusterRange::new(16)).node_ports(8000..=8000);
+    let objects = objects.with_admission(Arc::new(addresses));
+    let create = |name, port: Value| {
+        objects.create(service(name, json!({ "type": "NodePort", "ports": [port] })))
+    };
+    assert_eq!(port(&create("first", json!({ "port": 80 })).await.unwrap()), Some(8000));
+    let full = create("second", json!({ "port": 80 })).await.unwrap_err().to_string();
+    assert!(full.contains("every node port"), "{full}");
+    let outside = create("third", json!({ "port": 80, "nodePort": 30000 })).await.unwrap_err();
+    assert!(outside.to_string().contains("8000-8000"), "{outside}");
+}
+
+#[tokio::test]
 async fn an_unchanged_manifest_replaces_a_service_and_it_keeps_its_address() {
     let objects = objects().await;
     let manifest = service("web", json!({ "type": "NodePort", "ports": [{ "port": 80 }] }));

@@ -1,10 +1,9 @@
 //! Decides which ports the kernel handles, from the proxy's table and the policies. Pure.
 
-use super::services_of;
-use crate::ClusterRange;
+use crate::DeclaredCidrs;
 use crate::policy::PolicyTable;
 use crate::table::{Backing, Changed, Frontend};
-use quorate_pod_network::{Endpoints, ServicePort};
+use quorate_pod_network::{ClusterCidrs, Endpoints, ServicePort};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::time::Duration;
@@ -20,11 +19,12 @@ pub(super) struct DesiredRules {
     frontends: BTreeMap<Frontend, Backing>,
     /// The frontends behind which each pod serves.
     frontends_by_pod: BTreeMap<IpAddr, BTreeSet<Frontend>>,
-    /// The number of frontends with Service addresses, by address range.
-    services: BTreeMap<ClusterRange, usize>,
-    /// The cluster's private range, if its pods have their own network namespaces.
-    pub(super) range: Option<ClusterRange>,
-    /// Addresses outside the range of Services on which somebody else listens.
+    /// The frontends at the Services' own addresses, each after whether that is a loopback address.
+    cluster_ips: BTreeSet<(bool, Frontend)>,
+    declared: DeclaredCidrs,
+    /// The cluster's ranges. They stay when its last Service is deleted.
+    pub(super) cidrs: Option<ClusterCidrs>,
+    /// Addresses on which somebody else listens.
     occupied: BTreeSet<Frontend>,
     /// Pods with restricted ingress.
     guarded: BTreeSet<Ipv4Addr>,
@@ -43,36 +43,59 @@ impl DesiredRules {
         });
         let ports = ports.collect();
         for (frontend, backing) in changed {
-            let comes = backing.is_some();
+            let entry = (frontend.address.ip().is_loopback(), frontend);
+            match backing.as_ref().is_some_and(|backing| backing.is_cluster_ip) {
+                true => self.cluster_ips.insert(entry),
+                false => self.cluster_ips.remove(&entry),
+            };
             let former = match backing {
                 Some(backing) => self.frontends.insert(frontend, backing),
                 None => self.frontends.remove(&frontend),
             };
             self.index_pods(frontend, former.as_ref());
-            if let Some(range) = services_of(frontend).filter(|_| comes != former.is_some()) {
-                let count = self.services.entry(range).or_default();
-                *count = if comes { *count + 1 } else { *count - 1 };
-            }
         }
-        self.services.retain(|_, count| *count > 0);
-        self.range = self.services.keys().copied().find(|range| !range.is_loopback());
+        self.resolve();
         ports
     }
 
-    /// Applies changed policies. Returns the affected ports.
-    pub(super) fn set_policies(&mut self, policies: &PolicyTable) -> Ports {
-        let [guarded, restricted] = policies.restricted();
+    /// Applies changed declarations of ranges. If the ranges change, all ports are affected.
+    pub(super) fn set_declared(&mut self, declared: DeclaredCidrs) {
+        self.declared = declared;
+        self.resolve();
+    }
+
+    fn resolve(&mut self) {
+        let addresses = self.cluster_ips.iter().filter_map(|(_, frontend)| port_of(frontend));
+        let cidrs = self.declared.resolve(addresses.map(|port| port.address));
+        self.cidrs = cidrs.or_else(|| self.cidrs.take());
+    }
+
+    /// The cluster's ranges, if its pods can have their own network namespaces in them.
+    pub(super) fn private(&self) -> Option<&ClusterCidrs> {
+        self.cidrs.as_ref().filter(|cidrs| !cidrs.is_loopback())
+    }
+
+    /// The address of any Service that is not a loopback address.
+    pub(super) fn any_service(&self) -> Option<IpAddr> {
+        let first = self.cluster_ips.first().filter(|(is_loopback, _)| !is_loopback);
+        first.map(|(_, frontend)| frontend.address.ip())
+    }
+
+    /// Applies changed policies on a machine with these addresses. Returns the affected ports.
+    pub(super) fn set_policies(
+        &mut self,
+        policies: &PolicyTable,
+        here: &BTreeSet<Ipv4Addr>,
+    ) -> Ports {
+        let [guarded, restricted] = policies.restricted(here);
         (self.restricted, self.lacks_policies) = (restricted, !policies.is_whole());
         self.guard(guarded)
     }
 
     /// Leaves exactly these addresses to whoever listens there. Returns the affected ports.
     pub(super) fn set_occupied(&mut self, occupied: &BTreeSet<Frontend>) -> Ports {
-        // On the address of a Service, this is another process of the cluster.
-        let foreign = occupied.iter().copied().filter(|it| services_of(*it).is_none());
-        let foreign: BTreeSet<Frontend> = foreign.collect();
-        let changed = &foreign ^ &self.occupied;
-        self.occupied = foreign;
+        let changed = occupied ^ &self.occupied;
+        self.occupied.clone_from(occupied);
         let ports = changed.iter().filter_map(|frontend| {
             let backing = self.frontends.get(frontend)?;
             self.port(frontend, backing)
@@ -80,7 +103,7 @@ impl DesiredRules {
         ports.collect()
     }
 
-    /// Leaves connections to exactly these pods to the proxy. Returns the affected ports.
+    /// Sets the pods with restricted ingress. Returns the affected ports.
     fn guard(&mut self, guarded: BTreeSet<Ipv4Addr>) -> Ports {
         let changed = &guarded ^ &self.guarded;
         self.guarded = guarded;
@@ -110,11 +133,6 @@ impl DesiredRules {
         }
     }
 
-    /// The cluster's range, including one of loopback addresses.
-    pub(super) fn addresses(&self) -> Option<ClusterRange> {
-        self.range.or_else(|| self.services.keys().next().copied())
-    }
-
     /// All ports.
     pub(super) fn all(&self) -> Ports {
         self.frontends
@@ -123,28 +141,37 @@ impl DesiredRules {
             .collect()
     }
 
-    /// A port with the endpoints that the kernel can handle alone. Without a range there are no
-    /// rules yet; all ports are computed again once there is one.
+    /// A port with the endpoints that the kernel can handle alone. Without ranges there are no
+    /// rules yet; all ports are computed again once there are some.
     fn port(&self, frontend: &Frontend, backing: &Backing) -> Option<(ServicePort, Endpoints)> {
-        let SocketAddr::V4(at) = frontend.address else { return None };
-        let is_free = |pod: &SocketAddrV4| {
-            let is_pod = self.range.is_some_and(|range| range.node_of(*pod.ip()).is_some());
-            is_pod && !self.guarded.contains(pod.ip())
-        };
+        let (port, cidrs) = (port_of(frontend)?, self.private()?);
+        let is_routable =
+            |ip: Ipv4Addr| !ip.is_loopback() && !ip.is_unspecified() && !cidrs.is_service(ip);
         let pod = |pod: &SocketAddr| match pod {
-            SocketAddr::V4(pod) => Some(*pod).filter(is_free),
+            SocketAddr::V4(pod) => Some(*pod).filter(|pod| is_routable(*pod.ip())),
             SocketAddr::V6(_) => None,
         };
         let pods: Option<BTreeSet<SocketAddrV4>> = backing.pods.iter().map(pod).collect();
-        let suits = !at.ip().is_loopback()
-            && !self.occupied.contains(frontend)
+        let suits = !port.address.is_loopback()
+            && (backing.is_cluster_ip || !self.occupied.contains(frontend))
+            && !backing.is_api
             && backing.affinity != Some(Duration::ZERO)
             && backing.sources.is_none();
         let pods = pods.filter(|_| suits).unwrap_or_default();
         let affinity = backing.affinity.filter(|_| !pods.is_empty());
-        let (protocol, address, port) = (frontend.protocol.number(), *at.ip(), at.port());
-        Some((ServicePort { protocol, address, port }, Endpoints::new(pods, affinity)))
+        let mut endpoints = Endpoints::new(pods, affinity);
+        // Other clients may be masqueraded: a policy would admit them as a node.
+        let is_special =
+            |pod: &SocketAddrV4| !cidrs.is_pod(*pod.ip()) || self.guarded.contains(pod.ip());
+        endpoints.only_for_pods = endpoints.pods.iter().any(is_special);
+        Some((port, endpoints))
     }
+}
+
+/// A frontend as the kernel's rules name it; `None` for IPv6.
+pub(super) fn port_of(frontend: &Frontend) -> Option<ServicePort> {
+    let SocketAddr::V4(at) = frontend.address else { return None };
+    Some(ServicePort { protocol: frontend.protocol.number(), address: *at.ip(), port: at.port() })
 }
 
 #[cfg(test)]
@@ -157,55 +184,71 @@ mod tests {
         Frontend { protocol, address: address.parse().unwrap() }
     }
 
-    fn to(pods: &[&str]) -> Option<Backing> {
+    fn to(pods: &[&str]) -> Backing {
         let pods = pods.iter().map(|pod| pod.parse().unwrap()).collect();
-        Some(Backing { pods, ..Backing::default() })
+        Backing { pods, is_cluster_ip: true, ..Backing::default() }
     }
 
-    /// The ports that the kernel serves, each with the number of its pods.
-    fn served(ports: Ports) -> Vec<(String, u16, usize)> {
+    /// The ports that the kernel serves, each with the number of its endpoints and its clients.
+    fn served(ports: Ports) -> Vec<String> {
         let ports = ports.into_iter().filter(|(_, endpoints)| !endpoints.pods.is_empty());
-        ports.map(|(port, it)| (port.address.to_string(), port.port, it.pods.len())).collect()
+        let text = |(port, it): (ServicePort, Endpoints)| {
+            let clients = if it.only_for_pods { "pods" } else { "all" };
+            format!("{}:{} {} {clients}", port.address, port.port, it.pods.len())
+        };
+        ports.map(text).collect()
     }
 
     #[test]
     fn the_kernel_gets_only_ports_that_need_no_proxy() {
         let (tcp, udp) = (Protocol::Tcp, Protocol::Udp);
         let pods = ["10.20.1.2:8080", "10.20.2.2:8080"];
+        let opened = Backing { is_cluster_ip: false, ..to(&pods) };
         let mut desired = DesiredRules::default();
-        let chosen = to(&pods).map(|all| Backing { sources: Some(Ranges::default()), ..all });
-        desired.change(Changed::from([
+        let all = [
             (at(tcp, "10.20.130.1:80"), to(&pods)),
             (at(udp, "10.20.130.1:53"), to(&["10.20.1.2:53"])),
-            (at(tcp, "192.168.7.1:30080"), to(&pods)),
-            // The proxy handles these.
-            (at(tcp, "192.168.7.1:80"), chosen),
-            (at(tcp, "127.0.0.1:80"), to(&pods)),
-            (at(tcp, "10.20.130.2:80"), to(&[])),
+            (at(tcp, "192.168.7.1:30080"), opened.clone()),
             (at(tcp, "10.20.130.3:80"), to(&["10.20.1.2:80", "192.168.7.2:80"])),
+            // The proxy handles these.
+            (
+                at(tcp, "192.168.7.1:80"),
+                Backing { sources: Some(Ranges::default()), ..opened.clone() },
+            ),
+            (at(tcp, "127.0.0.1:80"), opened),
+            (at(tcp, "10.20.130.2:80"), to(&[])),
             (at(tcp, "10.20.130.4:80"), to(&["127.20.1.2:80"])),
-        ]));
-        assert_eq!(desired.range.unwrap().to_string(), "10.20.0.0/16");
-        let port = |address: &str, port, pods| (address.to_owned(), port, pods);
-        let [web, node, dns] =
-            [port("10.20.130.1", 80, 2), port("192.168.7.1", 30080, 2), port("10.20.130.1", 53, 1)];
-        assert_eq!(served(desired.all()), [web, node, dns.clone()]);
+            (at(tcp, "10.20.130.5:80"), to(&["10.20.130.1:80"])),
+            (at(tcp, "10.20.130.6:443"), Backing { is_api: true, ..to(&["192.168.7.1:6444"]) }),
+        ];
+        desired.change(all.into_iter().map(|(at, to)| (at, Some(to))).collect());
+        assert_eq!(desired.private().unwrap().id(), "10-20");
+        let all = [
+            "10.20.130.1:80 2 all",
+            "10.20.130.3:80 2 pods",
+            "192.168.7.1:30080 2 all",
+            "10.20.130.1:53 1 all",
+        ];
+        assert_eq!(served(desired.all()), all);
         let concerned = desired.guard(BTreeSet::from([[10, 20, 2, 2].into()]));
-        assert_eq!((concerned.len(), served(concerned)), (4, Vec::new()), "where it answers");
-        assert_eq!(served(desired.all()), [dns], "one that is guarded leaves both to the proxy");
+        assert_eq!(served(concerned), ["10.20.130.1:80 2 pods", "192.168.7.1:30080 2 pods"]);
 
         let gone = desired.change(Changed::from([(at(udp, "10.20.130.1:53"), None)]));
         assert_eq!((gone.len(), served(gone)), (1, Vec::new()), "it is told that nobody answers");
         assert!(
             desired.guard(BTreeSet::new()).len() == 4 && desired.guard(BTreeSet::new()).is_empty()
         );
-        let service = at(tcp, "127.20.130.1:80");
+    }
+
+    #[test]
+    fn private_addresses_decide_the_ranges_while_a_cluster_is_renumbered() {
         let mut desired = DesiredRules::default();
-        for _ in 0..2 {
-            desired.change(Changed::from([(service, to(&["127.20.1.2:80"]))]));
-        }
-        assert_eq!((desired.range, desired.addresses()), (None, Some(ClusterRange::new(20))));
-        desired.change(Changed::from([(service, None)]));
-        assert_eq!(desired.addresses(), None);
+        let mut set = |address: &str, backing| {
+            desired.change(Changed::from([(at(Protocol::Tcp, address), backing)]));
+            desired.private().map(ClusterCidrs::id)
+        };
+        assert_eq!(set("127.20.130.1:80", Some(to(&[]))), None);
+        assert_eq!(set("172.20.130.1:80", Some(to(&[]))).as_deref(), Some("172-20"));
+        assert_eq!(set("172.20.130.1:80", None), None);
     }
 }

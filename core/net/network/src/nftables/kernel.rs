@@ -1,14 +1,15 @@
 //! The rules in the kernel, and how they are updated.
 
-use super::desired::{DesiredRules, Ports};
-use super::subnet;
-use crate::ClusterRange;
+use super::desired::{DesiredRules, Ports, port_of};
+use crate::listeners::Port;
+use crate::machine::is_local;
 use crate::proxy::Shared;
-use quorate_pod_network::{Error, ServicePort, ServiceRules};
+use crate::table::Frontend;
+use quorate_pod_network::{ClusterCidrs, Error, ServicePort, ServiceRules};
 use quorate_reconcile::Backoff;
 use quorate_seams::{Monotonic, spawn_blocking};
+use rustix::io::Errno;
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,6 +19,10 @@ use std::time::Duration;
 const RESYNC_PERIOD: Duration = Duration::from_secs(5);
 /// Back-off after the kernel has refused an update.
 const RETRY: Backoff = Backoff { base: Duration::from_millis(100), limit: RESYNC_PERIOD };
+/// Time between two attempts while pods have no network here, or another process owns the rules.
+const STANDBY_PERIOD: Duration = Duration::from_secs(1);
+/// After this many consecutive refusals, the proxy listens on the ports of Services itself.
+const MAX_FAILURES: u32 = 3;
 
 /// The part of the Services that the kernel handles.
 #[derive(Debug)]
@@ -25,6 +30,8 @@ pub(super) struct Kernel {
     shared: Arc<Shared>,
     /// The rules, if the kernel accepts any.
     installed: Option<InstalledRules>,
+    /// The ports to which connections for the proxy go, and whether the rules have yet to get them.
+    redirects: (BTreeMap<ServicePort, u16>, bool),
     next_resync: Monotonic,
     /// Deadline for waiting for policies, once the Services are known.
     policies_deadline: Option<Monotonic>,
@@ -41,12 +48,19 @@ impl Kernel {
         Self {
             shared,
             installed: None,
+            redirects: Default::default(),
             next_resync: Monotonic::default(),
             policies_deadline: None,
             failures: 0,
             is_outdated: false,
             last_logged: None,
         }
+    }
+
+    /// Sets the ports on which the proxy listens in place of those of Services.
+    pub(super) fn redirect(&mut self, all: &BTreeMap<Frontend, u16>) {
+        let all = all.iter().filter_map(|(frontend, to)| Some((port_of(frontend)?, *to)));
+        self.redirects = (all.collect(), true);
     }
 
     /// Brings the kernel's rules in line with `desired`, which has changed at the ports in `news`.
@@ -57,18 +71,23 @@ impl Kernel {
         desired: &DesiredRules,
         news: &mut Ports,
     ) -> Option<Monotonic> {
-        if let Some(former) =
-            self.installed.take_if(|installed| Some(installed.range) != desired.range)
+        let cidrs = desired.private();
+        // If only a range was added, the next rules replace these without a gap.
+        if let Some(former) = self.installed.take_if(|installed| Some(&installed.cidrs) != cidrs)
+            && cidrs.is_none_or(|cidrs| cidrs.id() != former.cidrs.id())
         {
             spawn_blocking(move || former.remove()).await;
         }
+        // Before the look for a pod network: one that appears in between must not count as the
+        // machine's own addresses.
+        let has_addresses = self.installed.is_none() && desired.any_service().is_some_and(is_local);
         let now = self.shared.seams.clock.now();
         let is_resync = now >= self.next_resync;
         if is_resync {
             self.next_resync = now + RESYNC_PERIOD;
         }
-        let synced = match desired.range {
-            Some(range) => self.sync_rules(range, desired, news, is_resync).await,
+        let synced = match cidrs {
+            Some(cidrs) => self.sync_rules(cidrs, desired, news, is_resync).await,
             None => Ok(()),
         };
         if self.installed.is_none() {
@@ -77,21 +96,39 @@ impl Kernel {
         }
         let in_kernel = self.installed.as_ref().map_or(0, |installed| installed.rules.ports());
         self.shared.in_kernel.store(in_kernel, Ordering::Relaxed);
-        let next = if synced.is_ok() {
-            self.failures = 0;
-            self.next_resync
-        } else {
-            self.failures = self.failures.saturating_add(1);
-            let seams = &self.shared.seams;
-            seams.clock.now() + RETRY.delay(self.failures, seams.random.next_u64())
+        self.failures = if synced.is_ok() { 0 } else { self.failures.saturating_add(1) };
+        let stands_by = synced.as_ref().map_or_else(is_denied, |()| self.installed.is_none());
+        let seams = &self.shared.seams;
+        let retry = || RETRY.delay(self.failures, seams.random.next_u64());
+        let next = match (synced.is_ok(), stands_by) {
+            (true, false) => self.next_resync,
+            (true, true) => seams.clock.now() + STANDBY_PERIOD,
+            (false, true) => seams.clock.now() + retry().min(STANDBY_PERIOD),
+            (false, false) => seams.clock.now() + retry(),
         };
-        self.report(synced.err());
-        desired.range.map(|_| next)
+        self.report(synced.as_ref().err());
+        self.place_listeners(&synced, has_addresses);
+        (cidrs.is_some() || desired.any_service().is_some()).then_some(next)
+    }
+
+    /// Tells the proxy where to listen for Services, after an attempt to update the rules.
+    fn place_listeners(&self, synced: &Result<(), Error>, has_addresses: bool) {
+        let port = match synced {
+            Ok(()) if self.installed.is_some() => Some(Port::Redirected),
+            // Pods share the network of a machine to which the user has routed the addresses.
+            Ok(()) => has_addresses.then_some(Port::Own),
+            // These rules still redirect.
+            Err(_) if self.is_outdated => return,
+            Err(error) if is_denied(error) => None,
+            Err(_) if self.failures < MAX_FAILURES => return,
+            Err(_) => Some(Port::Own),
+        };
+        self.shared.listeners.services.send_if_modified(|it| std::mem::replace(it, port) != port);
     }
 
     async fn sync_rules(
         &mut self,
-        range: ClusterRange,
+        cidrs: &ClusterCidrs,
         desired: &DesiredRules,
         news: &mut Ports,
         is_resync: bool,
@@ -99,15 +136,19 @@ impl Kernel {
         let mut installed = match self.installed.take() {
             Some(installed) => installed,
             None => {
-                let opened = spawn_blocking(move || InstalledRules::open(range)).await;
+                let cidrs = cidrs.clone();
+                let opened = spawn_blocking(move || InstalledRules::open(cidrs)).await;
                 let Some(new) = opened.unwrap_or(Ok(None))? else { return Ok(()) };
-                *news = desired.all();
+                (*news, self.redirects.1) = (desired.all(), true);
                 new
             }
         };
         if installed.rules.takes_over() && self.must_wait(desired) {
             self.installed = Some(installed);
             return Ok(());
+        }
+        if std::mem::take(&mut self.redirects.1) {
+            installed.rules.redirect(self.redirects.0.clone());
         }
         let (news, restricted) = (std::mem::take(news), desired.restricted.clone());
         let shared = Arc::clone(&self.shared);
@@ -134,7 +175,7 @@ impl Kernel {
 
     /// Logs each new reason why the kernel's rules cannot be updated, and logs when outdated rules
     /// were replaced.
-    fn report(&mut self, error: Option<Error>) {
+    fn report(&mut self, error: Option<&Error>) {
         let Some(error) = error else {
             if self.installed.is_some() && std::mem::take(&mut self.is_outdated) {
                 tracing::info!("nftables rules for Services are up to date again");
@@ -147,42 +188,52 @@ impl Kernel {
         if self.last_logged.as_ref() == Some(&text) {
             return;
         }
-        let denied = |kind| kind == ErrorKind::PermissionDenied;
         if self.is_outdated {
             tracing::error!(%error, "cannot update the nftables rules for Services, retrying: until then connections may go to deleted pods");
         } else if self.failures == 1 {
             // The next attempt often succeeds.
             tracing::debug!(%error, "cannot update the nftables rules for Services, retrying");
             return;
-        } else if matches!(&error, Error::Kernel { source, .. } if denied(source.kind())) {
-            tracing::info!(%error, "no permission to manage nftables rules for Services, proxying them in userspace: the process lacks CAP_NET_ADMIN, or another process owns the rules");
+        } else if is_denied(error) {
+            tracing::info!(%error, "leaving Services to the process that owns their nftables rules, or that has CAP_NET_ADMIN");
         } else {
-            tracing::warn!(%error, "cannot manage nftables rules for Services, proxying them in userspace");
+            tracing::warn!(%error, "cannot manage nftables rules for Services, proxying them in userspace on their own ports, which other programs then cannot bind on all addresses: use Linux 5.12 or later with the modules nf_tables and nft_nat");
         }
         self.last_logged = Some(text);
     }
+}
+
+/// Whether the rules belong to another process. One without `CAP_NET_ADMIN` gets the same error,
+/// and then the pods' network is another process's, too.
+fn is_denied(error: &Error) -> bool {
+    matches!(error, Error::Kernel { source, .. } if Errno::from_io_error(source) == Some(Errno::PERM))
 }
 
 /// Rules that belong to this process.
 #[derive(Debug)]
 struct InstalledRules {
     rules: ServiceRules,
-    range: ClusterRange,
+    cidrs: ClusterCidrs,
     /// The kernel's counters at the last check.
     counted: BTreeMap<ServicePort, u64>,
 }
 
 impl InstalledRules {
     /// Creates rules without any Service; `None` if pods have no network on this machine.
-    fn open(range: ClusterRange) -> Result<Option<Self>, Error> {
-        let rules = ServiceRules::open(subnet(range))?;
-        Ok(rules.map(|rules| Self { rules, range, counted: BTreeMap::new() }))
+    fn open(cidrs: ClusterCidrs) -> Result<Option<Self>, Error> {
+        let rules = ServiceRules::open_in(&cidrs)?;
+        if rules.as_ref().is_some_and(|rules| !rules.keeps_sources()) {
+            tracing::info!(
+                "the kernel has no nftables for bridges (CONFIG_NF_TABLES_BRIDGE): a pod that is called through a Service sees pods of its machine as the node"
+            );
+        }
+        Ok(rules.map(|rules| Self { rules, cidrs, counted: BTreeMap::new() }))
     }
 
     /// Removes the rules, because these addresses are no longer used.
     fn remove(self) {
         if let Err(error) = self.rules.remove() {
-            tracing::warn!(%error, range = %self.range, "cannot delete the nftables rules of an unused address range");
+            tracing::warn!(%error, cidrs = ?self.cidrs, "cannot delete the nftables rules of an unused address range");
         }
     }
 

@@ -1,6 +1,6 @@
 //! Evaluates which addresses and ports the policies of a cluster refer to.
 
-use super::{Allowed, PodPolicy, PolicyTable, Ranges, is_complete};
+use super::{Allowed, CHECK_ADDRESS, PodPolicy, PolicyTable, Ranges, is_complete};
 use crate::table::Protocol;
 use quorate_kinds::k8s_openapi::api::networking::v1::{
     NetworkPolicyEgressRule, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
@@ -130,7 +130,7 @@ impl Peers {
         Self { pods, namespaces: namespaces.map(labels).collect() }
     }
 
-    /// The addresses that nodes have for pods, except those of these pods.
+    /// The addresses that nodes have for pods, except those of these pods and of the nodes' checks.
     fn unknown(&self, snapshot: &Snapshot) -> Ranges {
         let of = |node: Typed<Node>| {
             let (first, last) = Ranges::parse(node.spec.as_ref()?.pod_cidr.as_deref()?)?;
@@ -138,7 +138,15 @@ impl Peers {
             let first = first.saturating_add(2);
             (first <= last && !Ipv4Addr::from_bits(first).is_loopback()).then_some((first, last))
         };
-        let known: Ranges = self.pods.iter().filter_map(|peer| peer.address).collect();
+        let check = |node: Typed<Node>| -> Option<Ipv4Addr> {
+            let address: Ipv4Addr = node.metadata().annotations.get(CHECK_ADDRESS)?.parse().ok()?;
+            // A node cannot exempt the addresses of another one.
+            let (first, last) = of(node)?;
+            (first..=last).contains(&address.to_bits()).then_some(address)
+        };
+        let checks = snapshot.list::<Node>().filter_map(check);
+        let known: Ranges =
+            self.pods.iter().filter_map(|peer| peer.address).chain(checks).collect();
         Ranges::of(snapshot.list::<Node>().filter_map(of)).without(&known)
     }
 

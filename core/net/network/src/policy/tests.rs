@@ -274,18 +274,20 @@ fn nodes_reach_their_pods_regardless_of_policies() {
 #[test]
 fn an_unknown_pod_address_may_be_restricted() {
     let pod = APod { namespace: "red", app: "x", ip: Ipv4Addr::new(10, 20, 1, 2), web: 80 };
-    let node = json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": "a" },
+    let node = json!({ "apiVersion": "v1", "kind": "Node", 
+        "metadata": { "name": "a", "annotations": { (CHECK_ADDRESS): "10.20.1.254" } },
         "spec": { "podCIDR": "10.20.1.0/24" } });
     let closed = |egress: Option<Vec<Rule>>| {
         let policy = APolicy { namespace: "blue", app: None, ingress: Some(vec![]), egress };
         table([pod.object(), node.clone(), policy.object(0)])
     };
     let both = closed(Some(vec![]));
-    let [_, restricted] = both.restricted();
+    let [_, restricted] = both.restricted(&BTreeSet::new());
     for (client, is_unknown) in [
         ([10, 20, 1, 1], false),
         ([10, 20, 1, 2], false),
         ([10, 20, 1, 3], true),
+        ([10, 20, 1, 254], false),
         ([192, 168, 7, 9], false),
     ] {
         let client = Ipv4Addr::from(client);
@@ -293,4 +295,20 @@ fn an_unknown_pod_address_may_be_restricted() {
         assert_eq!(restricted.contains(&client), is_unknown, "{client}");
     }
     assert!(!closed(None).is_unknown([10, 20, 1, 3].into()), "everybody may connect to others");
+}
+
+#[test]
+fn the_unknown_addresses_of_this_machine_are_restricted_however_large_the_cluster_is() {
+    let node = |number: u8| {
+        json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": format!("n{number}") },
+            "spec": { "podCIDR": format!("10.{number}.0.0/17") } })
+    };
+    let policy = APolicy { namespace: "blue", app: None, ingress: None, egress: Some(vec![]) };
+    let table = table((1..=4).map(node).chain([policy.object(0)]));
+    let [_, restricted] = table.restricted(&BTreeSet::from([[10, 4, 0, 1].into()]));
+    assert!(
+        [[10, 4, 0, 2], [10, 4, 127, 254]]
+            .iter()
+            .all(|ip| restricted.contains(&Ipv4Addr::from(*ip)))
+    );
 }

@@ -16,8 +16,8 @@ pub(crate) const PORT: u16 = 8080;
 
 const LIMIT: Duration = Duration::from_secs(5);
 
-/// Sends its name to each client that connects, and then echoes its input. Datagrams are returned
-/// with the name in front.
+/// Sends its name to each client that connects, and then echoes its input, or answers `?` with the
+/// client's address. Datagrams are returned with the name in front.
 pub(crate) struct Pod {
     host: Option<Host>,
     stop: Arc<AtomicBool>,
@@ -99,6 +99,10 @@ fn echo(mut client: TcpStream, name: &str) -> io::Result<()> {
     loop {
         match client.read(&mut heard)? {
             0 => return Ok(()),
+            1 if heard[0] == b'?' => {
+                let from = client.peer_addr()?.ip();
+                client.write_all(format!("{from:15}").as_bytes())?;
+            }
             length => client.write_all(&heard[..length])?,
         }
     }
@@ -139,6 +143,14 @@ impl Call {
     /// The local port of the connection.
     pub(crate) fn port(&self) -> u16 {
         self.stream.local_addr().unwrap().port()
+    }
+
+    /// The address that the pod sees.
+    pub(crate) fn seen_as(&mut self) -> Ipv4Addr {
+        let mut heard = [0; 15];
+        self.stream.write_all(b"?").unwrap();
+        self.stream.read_exact(&mut heard).unwrap();
+        String::from_utf8_lossy(&heard).trim().parse().unwrap()
     }
 
     /// Whether the pod still answers.

@@ -1,4 +1,4 @@
-//! A proxy without the right to bind ports below 1024.
+//! A proxy that cannot bind the port of a Service.
 
 use super::machine::on_machine;
 use quorate_network::{Proxy, ProxyMode};
@@ -9,6 +9,7 @@ use quorate_store::MemoryStore;
 use quorate_types::GroupKind;
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 use serde_json::{Value, json};
+use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,10 +22,23 @@ fn a_denied_bind_is_an_event_of_the_service() {
         let mut rights = capabilities(None).unwrap();
         rights.effective.remove(CapabilitySet::NET_BIND_SERVICE);
         set_capabilities(None, rights).unwrap();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        let message = runtime.block_on(refusal());
-        assert!(message.contains("127.20.130.1:80:"), "{message}");
+        let message = block_on(refusal());
+        assert!(message.contains("127.20.130.1:80: ports below 1024"), "{message}");
     });
+}
+
+#[test]
+fn a_port_that_another_program_has_is_an_event_of_the_service() {
+    on_machine(|| {
+        // A web server of the machine, and another proxy of the cluster.
+        let _others = ["0.0.0.0:80", "127.20.130.1:8080"].map(|at| TcpListener::bind(at).unwrap());
+        let message = block_on(refusal());
+        assert!(message.contains("127.20.130.1:80: another program"), "{message}");
+    });
+}
+
+fn block_on<T>(work: impl Future<Output = T>) -> T {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(work)
 }
 
 /// The message of the only event, for a Service on port 80 and one on port 8080.

@@ -98,6 +98,28 @@ fn services_answer_while_their_proxy_is_gone_and_while_the_next_one_learns_of_th
 }
 
 #[test]
+fn a_pod_keeps_its_address_unless_it_calls_itself() {
+    for setup in SETUPS.into_iter().filter(|(mode, _)| *mode == ProxyMode::Nftables) {
+        on_machine(move || {
+            let mut world = World::new(setup, &["a", "b"]);
+            let direct = SocketAddrV4::new(address('a'), PORT);
+            let mut before = world.pods[&'b'].visit(|| Call::to(direct).unwrap());
+            world.serve(json!({}));
+            world.behind("a");
+            world.settled(2);
+            let call = |from: char, to| world.pods[&from].visit(|| Call::to(to).unwrap());
+            let mut calls = [call('b', WEB), call('b', direct), call('a', WEB)];
+            let node = Ipv4Addr::new(10, 77, 1, 1);
+            assert_eq!(calls.each_mut().map(Call::seen_as), [address('b'), address('b'), node]);
+            let client = world.pods[&'b'].visit(|| client(WEB));
+            until("a answers", || ask(&client).as_deref() == Some("a?"));
+            assert!(before.answers(), "it is older than the rules");
+            world.restart(|| assert!(calls.iter_mut().all(Call::answers)));
+        });
+    }
+}
+
+#[test]
 fn session_affinity_lasts_as_long_as_the_pod() {
     in_all_setups(|setup| {
         let world = World::new(setup, &["a", "b", "c", "d"]);
@@ -289,7 +311,10 @@ fn a_program_of_the_machine_keeps_its_port() {
 #[test]
 fn policies_apply_to_connections_through_services() {
     in_all_setups(|setup| {
+        let (far, _stay) = neighbour();
         let world = World::new(setup, &["a", "b", "c", "d"]);
+        fs::write("/proc/sys/net/ipv4/conf/far/forwarding", "1").unwrap();
+        world.put(node("here", "192.168.77.1"));
         world.put(
             json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } }),
         );
@@ -319,20 +344,30 @@ fn policies_apply_to_connections_through_services() {
         let guarded =
             json!({ "podSelector": selector("a"), "policyTypes": ["Ingress"], "ingress": from });
         world.put(policy("guarded", guarded));
-        world.pods[&'b'].visit(|| answer(WEB, "b"));
+        world.serve(json!({ "type": "NodePort" }));
+        let opened = SocketAddrV4::new([192, 168, 77, 1].into(), 30080);
+        visit(&far.namespace, || answer(opened, "b"));
         world.pods[&'c'].visit(|| answer(WEB, "ab"));
         answer(WEB, "ab");
-        world.settled(0);
+        world.settled(3);
+        world.pods[&'b'].visit(|| match setup.0 {
+            // The rules in the namespace of `a` decide, which these pods do not have.
+            ProxyMode::Nftables => {
+                let mut calls = (0..64).map(|_| Call::to(WEB).unwrap());
+                assert_eq!(calls.find(|call| call.name == 'a').unwrap().seen_as(), address('b'));
+            }
+            _ => answer(WEB, "b"),
+        });
     });
 }
 
 /// Whether the proxy itself has an open connection to a client of the Service.
 fn holds_a_connection() -> bool {
-    let (table, port) =
-        (fs::read_to_string("/proc/thread-self/net/tcp").unwrap(), format!(":{:04X}", WEB.port()));
+    let table = fs::read_to_string("/proc/thread-self/net/tcp").unwrap();
+    let service = format!("{:08X}:", u32::from_ne_bytes(WEB.ip().octets()));
     table.lines().any(|line| {
         let fields: Vec<&str> = line.split_whitespace().collect();
-        fields[1].ends_with(&port) && fields[3] == "01"
+        fields[1].starts_with(&service) && fields[3] == "01"
     })
 }
 

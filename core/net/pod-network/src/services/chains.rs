@@ -14,11 +14,11 @@ use std::time::Duration;
 const CLIENT: u32 = 8;
 pub(super) const SERVICE: u32 = 12;
 const CHOSEN: u32 = 15;
-const POD: u32 = 16;
+pub(super) const POD: u32 = 16;
 
 /// Operations on a client's entry.
 const ADD: u32 = 0;
-const UPDATE: u32 = 1;
+pub(super) const UPDATE: u32 = 1;
 const DELETE: u32 = 2;
 
 /// The key of a packet's priority.
@@ -117,6 +117,11 @@ fn remember(of: &mut Attributes<'_>, operation: u32, time: Option<Duration>) {
 /// Ends a rule: translates the destination to the pod with the chosen number.
 fn send_there(of: &mut Attributes<'_>) {
     look_up(of, ENDPOINTS, SERVICE, Some(POD));
+    destination_nat(of);
+}
+
+/// Ends a rule: translates the destination to the address and port in the registers from [`POD`] on.
+pub(super) fn destination_nat(of: &mut Attributes<'_>) {
     expression(of, "nat", |of| {
         for (kind, value) in [(1, 1), (2, u32::from(AF_INET)), (3, POD), (5, POD + 1)] {
             big(of, kind, value);
@@ -124,14 +129,33 @@ fn send_there(of: &mut Attributes<'_>) {
     });
 }
 
-/// Adds a rule to a chain.
+/// Loads a value into register 1.
+pub(super) fn constant(of: &mut Attributes<'_>, value: &[u8]) {
+    expression(of, "immediate", |of| {
+        big(of, 1, 1);
+        of.nest(2, |of| of.put(1, value));
+    });
+}
+
+/// Adds a rule to a chain for IPv4.
 pub(super) fn rule(
     batch: Batch,
     table: &str,
     chain: &str,
     steps: impl FnOnce(&mut Attributes<'_>),
 ) -> Batch {
-    batch.add(NFT_MSG_NEWRULE, NLM_F_CREATE | NLM_F_APPEND, &head(AF_INET, 0), |of| {
+    rule_in(AF_INET, batch, table, chain, steps)
+}
+
+/// The same for any family of tables.
+pub(super) fn rule_in(
+    family: u8,
+    batch: Batch,
+    table: &str,
+    chain: &str,
+    steps: impl FnOnce(&mut Attributes<'_>),
+) -> Batch {
+    batch.add(NFT_MSG_NEWRULE, NLM_F_CREATE | NLM_F_APPEND, &head(family, 0), |of| {
         of.text(TABLE, table);
         of.text(CHAIN, chain);
         of.nest(RULE_EXPRESSIONS, steps);

@@ -1,12 +1,13 @@
-//! Ownership of the table of Services, and how the table is created and removed.
+//! Ownership of tables, and how they are created, found and removed.
 //!
 //! From Linux 6.9 on, a table can belong to one socket and outlive it without an owner. Older kernels remove an owned
 //! table with its socket. There, the table has no owner in the kernel, and belongs to the process that has bound an
 //! abstract socket name in the machine's network.
 
 use crate::kernel::{AF_INET, NFT_MSG_DELTABLE, NFT_MSG_NEWTABLE, NLM_F_CREATE, NLM_F_EXCL};
-use crate::message::Batch;
+use crate::message::{Batch, text};
 use crate::nftables::{TABLE, big, head, transaction};
+use crate::own_table::{GET_TABLES, dump};
 use crate::socket::{Socket, unless};
 use rustix::io::Errno;
 use std::io::{self, ErrorKind};
@@ -20,6 +21,7 @@ const PERSIST: u32 = 4;
 /// Ownership of a table. Dropping this gives it up.
 #[derive(Debug)]
 pub(super) struct Claim {
+    family: u8,
     flags: u32,
     /// Whether the table existed before, because an earlier process has left it.
     pub(super) was_there: bool,
@@ -29,52 +31,64 @@ pub(super) struct Claim {
 
 impl Claim {
     /// Creates a table that nobody else can own, or takes over one without an owner, with everything in it.
-    pub(super) fn take(socket: &Socket, table: &str) -> io::Result<Self> {
+    pub(super) fn take(socket: &Socket, family: u8, table: &str) -> io::Result<Self> {
         let flags = OWNED | PERSIST;
-        match make(socket, table, flags) {
+        match make(socket, family, table, flags) {
             Err(error) if is(&error, Errno::OPNOTSUPP) => {
                 let name = Some(hold(table)?);
-                Ok(Self { flags: 0, was_there: make(socket, table, 0)?, _name: name })
+                Ok(Self {
+                    family,
+                    flags: 0,
+                    was_there: make(socket, family, table, 0)?,
+                    _name: name,
+                })
             }
-            made => Ok(Self { flags, was_there: made?, _name: None }),
+            made => Ok(Self { family, flags, was_there: made?, _name: None }),
         }
     }
 
     /// Replaces the table by an empty one.
     pub(super) fn renew(&self, batch: Batch, table: &str) -> Batch {
-        new(delete(batch, table), table, NLM_F_CREATE | NLM_F_EXCL, self.flags)
+        let batch = delete(batch, self.family, table);
+        new(batch, self.family, table, NLM_F_CREATE | NLM_F_EXCL, self.flags)
     }
 }
 
 /// Removes a table if it exists. The kernel refuses if another socket owns it.
-pub(super) fn remove(socket: &Socket, table: &str) -> io::Result<()> {
-    unless(Errno::NOENT, socket.tell(&transaction(|batch| delete(batch, table))))
+pub(super) fn remove(socket: &Socket, family: u8, table: &str) -> io::Result<()> {
+    unless(Errno::NOENT, socket.tell(&transaction(|batch| delete(batch, family, table))))
 }
 
 /// Removes a table that an earlier process has left, if it exists and has no owner.
-pub(crate) fn clear(table: &str) -> io::Result<()> {
+pub(super) fn clear(family: u8, table: &str) -> io::Result<()> {
     let _name = hold(table)?;
-    remove(&Socket::filter()?, table)
+    remove(&Socket::filter()?, family, table)
+}
+
+/// The names of all tables for IPv4.
+pub(super) fn tables(socket: &Socket) -> io::Result<Vec<String>> {
+    let all = dump(socket, GET_TABLES, AF_INET, &[])?;
+    Ok(all.iter().map(|(_, table)| text(table, TABLE)).collect())
 }
 
 /// Creates a table, or takes over one that has the same flags or has outlived its owner. Returns whether it existed.
-fn make(socket: &Socket, table: &str, flags: u32) -> io::Result<bool> {
-    let tell = |how| socket.tell(&transaction(|batch| new(batch, table, how, flags)));
+fn make(socket: &Socket, family: u8, table: &str, flags: u32) -> io::Result<bool> {
+    let tell = |how| socket.tell(&transaction(|batch| new(batch, family, table, how, flags)));
     match tell(NLM_F_CREATE | NLM_F_EXCL) {
         Err(error) if is(&error, Errno::EXIST) => tell(NLM_F_CREATE).map(|()| true),
         made => made.map(|()| false),
     }
 }
 
-fn new(batch: Batch, table: &str, how: u16, flags: u32) -> Batch {
-    batch.add(NFT_MSG_NEWTABLE, how, &head(AF_INET, 0), |of| {
+fn new(batch: Batch, family: u8, table: &str, how: u16, flags: u32) -> Batch {
+    batch.add(NFT_MSG_NEWTABLE, how, &head(family, 0), |of| {
         of.text(TABLE, table);
         big(of, 2, flags);
     })
 }
 
-fn delete(batch: Batch, table: &str) -> Batch {
-    batch.add(NFT_MSG_DELTABLE, 0, &head(AF_INET, 0), |of| of.text(TABLE, table))
+fn delete(batch: Batch, family: u8, table: &str) -> Batch {
+    batch.add(NFT_MSG_DELTABLE, 0, &head(family, 0), |of| of.text(TABLE, table))
 }
 
 /// Binds the name of a table. Like the kernel's own check of an owner, this fails with `EPERM` while another process

@@ -11,15 +11,17 @@ pub(super) struct Choice {
     pub(super) pods: u32,
     /// Session affinity: how long a client keeps its pod.
     pub(super) affinity: Option<Duration>,
+    /// Whether only the connections of pods get here.
+    pub(super) only_for_pods: bool,
 }
 
 impl Choice {
     /// The name of its chain.
     pub(super) fn name(self) -> String {
-        match self.affinity {
-            None => format!("one-of-{}", self.pods),
-            Some(time) => format!("one-of-{}-for-{}", self.pods, time.as_millis()),
-        }
+        let time =
+            self.affinity.map(|time| format!("-for-{}", time.as_millis())).unwrap_or_default();
+        let callers = if self.only_for_pods { "-for-pods" } else { "" };
+        format!("one-of-{}{time}{callers}", self.pods)
     }
 }
 
@@ -42,6 +44,7 @@ struct Served {
     /// With their numbers. With session affinity, a pod keeps its number, because clients are remembered with it.
     pods: Vec<(u32, SocketAddrV4)>,
     affinity: Option<Duration>,
+    only_for_pods: bool,
     /// The last number that was given to a pod.
     next: u32,
 }
@@ -64,12 +67,12 @@ impl Served {
             }
         };
         let pods = (0..).zip(order).map(|(drawn, pod)| (number(drawn, &pod), pod)).collect();
-        Self { pods, affinity: wanted.affinity, next }
+        Self { pods, affinity: wanted.affinity, only_for_pods: wanted.only_for_pods, next }
     }
 
     fn choice(&self) -> Option<Choice> {
         let pods = u32::try_from(self.pods.len()).ok().filter(|pods| *pods > 0)?;
-        Some(Choice { pods, affinity: self.affinity })
+        Some(Choice { pods, affinity: self.affinity, only_for_pods: self.only_for_pods })
     }
 
     /// Each number that may be drawn, with that of its pod. Without session affinity they are equal, and this is empty.
@@ -96,7 +99,7 @@ impl Known {
     /// Replaces the endpoints of a port, and returns the changes for the kernel. A port without pods is removed.
     pub(super) fn set(&mut self, port: ServicePort, wanted: &Endpoints) -> Vec<Change> {
         let unchanged = self.ports.get(&port).is_some_and(|known| {
-            known.affinity == wanted.affinity
+            (known.affinity, known.only_for_pods) == (wanted.affinity, wanted.only_for_pods)
                 && known.pods.len() == wanted.pods.len()
                 && known.pods.iter().all(|(_, pod)| wanted.pods.contains(pod))
         });
@@ -228,7 +231,7 @@ mod tests {
                 None => drawn,
             };
             let pods = (0..choice.pods).map(|drawn| self.pods[&(port, number(drawn))]).collect();
-            Endpoints { pods, affinity: choice.affinity }
+            Endpoints { pods, affinity: choice.affinity, only_for_pods: choice.only_for_pods }
         }
 
         /// The pod numbers that are remembered for clients.
@@ -267,7 +270,8 @@ mod tests {
                 let pods: BTreeSet<_> = (0..draw.below(6)).map(|_| pod(draw.below(8))).collect();
                 let affinity = (draw.below(3) == 0 && !pods.is_empty())
                     .then(|| Duration::from_secs(60 + u64::from(draw.below(2))));
-                let wanted = Endpoints { pods, affinity };
+                let only_for_pods = draw.below(3) == 0 && !pods.is_empty();
+                let wanted = Endpoints { pods, affinity, only_for_pods };
                 let kept = kernel.kept(port);
                 known.set(port, &wanted).into_iter().for_each(|change| kernel.take(change));
                 assert_eq!(kernel.behind(port), wanted);
@@ -298,13 +302,13 @@ mod tests {
     fn replacing_an_endpoint_has_constant_cost() {
         let mut known = Known::default();
         let mut pods: BTreeSet<_> = (0..200).map(pod).collect();
-        known.set(port(1), &Endpoints { pods: pods.clone(), affinity: None });
+        known.set(port(1), &Endpoints::new(pods.clone(), None));
         pods.remove(&pod(7));
         pods.insert(pod(250));
-        let changes = known.set(port(1), &Endpoints { pods: pods.clone(), affinity: None });
+        let changes = known.set(port(1), &Endpoints::new(pods.clone(), None));
         assert_eq!(changes.len(), 2, "{changes:?}");
         pods.remove(&pod(9));
-        let changes = known.set(port(1), &Endpoints { pods, affinity: None });
+        let changes = known.set(port(1), &Endpoints::new(pods, None));
         // The port's entry leads to another chain, and the last pod gets the free number.
         assert_eq!(changes.len(), 6, "{changes:?}");
     }

@@ -1,7 +1,8 @@
 //! The parts of this machine's network on which the rules for Services depend.
 
-use crate::filter::Net;
-use crate::kernel::{IFLA_LINKINFO, IFLA_MASTER, NLM_F_ACK, NLM_F_DUMP, RTM_GETLINK, RTM_NEWLINK};
+use crate::kernel::{
+    IFLA_ADDRESS, IFLA_LINKINFO, IFLA_MASTER, NLM_F_ACK, NLM_F_DUMP, RTM_GETLINK, RTM_NEWLINK,
+};
 use crate::message::{Batch, array, part};
 use crate::socket::{Socket, unless};
 use crate::{Subnet, route, sysctl};
@@ -23,8 +24,8 @@ const IFLA_BRPORT_MODE: u16 = 4;
 /// How pods are reached, and on which interfaces clients arrive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Machine {
-    /// The bridge that connects the pods of this machine.
-    pub(super) bridge: String,
+    /// The MAC address of the bridge that connects the pods of this machine.
+    pub(super) hardware: [u8; 6],
     /// An address of a node of this machine, to which the pods of all machines can send responses.
     pub(super) node: Option<Ipv4Addr>,
     /// Interfaces with forwarding enabled. Packets from other interfaces only reach this machine itself.
@@ -34,40 +35,44 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    /// Reads the current state of a cluster's pod network, and enables forwarding on the interfaces that have the
-    /// `outer` addresses. `before` is the former state. Returns `None` if there is no such network.
+    /// Reads the current state of the pod network with this bridge, and of the interfaces that have the `outer`
+    /// addresses. `before` is the former state. Returns `None` if there is no such network.
     pub(super) fn read(
         before: &Self,
-        net: Net,
+        name: &str,
         outer: &BTreeSet<Ipv4Addr>,
     ) -> io::Result<Option<Self>> {
         let socket = Socket::route()?;
-        let routes = route::all(&socket)?;
-        let device = |to: Subnet| {
-            let mut leading = routes.iter().filter(|route| route.leads && route.to == to);
-            leading.find_map(|route| route.device)
-        };
-        // The range of Services is routed to the bridge.
-        let services = Subnet::new([net[0], net[1], 128, 0].into(), 17);
-        let Some(bridge) = device(services) else { return Ok(None) };
+        let Some(bridge) = socket.index(name)? else { return Ok(None) };
         let node = route::addresses(&socket, bridge)?.into_iter().min();
         let reflecting = match fs::read_to_string(FILTERS_BRIDGES).is_ok_and(|it| it.trim() == "1")
         {
             true => reflect(&socket, bridge, &before.reflecting)?,
             false => BTreeSet::new(),
         };
-        let bridge = socket.name(bridge);
-        let mut doors = BTreeSet::from([bridge.clone()]);
-        for address in outer {
-            let Some(device) = device(Subnet::new(*address, 32)) else { continue };
-            let name = socket.name(device);
-            // In a container the setting may be read-only.
-            if sysctl::set(&format!("conf/{name}/forwarding"), "1").is_ok() {
-                doors.insert(name);
-            }
-        }
-        Ok(Some(Self { bridge, node, doors, reflecting }))
+        let routes = if outer.is_empty() { Vec::new() } else { route::all(&socket)? };
+        let is_outer = |to: Subnet| to.prefix() == 32 && outer.contains(&to.first());
+        let routes = routes.into_iter().filter(|route| route.leads && is_outer(route.to));
+        let doors = routes.filter_map(|route| route.device).map(|device| socket.name(device));
+        let doors = doors.filter(|door| forwards(door)).chain([name.to_owned()]).collect();
+        Ok(Some(Self { hardware: hardware(&socket, bridge)?, node, doors, reflecting }))
     }
+}
+
+/// Whether the machine forwards packets that arrive on an interface.
+fn forwards(interface: &str) -> bool {
+    sysctl::get(&format!("conf/{interface}/forwarding")).is_ok_and(|it| it != "0")
+}
+
+/// The MAC address of an interface.
+pub(super) fn hardware(socket: &Socket, index: u32) -> io::Result<[u8; 6]> {
+    let (mut head, mut found) = ([0; LINK], None);
+    head[4..8].copy_from_slice(&index.to_ne_bytes());
+    socket.ask(&Batch::default().add(RTM_GETLINK, 0, &head, |_| {}), |_, body| {
+        found =
+            part(body.get(LINK..).unwrap_or_default(), IFLA_ADDRESS).and_then(|it| array(it, 0));
+    })?;
+    found.ok_or_else(|| Errno::NODEV.into())
 }
 
 /// Enables hairpin mode on all ports of a bridge, except those in `done`. A pod may connect to a Service and be its

@@ -1,18 +1,23 @@
 //! The table of Services and its base chains, as netlink messages. The chains that choose a pod are in `chains`.
 
-use super::chains::{SERVICE, choose, load_service, rule};
+use super::chains::{SERVICE, UPDATE, choose, constant, load_service, rule};
 use super::claim::Claim;
 use super::known::Change;
 use super::machine::Machine;
-use super::sets::{self, DOORS, DRAWS, ENDPOINTS, PASSED_OVER, SERVICES, element, end, key};
-use crate::filter::{Net, POSTROUTING, SOURCE_NAT, is_in};
+use super::redirects;
+use super::sets::{
+    self, DOORS, DRAWS, ENDPOINTS, HAIRPINS, PASSED_OVER, SERVICES, SERVICES_FOR_PODS, element,
+    end, key,
+};
+use crate::ClusterCidrs;
+use crate::filter::is_in;
 use crate::kernel::{AF_INET, NFT_MSG_DELCHAIN, NFT_MSG_DELRULE, NFT_MSG_NEWCHAIN, NLM_F_CREATE};
 use crate::message::{Attributes, Batch};
 use crate::nftables::{
     CHAIN, CHAIN_HOOK, CHAIN_NAME, CHAIN_TYPE, DESTINATION, Is, NETWORK, SOURCE, TABLE, Verdict,
-    big, compare, expression, head, interface_name, load, load_meta, look_up, mask, tracked,
-    verdict,
+    big, expression, head, interface_name, load, load_meta, look_up, tracked, verdict,
 };
+use crate::own_table::{FORWARD, INPUT, INPUT_NAME, OUTPUT_NAME, PREROUTING, is_named};
 use std::net::Ipv4Addr;
 
 /// The base chains, which packets enter at a hook.
@@ -22,28 +27,47 @@ const WAY_BACK: &str = "way-back";
 const FORWARDED: &str = "forwarded";
 const RECEIVED: &str = "received";
 
-/// The hooks in the order in which a packet passes them, and the priority of destination NAT.
-const PREROUTING: u32 = 0;
-const INPUT: u32 = 1;
-const FORWARD: u32 = 2;
-const OUTPUT: u32 = 3;
-const DESTINATION_NAT: i32 = -100;
+/// The hooks for what the machine sends, and after routing.
+pub(super) const OUTPUT: u32 = 3;
+const POSTROUTING: u32 = 4;
 
-/// Keys and flags of a packet and of its connection.
-const IIFNAME: u32 = 6;
-const OIFNAME: u32 = 7;
-const STATE: u32 = 0;
+/// The priorities of NAT. Destinations are translated before the usual -100, where Docker takes the ports that it
+/// publishes on all local addresses.
+pub(super) const DESTINATION_NAT: i32 = -110;
+const SOURCE_NAT: i32 = 100;
+
+/// Keys and flags of a packet's connection.
+pub(super) const STATE: u32 = 0;
 const IS_INVALID: u32 = 1;
 const STATUS: u32 = 2;
 const IPS_DST_NAT: u32 = 0x20;
 
-/// Replaces the table by a new one, for a cluster with these addresses.
-pub(super) fn create(batch: Batch, table: &str, claim: &Claim, net: Net) -> Batch {
+/// How long a caller stays in the set by which hairpins are found, in milliseconds.
+const HAIRPIN_MILLIS: u64 = 1000;
+
+/// What the rules of a cluster depend on for as long as they exist.
+#[derive(Debug)]
+pub(super) struct Layout {
+    pub(super) table: String,
+    pub(super) bridge: String,
+    pub(super) cidrs: ClusterCidrs,
+    /// Whether responses from one pod of the bridge to another one pass the rules.
+    pub(super) has_detour: bool,
+}
+
+/// Replaces the table by a new one.
+pub(super) fn create(batch: Batch, layout: &Layout, claim: &Claim) -> Batch {
+    let Layout { table, cidrs, .. } = layout;
     let batch = sets::create(claim.renew(batch, table), table);
+    let serve = |of: &mut Attributes<'_>, services: &str| {
+        load_service(of, SERVICE);
+        // The verdict goes to register 0.
+        look_up(of, services, SERVICE, Some(0));
+    };
 
     let batch = base(batch, table, FROM_OTHERS, ("nat", PREROUTING, DESTINATION_NAT));
     let batch = rule(batch, table, FROM_OTHERS, |of| {
-        load_meta(of, 1, IIFNAME);
+        load_meta(of, 1, INPUT_NAME);
         expression(of, "lookup", |of| {
             of.text(1, DOORS);
             big(of, 2, 1);
@@ -57,88 +81,119 @@ pub(super) fn create(batch: Batch, table: &str, claim: &Claim, net: Net) -> Batc
         look_up(of, PASSED_OVER, 1, None);
         verdict(of, Verdict::Accept);
     });
-    let batch = base(batch, table, FROM_MACHINE, ("nat", OUTPUT, DESTINATION_NAT));
-    let batch = [FROM_OTHERS, FROM_MACHINE].into_iter().fold(batch, |batch, chain| {
-        rule(batch, table, chain, |of| {
-            load_service(of, SERVICE);
-            // The verdict goes to register 0.
-            look_up(of, SERVICES, SERVICE, Some(0));
+    let batch = rule(batch, table, FROM_OTHERS, |of| serve(of, SERVICES));
+    let batch = cidrs.pods().iter().fold(batch, |batch, pods| {
+        rule(batch, table, FROM_OTHERS, |of| {
+            is_in(of, SOURCE, Is::Equal, *pods);
+            serve(of, SERVICES_FOR_PODS);
         })
     });
-    let batch = base(batch, table, WAY_BACK, ("nat", POSTROUTING, SOURCE_NAT.cast_signed()));
+    let batch = base(batch, table, FROM_MACHINE, ("nat", OUTPUT, DESTINATION_NAT));
+    let batch = rule(batch, table, FROM_MACHINE, |of| serve(of, SERVICES));
+    // The kernel passes only what is still untranslated to the next chain.
+    let batch = redirects::create(batch, table, DESTINATION_NAT + 1);
+    let batch = base(batch, table, WAY_BACK, ("nat", POSTROUTING, SOURCE_NAT));
 
     // Drops responses of pods that are not translated back, because they do not fit the state of their connection.
     [(FORWARDED, FORWARD), (RECEIVED, INPUT)].into_iter().fold(batch, |batch, (chain, hook)| {
-        rule(base(batch, table, chain, ("filter", hook, 0)), table, chain, |of| {
-            tracked(of, STATE, IS_INVALID);
-            is_in(of, SOURCE, Is::Equal, net);
-            verdict(of, Verdict::Drop);
+        cidrs.all().fold(base(batch, table, chain, ("filter", hook, 0)), |batch, range| {
+            rule(batch, table, chain, |of| {
+                tracked(of, STATE, IS_INVALID);
+                is_in(of, SOURCE, Is::Equal, range);
+                verdict(of, Verdict::Drop);
+            })
         })
     })
 }
 
-/// Adapts the rules to this machine's current network.
+/// Adapts the rules to this machine's current network. `before` is `None` for a new table.
 pub(super) fn follow(
     mut batch: Batch,
-    table: &str,
-    net: Net,
-    before: &Machine,
+    layout: &Layout,
+    before: Option<&Machine>,
     now: &Machine,
 ) -> Batch {
-    for (doors, there) in [(&before.doors - &now.doors, false), (&now.doors - &before.doors, true)]
-    {
+    let (table, former) = (&layout.table, before.map(|it| it.doors.clone()).unwrap_or_default());
+    for (doors, there) in [(&former - &now.doors, false), (&now.doors - &former, true)] {
         batch = doors.iter().fold(batch, |batch, door| {
             element(batch, table, there, (DOORS, &interface_name(door)), |_| {})
         });
     }
-    if (&before.bridge, before.node) == (&now.bridge, now.node) {
+    if before.is_some_and(|before| before.node == now.node) {
         return batch;
     }
     let batch = batch.add(NFT_MSG_DELRULE, 0, &head(AF_INET, 0), |of| {
         of.text(TABLE, table);
         of.text(CHAIN, WAY_BACK);
     });
-    let bridge = interface_name(&now.bridge);
-    let by_bridge = |of: &mut Attributes<'_>, is: Is| {
-        load_meta(of, 1, OIFNAME);
-        compare(of, is, &bridge);
-    };
-    // Clients outside the cluster with a pod of this machine: its responses come back through this machine anyway.
+    hide_sources(keep_sources(batch, layout), layout, now.node)
+}
+
+/// The rules for clients that keep their address, because responses come back through this machine anyway.
+fn keep_sources(batch: Batch, layout: &Layout) -> Batch {
+    let Layout { table, bridge, cidrs, has_detour } = layout;
+    // Clients outside the cluster, with a pod of this machine.
     let batch = rule(batch, table, WAY_BACK, |of| {
-        by_bridge(of, Is::Equal);
-        is_in(of, SOURCE, Is::Other, net);
+        is_named(of, OUTPUT_NAME, Is::Equal, bridge);
+        cidrs.all().for_each(|range| is_in(of, SOURCE, Is::Other, range));
         verdict(of, Verdict::Accept);
     });
-    // Clients that are pods, with a pod of another machine: the same holds for its responses.
-    let batch = rule(batch, table, WAY_BACK, |of| {
-        by_bridge(of, Is::Other);
-        load(of, 1, NETWORK, (SOURCE, 4));
-        mask(of, [255, 255, 128, 0]);
-        compare(of, Is::Equal, &[net[0], net[1], 0, 0]);
-        verdict(of, Verdict::Accept);
-    });
-    let is_ours = |of: &mut Attributes<'_>| {
+    // Not so a pod that gets its own call. No rule can compare two fields of a packet: the first one notes the pair
+    // that such a call would have, and the second one looks for the pair of this call.
+    let pair = |of: &mut Attributes<'_>, second: u32| {
         tracked(of, STATUS, IPS_DST_NAT);
-        is_in(of, DESTINATION, Is::Equal, net);
+        is_named(of, OUTPUT_NAME, Is::Equal, bridge);
+        load(of, SERVICE, NETWORK, (SOURCE, 4));
+        load(of, SERVICE + 1, NETWORK, (second, 4));
     };
-    // Pods on the same bridge would respond to each other directly, and the client would not recognise the address.
     let batch = rule(batch, table, WAY_BACK, |of| {
-        is_ours(of);
-        by_bridge(of, Is::Equal);
+        pair(of, SOURCE);
+        expression(of, "dynset", |of| {
+            of.text(1, HAIRPINS);
+            big(of, 3, UPDATE);
+            big(of, 4, SERVICE);
+            of.put(6, &HAIRPIN_MILLIS.to_be_bytes());
+        });
+    });
+    let batch = rule(batch, table, WAY_BACK, |of| {
+        pair(of, DESTINATION);
+        look_up(of, HAIRPINS, SERVICE, None);
         expression(of, "masq", |_| {});
     });
-    let Some(node) = now.node else { return batch };
-    rule(batch, table, WAY_BACK, |of| {
-        is_ours(of);
-        expression(of, "immediate", |of| {
-            big(of, 1, 1);
-            of.nest(2, |of| of.put(1, &node.octets()));
-        });
-        expression(of, "nat", |of| {
-            for (kind, value) in [(1, 0), (2, u32::from(AF_INET)), (3, 1)] {
-                big(of, kind, value);
+    // Clients that are pods. Without the detour, a pod on the same bridge would respond to them directly.
+    cidrs.pods().iter().fold(batch, |batch, pods| {
+        rule(batch, table, WAY_BACK, |of| {
+            if !has_detour {
+                is_named(of, OUTPUT_NAME, Is::Other, bridge);
             }
+            is_in(of, SOURCE, Is::Equal, *pods);
+            verdict(of, Verdict::Accept);
+        })
+    })
+}
+
+/// The rules for all other clients of pods: they get an address of a node of this machine.
+fn hide_sources(batch: Batch, layout: &Layout, node: Option<Ipv4Addr>) -> Batch {
+    layout.cidrs.pods().iter().fold(batch, |batch, pods| {
+        let is_ours = |of: &mut Attributes<'_>| {
+            tracked(of, STATUS, IPS_DST_NAT);
+            is_in(of, DESTINATION, Is::Equal, *pods);
+        };
+        let batch = rule(batch, &layout.table, WAY_BACK, |of| {
+            is_ours(of);
+            is_named(of, OUTPUT_NAME, Is::Equal, &layout.bridge);
+            expression(of, "masq", |_| {});
         });
+        let Some(node) = node else { return batch };
+        rule(batch, &layout.table, WAY_BACK, |of| {
+            is_ours(of);
+            constant(of, &node.octets());
+            expression(of, "nat", |of| {
+                for (kind, value) in [(1, 0), (2, u32::from(AF_INET)), (3, 1)] {
+                    big(of, kind, value);
+                }
+            });
+        })
     })
 }
 
@@ -166,7 +221,8 @@ pub(super) fn write(batch: Batch, table: &str, change: Change) -> Batch {
             element(batch, table, there, (DRAWS, &key), |of| of.put(1, &number.to_ne_bytes()))
         }
         Change::Port { port, choice, there } => {
-            element(batch, table, there, (SERVICES, &key(port)), |of| {
+            let services = if choice.only_for_pods { SERVICES_FOR_PODS } else { SERVICES };
+            element(batch, table, there, (services, &key(port)), |of| {
                 of.nest(2, |of| {
                     // The verdict `goto`.
                     big(of, 1, (-4_i32).cast_unsigned());
@@ -177,9 +233,20 @@ pub(super) fn write(batch: Batch, table: &str, change: Change) -> Batch {
     }
 }
 
-/// A chain that packets enter at a hook, in the order of the chains' priorities.
-fn base(batch: Batch, table: &str, chain: &str, (kind, hook, priority): (&str, u32, i32)) -> Batch {
-    batch.add(NFT_MSG_NEWCHAIN, NLM_F_CREATE, &head(AF_INET, 0), |of| {
+/// A chain for IPv4 that packets enter at a hook, in the order of the chains' priorities.
+pub(super) fn base(batch: Batch, table: &str, chain: &str, place: (&str, u32, i32)) -> Batch {
+    base_in(AF_INET, batch, table, chain, place)
+}
+
+/// The same for any family of tables.
+pub(super) fn base_in(
+    family: u8,
+    batch: Batch,
+    table: &str,
+    chain: &str,
+    (kind, hook, priority): (&str, u32, i32),
+) -> Batch {
+    batch.add(NFT_MSG_NEWCHAIN, NLM_F_CREATE, &head(family, 0), |of| {
         of.text(TABLE, table);
         of.text(CHAIN_NAME, chain);
         of.text(CHAIN_TYPE, kind);

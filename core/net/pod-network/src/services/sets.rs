@@ -17,11 +17,14 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
 
 pub(super) const SERVICES: &str = "services";
+pub(super) const SERVICES_FOR_PODS: &str = "services-for-pods";
 pub(super) const ENDPOINTS: &str = "endpoints";
 pub(super) const CLIENTS: &str = "clients";
 pub(super) const DRAWS: &str = "draws";
 pub(super) const DOORS: &str = "doors";
 pub(super) const PASSED_OVER: &str = "passed-over";
+pub(super) const HAIRPINS: &str = "hairpins";
+pub(super) const REDIRECTS: &str = "redirects";
 
 /// Data types as `nft` shows them, besides that of addresses.
 const PROTOCOL: u32 = 12;
@@ -32,13 +35,13 @@ const INTERFACE: u32 = 41;
 /// Limit on the clients that are remembered for session affinity. Any pod serves the others.
 const MAX_CLIENTS: u32 = 65_536;
 
-/// Creates all sets and maps.
+/// Creates the sets and maps for forwarding to pods.
 pub(super) fn create(batch: Batch, table: &str) -> Batch {
     let port = [PROTOCOL, ADDRESS, PORT];
     let pod = [ADDRESS, PORT];
     let numbered = [PROTOCOL, ADDRESS, PORT, NUMBER];
     let client = [PROTOCOL, ADDRESS, PORT, ADDRESS];
-    let batch = set(batch, table, (1, SERVICES), &port, |of| {
+    let verdicts = |of: &mut Attributes<'_>| {
         big(of, NFTA_SET_FLAGS, NFT_SET_MAP);
         big(of, NFTA_SET_DATA_TYPE, NFT_DATA_VERDICT);
         // Each element counts the connections that look it up.
@@ -46,12 +49,8 @@ pub(super) fn create(batch: Batch, table: &str) -> Batch {
             of.text(1, "counter");
             of.nest(2, |_| {});
         });
-    });
-    let data = |of: &mut Attributes<'_>, flags: u32, parts: &[u32]| {
-        big(of, NFTA_SET_FLAGS, flags);
-        big(of, NFTA_SET_DATA_TYPE, kind(parts));
-        big(of, NFTA_SET_DATA_LEN, size(parts));
     };
+    let batch = set(batch, table, (1, SERVICES), &port, verdicts);
     let batch = set(batch, table, (2, ENDPOINTS), &numbered, |of| data(of, NFT_SET_MAP, &pod));
     let batch = set(batch, table, (3, CLIENTS), &client, |of| {
         // A map to which rules add entries that expire.
@@ -63,7 +62,26 @@ pub(super) fn create(batch: Batch, table: &str) -> Batch {
         // The byte order of the keys, which `nft` needs to show names.
         of.put(NFTA_SET_USERDATA, &[&[0, 4][..], &1_u32.to_ne_bytes()].concat());
     });
-    set(batch, table, (6, PASSED_OVER), &[ADDRESS], |_| {})
+    let batch = set(batch, table, (6, PASSED_OVER), &[ADDRESS], |_| {});
+    let batch = set(batch, table, (7, SERVICES_FOR_PODS), &port, verdicts);
+    set(batch, table, (8, HAIRPINS), &[ADDRESS, ADDRESS], |of| {
+        big(of, NFTA_SET_FLAGS, NFT_SET_TIMEOUT | NFT_SET_EVAL);
+        of.nest(NFTA_SET_DESC, |of| big(of, 1, MAX_CLIENTS));
+    })
+}
+
+/// Creates the map of redirections.
+pub(super) fn create_redirects(batch: Batch, table: &str) -> Batch {
+    set(batch, table, (9, REDIRECTS), &[PROTOCOL, ADDRESS, PORT], |of| {
+        data(of, NFT_SET_MAP, &[ADDRESS, PORT]);
+    })
+}
+
+/// Makes a set a map, with values of these parts.
+fn data(of: &mut Attributes<'_>, flags: u32, parts: &[u32]) {
+    big(of, NFTA_SET_FLAGS, flags);
+    big(of, NFTA_SET_DATA_TYPE, kind(parts));
+    big(of, NFTA_SET_DATA_LEN, size(parts));
 }
 
 /// Creates a set, with its ID in this transaction. `more` adds attributes, such as those of a map.
@@ -105,7 +123,7 @@ pub(super) fn element(
         true => (NFT_MSG_NEWSETELEM, NLM_F_CREATE | NLM_F_EXCL),
         false => (NFT_MSG_DELSETELEM, 0),
     };
-    let is_map = matches!(set, SERVICES | ENDPOINTS | DRAWS);
+    let is_map = matches!(set, SERVICES | SERVICES_FOR_PODS | ENDPOINTS | DRAWS | REDIRECTS);
     batch.add(message, flags, &head(AF_INET, 0), |of| {
         of.text(TABLE, table);
         of.text(NFTA_SET_ELEM_LIST_SET, set);
@@ -135,18 +153,20 @@ pub(super) fn end(pod: SocketAddrV4) -> [u8; 8] {
 
 /// How many connections each port has had.
 pub(super) fn connections(socket: &Socket, table: &str) -> io::Result<BTreeMap<ServicePort, u64>> {
-    let all = Batch::default().add(NFT_MSG_GETSETELEM, NLM_F_DUMP, &head(AF_INET, 0), |of| {
-        of.text(TABLE, table);
-        of.text(NFTA_SET_ELEM_LIST_SET, SERVICES);
-    });
     let mut found = BTreeMap::new();
-    socket.ask(&all, |kind, body| {
-        if kind == NFT_MSG_NEWSETELEM {
-            let list = body.get(4..).unwrap_or_default();
-            let elements = part(list, NFTA_SET_ELEM_LIST_ELEMENTS).unwrap_or_default();
-            found.extend(attributes(elements).filter_map(|(_, element)| counted(element)));
-        }
-    })?;
+    for set in [SERVICES, SERVICES_FOR_PODS] {
+        let all = Batch::default().add(NFT_MSG_GETSETELEM, NLM_F_DUMP, &head(AF_INET, 0), |of| {
+            of.text(TABLE, table);
+            of.text(NFTA_SET_ELEM_LIST_SET, set);
+        });
+        socket.ask(&all, |kind, body| {
+            if kind == NFT_MSG_NEWSETELEM {
+                let list = body.get(4..).unwrap_or_default();
+                let elements = part(list, NFTA_SET_ELEM_LIST_ELEMENTS).unwrap_or_default();
+                found.extend(attributes(elements).filter_map(|(_, element)| counted(element)));
+            }
+        })?;
+    }
     Ok(found)
 }
 

@@ -1,6 +1,7 @@
 //! The backends that a node is configured with.
 
 use super::{HostGateway, NetworkBackend, WireGuard};
+use crate::Ports;
 use quorate_seams::Seams;
 use std::io;
 use std::mem::discriminant;
@@ -31,29 +32,51 @@ impl Backend {
     /// The backends that a node can use, in order of preference.
     #[doc(hidden)]
     pub fn of_node(&self, seams: &Seams) -> Result<Vec<Arc<dyn NetworkBackend>>, io::Error> {
-        let wireguard =
-            || -> Arc<dyn NetworkBackend> { Arc::new(WireGuard::new(seams.random.clone())) };
+        self.with_ports(seams, Ports::default())
+    }
+
+    /// The same, on these ports.
+    #[doc(hidden)]
+    pub fn with_ports(
+        &self,
+        seams: &Seams,
+        ports: Ports,
+    ) -> Result<Vec<Arc<dyn NetworkBackend>>, io::Error> {
+        let wireguard = || -> Arc<dyn NetworkBackend> {
+            Arc::new(WireGuard::new(seams.random.clone()).ports(ports))
+        };
         Ok(match self {
             Self::HostGateway => vec![Arc::new(HostGateway) as Arc<dyn NetworkBackend>],
             Self::WireGuard => vec![wireguard()],
             #[cfg(feature = "rcgen")]
-            Self::Tls => vec![tls(seams)?],
+            Self::Tls => vec![tls(seams, ports)?],
             #[cfg(feature = "rcgen")]
-            Self::Auto => vec![wireguard(), tls(seams)?],
+            Self::Auto => vec![wireguard(), tls(seams, ports)?],
             #[cfg(not(feature = "rcgen"))]
             Self::Auto => vec![wireguard()],
             Self::Own(backend) => vec![Arc::clone(backend)],
         })
     }
+
+    /// The names of those among them that are built in and encrypt.
+    pub(crate) fn names(&self) -> &'static [&'static str] {
+        match self {
+            Self::HostGateway | Self::Own(_) => &[],
+            #[cfg(feature = "rcgen")]
+            Self::Tls => &["tls"],
+            Self::Auto if cfg!(feature = "rcgen") => &["wireguard", "tls"],
+            Self::WireGuard | Self::Auto => &["wireguard"],
+        }
+    }
 }
 
 /// Connections between agents, with a self-signed certificate generated for this one.
 #[cfg(feature = "rcgen")]
-fn tls(seams: &Seams) -> Result<Arc<dyn NetworkBackend>, io::Error> {
+fn tls(seams: &Seams, ports: Ports) -> Result<Arc<dyn NetworkBackend>, io::Error> {
     let made = rcgen::generate_simple_self_signed(["quorate-agent".to_owned()]);
     let made = made.map_err(io::Error::other)?;
     let (certificate, key) = (made.cert.der().to_vec(), made.signing_key.serialize_der());
-    Ok(Arc::new(super::Tls::new(certificate, key, seams.clock.clone())))
+    Ok(Arc::new(super::Tls::new(certificate, key, seams.clock.clone()).ports(ports)))
 }
 
 /// Two backends of the application are equal only if they are the same value.

@@ -17,7 +17,7 @@ mod peer;
 mod verifier;
 
 use super::{NetworkBackend, PeerNode};
-use crate::PodAddresses;
+use crate::{PodAddresses, Ports};
 use async_trait::async_trait;
 use peer::Peer;
 use quorate_kinds::k8s_openapi::ByteString;
@@ -56,6 +56,7 @@ pub struct Tls {
     /// In PKCS #8 format.
     key: Vec<u8>,
     clock: SharedClock,
+    ports: Ports,
     running: Mutex<Option<Running>>,
 }
 
@@ -89,7 +90,13 @@ impl Tls {
     /// objects.
     #[must_use]
     pub fn new(certificate: Vec<u8>, key: Vec<u8>, clock: SharedClock) -> Self {
-        Self { certificate, key, clock, running: Mutex::default() }
+        Self { certificate, key, clock, ports: Ports::default(), running: Mutex::default() }
+    }
+
+    /// Listens on the port that these settings have for the backend.
+    #[must_use]
+    pub fn ports(self, ports: Ports) -> Self {
+        Self { ports, ..self }
     }
 
     fn identity(&self) -> (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>) {
@@ -121,7 +128,7 @@ impl Tls {
             io::Error::other("opening the tunnel interface failed, see the agent's log")
         })?;
         let tunnel = tunnel.map_err(io::Error::other)?;
-        let listener = TcpListener::bind((own.address, 0)).await?;
+        let listener = self.ports.listen_for_tls(own.address.into(), &self.clock).await?;
         let (port, interface) = (listener.local_addr()?.port(), tunnel.name().to_owned());
         let verifier = PeerVerifier::new(BTreeSet::new());
         let carrier = Arc::new(Carrier {

@@ -1,6 +1,7 @@
 //! A network backend based on the kernel's WireGuard. Its interface outlives the agent, as pods do.
 
 use super::{NetworkBackend, PeerNode};
+use crate::Ports;
 use async_trait::async_trait;
 use quorate_kinds::k8s_openapi::ByteString;
 use quorate_pod_network::{WireGuard as Interface, WireGuardPeer};
@@ -15,6 +16,7 @@ use std::net::SocketAddrV4;
 #[derive(Debug)]
 pub struct WireGuard {
     random: SharedRandom,
+    ports: Ports,
     interface: Mutex<Option<Interface>>,
 }
 
@@ -30,7 +32,13 @@ impl WireGuard {
     /// Takes the source of randomness for private keys.
     #[must_use]
     pub fn new(random: SharedRandom) -> Self {
-        Self { random, interface: Mutex::default() }
+        Self { random, ports: Ports::default(), interface: Mutex::default() }
+    }
+
+    /// Listens on the port that these settings have for the backend.
+    #[must_use]
+    pub fn ports(self, ports: Ports) -> Self {
+        Self { ports, ..self }
     }
 }
 
@@ -45,8 +53,9 @@ impl NetworkBackend for WireGuard {
         for part in secret.chunks_exact_mut(8) {
             part.copy_from_slice(&self.random.next_u64().to_ne_bytes());
         }
-        let (pods, address) = (own.pods.subnet(), own.address);
-        let opened = spawn_blocking(move || Interface::open(pods, address, &secret)).await;
+        let (pods, address, ports) = (own.pods.subnet(), own.address, self.ports.for_wireguard());
+        let opened =
+            spawn_blocking(move || Interface::open_on(pods, address, &secret, &ports)).await;
         let opened = opened.ok_or("opening the WireGuard interface failed, see the agent's log")?;
         let interface = opened.map_err(|error| error.to_string())?;
         let public_key = ByteString(interface.public_key().to_vec());

@@ -3,6 +3,7 @@
 
 mod local_storage;
 mod manager;
+mod ranking;
 pub(crate) mod shutdown;
 mod signals;
 

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::os::fd::OwnedFd;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Forwards every call. If one panics, its effect is unknown, so it fails with
@@ -129,6 +130,14 @@ impl Executor for Guarded {
 
     async fn images(&self) -> Result<BTreeMap<String, u64>, Error> {
         self.ask("images", self.executor.images()).await
+    }
+
+    async fn image_filesystem(&self) -> Result<Option<PathBuf>, Error> {
+        self.ask("image_filesystem", self.executor.image_filesystem()).await
+    }
+
+    async fn remove_unused_images(&self) -> Result<(), Error> {
+        self.ask("remove_unused_images", self.executor.remove_unused_images()).await
     }
 
     /// The stream ends after a panic; the supervisor then subscribes again.

@@ -4,19 +4,21 @@
 //! Invariants: two nodes choose the same backend for each other. If a node only has encrypted
 //! backends, no packet for a pod leaves it unencrypted, even while the pod's node is still unknown.
 
-use super::mode::is_here;
-use crate::PodAddresses;
 use crate::backend::{HostGateway, NetworkBackend, PeerNode};
 use crate::guard::Panics;
-use quorate_pod_network::{NextHop, Subnet};
-use quorate_reconcile::Snapshot;
+use crate::{PodAddresses, ports};
+use quorate_pod_network::firewall::Port;
+use quorate_pod_network::{ClusterCidrs, NextHop, PodNetwork, Subnet};
+use quorate_reconcile::{CacheChange, Snapshot};
 use quorate_resources::Object;
 use quorate_seams::spawn_blocking;
 use quorate_seams::sync::Mutex;
 use quorate_types::GroupKind;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Prefix of the Node annotations that publish a node's backends. A node without such annotations
 /// uses plain routes.
@@ -27,6 +29,8 @@ const BACKEND_DATA: &str = "quorate.dev/network-backend-";
 pub(crate) struct Backends {
     all: Vec<Arc<dyn NetworkBackend>>,
     open: Mutex<Option<Open>>,
+    /// Whether there are nodes on other machines.
+    has_peers: AtomicBool,
     /// Counts panics, because backends may be third-party code.
     panics: Panics,
 }
@@ -45,11 +49,24 @@ impl Backends {
         if all.is_empty() {
             all.push(Arc::new(HostGateway));
         }
-        Self { all, open: Mutex::default(), panics }
+        Self { all, open: Mutex::default(), has_peers: AtomicBool::new(false), panics }
     }
 
     fn data(&self) -> BTreeMap<&'static str, String> {
         self.open.lock().as_ref().map(|open| open.backend_data.clone()).unwrap_or_default()
+    }
+
+    pub(super) fn has_peers(&self) -> bool {
+        self.has_peers.load(Ordering::Relaxed)
+    }
+
+    /// The ports on which the built-in backends listen.
+    pub(super) fn ports(&self) -> Vec<Port> {
+        let port = |(name, text): (&str, String)| {
+            let port = serde_json::from_str::<Value>(&text).ok()?["Port"].as_u64()?;
+            ports::of_backend(name, port.try_into().ok()?)
+        };
+        self.data().into_iter().filter_map(port).collect()
     }
 
     /// Opens the backends for a node, unless they are open already.
@@ -78,22 +95,28 @@ impl Backends {
 
     /// The routes that do not depend on other nodes. Without plain routes, packets for pods of
     /// unknown nodes must not follow the machine's default route.
-    pub(super) fn default_routes(&self, pods: PodAddresses) -> BTreeMap<Subnet, NextHop> {
+    pub(super) fn default_routes(
+        &self,
+        pods: PodAddresses,
+        cidrs: &ClusterCidrs,
+    ) -> BTreeMap<Subnet, NextHop> {
         let plain = self.data().contains_key(HostGateway::NAME);
-        let every = Subnet::new(pods.subnet().first(), 17);
-        (!plain).then_some((every, NextHop::Nowhere)).into_iter().collect()
+        // A node may have a whole range, which then leads to its bridge.
+        let ranges = cidrs.pods().iter().filter(|range| !plain && **range != pods.subnet());
+        ranges.map(|range| (*range, NextHop::Nowhere)).collect()
     }
 
     /// Connects to these nodes. Returns the routes to their pods, and the first problem.
     async fn reach(
         &self,
         pods: PodAddresses,
+        cidrs: &ClusterCidrs,
         others: Vec<RemoteNode>,
     ) -> (BTreeMap<Subnet, NextHop>, Result<(), String>) {
         let (backend_data, mut outcome) = (self.data(), Ok(()));
         let usable = self.all.iter().filter(|backend| backend_data.contains_key(backend.name()));
         let mut usable: Vec<_> = usable.map(|backend| (backend, Vec::new())).collect();
-        let mut ways = self.default_routes(pods);
+        let mut ways = self.default_routes(pods, cidrs);
         for RemoteNode { node, mut backend_data } in others {
             let common = usable.iter_mut().find(|(it, _)| backend_data.contains_key(it.name()));
             if let Some((backend, nodes)) = common {
@@ -137,11 +160,18 @@ impl Backends {
     pub(super) async fn routes(
         &self,
         range: PodAddresses,
+        cidrs: &ClusterCidrs,
         nodes: &Snapshot,
     ) -> (BTreeMap<Subnet, NextHop>, Result<(), String>) {
         let nodes: Vec<Arc<Object>> = nodes.objects(&GroupKind::new("", "Node")).collect();
-        let others = spawn_blocking(move || others(&nodes, range, is_here)).await;
-        self.reach(range, others.unwrap_or_default()).await
+        let cluster = cidrs.clone();
+        let others = spawn_blocking(move || {
+            let here = PodNetwork::machine_addresses().unwrap_or_default();
+            others(&nodes, range, &cluster, |address| here.contains(&address))
+        });
+        let others = others.await.unwrap_or_default();
+        self.has_peers.store(!others.is_empty(), Ordering::Relaxed);
+        self.reach(range, cidrs, others).await
     }
 
     /// The annotations that tell other nodes how to reach this one.
@@ -158,6 +188,17 @@ pub(crate) fn backend_data_of(node: &Object) -> BTreeMap<String, String> {
     all.map(|(key, text)| (key.clone(), text.clone())).collect()
 }
 
+/// Whether a change concerns the routes to a node. Most are heartbeats, which do not.
+pub(super) fn changes_routes(change: &CacheChange) -> bool {
+    let differ = |old: &Object, new: &Object| {
+        let fields = ["/spec/podCIDR", "/status/addresses"];
+        fields.iter().any(|field| old.pointer(field) != new.pointer(field))
+            || backend_data_of(old) != backend_data_of(new)
+    };
+    change.kind == GroupKind::new("", "Node")
+        && change.old.as_ref().zip(change.new.as_ref()).is_none_or(|(old, new)| differ(old, new))
+}
+
 /// A node on another machine, with what it publishes about each of its backends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct RemoteNode {
@@ -165,13 +206,13 @@ struct RemoteNode {
     backend_data: BTreeMap<String, String>,
 }
 
-/// The nodes on other machines whose pod addresses belong to the same cluster as `range`.
+/// The nodes on other machines whose pod addresses belong to the cluster. This node has `range`.
 fn others(
     nodes: &[Arc<Object>],
     range: PodAddresses,
+    cluster: &ClusterCidrs,
     is_here: impl Fn(Ipv4Addr) -> bool,
 ) -> Vec<RemoteNode> {
-    let cluster = Subnet::new(range.subnet().first(), 16);
     let other = |node: &Arc<Object>| {
         let pods = node.pointer("/spec/podCIDR")?.as_str()?.parse::<PodAddresses>().ok()?;
         let addresses = node.pointer("/status/addresses")?.as_array()?;
@@ -182,7 +223,7 @@ fn others(
         // An object may be out of date: it shows a former address of this machine or that of a
         // clone, or it has got this node's former range. A route would cut off the pods here.
         let is_local = pods.subnet().overlaps(range.subnet()) || is_here(pods.host());
-        if !elsewhere || is_local || !cluster.overlaps(pods.subnet()) {
+        if !elsewhere || is_local || !cluster.is_pod(pods.subnet().first()) {
             return None;
         }
         let published = backend_data_of(node).into_iter();
@@ -204,7 +245,7 @@ fn others(
 mod tests {
     use super::*;
     use async_trait::async_trait;
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     fn node(name: &str, range: Value, address: &str, ways: &[&str]) -> Arc<Object> {
         let addresses = json!([{ "type": "Hostname", "address": name },
@@ -221,9 +262,13 @@ mod tests {
         "10.20.1.0/24".parse().unwrap()
     }
 
+    fn cidrs() -> ClusterCidrs {
+        ClusterCidrs::around(own().host())
+    }
+
     fn found(nodes: &[Arc<Object>]) -> Vec<RemoteNode> {
         let here = [Ipv4Addr::new(192, 168, 7, 1), Ipv4Addr::new(10, 20, 6, 1)];
-        others(nodes, own(), |address| here.contains(&address))
+        others(nodes, own(), &cidrs(), |address| here.contains(&address))
     }
 
     #[test]
@@ -277,7 +322,7 @@ mod tests {
         if let Err(reason) = backends.open(&this).await {
             return (Vec::new(), reason);
         }
-        let (ways, outcome) = backends.reach(own(), found(nodes)).await;
+        let (ways, outcome) = backends.reach(own(), &cidrs(), found(nodes)).await;
         let ways = ways.into_iter().map(|(to, way)| (to.first().octets()[2], way));
         (ways.collect(), outcome.err().unwrap_or_default())
     }

@@ -1,23 +1,34 @@
 //! The node's DNS server, with which its pods find Services.
 //!
-//! It listens at the first address of the node's range. A file in the agent's directory records
-//! that it exists, so that containers that start together with a restarted agent get the same DNS
-//! settings. If the node may not use the port, there is no server, and pods use the DNS settings of
-//! the machine.
+//! It answers on port 53 of the first address of the node's range. Where pods have their own
+//! networks, it listens on another port to which the kernel redirects queries, so that it does not
+//! conflict with a DNS server of the machine. Otherwise it needs port 53 itself; without that there
+//! is no server, and pods use the DNS settings of the machine.
+//!
+//! A file in the agent's directory records that the server exists, so that containers that start
+//! together with a restarted agent get the same DNS settings.
 
-use super::{NetworkManager, dns_checkpoint};
+use super::{NetworkManager, NetworkMode, dns_checkpoint};
 use crate::context::NodeContext;
 use crate::error::ignore_not_found;
+use crate::status::ContainerEvent;
 use quorate_dns::{DnsOptions, DnsServer, LiveZone};
+use quorate_pod_network::{DnsRedirect, PodNetwork};
+use quorate_seams::{Monotonic, spawn_blocking};
 use std::fs;
-use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, SocketAddr, SocketAddrV4};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The DNS port.
 const PORT: u16 = 53;
 /// Time between attempts to listen.
 const RETRY: Duration = Duration::from_secs(10);
+/// Time between checks of the redirection.
+const CHECK_PERIOD: Duration = Duration::from_secs(2);
+/// Time between two reports that there is no server; events expire.
+const REPORT_PERIOD: Duration = Duration::from_secs(300);
 /// This file exists while the node has a DNS server.
 const FILE: &str = "has-dns";
 
@@ -39,24 +50,113 @@ pub(crate) async fn serve(node: &NodeContext, network: &NetworkManager) {
     let zone = LiveZone::follow_syncing(node.cache.clone(), last_known);
     let mut range = network.range_changes();
     loop {
-        let address = SocketAddr::new(host(network), PORT);
-        let options = DnsOptions::default();
-        let bound = DnsServer::bind(address, zone.clone(), options, node.seams.clone()).await;
-        if let Err(error) = &bound {
-            tracing::info!(%address, %error, "cannot start the DNS server, pods cannot resolve the names of Services");
-        }
-        note(node, bound.is_ok());
-        if bound.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied) {
-            return;
-        }
+        let (address, mode) =
+            (SocketAddrV4::new(network.pod_addresses().host(), PORT), network.mode());
+        let mut server = NodeDns { node, zone: &zone, address, next_report: Monotonic::default() };
+        let serving = async {
+            match mode {
+                NetworkMode::Own(pods) => server.serve_redirected(pods).await,
+                _ => server.serve_directly().await,
+            }
+        };
         let moved = async {
             // The network manager holds the sender, so this never fails.
-            while host(network) == address.ip() && range.changed().await.is_ok() {}
+            while host(network) == *address.ip() && range.changed().await.is_ok() {}
         };
-        match bound {
-            Ok(_server) => moved.await,
-            Err(_) => node.seams.clock.sleep(RETRY).await,
+        tokio::select! {
+            biased;
+            () = moved => {}
+            () = serving => return,
         }
+    }
+}
+
+/// The DNS server at one address.
+struct NodeDns<'n> {
+    node: &'n NodeContext,
+    zone: &'n LiveZone,
+    /// Where pods send their queries.
+    address: SocketAddrV4,
+    next_report: Monotonic,
+}
+
+impl NodeDns<'_> {
+    /// Serves on port 53 itself. Returns if this process may not use that port.
+    async fn serve_directly(&mut self) {
+        loop {
+            match self.listen(PORT).await {
+                Ok(_server) => return std::future::pending().await,
+                Err(error) if error.kind() == ErrorKind::PermissionDenied => return,
+                Err(_) => self.node.seams.clock.sleep(RETRY).await,
+            }
+        }
+    }
+
+    /// Serves on another port, and on port 53 only while the kernel does not redirect that.
+    async fn serve_redirected(&mut self, pods: Arc<PodNetwork>) {
+        let clock = Arc::clone(&self.node.seams.clock);
+        let server = loop {
+            match self.listen(0).await {
+                Ok(server) => break server,
+                Err(_) => clock.sleep(RETRY).await,
+            }
+        };
+        let to = SocketAddrV4::new(*self.address.ip(), server.address().port());
+        let (mut redirect, mut direct, mut has_failed) = (None::<DnsRedirect>, None, false);
+        loop {
+            let (former, pods) = (redirect.take(), Arc::clone(&pods));
+            let keep = move || {
+                let kept = former.filter(DnsRedirect::is_in_force);
+                kept.map_or_else(|| DnsRedirect::open(pods.bridge(), to), Ok)
+            };
+            let kept = spawn_blocking(keep).await.transpose();
+            if let (Err(error), false) = (&kept, has_failed) {
+                tracing::warn!(%error, "cannot redirect DNS queries, listening on port 53, which other programs then cannot bind on all addresses");
+            }
+            redirect = kept.ok().flatten();
+            if redirect.is_none() && direct.is_none() {
+                direct = self.listen(PORT).await.ok();
+            } else if redirect.is_some() && has_failed {
+                direct = None;
+                note(self.node, true);
+            }
+            has_failed = redirect.is_none();
+            clock.sleep(if has_failed { RETRY } else { CHECK_PERIOD }).await;
+        }
+    }
+
+    /// Starts a server on a port, and records whether pods have one.
+    async fn listen(&mut self, port: u16) -> io::Result<DnsServer> {
+        let address = SocketAddr::from((*self.address.ip(), port));
+        let (options, seams) = (DnsOptions::default().public_port(PORT), self.node.seams.clone());
+        let bound = DnsServer::bind(address, self.zone.clone(), options, seams).await;
+        note(self.node, bound.is_ok());
+        match &bound {
+            Err(error) if error.kind() == ErrorKind::AddrInUse => self.report_taken(),
+            Err(error) => {
+                tracing::info!(%address, %error, "cannot start the DNS server, pods cannot resolve the names of Services");
+            }
+            Ok(_) => {}
+        }
+        bound
+    }
+
+    /// Says in the log, and in an event of the node, that another program has the port.
+    fn report_taken(&mut self) {
+        let now = self.node.seams.clock.now();
+        if now < self.next_report {
+            return;
+        }
+        self.next_report = now + REPORT_PERIOD;
+        let message = format!(
+            "Cannot listen on {}, so pods cannot resolve the names of Services: another program \
+             listens on this port. Make it listen on one address only (dnsmasq: bind-interfaces), \
+             and restart the pods",
+            self.address
+        );
+        tracing::warn!("{message}");
+        let event = ContainerEvent::warning("", "AddressUnavailable", message);
+        self.node.events.record_of_node(&self.node.options.node_name, event);
     }
 }
 

@@ -1,7 +1,8 @@
 //! Connects pods to the node's network, and maintains it. Routes to pods on other machines follow
 //! from the Node objects; see [`backends`](super::backends).
 
-use super::backends::Backends;
+use super::backends::{Backends, changes_routes};
+use super::firewall;
 use super::mode::NetworkMode;
 use super::policies::PolicyEnforcer;
 use crate::PodAddresses;
@@ -11,26 +12,33 @@ use crate::context::NodeContext;
 use crate::error::BoxError;
 use crate::pod_manager::{PodManager, Runs};
 use quorate_executor::SharedExecutor;
-use quorate_pod_network::{PodNetwork, Subnet};
+use quorate_network::DeclaredCidrs;
+use quorate_network::policy::is_complete;
+use quorate_pod_network::PodNetwork;
 use quorate_reconcile::{Changes, Snapshot, SyncingCache};
-use quorate_seams::spawn_blocking;
 use quorate_seams::sync::Mutex;
+use quorate_seams::{SharedClock, spawn_blocking};
 use quorate_types::{GroupKind, Uid};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpSocket;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 /// Interval for repairing what other programs have changed.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(30);
 
+/// A repair costs time for each node. While many nodes join, this pause after a change keeps that
+/// to a small share of a core, however large the cluster is.
+const PAUSE_PER_NODE: Duration = Duration::from_millis(1);
+
 /// The condition that says whether pods can reach the pods of all other machines.
-const REACHABILITY_CONDITION: &str = "PodsReachOtherNodes";
+pub(crate) const REACHABILITY_CONDITION: &str = "PodsReachOtherNodes";
 
 /// What a [`NetworkManager`] starts with.
 pub(crate) struct NetworkConfig {
     pub(crate) mode: NetworkMode,
+    pub(crate) cidrs: DeclaredCidrs,
     /// Pods get networks of their own whenever that is possible, also after a change of their
     /// addresses.
     pub(crate) own_networks: bool,
@@ -51,6 +59,8 @@ pub(crate) struct NetworkManager {
     pub(crate) backends: Backends,
     pub(crate) policies: Arc<PolicyEnforcer>,
     mode: watch::Sender<NetworkMode>,
+    /// The ranges of the cluster, as they were last known.
+    cidrs: Mutex<DeclaredCidrs>,
     own_networks: bool,
     /// Networks to be closed. Their ranges may belong to other nodes now, which need routes.
     former: Mutex<Vec<Arc<PodNetwork>>>,
@@ -63,13 +73,14 @@ impl NetworkManager {
         pods: Arc<PodManager>,
         config: NetworkConfig,
     ) -> Self {
-        let NetworkConfig { mode, own_networks, backends, policies, connected } = config;
+        let NetworkConfig { mode, cidrs, own_networks, backends, policies, connected } = config;
         let (mode, current) = watch::channel(mode);
         let policies = PolicyEnforcer::new(node.clone(), current, policies, connected);
         Self {
             addresses: Mutex::new(AddressPool::new(node.options.pod_addresses)),
             backends: Backends::new(backends, node.panics.clone()),
             policies: Arc::new(policies),
+            cidrs: Mutex::new(cidrs),
             former: Mutex::default(),
             range_changed: watch::Sender::default(),
             node,
@@ -101,12 +112,13 @@ impl NetworkManager {
         if !self.own_networks {
             return range;
         }
-        let (range, mode) = NetworkMode::open(range);
+        let declared = self.cidrs.lock().clone();
+        let (range, mode) = NetworkMode::open(range, &declared);
         let former = self.mode.send_replace(mode);
         let (old, new) = (self.pod_addresses().subnet(), range.subnet());
         if let NetworkMode::Own(former) = former
             && old != new
-            && Subnet::new(new.first(), 16).overlaps(old)
+            && declared.around(new).id() == former.cidrs().id()
         {
             self.former.lock().push(former);
         }
@@ -183,13 +195,20 @@ impl NetworkManager {
     }
 
     /// Subscribes to changes of the range of pod addresses.
-    pub(super) fn range_changes(&self) -> watch::Receiver<()> {
+    pub(crate) fn range_changes(&self) -> watch::Receiver<()> {
         self.range_changed.subscribe()
     }
 
     /// Maintains the network, and the routes to other machines according to the Node objects in
     /// this cache, until the future is dropped.
     pub(crate) async fn run(self: Arc<Self>, nodes: SyncingCache) {
+        let machine = Notify::new();
+        let watch = firewall::watch(&self.node.seams.clock, &machine);
+        tokio::join!(watch, self.maintain(nodes, &machine));
+    }
+
+    /// Repairs the network after each change of the nodes or the `machine`, and periodically.
+    async fn maintain(&self, nodes: SyncingCache, machine: &Notify) {
         let (mut range, mut reported) = (self.range_changes(), None);
         loop {
             let changes = nodes.get().map(|cache| cache.changes());
@@ -202,9 +221,10 @@ impl NetworkManager {
                 self.node.set_condition(REACHABILITY_CONDITION, outcome.clone());
             }
             reported = outcome;
+            firewall::report(&self.node, self).await;
             let changed = async {
                 match changes {
-                    Some(changes) => node_changed(changes).await,
+                    Some(changes) => node_changed(changes, &self.node.seams.clock).await,
                     None => drop(nodes.wait_for_sync().await),
                 }
             };
@@ -212,6 +232,7 @@ impl NetworkManager {
                 biased;
                 () = changed => {}
                 _ = range.changed() => {}
+                () = machine.notified() => {}
                 () = self.node.seams.clock.sleep(REPAIR_INTERVAL) => {}
             }
         }
@@ -222,24 +243,50 @@ impl NetworkManager {
     async fn repair(&self, nodes: Option<&Snapshot>) -> Result<(), BoxError> {
         let former = std::mem::take(&mut *self.former.lock());
         let NetworkMode::Own(network) = self.mode() else { return Ok(()) };
+        let extended = self.follow_cidrs(&network, nodes).await;
         let opened = self.open_backends().await;
-        let is_synced = nodes.is_some();
+        let (is_synced, pods, cidrs) = (nodes.is_some(), self.pod_addresses(), network.cidrs());
         let (mut ways, reached) = match nodes {
-            Some(nodes) => self.backends.routes(self.pod_addresses(), nodes).await,
-            None => (self.backends.default_routes(self.pod_addresses()), Ok(())),
+            Some(nodes) => self.backends.routes(pods, &cidrs, nodes).await,
+            None => (self.backends.default_routes(pods, &cidrs), Ok(())),
         };
+        let dir = self.node.options.dir.clone();
         let kept = spawn_blocking(move || {
+            super::record::save(&dir, &network);
             let closed = former.iter().try_for_each(|former| former.close());
-            network.keep()?;
+            let kept = network.keep();
             if !is_synced {
                 ways.extend(network.routes()?);
             }
-            network.set_routes(&ways).and(closed)
+            kept.and(network.set_routes(&ways)).and(closed)
         });
         let kept = kept.await.unwrap_or(Ok(()));
         opened?;
+        extended?;
         kept?;
         Ok(reached?)
+    }
+
+    /// Gives the network the ranges that the cluster has now.
+    async fn follow_cidrs(
+        &self,
+        network: &Arc<PodNetwork>,
+        known: Option<&Snapshot>,
+    ) -> Result<(), BoxError> {
+        if let Some(known) = known.filter(|known| is_complete(known)) {
+            *self.cidrs.lock() = DeclaredCidrs::read(known);
+        }
+        let (wanted, former) = (self.cidrs.lock().around(network.pods()), network.cidrs());
+        if wanted == former {
+            return Ok(());
+        }
+        let changed = Arc::clone(network);
+        let set = spawn_blocking(move || changed.set_cidrs(&wanted)).await;
+        if network.cidrs().services() != former.services() {
+            // The rules of restricted pods name the ranges of Services.
+            self.policies.renew();
+        }
+        Ok(set.unwrap_or(Ok(()))?)
     }
 
     /// Removes the node's network unless pods still need it. Pods of an earlier agent have an
@@ -256,12 +303,13 @@ impl NetworkManager {
     }
 }
 
-/// Waits until a Node object changes; for ever if the cache has ended.
-async fn node_changed(mut changes: Changes) {
-    let kind = GroupKind::new("", "Node");
+/// Waits until the cluster's ranges change, or a Node object in a way that concerns routes; for ever if the cache has
+/// ended.
+async fn node_changed(mut changes: Changes, clock: &SharedClock) {
     while let Some(update) = changes.next().await {
-        if update.changes.iter().any(|change| change.kind == kind) {
-            return;
+        if update.changes.iter().any(|it| changes_routes(it) || DeclaredCidrs::concerns(it)) {
+            let nodes = changes.seen().objects(&GroupKind::new("", "Node")).count();
+            return clock.sleep(PAUSE_PER_NODE * u32::try_from(nodes).unwrap_or(u32::MAX)).await;
         }
     }
     std::future::pending::<()>().await;

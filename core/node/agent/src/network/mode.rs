@@ -1,9 +1,9 @@
 //! Whether pods have network namespaces of their own, or share the node's network.
 
 use crate::PodAddresses;
-use quorate_network::{ClusterRange, RangeRegistry};
-use quorate_pod_network::{Error, PodNetwork, Subnet};
-use std::net::{Ipv4Addr, UdpSocket};
+use quorate_network::{ClusterRange, DeclaredCidrs, RangeRegistry};
+use quorate_pod_network::{ClusterCidrs, Error, PodNetwork};
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 /// How pods are connected.
@@ -20,12 +20,13 @@ pub(crate) enum NetworkMode {
 impl NetworkMode {
     /// Opens the best network that this machine allows for pods with these addresses. Returns it
     /// with the addresses that the pods get. Blocks briefly.
-    pub(crate) fn open(range: PodAddresses) -> (PodAddresses, Self) {
+    pub(crate) fn open(range: PodAddresses, declared: &DeclaredCidrs) -> (PodAddresses, Self) {
         if range.is_loopback() {
             return (range, Self::Shared);
         }
-        remove_abandoned(range);
-        match PodNetwork::open(range.subnet()) {
+        let cidrs = declared.around(range.subnet());
+        remove_abandoned(&cidrs);
+        match PodNetwork::open_in(range.subnet(), &cidrs) {
             Ok(network) => {
                 if let Some(reason) = network.egress_error() {
                     tracing::warn!(reason, "pods cannot reach addresses outside the cluster");
@@ -44,8 +45,7 @@ impl NetworkMode {
 }
 
 /// Removes the networks of clusters that no longer exist on this machine. Failures are harmless.
-fn remove_abandoned(own: PodAddresses) {
-    let own = Subnet::new(own.subnet().first(), 16);
+fn remove_abandoned(own: &ClusterCidrs) {
     let registry = RangeRegistry::shared();
     let is_owned = |first: Ipv4Addr| {
         own.contains(first)
@@ -57,6 +57,6 @@ fn remove_abandoned(own: PodAddresses) {
 }
 
 /// Whether an address belongs to this machine.
-pub(super) fn is_here(address: Ipv4Addr) -> bool {
-    UdpSocket::bind((address, 0)).is_ok()
+fn is_here(address: Ipv4Addr) -> bool {
+    quorate_network::is_local(address.into())
 }

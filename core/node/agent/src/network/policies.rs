@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 /// Wait before a failed update of rules is repeated.
 const RETRY: Duration = Duration::from_secs(1);
@@ -39,6 +39,7 @@ pub(crate) struct PolicyEnforcer {
     policies: Option<SyncingCache>,
     /// The rules of connected pods; `None` while they are unknown.
     rules: Mutex<BTreeMap<Uid, Option<Restrictions>>>,
+    renewed: Notify,
 }
 
 impl PolicyEnforcer {
@@ -49,7 +50,15 @@ impl PolicyEnforcer {
         connected: Vec<Uid>,
     ) -> Self {
         let rules = Mutex::new(connected.into_iter().map(|pod| (pod, None)).collect());
-        Self { node, mode, policies, rules }
+        Self { node, mode, policies, rules, renewed: Notify::new() }
+    }
+
+    /// Sets the rules of all restricted pods again.
+    pub(super) fn renew(&self) {
+        for rules in self.rules.lock().values_mut() {
+            rules.take_if(|rules| *rules != Restrictions::default());
+        }
+        self.renewed.notify_one();
     }
 
     /// Whether a pod is connected and has rules other than these.
@@ -141,6 +150,7 @@ impl PolicyEnforcer {
             tokio::select! {
                 biased;
                 () = policies.changed() => {}
+                () = self.renewed.notified() => {}
                 () = clock.sleep(RETRY), if !settled => {}
             }
         }

@@ -5,7 +5,8 @@ use super::throttle::LogThrottle;
 use crate::capacity::Amounts;
 use crate::context::NodeContext;
 use crate::images::ImageManager;
-use crate::network::{NetworkManager, backend_data_of};
+use crate::network::check::{self, NetworkCheck, Report};
+use crate::network::{NetworkManager, REACHABILITY_CONDITION, backend_data_of};
 use crate::status::ContainerEvent;
 use crate::time::time;
 use crate::volumes::Drivers;
@@ -44,6 +45,7 @@ pub(crate) struct Pressure {
 pub(crate) struct NodeStatusManager {
     node: Arc<NodeContext>,
     network: Arc<NetworkManager>,
+    pub(crate) network_check: Arc<NetworkCheck>,
     drivers: Arc<Drivers>,
     images: Arc<ImageManager>,
     /// Whether the control plane assigns the range of pod addresses.
@@ -65,6 +67,7 @@ impl NodeStatusManager {
     ) -> Self {
         let (pressure, amounts, is_registered, duplicate_warning) = Default::default();
         Self {
+            network_check: Arc::new(NetworkCheck::new(node.clone(), network.clone())),
             node,
             network,
             drivers,
@@ -183,6 +186,7 @@ impl NodeStatusManager {
             || endpoint_of(&object) != Some(self.endpoint())
             || !self.node.options.annotations.iter().all(is_annotated)
             || backend_data_of(&object) != self.network.backends.annotations()
+            || !self.network_check.is_shown(&object)
             || !self.drivers.are_shown(&object.metadata)
             || !self.images.are_shown(&object)
             || !self.amounts.are_shown(&self.node, &object)
@@ -196,6 +200,7 @@ impl NodeStatusManager {
         backend_data_of(&current)
             .keys()
             .for_each(|key| drop(object.metadata.annotations.remove(key)));
+        object.metadata.annotations.remove(policy::CHECK_ADDRESS);
         object.metadata.annotations.extend(self.annotations());
         self.amounts.annotate(&self.node, &mut object);
         if object == current { Ok(current) } else { self.node.objects.update(object).await }
@@ -204,7 +209,9 @@ impl NodeStatusManager {
     fn annotations(&self) -> BTreeMap<String, String> {
         let of_drivers = self.drivers.annotations();
         let all = self.node.options.annotations.clone().into_iter().chain(of_drivers);
-        all.chain(self.network.backends.annotations()).collect()
+        let check = self.network_check.address();
+        let check = check.map(|it| (policy::CHECK_ADDRESS.to_owned(), it.to_string()));
+        all.chain(self.network.backends.annotations()).chain(check).collect()
     }
 
     fn labels(&self) -> BTreeMap<String, String> {
@@ -276,6 +283,14 @@ impl NodeStatusManager {
     fn conditions(&self, readiness: Readiness, before: &NodeStatus) -> Vec<NodeCondition> {
         let now = time(self.node.seams.clock.wall().as_millis());
         let mut conditions = before.conditions.clone().unwrap_or_default();
+        if !self.network_check.is_on() {
+            // The result of an earlier check would keep pods away for ever.
+            conditions.retain(|it| {
+                !it.reason.as_deref().is_some_and(|reason| {
+                    it.type_ == check::CONDITION && Report::has_reason(reason)
+                })
+            });
+        }
         for own in self.agent_conditions(readiness) {
             let at = conditions.iter().position(|known| known.type_ == own.type_);
             // The transition time only changes with the status, not with reason and message.
@@ -336,7 +351,14 @@ impl NodeStatusManager {
         all.extend(
             self.network.policies.condition().map(|condition| new(policy::CONDITION, condition)),
         );
-        all.extend(self.node.conditions.lock().iter().map(|(type_, fault)| {
+        let mut tasks = self.node.conditions.lock().clone();
+        if let Some(report) = self.network_check.report() {
+            all.push(new(check::CONDITION, report.condition()));
+            // A route that cannot be made is the more exact cause.
+            let reach = tasks.entry(REACHABILITY_CONDITION).or_default();
+            *reach = reach.take().or(report.unreachable);
+        }
+        all.extend(tasks.iter().map(|(type_, fault)| {
             let (status, reason) = done(fault);
             new(*type_, (status, reason, fault.as_deref().unwrap_or("no problem found")))
         }));

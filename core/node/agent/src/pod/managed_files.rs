@@ -101,7 +101,9 @@ impl Run<'_> {
     /// The contents of the pod's `/etc/hosts` and `/etc/resolv.conf`; `None` where the machine's
     /// own file is sufficient.
     fn names(&self) -> [Option<String>; 2] {
-        let machine = |path: &str| fs::read_to_string(path).unwrap_or_default();
+        // Comments may be in any encoding.
+        let machine =
+            |path: &str| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
         let hosts = hosts(self.pod, self.host, || machine(HOSTS));
         let settings = || ResolvConf::parse(&machine(RESOLV_CONF));
         let settings = of_pod(self.pod, self.nameserver, self.has_own_network, settings);

@@ -44,6 +44,7 @@ mod ports;
 mod probe_grace;
 mod probe_manager;
 mod pull;
+mod relabel;
 mod resize;
 mod resources;
 mod security;

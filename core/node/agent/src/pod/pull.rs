@@ -4,7 +4,12 @@ use crate::env::Sources;
 use quorate_executor::{Login, Pull, PullPolicy};
 use quorate_kinds::k8s_openapi::ByteString;
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, PodSpec};
+use quorate_resources::manifest;
+use quorate_seams::disk::{self, Disk};
 use serde_json::{Map, Value};
+use std::env;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
 
 /// The keys in Secrets of the types `kubernetes.io/dockerconfigjson` and `kubernetes.io/dockercfg`.
 /// In the first type, the credentials are under `auths`.
@@ -21,11 +26,49 @@ pub(super) fn pull(spec: &PodSpec, container: &Container, sources: &impl Sources
     };
     let secrets = spec.image_pull_secrets.iter().flatten();
     let logins = secrets.filter_map(|secret| sources.secret(&secret.name)).flat_map(|data| {
-        let parsed = |key| serde_json::from_slice::<Value>(data.get(key)?).ok();
+        let parsed = |key: &str| parse(data.get(key)?.clone()).ok();
         let config = parsed(CONFIG).and_then(|config| config.get("auths").cloned());
         config.or_else(|| parsed(OLD_CONFIG)).map(|auths| logins(&auths)).unwrap_or_default()
     });
     Pull { policy, logins: logins.collect() }
+}
+
+/// The credentials of the node itself, which come after those of a pod, as with a kubelet: from `config.json` in the
+/// node's directory, then from the file that `docker login` writes. They are read for each pull.
+pub(super) fn node_logins(disk: &dyn Disk, node_dir: &Path) -> Vec<Login> {
+    let chosen = env::var_os("DOCKER_CONFIG").filter(|dir| !dir.is_empty()).map(PathBuf::from);
+    let of_user = chosen.or_else(|| Some(env::home_dir()?.join(".docker")));
+    let dirs = [node_dir].into_iter().chain(of_user.as_deref());
+    dirs.flat_map(|dir| logins_in(disk, &dir.join("config.json"))).collect()
+}
+
+fn logins_in(disk: &dyn Disk, file: &Path) -> Vec<Login> {
+    let (path, read) = (file.display(), disk::read(disk, file));
+    let config = match read {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Vec::new(),
+        Ok(bytes) if bytes.trim_ascii().is_empty() => return Vec::new(),
+        read => read.map_err(|error| error.to_string()).and_then(parse),
+    };
+    let config = config.unwrap_or_else(|error| {
+        tracing::warn!(%path, error, "cannot read the node's logins: pulling without them");
+        Value::Null
+    });
+    let found = logins(&config["auths"]);
+    let has_helper = config["credsStore"].is_string() || config["credHelpers"].is_object();
+    if has_helper && config["auths"].as_object().is_some_and(|all| all.len() > found.len()) {
+        tracing::warn!(
+            %path,
+            "logins that a credential helper keeps are not used: remove credsStore and credHelpers from the file and \
+             run `docker login` again, or give the pod a pull secret"
+        );
+    }
+    found
+}
+
+/// Parses JSON, also with a byte order mark or in UTF-16.
+fn parse(bytes: Vec<u8>) -> Result<Value, String> {
+    let text = manifest::text("config.json", bytes).map_err(|error| error.to_string())?;
+    serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| error.to_string())
 }
 
 /// Parses `{registry: {username, password}}` or `{registry: {auth}}`, where `auth` is
@@ -91,6 +134,21 @@ mod tests {
         };
         let found = asked(&["none", "new", "odd", "old"], Value::Null);
         assert_eq!(found.logins, [login("a", "p:q"), login("c", "p")]);
+    }
+
+    #[test]
+    fn the_logins_of_a_node_are_read_as_docker_and_editors_write_them() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = "{\r\n\t\"auths\": {\"a.test\": {\"auth\": \"dTpw\"}, \"b.test\": {}}}";
+        let marked = format!("\u{feff}{config}");
+        let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let forms = [(config.as_bytes(), 1), (marked.as_bytes(), 1), (&utf16[..], 1)];
+        for (bytes, count) in forms.into_iter().chain([(&b""[..], 0), (&b"{"[..], 0)]) {
+            std::fs::write(dir.path().join("config.json"), bytes).unwrap();
+            let found = node_logins(&quorate_seams::OsDisk, dir.path());
+            let found = found.iter().filter(|login| login.registry.ends_with(".test"));
+            assert_eq!(found.filter(|login| login.password == "p").count(), count);
+        }
     }
 
     #[test]

@@ -14,7 +14,8 @@ use super::isolation::{ipc_namespace, pid_namespace, propagation};
 use super::plan::enforceable;
 use super::pod_volumes::PodVolumes;
 use super::ports::warn_if_port_taken;
-use super::pull::pull;
+use super::pull::{node_logins, pull};
+use super::relabel::relabel;
 use super::resources::{cpu_request, limits_in, oom_score};
 use super::security::security;
 use super::span;
@@ -173,7 +174,8 @@ impl ContainerStart {
             log_path: self.node.log_path(&self.task),
             pod_dir: self.node.pod_dir(&self.task.pod),
         };
-        let pull = pull(spec, container, &sources);
+        let mut pull = pull(spec, container, &sources);
+        pull.logins.extend(node_logins(&*self.node.seams.disk, &options.dir));
         let cancel = self.cancel.clone();
         self.volumes.sync(&self.pod, self.pod_ip, cancel).instrument(span::volumes()).await?;
         task.mounts = self.volumes.mounts(&self.pod, container, &task.env).await?;
@@ -198,6 +200,7 @@ impl ContainerStart {
             task.mounts.extend(own.mounts);
             extras.termination_log = own.termination_log;
         }
+        extras.relabel = relabel(spec, container, &task, &options.dir);
         Ok(TaskRequest { spec: task, extras, pull })
     }
 

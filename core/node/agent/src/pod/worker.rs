@@ -317,13 +317,14 @@ impl PodWorker {
         }
     }
 
-    /// Set if the containers have to stop for now, because the pod's address belongs to a former
-    /// range: the grace period.
+    /// Set if the containers have to stop for now, because the machine reboots or the pod's address
+    /// belongs to a former range: the grace period.
     pub(super) fn stop_within(&self) -> Option<Duration> {
         let is_fenced = bug("agent-stops-pods-without-servers")
             && self.node.status.borrow().lease == crate::LeaseState::Lost;
         let stops = self.has_former_address() || is_fenced;
-        stops.then(|| Duration::from_secs(self.history.record.grace_seconds))
+        let suspension = self.managers.pods.suspension(&self.history.record.uid);
+        suspension.or_else(|| stops.then(|| Duration::from_secs(self.history.record.grace_seconds)))
     }
 
     /// Decides what to do and writes the record to the journal. If writing fails, returns only what
@@ -408,8 +409,11 @@ impl PodWorker {
 
     /// Publishes the pod's runs for logs, exec and metrics.
     fn list_runs(&self) {
-        let evicted = self.history.record.eviction.is_some() && self.statuses.none_alive();
-        let over = evicted || is_over(&self.desired.plan, &self.history);
+        let record = &self.history.record;
+        let ends =
+            record.eviction.is_some() || self.managers.pods.suspension(&record.uid).is_some();
+        let over =
+            (ends && self.statuses.none_alive()) || is_over(&self.desired.plan, &self.history);
         self.managers.pods.list_runs(&self.history.record, over);
     }
 

@@ -15,6 +15,7 @@ use quorate_types::{GroupKind, ObjectKey, Uid};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The runs of one pod, for logs, exec and metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +27,7 @@ pub(crate) struct Runs {
     pub(crate) attempts: BTreeMap<String, u32>,
     /// The pod's own address; `None` if it uses the node's.
     pub(crate) address: Option<IpAddr>,
-    /// No container is running, and none will be started again.
+    /// No container is running, and this agent will start none again.
     pub(crate) over: bool,
 }
 
@@ -39,18 +40,21 @@ pub(crate) struct PodManager {
     runs: Mutex<BTreeMap<Uid, Runs>>,
     /// Pods that are being evicted.
     evictions: Mutex<BTreeMap<Uid, Eviction>>,
+    /// Pods that stop until the next agent starts, with their grace periods.
+    suspensions: Mutex<BTreeMap<Uid, Duration>>,
 }
 
 impl PodManager {
     pub(crate) fn new(node: Arc<NodeContext>) -> Self {
-        let (signals, runs, evictions) = Default::default();
-        Self { node, signals, runs, evictions }
+        let (signals, runs, evictions, suspensions) = Default::default();
+        Self { node, signals, runs, evictions, suspensions }
     }
 
     pub(crate) fn forget(&self, pod: &Uid) {
         self.signals.lock().remove(pod);
         self.runs.lock().remove(pod);
         self.evictions.lock().remove(pod);
+        self.suspensions.lock().remove(pod);
     }
 
     pub(crate) fn count(&self) -> usize {
@@ -109,6 +113,17 @@ impl PodManager {
     /// The reason and the grace period of a pod's eviction, if it is being evicted.
     pub(crate) fn eviction(&self, pod: &Uid) -> Option<Eviction> {
         self.evictions.lock().get(pod).cloned()
+    }
+
+    /// Stops a pod's containers within a grace period. The next agent restarts them.
+    pub(crate) fn suspend(&self, pod: &Uid, grace: Duration) {
+        self.suspensions.lock().insert(pod.clone(), grace);
+        self.notify(pod);
+    }
+
+    /// The grace period of a pod's suspension, if it is suspended.
+    pub(crate) fn suspension(&self, pod: &Uid) -> Option<Duration> {
+        self.suspensions.lock().get(pod).copied()
     }
 
     /// Notifies a pod's worker that sources of its volumes may have changed.

@@ -15,7 +15,7 @@ mod grpc;
 mod read;
 mod runner;
 mod state;
-mod tls;
+pub(crate) mod tls;
 
 pub(crate) use check::execute;
 pub use check::{Subject, check};

@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
 /// Starts TLS on a connection. `protocol` is the ALPN name of the application protocol.
-pub(super) async fn wrap(
+pub(crate) async fn wrap(
     stream: TcpStream,
     host: Option<&str>,
     ip: IpAddr,

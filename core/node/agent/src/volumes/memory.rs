@@ -35,7 +35,12 @@ pub(super) fn mount_at(volume: &Path, bytes: u64) -> io::Result<()> {
 /// Unmounts the in-memory volumes of a pod, and what its containers have mounted into its volumes
 /// with bidirectional propagation. Removing the directories would otherwise delete the files there.
 pub(crate) fn unmount_all(pod_dir: &Path) -> io::Result<()> {
-    let Ok(volumes) = pod_dir.join("volumes").canonicalize() else { return Ok(()) };
+    unmount_below(&pod_dir.join("volumes"))
+}
+
+/// Unmounts everything below a directory, which may be missing.
+pub(crate) fn unmount_below(dir: &Path) -> io::Result<()> {
+    let Ok(volumes) = dir.canonicalize() else { return Ok(()) };
     let table = MountTable::read()?;
     if table.below(&volumes).is_empty() {
         return Ok(());

@@ -27,6 +27,7 @@ mod token_renewal;
 pub(crate) use api_access::{MOUNT_PATH as API_ACCESS, api_access, without_api_access};
 pub(crate) use drivers::Drivers;
 pub(crate) use manager::VolumeManager;
+pub(crate) use memory::unmount_below;
 pub(crate) use mount::mounts;
 pub(crate) use read::unsupported;
 pub(crate) use token_renewal::renew_tokens;

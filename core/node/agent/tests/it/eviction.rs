@@ -1,6 +1,6 @@
 //! Pods that the node stops on its own: under resource pressure, and at shutdown.
 
-use crate::world::{World, condition, task};
+use crate::world::{NODE, World, condition, task};
 use quorate_agent::StopMode;
 use quorate_executor::{Observed, Stop, Usage};
 use quorate_seams::spawn;
@@ -160,7 +160,8 @@ struct SmallDisk(tempfile::TempDir);
 impl SmallDisk {
     fn new() -> Option<Self> {
         let dir = tempfile::tempdir().unwrap();
-        let mounted = mount("it", dir.path(), "tmpfs", MountFlags::empty(), c"size=64m");
+        let mounted =
+            mount("it", dir.path(), "tmpfs", MountFlags::empty(), c"size=64m,nr_inodes=2000");
         require(Need::Privilege("CAP_SYS_ADMIN, for mounts"), mounted).map(|()| Self(dir))
     }
 }
@@ -192,4 +193,108 @@ async fn disk_pressure_evicts_the_largest_writer() {
     assert!(why.contains("low on resource: ephemeral-storage"), "{why}");
     world.pass(Duration::from_secs(60)).await;
     assert!(runs(&world, "modest"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lack_of_inodes_evicts_the_pod_with_most_files() {
+    let world = World::new().await;
+    let Some(disk) = SmallDisk::new() else { return };
+    let mut options = world.options();
+    options.dir = disk.0.path().to_owned();
+    let _agent = world.agent_with(options).await;
+    let containers = json!([{"name": "main", "image": "app"}]);
+    let spec = json!({"containers": containers, "volumes": [{"name": "data", "emptyDir": {}}]});
+    let (greedy, _) = (world.pod("greedy", spec.clone()).await, world.pod("modest", spec).await);
+    world.running("greedy").await;
+    world.running("modest").await;
+    let volume = world.executor.state().specs[&task(&greedy, 0)].pod_dir.join("volumes/data");
+    for file in 0..rustix::fs::statvfs(&volume).unwrap().f_favail - 50 {
+        std::fs::write(volume.join(file.to_string()), "").unwrap();
+    }
+    let why = world.passing(world.evicted("greedy")).await.message.unwrap();
+    assert!(why.contains("low on resource: inodes. Threshold quantity: 100,"), "{why}");
+    world.passing(world.node_condition("DiskPressure", "True")).await;
+    world.pass(Duration::from_secs(60)).await;
+    assert!(runs(&world, "modest"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_full_image_filesystem_loses_unused_images_and_then_the_largest_layer() {
+    let (world, _agent) = World::with_agent().await;
+    let Some(disk) = SmallDisk::new() else { return };
+    let (greedy, _) = (world.simple_pod("greedy").await, world.simple_pod("modest").await);
+    world.running("greedy").await;
+    world.running("modest").await;
+    let file = disk.0.path().join("file");
+    std::fs::write(&file, vec![1; 60 << 20]).unwrap();
+    {
+        let mut executor = world.executor.state();
+        executor.written.insert(task(&greedy, 0), 60 << 20);
+        executor.unused_images.push(file.clone());
+        executor.image_filesystem = Some(disk.0.path().to_owned());
+    }
+    world.passing(world.eventually("the image is removed", || !file.exists())).await;
+    world.passing(world.node_condition("DiskPressure", "True")).await;
+    world.pass(Duration::from_secs(30)).await;
+    assert!(runs(&world, "greedy"), "removing the image was enough");
+    std::fs::write(&file, vec![1; 60 << 20]).unwrap();
+    let why = world.passing(world.evicted("greedy")).await.message.unwrap();
+    assert!(why.contains("low on resource: ephemeral-storage"), "{why}");
+    world.pass(Duration::from_secs(60)).await;
+    assert!(runs(&world, "modest"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lack_of_process_ids_evicts_only_a_pod_that_has_many() {
+    let (world, _agent) = World::with_agent().await;
+    for (name, pids) in [("greedy", 9000), ("modest", 3)] {
+        let pod = world.simple_pod(name).await;
+        world.running(name).await;
+        world.executor.state().usage.insert(pod, Usage { cpu_us: 1, memory_bytes: 1, pids });
+    }
+    world.threads(9900);
+    let why = world.passing(world.evicted("greedy")).await.message.unwrap();
+    assert!(
+        why.contains("low on resource: pids. Threshold quantity: 500, available: 100."),
+        "{why}"
+    );
+    world.passing(world.node_condition("PIDPressure", "True")).await;
+    world.pass(Duration::from_secs(60)).await;
+    assert!(runs(&world, "modest"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reboot_terminates_only_pods_that_a_controller_replaces() {
+    let (world, agent) = World::with_agent().await;
+    let containers = json!([{"name": "main", "image": "app"}]);
+    let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "1", "controller": true});
+    let metadata = json!({"name": "web", "namespace": "shop", "ownerReferences": [owner]});
+    let spec = json!({"nodeName": NODE, "containers": containers});
+    let web = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
+    let web = world.create(web).await.metadata.uid.unwrap();
+    let bare =
+        world.pod("bare", json!({"containers": containers, "restartPolicy": "OnFailure"})).await;
+    let dns = world.pod("dns", json!({"containers": containers, "priority": 2_000_000_000})).await;
+    for name in ["web", "bare", "dns"] {
+        world.running(name).await;
+    }
+    world.executor.state().stubborn = true;
+    let (grace, critical_grace) = (Duration::from_secs(20), Duration::from_secs(10));
+    let stopping =
+        spawn(async move { agent.stop(StopMode::Reboot { grace, critical_grace }).await });
+    let asked = |pod| world.executor.state().stops.get(&task(pod, 0)).copied();
+    world.eventually("ordinary pods are asked", || asked(&web).and(asked(&bare)).is_some()).await;
+    world.executor.exit(&task(&web, 0), Some(0), None);
+    world.pass(Duration::from_secs(1)).await;
+    assert_eq!((asked(&bare), asked(&dns)), (Some(Stop::Graceful { grace }), None));
+    world.executor.exit(&task(&bare, 0), Some(0), None);
+    world.passing(world.eventually("the critical one is asked", || asked(&dns).is_some())).await;
+    world.executor.exit(&task(&dns, 0), Some(0), None);
+    world.passing(stopping.join()).await.unwrap().unwrap();
+    assert_eq!(world.executor.state().starts.len(), 3, "nothing has started again");
+    let _agent = world.agent().await;
+    for name in ["bare", "dns"] {
+        world.passing(world.restarted(name, 1)).await;
+    }
+    assert_eq!(world.in_phase("web", "Failed").await.reason.as_deref(), Some("Terminated"));
 }

@@ -97,6 +97,13 @@ impl World {
         std::fs::write(dir.join("boot_id"), id).unwrap();
     }
 
+    /// Sets the number of threads on a machine that can have 10,000.
+    pub(crate) fn threads(&self, count: u32) {
+        std::fs::create_dir_all(self.kernel.path().join("sys/kernel")).unwrap();
+        std::fs::write(self.kernel.path().join("sys/kernel/pid_max"), "10000").unwrap();
+        std::fs::write(self.kernel.path().join("loadavg"), format!("0 0 0 1/{count} 7")).unwrap();
+    }
+
     /// Sets the available memory of the node.
     pub(crate) fn available(&self, kibibytes: u64) {
         let text = format!("MemTotal: 8000000 kB\nMemAvailable:   {kibibytes} kB\n");

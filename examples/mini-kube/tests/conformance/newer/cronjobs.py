@@ -1,7 +1,5 @@
 """CronJobs that are due each minute, and whose Jobs do not end."""
 
-import time
-
 from harness.api import Object
 from harness.case import Case, pod
 from harness.waiting import check, equal, eventually
@@ -31,7 +29,8 @@ def policy(case: Case, name: str) -> None:
     # The name of a Job ends with the minute for which it was due.
     first = min(jobs.names("of=clock")).replace("clock", "subject")
     eventually(lambda: check(len(jobs.names("of=clock")) >= 2, "a second Job"))
-    time.sleep(5)  # for a Job that must not come
+    # The controller has then been through the minute, so a Job that must not come would be there.
+    eventually(lambda: check(len(cronjobs.get("clock")["status"]["active"]) >= 2, "its status"))
 
     def settled() -> None:
         names = jobs.names("of=subject")

@@ -47,7 +47,7 @@ class Cluster:
             self._wait_for_first_start(server)
         data = self.servers[0].machine.view(self.servers[0].data)
         shutil.copy(data / "join-token", self._token)
-        tls = self._admin_tls(data / "kubeconfig")
+        tls = admin_tls(data / "kubeconfig", self.dir)
         self.api = Client([server.address for server in self.servers], tls)
         for agent in self.agents:
             agent.start()
@@ -130,25 +130,27 @@ class Cluster:
         if not server.is_running():
             raise CheckError(f"server {server.name} has ended: {server.last_message()}")
 
-    def _admin_tls(self, kubeconfig: Path) -> ssl.SSLContext:
-        config = json.loads(kubeconfig.read_text())
-        fields: Object = {**config["clusters"][0]["cluster"], **config["users"][0]["user"]}
-
-        def pem(field: str) -> str:
-            return base64.b64decode(fields[f"{field}-data"]).decode()
-
-        identity = self.dir / "admin.pem"
-        identity.write_text(pem("client-certificate") + pem("client-key"))
-        tls = ssl.create_default_context(cadata=pem("certificate-authority"))
-        tls.load_cert_chain(identity)
-        return tls
-
     def _find_leader(self) -> Daemon | None:
         for asked in filter(self.is_ready, self.servers):
             for row in asked.admin("member", "list").output.splitlines():
                 if "leader" in row.split():
                     return next(one for one in self.servers if f"{one.address}:" in row)
         return None
+
+
+def admin_tls(kubeconfig: Path, directory: Path) -> ssl.SSLContext:
+    """For the administrator of a kubeconfig, whose key it writes into `directory`."""
+    config = json.loads(kubeconfig.read_text())
+    fields: Object = {**config["clusters"][0]["cluster"], **config["users"][0]["user"]}
+
+    def pem(field: str) -> str:
+        return base64.b64decode(fields[f"{field}-data"]).decode()
+
+    identity = directory / "admin.pem"
+    identity.write_text(pem("client-certificate") + pem("client-key"))
+    tls = ssl.create_default_context(cadata=pem("certificate-authority"))
+    tls.load_cert_chain(identity)
+    return tls
 
 
 def _new_certificate(stem: Path, name: str, *options: str) -> None:

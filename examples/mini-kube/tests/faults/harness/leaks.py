@@ -24,15 +24,17 @@ def _leaks(agent: Daemon, addresses: Set[str]) -> dict[str, Sequence[object]]:
     commands = [process.command for process in machine.processes().values()]
     network = "\n".join(machine.run(*command.split()).output for command in NETWORK_STATE)
     mounts = machine.view("/proc/1/mounts").read_text().splitlines()
+    # An agent has one namespace of its own, at the address .254, from which it checks the network.
+    ports = re.findall(r"^\d+: (\S+):.* master quorate", network, re.MULTILINE)
     return {
         "processes": [command for command in commands if command[1:2] != ["agent"]],
-        "interfaces": re.findall(r"^\d+: (\S+):.* master quorate", network, re.MULTILINE),
+        "interfaces": [port for port in ports if not port.split("@")[0].endswith("fe")],
         "addresses in rules or routes": sorted(
             set(re.findall(r"\d+\.\d+\.\d+\.\d+", network)) & addresses
         ),
         "namespaces": [
             file.name for file in agent.open_files() if "/net:[" in os.path.realpath(file)
-        ],
+        ][1:],
         "mounts": [mount.split()[1] for mount in mounts if f"{agent.data}/" in mount],
         "cgroups": [group.name for group in machine.cgroup.glob("*/*/")],
         # Unlike `rglob`, `os.walk` allows the agent to remove a directory in the meantime.

@@ -61,6 +61,9 @@ impl NodeAuthorizer {
         if let Some(object) = named(action) {
             return self.needs(node, &object).await;
         }
+        if matches!(&action.target, Target::Path(path) if path == "/quorate/network/nodes") {
+            return Ok(action.verb == "get" && self.reaches_others(node).await?);
+        }
         let Target::Resource(target) = &action.target else { return Ok(false) };
         let (verb, part) = (action.verb.as_str(), target.subresource.as_str());
         match (target.group.as_str(), target.resource.as_str(), part) {

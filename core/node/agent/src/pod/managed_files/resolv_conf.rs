@@ -3,7 +3,7 @@
 
 use quorate_dns::{DOMAIN, ResolvConf};
 use quorate_kinds::k8s_openapi::api::core::v1::{Pod, PodDNSConfig, PodDNSConfigOption};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 /// Maximum number of servers that resolvers use.
 const MAX_SERVERS: usize = 3;
@@ -61,11 +61,12 @@ pub(super) fn of_pod(
     Some(settings)
 }
 
-/// Adapts the machine's settings for a pod that cannot reach the machine's loopback addresses: the
-/// node's DNS server forwards the queries instead. Also returns whether this changes anything.
+/// Adapts the machine's settings for a pod that can reach neither the machine's loopback addresses
+/// nor IPv6: the node's DNS server forwards the queries instead. Also returns whether this changes anything.
 fn within_reach(mut machine: ResolvConf, relay: Option<IpAddr>) -> (ResolvConf, bool) {
     let Some(relay) = relay else { return (machine, false) };
-    let is_near = |server: &String| server.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
+    let is_near =
+        |server: &String| server.parse::<Ipv4Addr>().ok().is_none_or(|ip| ip.is_loopback());
     let before = machine.nameservers.len();
     machine.nameservers.retain(|server| !is_near(server));
     let differs = machine.nameservers.len() != before;
@@ -115,7 +116,11 @@ mod tests {
 
     #[test]
     fn a_loopback_resolver_is_relayed_by_the_nodes_server() {
-        let machine = || ResolvConf::parse("nameserver 127.0.0.53\nsearch office.test\n");
+        let machine = || {
+            ResolvConf::parse(
+                "nameserver 127.0.0.53\nnameserver fe80::1%eth0\nsearch office.test .\n",
+            )
+        };
         let server = Some(IpAddr::from([10, 20, 1, 1]));
         let of = |spec: Value, has_own_network| {
             let pod = serde_json::from_value(json!({ "spec": spec })).unwrap();

@@ -22,7 +22,7 @@ pub(crate) const PYTHON: &str = "/usr/bin/python3";
 /// Sends the host name on each connection.
 pub(crate) const SERVE: &str = "import socket; s = socket.create_server((\"0.0.0.0\", 8080))\nwhile True: s.accept()[0].sendall(socket.gethostname().encode())";
 /// Connects to each address that it gets, and fails if one does not respond.
-const ASK: &str = "import socket, sys\nfor ip, port in (it.split(\":\") for it in sys.argv[1:]): assert socket.create_connection((ip, port), 10).recv(64)";
+pub(crate) const ASK: &str = "import socket, sys\nfor ip, port in (it.split(\":\") for it in sys.argv[1:]): assert socket.create_connection((ip, port), 10).recv(64)";
 
 pub(crate) fn runtime() -> Runtime {
     Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap()

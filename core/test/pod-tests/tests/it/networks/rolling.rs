@@ -1,6 +1,6 @@
 //! Connections to Services during rolling updates of their pods.
 
-use super::cluster::{PYTHON, SERVE, ask, cluster_ip, pause, runtime};
+use super::cluster::{PYTHON, SERVE, ask, cluster_ip, pause, runtime, until_condition};
 use super::machine::until;
 use super::programs::on_cluster;
 use super::shim::with_shim;
@@ -111,6 +111,8 @@ fn two_machines_lose_no_connection_while_the_pods_of_both_are_replaced() {
     with_shim(&[PYTHON], |shim| {
         let machines = TwoMachines::start(&shim);
         let (cluster, runtime) = (&machines.cluster, &machines.runtime);
+        // A node that has joined gets its labels a moment later, and until then pods are not spread over it.
+        until_condition(runtime, cluster, "Ready", true);
         let address = begin(runtime, cluster, &web("first", 4, FIELDS), 4);
         let is_over = Arc::new(AtomicBool::new(false));
         machines.begin(Order::Ask(address, Arc::clone(&is_over)));

@@ -4,6 +4,7 @@ use super::cluster::{answers, ask, delete_workloads, pause, runtime};
 use super::machine::{Host, run};
 use quorate::client::JoinToken;
 use quorate::ingress_proxy::IngressOptions;
+use quorate::network::CidrOptions;
 use quorate::{Cluster, NodeTiming, ServeOptions, Worker, WorkerBuilder};
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -57,6 +58,14 @@ pub(crate) struct TwoMachines {
 
 impl TwoMachines {
     pub(crate) fn start(shim: &Path) -> Self {
+        let both = Self::unjoined(shim, CidrOptions::default());
+        let (url, token) = (both.cluster.api_url().unwrap(), both.cluster.join_token().unwrap());
+        both.order(Order::Join(url.to_owned(), token.clone()));
+        both
+    }
+
+    /// The second machine has no address and no node yet.
+    pub(crate) fn unjoined(shim: &Path, cidrs: CidrOptions) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let ((orders, ordered), (done, is_done)) = (channel(), channel());
         let (far_dir, far_shim) = (dir.path().to_owned(), shim.to_owned());
@@ -68,14 +77,8 @@ impl TwoMachines {
         let cluster = Cluster::builder().data_dir(dir.path().join("data")).agents(1).shim(shim);
         let cluster = cluster.pod_networks(true).node_address(NEAR.into()).serve(api);
         let cluster = cluster.ingress(Some(IngressOptions::default())).node_timing(QUICK);
-        let cluster = runtime.block_on(cluster.start()).unwrap();
-        let join = Order::Join(
-            cluster.api_url().unwrap().to_owned(),
-            cluster.join_token().unwrap().clone(),
-        );
-        let both = Self { cluster, runtime, orders, is_done, far, dir };
-        both.order(join);
-        both
+        let cluster = runtime.block_on(cluster.cidrs(cidrs).start()).unwrap();
+        Self { cluster, runtime, orders, is_done, far, dir }
     }
 
     /// Gives the second machine an order, and waits until it is done.

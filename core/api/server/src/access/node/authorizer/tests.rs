@@ -192,6 +192,8 @@ async fn nodes_of_other_machines_are_seen_where_pods_are_reached_across_them() {
         node.body.insert("spec".to_owned(), json!({ "podCIDR": range }));
         objects.update(node).await.unwrap();
         assert_eq!(may(&nodes, "system:node:a", "list nodes").await, reaches, "{range}");
+        let (node, stream) = (NodeUser::Named("a"), Action::path("get", "/quorate/network/nodes"));
+        assert_eq!(nodes.may(node, &stream, &FieldSelector::default()).await, Ok(reaches));
         assert!(!may(&nodes, "system:node:a", "update nodes b").await);
     }
 }

@@ -1,4 +1,4 @@
-//! Control groups: resource limits that the kernel enforces on a task and all its descendants.
+//! The control groups of tasks, and their settings.
 //!
 //! The agent determines which controllers are available and the settings of a task's groups. The
 //! shim creates the groups, and the task's processes join them. The groups are removed together
@@ -17,6 +17,9 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
 
+/// The controllers that enforce limits.
+pub(super) const CONTROLLERS: [&str; 3] = ["cpu", "memory", "pids"];
+
 /// The period of CPU quotas in microseconds; the same as the kernel's default.
 const PERIOD_US: u64 = 100_000;
 /// The smallest quota that the kernel accepts.
@@ -29,9 +32,9 @@ const MAX_MOVE_PASSES: usize = 16;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Controller {
     /// The parent of the tasks' groups.
-    parent: PathBuf,
+    pub(super) parent: PathBuf,
     /// Whether this is version 2, in which all controllers share one group.
-    unified: bool,
+    pub(super) unified: bool,
 }
 
 /// The available controllers.
@@ -44,10 +47,9 @@ pub(crate) struct Controllers {
 
 impl Controllers {
     /// Finds the controllers, and creates the group `parent` in each of their hierarchies.
-    pub(crate) fn find(parent: &Path) -> Self {
-        let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
+    pub(super) fn find(mounts: &str, parent: &Path) -> Self {
         let find = |name| {
-            let controller = mounted(&mounts, name, parent)?;
+            let controller = mounted(mounts, name, parent)?;
             match controller.prepare(name) {
                 Ok(()) => Some(controller),
                 Err(error) => {
@@ -58,6 +60,18 @@ impl Controllers {
             }
         };
         Self { cpu: find("cpu"), memory: find("memory"), pids: find("pids") }
+    }
+
+    /// Creates the parent groups again if they were removed.
+    pub(super) fn restore(&self) {
+        let all = CONTROLLERS.into_iter().zip([&self.cpu, &self.memory, &self.pids]);
+        let all = all.filter_map(|(name, controller)| Some((name, controller.as_ref()?)));
+        // Collected first, because controllers may share a group.
+        let removed: Vec<_> = all.filter(|(_, controller)| !controller.parent.exists()).collect();
+        for (name, controller) in removed {
+            // A task that needs the group reports the error.
+            let _ = controller.prepare(name);
+        }
     }
 
     /// Whether the CPU can be limited. Some kernels only support weights.
@@ -191,7 +205,7 @@ impl Controller {
 }
 
 /// Where a controller is mounted. If both versions have it, version 1 is used.
-fn mounted(mounts: &str, name: &str, parent: &Path) -> Option<Controller> {
+pub(super) fn mounted(mounts: &str, name: &str, parent: &Path) -> Option<Controller> {
     let of_kind = |kind: &'static str| {
         mounts.lines().filter_map(move |line| {
             let mut words = line.split(' ').skip(1);

@@ -1,0 +1,78 @@
+//! What the machine is meant to run, and the order of the checks.
+
+use crate::{Check, Finding, Report, Severity, clock, disk, executors, firewall, kernel, ports};
+use quorate_agent::Ports;
+use quorate_agent::backend::Backend;
+use quorate_seams::{SystemClock, spawn_blocking};
+use std::path::PathBuf;
+
+/// Checks this machine. Give it the settings with which the cluster or the node would start.
+#[derive(Clone, Debug)]
+pub struct Doctor {
+    data_dir: PathBuf,
+    api_port: Option<u16>,
+    ports: Ports,
+    backend: Backend,
+    docker: Option<PathBuf>,
+}
+
+impl Doctor {
+    /// For a node with this data directory, which need not exist yet.
+    #[must_use]
+    pub fn new(data_dir: impl Into<PathBuf>) -> Self {
+        let (ports, backend) = (Ports::default(), Backend::default());
+        Self { data_dir: data_dir.into(), api_port: None, ports, backend, docker: None }
+    }
+
+    /// The machine also runs a server, which serves the API at this port.
+    #[must_use]
+    pub fn server(self, port: u16) -> Self {
+        Self { api_port: Some(port), ..self }
+    }
+
+    /// The ports of the node, if they are not the default ones.
+    #[must_use]
+    pub fn ports(self, ports: Ports) -> Self {
+        Self { ports, ..self }
+    }
+
+    /// The network backend, if it is not `host-gw`.
+    #[must_use]
+    pub fn network_backend(self, backend: Backend) -> Self {
+        Self { backend, ..self }
+    }
+
+    /// The socket of the container engine. Without it, no engine is contacted.
+    #[must_use]
+    pub fn docker(self, socket: impl Into<PathBuf>) -> Self {
+        Self { docker: Some(socket.into()), ..self }
+    }
+
+    /// Runs all checks, which takes a few seconds at most on a working machine. Needs a Tokio runtime.
+    pub async fn run(self) -> Report {
+        let Self { data_dir, api_port, ports, backend, docker } = self;
+        let mut needed = api_port.map(Ports::of_server).unwrap_or_default();
+        needed.extend(ports.of_node(&backend));
+        let (free, open) = (needed.clone(), needed);
+        let (time, is_server) = (SystemClock::shared(), api_port.is_some());
+        let now = time.wall();
+        let findings = [
+            blocking(Check::Kernel, move || kernel::check(&backend)).await,
+            blocking(Check::Cgroups, || vec![executors::cgroups()]).await,
+            blocking(Check::Ports, move || ports::check(&free)).await,
+            blocking(Check::Firewall, move || firewall::check(&open, is_server)).await,
+            vec![clock::check(now)],
+            executors::engine(docker.as_deref()).await,
+            blocking(Check::Disk, move || disk::check(&data_dir, is_server, &*time)).await,
+        ];
+        Report { findings: findings.concat() }
+    }
+}
+
+async fn blocking(
+    check: Check,
+    work: impl FnOnce() -> Vec<Finding> + Send + 'static,
+) -> Vec<Finding> {
+    let panicked = || vec![check.found(Severity::Failure, "the check panicked: this is a bug")];
+    spawn_blocking(work).await.unwrap_or_else(panicked)
+}

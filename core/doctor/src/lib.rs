@@ -1,0 +1,26 @@
+//! Checks whether a machine can run a server or a node: kernel, control groups, ports, firewall, clock, container engine
+//! and disk. `mini-kube doctor` prints the same [`Report`].
+//!
+//! Place: beside the façade, which exports it as `quorate::doctor`. It asks the crates that would do the work.
+//!
+//! Invariants: it needs no cluster and no privileges, and says what it could not check without them. Every problem has a
+//! cause and a remedy. Nothing stays behind, except kernel modules that a node would load, too.
+//!
+//! ```no_run
+//! # async fn check() {
+//! let report = quorate_doctor::Doctor::new("/var/lib/shop").server(6443).run().await;
+//! assert!(report.is_ok(), "{report}");
+//! # }
+//! ```
+
+mod clock;
+mod disk;
+mod doctor;
+mod executors;
+mod firewall;
+mod kernel;
+mod ports;
+mod report;
+
+pub use doctor::Doctor;
+pub use report::{Check, Finding, Report, Severity};

@@ -1,0 +1,109 @@
+//! Whether the ports are free, and who has those that are not.
+
+use crate::{Check, Finding};
+use quorate_agent::Ports;
+use quorate_pod_network::firewall::{Port, Protocol};
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::path::{Path, PathBuf};
+
+/// The ports of the Ingress proxy, without which everything else works.
+const INGRESS: [u16; 2] = [80, 443];
+/// The ports that a node does not insist on.
+const DEFAULTS: [u16; 3] = [Ports::KUBELET, Ports::TLS, Ports::WIREGUARD];
+/// The states in `/proc/net` of a TCP socket that listens, and of an unconnected UDP socket.
+const LISTENING: [&str; 2] = ["0A", "07"];
+
+/// What has a port.
+enum Holder {
+    /// A server or a node that is running already.
+    Ours,
+    Other(String),
+}
+
+pub(crate) fn check(ports: &[Port]) -> Vec<Finding> {
+    let (mut problems, mut free, mut ours) = (Vec::new(), Vec::new(), Vec::new());
+    for (port, number) in ports.iter().flat_map(|it| it.numbers.clone().map(move |n| (it, n))) {
+        let protocol = if port.protocol == Protocol::Udp { "udp" } else { "tcp" };
+        let (name, purpose) = (format!("{number}/{protocol}"), port.purpose);
+        match bind(protocol, number) {
+            Ok(()) => free.push(name),
+            Err(error) if error.kind() == ErrorKind::AddrInUse => match holder(protocol, number) {
+                Holder::Ours => ours.push(name),
+                Holder::Other(holder) if DEFAULTS.contains(&number) => problems
+                    .push(Check::Ports.warning(
+                    format!(
+                        "{name} ({purpose}) is in use by {holder}, so the node would take another"
+                    ),
+                    "stop that program, or set a port and open it in the firewalls",
+                )),
+                Holder::Other(holder) => problems.push(Check::Ports.failure(
+                    format!("{name} ({purpose}) is in use by {holder}"),
+                    "stop that program, or choose another port",
+                )),
+            },
+            Err(error) => problems.push(Check::Ports.failure(
+                format!("cannot listen on {name} ({purpose}): {error}"),
+                "choose a port above 1023, or run with CAP_NET_BIND_SERVICE",
+            )),
+        }
+    }
+    problems.extend(INGRESS.into_iter().filter_map(ingress));
+    let lists = [("free", free), ("in use by a running server or node", ours)].into_iter();
+    let lists = lists.filter(|(_, names)| !names.is_empty());
+    let fine =
+        lists.map(|(state, names)| Check::Ports.ok(format!("{state}: {}", names.join(", "))));
+    fine.chain(problems).collect()
+}
+
+fn ingress(number: u16) -> Option<Finding> {
+    sockets("tcp", number).first()?;
+    let Holder::Other(holder) = holder("tcp", number) else { return None };
+    Some(Check::Ports.warning(
+        format!("{number}/tcp is in use by {holder}, so this node may not serve Ingresses there"),
+        "stop that program if you need them",
+    ))
+}
+
+fn bind(protocol: &str, number: u16) -> io::Result<()> {
+    match protocol {
+        "udp" => UdpSocket::bind((Ipv4Addr::UNSPECIFIED, number)).map(drop),
+        _ => TcpListener::bind((Ipv4Addr::UNSPECIFIED, number)).map(drop),
+    }
+}
+
+fn holder(protocol: &str, number: u16) -> Holder {
+    let sockets = sockets(protocol, number);
+    let has_socket = |process: &PathBuf| {
+        let files = fs::read_dir(process.join("fd")).into_iter().flatten().flatten();
+        files.filter_map(|file| fs::read_link(file.path()).ok()).any(|it| sockets.contains(&it))
+    };
+    let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let ids = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
+    let name = |process: &Path| fs::read_to_string(process.join("comm")).unwrap_or_default();
+    match ids.map(|id| (id, PathBuf::from(format!("/proc/{id}")))).find(|(_, it)| has_socket(it)) {
+        Some((_, process)) if name(&process) == name(Path::new("/proc/self")) => Holder::Ours,
+        Some((id, process)) => Holder::Other(format!("{} (process {id})", name(&process).trim())),
+        // The socket of a WireGuard interface belongs to the kernel.
+        None if protocol == "udp" && table("dev").contains("qwg-") => Holder::Ours,
+        None => Holder::Other("the kernel, or a process that this user cannot see".to_owned()),
+    }
+}
+
+/// The sockets that listen on a port, as the links in `/proc/<pid>/fd` name them.
+fn sockets(protocol: &str, number: u16) -> Vec<PathBuf> {
+    let (lines, port) =
+        (table(protocol) + &table(&format!("{protocol}6")), format!(":{number:04X}"));
+    let socket = |line: &str| {
+        let fields: Vec<&str> = line.split_whitespace().collect();
+        let [_, local, _, state, _, _, _, _, _, inode, ..] = fields[..] else { return None };
+        (local.ends_with(&port) && LISTENING.contains(&state))
+            .then(|| PathBuf::from(format!("socket:[{inode}]")))
+    };
+    lines.lines().filter_map(socket).collect()
+}
+
+fn table(name: &str) -> String {
+    fs::read_to_string(format!("/proc/thread-self/net/{name}")).unwrap_or_default()
+}

@@ -1,0 +1,144 @@
+//! The routes to the pods of other machines.
+
+use super::PodNetwork;
+use crate::message::Batch;
+use crate::route::Hop;
+use crate::socket::{Socket, unless};
+use crate::{Error, NextHop, Subnet, forwarding, guard, link, route};
+use rustix::io::Errno;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::Ipv4Addr;
+
+impl PodNetwork {
+    /// The addresses of this machine's interfaces.
+    ///
+    /// # Errors
+    /// The kernel refuses.
+    pub fn machine_addresses() -> Result<BTreeSet<Ipv4Addr>, Error> {
+        let all = Socket::route().and_then(|socket| route::all_addresses(&socket));
+        let all = all.map_err(Error::doing("reading the addresses"))?;
+        Ok(all.into_iter().map(|(_, address)| address).collect())
+    }
+
+    /// Routes packets to pods of other machines through their nodes' addresses, and removes all other routes to pods.
+    ///
+    /// # Errors
+    /// The first address that cannot be a gateway, because it is in no network of this machine. The other routes are
+    /// made.
+    pub fn reach(&self, others: &BTreeMap<Subnet, Ipv4Addr>) -> Result<(), Error> {
+        self.set_routes(&others.iter().map(|(to, by)| (*to, NextHop::Gateway(*by))).collect())
+    }
+
+    /// The routes to pods of other machines that are in force, including those that an earlier agent has made.
+    ///
+    /// # Errors
+    /// The kernel refuses.
+    pub fn routes(&self) -> Result<BTreeMap<Subnet, NextHop>, Error> {
+        let routes = Socket::route().and_then(|socket| self.ways(&socket));
+        routes.map_err(Error::doing("reading the routes"))
+    }
+
+    /// The former name of [`Self::set_routes`].
+    ///
+    /// # Errors
+    /// The same.
+    #[deprecated(note = "renamed to `set_routes`")]
+    pub fn reach_by(&self, others: &BTreeMap<Subnet, NextHop>) -> Result<(), Error> {
+        self.set_routes(others)
+    }
+
+    /// Routes packets to pods of other machines by these ways, and removes all other routes to pods. A route that
+    /// changes is replaced without a gap. If the cluster's whole range leads to [`NextHop::Nowhere`], so that only known
+    /// pods are reached, packets that claim to come from a pod are accepted only from the interfaces of the other ways.
+    ///
+    /// # Errors
+    /// The first route that cannot be made. The others are made.
+    pub fn set_routes(&self, others: &BTreeMap<Subnet, NextHop>) -> Result<(), Error> {
+        let doing = |error| Error::doing("reading the routes")(error);
+        let socket = Socket::route().map_err(doing)?;
+        let present = self.ways(&socket).map_err(doing)?;
+        let (mut stale, mut outcome) = (present.clone(), Ok(()));
+        for (to, way) in others {
+            if present.get(to) != Some(way) {
+                let hop = self.hop(&socket, way);
+                let made = hop.and_then(|hop| socket.tell(&route::add(Batch::default(), *to, hop)));
+                if let Err(error) = made {
+                    let doing = Error::doing(format!("adding the route to {to} via {way}"));
+                    outcome = outcome.and(Err(doing(error)));
+                    continue;
+                }
+            }
+            stale.remove(to);
+        }
+        for to in stale.into_keys() {
+            let gone = unless(Errno::SRCH, socket.tell(&route::remove(to)));
+            let doing = Error::doing(format!("removing the route to {to}"));
+            outcome = outcome.and(gone.map_err(doing));
+        }
+        // A new route may lead through an interface that had none.
+        let through = match present == *others {
+            true => Ok(()),
+            false => {
+                link::all(&socket).and_then(|it| forwarding::enable(&it, &route::all(&socket)?))
+            }
+        };
+        let outcome = outcome.and(through.map_err(Error::doing("enabling IP forwarding for pods")));
+        let guarded = self.guard(others);
+        outcome.and(guarded.map_err(Error::doing("dropping packets with spoofed pod addresses")))
+    }
+
+    /// The current routes to the pods of other machines.
+    pub(super) fn ways(&self, socket: &Socket) -> io::Result<BTreeMap<Subnet, NextHop>> {
+        let (bridge, cidrs) = (socket.index(&self.bridge)?, self.cidrs());
+        let ours = route::all(socket)?.into_iter().filter(|route| {
+            let own = bridge.is_some() && route.device == bridge;
+            route.ours && !own && cidrs.all().any(|range| range.overlaps(route.to))
+        });
+        let mut names = BTreeMap::new();
+        let mut way = |route: route::Route| match (route.gateway, route.device) {
+            (Some(gateway), _) => NextHop::Gateway(gateway),
+            (None, Some(device)) if route.leads => NextHop::Interface(
+                names.entry(device).or_insert_with(|| socket.name(device)).clone(),
+            ),
+            _ => NextHop::Nowhere,
+        };
+        Ok(ours.map(|route| (route.to, way(route))).collect())
+    }
+
+    /// The next hop for a way.
+    fn hop(&self, socket: &Socket, way: &NextHop) -> io::Result<Hop> {
+        Ok(match way {
+            NextHop::Gateway(gateway) => Hop::Gateway(*gateway),
+            NextHop::Interface(name) => {
+                let index = socket.index(name)?.ok_or(Errno::NODEV)?;
+                // Masqueraded packets need a source address that the other machines know.
+                let address = route::add_address(Batch::default(), index, self.gateway(), 32);
+                socket.tell(&address)?;
+                Hop::Device { index, source: self.gateway() }
+            }
+            NextHop::Nowhere => Hop::Refused,
+        })
+    }
+
+    /// Drops packets that claim to come from pods but arrive on other interfaces, if [`Self::set_routes`] requires that.
+    fn guard(&self, others: &BTreeMap<Subnet, NextHop>) -> io::Result<()> {
+        if self.egress_error.is_some() {
+            return Ok(());
+        }
+        let cidrs = self.cidrs();
+        let is_all = |to: &Subnet| cidrs.pods().iter().any(|range| to.covers(*range));
+        if !others.iter().any(|(to, way)| *way == NextHop::Nowhere && is_all(to)) {
+            return guard::remove(&self.guard_table());
+        }
+        let interfaces = others.values().filter_map(|way| match way {
+            NextHop::Interface(name) => Some(name.as_str()),
+            _ => None,
+        });
+        guard::set(&self.guard_table(), &cidrs, &interfaces.chain(["lo", &self.bridge]).collect())
+    }
+
+    pub(super) fn guard_table(&self) -> String {
+        format!("{}-plain", self.bridge)
+    }
+}

@@ -1,0 +1,69 @@
+//! Keeps programs of the machine from answering at the addresses of Services.
+//!
+//! The ranges of Services are local to the machine, so a program that listens on all addresses would get every
+//! connection that no rule translates: to a port that no Service has, or before there are rules. These rules refuse
+//! such connections. They depend on no Service and no process, and last as long as the network of the pods.
+//!
+//! ```text
+//! table ip quorate-10-20-shield
+//!   chain received   ip daddr 10.20.128.0/17 ct state new socket wildcard 1 reject
+//! ```
+
+use super::TCP;
+use super::rules::STATE;
+use crate::Subnet;
+use crate::filter::is_in;
+use crate::message::Attributes;
+use crate::nftables::{
+    DESTINATION, Is, PROTOCOL_OF_TRANSPORT, big, compare, expression, load_meta, tracked,
+};
+use crate::own_table::{INPUT, OwnTable};
+use std::io;
+
+/// The bit of a connection's state for its first packet.
+const IS_NEW: u32 = 8;
+/// The key of a socket that says whether it is bound to all addresses.
+const WILDCARD: u32 = 2;
+/// How a packet is rejected, and the ICMP code for a closed port.
+const BY_ICMP: u32 = 0;
+const BY_RESET: u32 = 1;
+const PORT_UNREACHABLE: u8 = 3;
+
+/// Protects exactly these ranges of the cluster with this bridge. Changes nothing if they are protected already.
+pub(crate) fn shield(bridge: &str, ranges: &[Subnet]) -> io::Result<()> {
+    let name = name(bridge);
+    let mut table = OwnTable::new(&name);
+    table.chain("received", "filter", INPUT, 0);
+    for range in ranges {
+        table.rule(|of| {
+            is_astray(of, *range);
+            load_meta(of, 1, PROTOCOL_OF_TRANSPORT);
+            compare(of, Is::Equal, &[TCP]);
+            expression(of, "reject", |of| big(of, 1, BY_RESET));
+        });
+        table.rule(|of| {
+            is_astray(of, *range);
+            expression(of, "reject", |of| {
+                big(of, 1, BY_ICMP);
+                of.put(2, &[PORT_UNREACHABLE]);
+            });
+        });
+    }
+    table.set()
+}
+
+/// Continues a rule if a new connection to the range is about to reach a socket that is bound to all addresses.
+fn is_astray(of: &mut Attributes<'_>, range: Subnet) {
+    is_in(of, DESTINATION, Is::Equal, range);
+    tracked(of, STATE, IS_NEW);
+    expression(of, "socket", |of| {
+        big(of, 1, WILDCARD);
+        big(of, 2, 1);
+    });
+    compare(of, Is::Equal, &[1]);
+}
+
+/// The name of a cluster's table.
+pub(super) fn name(bridge: &str) -> String {
+    format!("{bridge}-shield")
+}

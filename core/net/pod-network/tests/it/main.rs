@@ -1,0 +1,8 @@
+//! Pod networks on machines with firewalls and with several interfaces. Each machine is a network namespace, so this
+//! machine's network is not touched.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+
+mod firewalls;
+mod interfaces;
+mod world;

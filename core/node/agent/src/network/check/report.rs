@@ -1,0 +1,74 @@
+//! What the check has found, in the terms of the Node object.
+
+/// The condition that keeps new pods off a node while it is true.
+pub(crate) const CONDITION: &str = "NetworkUnavailable";
+/// The reason of [`CONDITION`] while it is false.
+const PASSED: &str = "NetworkCheckPassed";
+
+/// Why the network of pods is unavailable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reason {
+    PodNotConnected,
+    DnsUnreachable,
+    ServicesUnreachable,
+    ApiUnreachable,
+    ForwardingBlocked,
+    NodesUnreachable,
+}
+
+impl Reason {
+    const ALL: [Self; 6] = [
+        Self::PodNotConnected,
+        Self::DnsUnreachable,
+        Self::ServicesUnreachable,
+        Self::ApiUnreachable,
+        Self::ForwardingBlocked,
+        Self::NodesUnreachable,
+    ];
+
+    pub(super) fn as_str(self) -> &'static str {
+        match self {
+            Self::PodNotConnected => "PodNotConnected",
+            Self::DnsUnreachable => "DNSUnreachable",
+            Self::ServicesUnreachable => "ServicesUnreachable",
+            Self::ApiUnreachable => "APIUnreachable",
+            Self::ForwardingBlocked => "ForwardingBlocked",
+            Self::NodesUnreachable => "NodesUnreachable",
+        }
+    }
+
+    pub(super) fn because(self, message: String) -> Fault {
+        Fault { reason: self, message }
+    }
+}
+
+/// A failed check. Its message has cause and remedy, and nothing that changes from round to round.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Fault {
+    pub(super) reason: Reason,
+    pub(super) message: String,
+}
+
+/// The confirmed result of the check.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Report {
+    /// Why new pods should stay away.
+    pub(super) fault: Option<Fault>,
+    /// Which nodes pods cannot reach, even if the cause is at their end.
+    pub(crate) unreachable: Option<String>,
+}
+
+impl Report {
+    /// Status, reason and message of [`CONDITION`].
+    pub(crate) fn condition(&self) -> (&'static str, &'static str, &str) {
+        match &self.fault {
+            Some(fault) => ("True", fault.reason.as_str(), &fault.message),
+            None => ("False", PASSED, "no problem found on this node"),
+        }
+    }
+
+    /// Whether the check gives [`CONDITION`] this reason. Other programs may set it, too.
+    pub(crate) fn has_reason(reason: &str) -> bool {
+        reason == PASSED || Reason::ALL.iter().any(|own| own.as_str() == reason)
+    }
+}

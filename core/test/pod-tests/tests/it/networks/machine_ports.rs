@@ -1,0 +1,67 @@
+//! A cluster on a machine whose own programs listen on the ports of DNS and of the API.
+
+use super::cluster::{PYTHON, delete_workloads, pod, runtime};
+use super::machine::run;
+use super::programs::ends_well;
+use super::shim::with_shim;
+use crate::TIMEOUT;
+use quorate::Cluster;
+use quorate::types::GroupKind;
+use std::net::{TcpListener, UdpSocket};
+
+/// Succeeds as soon as the API answers at a name, with a certificate for that name.
+const CALL_API: &str = r#"import socket, ssl, sys, time
+tls = ssl.create_default_context(cafile="/var/run/secrets/kubernetes.io/serviceaccount/ca.crt")
+for _ in range(100):
+    try: tls.wrap_socket(socket.create_connection((sys.argv[1], 443), 5), server_hostname=sys.argv[1]); sys.exit()
+    except OSError as error: last = error; time.sleep(0.2)
+sys.exit(str(last))"#;
+
+/// A DNS server and a web server that never answer.
+fn servers() -> (UdpSocket, [TcpListener; 2]) {
+    let listeners = ["0.0.0.0:53", "0.0.0.0:443"].map(|at| TcpListener::bind(at).unwrap());
+    (UdpSocket::bind("0.0.0.0:53").unwrap(), listeners)
+}
+
+#[test]
+fn pods_find_the_api_beside_servers_on_its_ports_whichever_starts_first() {
+    with_shim(&[PYTHON], |shim| {
+        let (dir, runtime) = (tempfile::tempdir().unwrap(), runtime());
+        let early = servers();
+        let cluster = Cluster::builder().data_dir(dir.path()).agents(1).shim(&shim);
+        let cluster = runtime.block_on(cluster.pod_networks(true).start()).unwrap();
+        let api = runtime.block_on(cluster.serve_pods()).unwrap();
+        let call = |name: &str| {
+            let manifest = pod(name, "node-1", name, CALL_API, &["kubernetes.default"]);
+            runtime.block_on(cluster.apply("pod.yaml", &manifest)).unwrap();
+            ends_well(&runtime, &cluster, name);
+        };
+        call("first");
+        drop(early);
+        call("second");
+        let _late = servers();
+
+        delete_workloads(&runtime, &cluster);
+        drop(api);
+        runtime.block_on(cluster.shutdown()).unwrap();
+        assert!(!run("nft list ruleset").contains("-dns-"));
+    });
+}
+
+#[test]
+fn with_a_shared_network_a_taken_dns_port_is_an_event_of_the_node() {
+    with_shim(&[], |shim| {
+        let (dir, runtime, _servers) = (tempfile::tempdir().unwrap(), runtime(), servers());
+        let cluster = Cluster::builder().data_dir(dir.path()).agents(1).shim(&shim);
+        let cluster = runtime.block_on(cluster.start()).unwrap();
+        let told = cluster.until(TIMEOUT, |snapshot| {
+            let mut events = snapshot.objects(&GroupKind::new("", "Event"));
+            events.find(|event| {
+                let is = |field, text: &str| event.pointer(field).is_some_and(|it| it == text);
+                is("/reason", "AddressUnavailable") && is("/involvedObject/name", "node-1")
+            })
+        });
+        runtime.block_on(told).expect("the node has an event");
+        runtime.block_on(cluster.shutdown()).unwrap();
+    });
+}

@@ -1,0 +1,19 @@
+//! Arguments of `mini-kube uninstall`.
+
+use clap::Args;
+use std::path::PathBuf;
+
+#[derive(Debug, PartialEq, Eq, Args)]
+pub(crate) struct Uninstall {
+    /// Data directory of a cluster or an agent, which must not be running (default: those of the
+    /// services mini-kube-server and mini-kube-agent, which are stopped and disabled).
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data_dir: Option<PathBuf>,
+    /// Docker Engine of the pods with containers (default: the one in a service's configuration).
+    #[arg(long, value_name = "SOCKET")]
+    pub(crate) docker: Option<PathBuf>,
+    /// Also delete the data directory with everything in it: the store, keys, logs and local
+    /// volumes; and the images that its nodes have pulled.
+    #[arg(long)]
+    pub(crate) delete_data: bool,
+}

@@ -1,0 +1,12 @@
+# The options of mini-kube-server.service: those of `mini-kube server --help`, without their dashes.
+# The first server needs none. After a change: systemctl restart mini-kube-server
+
+# The name or address at which the other machines reach this one.
+#advertise: b.internal
+
+# For further servers: one that runs, and the output of `mini-kube token create-server` there.
+#join: https://a.internal:6443
+#token: TOKEN
+
+#docker: /var/run/docker.sock
+#data-dir: /var/lib/mini-kube/server

@@ -1,0 +1,69 @@
+//! `mini-kube doctor` on a machine with real faults, which is a network namespace.
+
+use super::harness::{mini_kube, own_network, succeeded, text};
+use quorate_test_support::netns::run;
+use quorate_test_support::{Need, require};
+use std::net::TcpListener;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+fn machine() -> Option<()> {
+    require(Need::Privilege("CAP_SYS_ADMIN, for network namespaces"), own_network())?;
+    require(Need::Peer("nft"), Command::new("nft").arg("--version").output()).map(drop)
+}
+
+/// Whether a line of the report has this severity and check, and contains a text.
+fn has(report: &str, head: [&str; 2], part: &str) -> bool {
+    report.lines().any(|line| line.split_whitespace().take(2).eq(head) && line.contains(part))
+}
+
+#[test]
+fn a_fit_machine_passes_and_stays_as_it_was() {
+    let Some(()) = machine() else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let state = || ["ip address", "ip route show table all", "nft list ruleset"].map(run);
+    let before = state();
+    let line = format!("doctor --data-dir {}/new/data", dir.path().display());
+    let report = succeeded(&line, &mini_kube(&line));
+    assert!(has(&report, ["ok", "kernel"], "networks of their own"), "{report}");
+    assert!(has(&report, ["ok", "ports"], "6443/tcp"), "{report}");
+    for check in ["cgroups", "firewall", "clock", "engine", "fsync"] {
+        assert!(report.contains(check), "{check}: {report}");
+    }
+    assert_eq!((state(), dir.path().read_dir().unwrap().count()), (before, 0));
+}
+
+#[test]
+fn a_taken_port_a_firewall_and_a_missing_engine_fail_with_their_causes() {
+    let Some(()) = machine() else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let _taken = TcpListener::bind("127.0.0.1:6443").unwrap();
+    run("nft add table inet filter");
+    run("nft add chain inet filter input { type filter hook input priority 0 ; policy drop ; }");
+    let line = format!("--data-dir {0} --docker {0}/engine.sock", dir.path().display());
+    let output = mini_kube(&format!("doctor {line}"));
+    let report = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{report}");
+    let holder = format!("(process {})", std::process::id());
+    assert!(has(&report, ["FAILED", "ports"], &holder), "{report}");
+    assert!(has(&report, ["warning", "firewall"], "6443"), "{report}");
+    assert!(has(&report, ["FAILED", "engine"], "engine.sock"), "{report}");
+    let report = text(&mini_kube(&format!("doctor agent {line}")).stdout);
+    assert!(has(&report, ["FAILED", "firewall"], "10250"), "{report}");
+    assert!(!report.contains("6443"), "an agent does not need it: {report}");
+}
+
+#[test]
+fn another_user_learns_what_needs_root() {
+    let Some(()) = machine() else { return };
+    // That user may not be able to enter the directory of the program.
+    let program = std::fs::File::open(env!("CARGO_BIN_EXE_mini-kube")).unwrap();
+    let mut command = Command::new("/proc/self/fd/0");
+    command.args(["doctor", "--data-dir", "/usr/data"]).stdin(program).current_dir("/");
+    let output = command.uid(65534).gid(65534).output().unwrap();
+    let report = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{report}{}", text(&output.stderr));
+    assert!(has(&report, ["warning", "kernel"], "share the machine's network"), "{report}");
+    assert!(has(&report, ["skipped", "firewall"], "root"), "{report}");
+    assert!(has(&report, ["FAILED", "disk"], "cannot write in /usr"), "{report}");
+}

@@ -1,0 +1,131 @@
+//! `mini-kube uninstall` beside another cluster. `make vm-test` covers the services of the package.
+
+use super::harness::{MiniKube, mini_kube, own_network, succeeded, text};
+use quorate::network::RangeRegistry;
+use quorate_test_support::{Need, installed, netns, require};
+use std::fs;
+use std::os::unix::fs::chown;
+use std::path::Path;
+use std::process::{Command, Output};
+
+const POD: &str = "
+apiVersion: v1
+kind: Pod
+metadata: {name: idle}
+spec:
+  terminationGracePeriodSeconds: 1
+  volumes: [{name: cache, emptyDir: {medium: Memory}}]
+  containers:
+  - name: main
+    image: file:///bin/sleep
+    args: ['600']
+    resources: {limits: {memory: 64Mi}}
+    volumeMounts: [{name: cache, mountPath: /mnt}]
+";
+
+/// A cluster with a running pod, and the pod's uid.
+fn start(dir: &Path, kubectl: &Path) -> (MiniKube, String) {
+    let kube = MiniKube::start(dir, kubectl, &["--pod-networks"]);
+    kube.ok("apply -f -", POD);
+    kube.ok("wait --for=condition=Ready pod/idle --timeout=120s", "");
+    let uid = kube.ok("get pod idle -o jsonpath={.metadata.uid}", "");
+    (kube, uid)
+}
+
+fn uninstall(data: &Path, more: &str) -> Output {
+    mini_kube(&format!("uninstall --data-dir {} {more}", data.display()))
+}
+
+/// The bridges and the tables of all clusters in this network.
+fn network() -> Vec<String> {
+    let all = netns::run("ip -brief link") + &netns::run("nft list tables");
+    let mut names: Vec<_> = all.split_whitespace().filter(|it| it.starts_with("quorate")).collect();
+    names.sort_unstable();
+    names.into_iter().map(str::to_owned).collect()
+}
+
+/// Which kinds of things a pod has on the machine.
+fn traces(uid: &str) -> [bool; 3] {
+    let find = Command::new("find").args(["/sys/fs/cgroup", "-name", &format!("*{uid}*")]).output();
+    let mut processes = fs::read_dir("/proc").unwrap().flatten();
+    let has_uid = |path| fs::read(path).is_ok_and(|bytes| text(&bytes).contains(uid));
+    [
+        !find.unwrap().stdout.is_empty(),
+        processes.any(|process| has_uid(process.path().join("cgroup"))),
+        has_uid("/proc/self/mountinfo".into()),
+    ]
+}
+
+#[test]
+fn uninstall_removes_one_cluster_and_spares_its_neighbour() {
+    let (Some(kubectl), Some(_)) = (installed("kubectl"), installed("nft")) else { return };
+    let Some(()) = require(Need::Privilege("root, for networks"), own_network()) else { return };
+    let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let [staying, leaving, copy] = [0, 1, 2].map(|at| dirs[at].path().join("data"));
+    let (neighbour, neighbour_pod) = start(dirs[0].path(), &kubectl);
+    let before = network();
+    let (kube, pod) = start(dirs[1].path(), &kubectl);
+
+    let refused = text(&uninstall(&leaving, "--delete-data").stderr);
+    assert!(refused.contains("is in use"), "{refused}");
+    let refused = text(&uninstall(&leaving.join("nodes/node-1"), "").stderr);
+    assert!(refused.contains("is part of a cluster"), "{refused}");
+    kube.stop();
+    assert!(traces(&pod) == [true; 3] && network() != before);
+
+    succeeded("uninstall", &uninstall(&leaving, ""));
+    assert_eq!((traces(&pod), network()), ([false; 3], before.clone()));
+    assert!(leaving.join("members").exists());
+
+    // A copy of a directory does not own the network of the original.
+    let node = "nodes/node-1";
+    for dir in ["members", &format!("{node}/journal")] {
+        fs::create_dir_all(copy.join(dir)).unwrap();
+    }
+    for file in ["cluster.json", &format!("{node}/pod-network.json")] {
+        fs::copy(staying.join(file), copy.join(file)).unwrap();
+    }
+    let journal = copy.join(node).join("journal");
+    chown(&journal, Some(65534), None).unwrap();
+    let refused = text(&uninstall(&copy, "").stderr);
+    assert!(refused.contains("belongs to user 65534"), "{refused}");
+    chown(&journal, Some(0), None).unwrap();
+    let addresses = netns::run("ip -4 -brief address");
+    succeeded("uninstall of a copy", &uninstall(&copy, "--delete-data"));
+    assert_eq!(netns::run("ip -4 -brief address"), addresses);
+
+    // What is mounted in the directory is not the cluster's.
+    let disk = leaving.join("backups");
+    fs::create_dir(&disk).unwrap();
+    netns::run(&format!("mount -t tmpfs backups {}", disk.display()));
+    let refused = text(&uninstall(&leaving, "--delete-data").stderr);
+    netns::run(&format!("umount {}", disk.display()));
+    assert!(refused.contains("backups first") && leaving.join("members").exists(), "{refused}");
+
+    succeeded("uninstall with data", &uninstall(&leaving, "--delete-data"));
+    assert!(!leaving.exists());
+    assert!(RangeRegistry::shared().entries().iter().any(|it| it.owner.file.starts_with(&staying)));
+
+    // The neighbour's pod runs on, and it can start another one with a limit.
+    assert_eq!(traces(&neighbour_pod), [true; 3]);
+    neighbour.ok("apply -f -", &POD.replace("idle", "later"));
+    neighbour.ok("wait --for=condition=Ready pod/later --timeout=120s", "");
+    neighbour.stop();
+    succeeded("the last uninstall", &uninstall(&staying, "--delete-data"));
+    assert_eq!(network(), [""; 0]);
+}
+
+#[test]
+fn uninstall_deletes_no_directory_of_anything_else() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("cluster.json"), "{}").unwrap();
+    let refused = text(&uninstall(dir.path(), "--delete-data").stderr);
+    assert!(refused.contains("is not the data directory"), "{refused}");
+
+    fs::create_dir(dir.path().join("members")).unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
+    command.args(["uninstall", "--delete-data", "--data-dir", "."]).current_dir(dir.path());
+    let refused = text(&command.output().unwrap().stderr);
+    assert!(refused.contains("the current directory"), "{refused}");
+    assert!(dir.path().join("cluster.json").exists());
+}

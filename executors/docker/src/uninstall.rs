@@ -1,0 +1,63 @@
+//! Removes from an engine what the nodes of a data directory have put there.
+
+use crate::calls::unreachable;
+use crate::engine::EngineError;
+use crate::executor::Shared;
+use crate::{DockerExecutor, DockerOptions, engine_name, names, pause};
+use quorate_executor::Error;
+use quorate_seams::Seams;
+use std::cmp::Reverse;
+use std::path::Path;
+use std::time::Duration;
+
+/// Removes the containers of all nodes of a data directory, and the image of sandboxes unless another cluster uses
+/// it. With `images`, also the images that these nodes have pulled and no container uses. Nodes create no networks or
+/// named volumes in the engine.
+///
+/// Containers are killed: stop the pods first. No agent may be using the directory. If its nodes have never had an
+/// engine, the socket is not used.
+///
+/// # Errors
+/// The directory or the engine cannot be used.
+pub async fn uninstall(socket: &Path, data_dir: &Path, images: bool) -> Result<(), Error> {
+    let (seams, dir) = (Seams::system(), data_dir.join("docker"));
+    let failed = |error| Error::io(format!("reading {}", dir.display()), error);
+    if !seams.disk.exists(&dir) {
+        return Ok(());
+    }
+    for node in seams.disk.list(&dir).map_err(failed)? {
+        if !dir.join(&node).is_dir() {
+            continue;
+        }
+        let name = engine_name(data_dir, &node, &seams.disk).map_err(failed)?;
+        let mut options = DockerOptions::new(name, dir.join(node));
+        options.socket = socket.to_owned();
+        let executor = DockerExecutor::connect(options, seams.clone()).await?;
+        let cleared = executor.shared.clear(images).await;
+        cleared.map_err(|fault| unreachable("removing containers and images", &fault))?;
+    }
+    Ok(())
+}
+
+impl Shared {
+    async fn clear(&self, images: bool) -> Result<(), EngineError> {
+        let (calls, engine) = (&self.calls, &self.calls.engine);
+        let labels = [(names::NODE.to_owned(), self.options.node.clone())];
+        let mut containers = calls.ask(engine.list(&labels)).await?;
+        // Podman keeps a container while another shares its namespaces. Sandboxes have the shortest names.
+        containers.sort_by_key(|name| Reverse(name.len()));
+        for name in containers {
+            match calls.ask(engine.destroy(&name)).await {
+                Ok(()) | Err(EngineError::Missing(_)) => {}
+                Err(fault) => return Err(fault),
+            }
+        }
+        if images {
+            self.evict_images(0, Duration::ZERO, None).await?;
+        }
+        match calls.ask(engine.remove_image(pause::IMAGE)).await {
+            Err(EngineError::Missing(_) | EngineError::Conflict(_)) => Ok(()),
+            removed => removed,
+        }
+    }
+}

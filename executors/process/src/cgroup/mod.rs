@@ -1,0 +1,14 @@
+//! Control groups: resource limits that the kernel enforces on a task and all its descendants.
+//!
+//! `subtree` decides where a node's groups are, `scope` asks systemd for that place, `groups` are
+//! the groups of tasks, and `check` says in advance whether limits would be enforced.
+
+mod check;
+mod groups;
+mod scope;
+mod subtree;
+
+pub use check::{Unenforced, check_limits};
+pub(crate) use groups::{Controllers, Group};
+pub use subtree::remove_cgroups;
+pub(crate) use subtree::{PARENT, Subtree};

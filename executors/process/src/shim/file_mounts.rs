@@ -1,0 +1,105 @@
+//! Keeps single files mounted in a task's namespace.
+//!
+//! When the host replaces or deletes a file, the kernel detaches what other namespaces have mounted
+//! on it. That happens to `/etc/resolv.conf` with every DHCP lease. The reaper then mounts the
+//! task's file again; for that moment the task sees the host's.
+//!
+//! A private copy of `/etc` would avoid the moment, but would hide later changes of the host from
+//! the task, and discard what the task writes there.
+
+use super::mount_ns::{clone_at, place_at};
+use quorate_executor::Mount;
+use rustix::event::Timespec;
+use rustix::fs::{AtFlags, Mode, OFlags, StatxAttributes, StatxFlags, open, statx};
+use rustix::io::Errno;
+use std::fs::File;
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::path::{Path, PathBuf};
+
+/// Interval for checking whether a deleted file exists again.
+const RETRY_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
+
+/// The files that are mounted for a task.
+#[derive(Debug)]
+pub(super) struct FileMounts {
+    /// `/proc/self/mountinfo`, which has a priority event after each change of the mounts.
+    changes: File,
+    files: Vec<FileMount>,
+    /// The host has deleted a mount point. Its return is no change of the mounts.
+    is_waiting: bool,
+}
+
+/// Both ends are open, because other mounts may hide the source, and the task could put a link in
+/// place of the directory.
+#[derive(Debug)]
+struct FileMount {
+    source: OwnedFd,
+    directory: OwnedFd,
+    name: PathBuf,
+    read_only: bool,
+}
+
+impl FileMounts {
+    /// Calls `attach`, which makes these mounts, and watches them; `None` if there are none.
+    pub(super) fn watch(
+        mounts: &[&Mount],
+        attach: impl FnOnce() -> io::Result<()>,
+    ) -> io::Result<Option<Self>> {
+        let pin = |path: &Path| open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()).ok();
+        let sources: Vec<_> = mounts.iter().map(|mount| pin(&mount.host_path)).collect();
+        let changes = File::open("/proc/self/mountinfo")?;
+        attach()?;
+        let files = mounts.iter().zip(sources).filter_map(|(mount, source)| {
+            let (directory, name) = (pin(mount.task_path.parent()?)?, mount.task_path.file_name()?);
+            Some(FileMount {
+                source: source?,
+                directory,
+                name: name.into(),
+                read_only: mount.read_only,
+            })
+        });
+        let files: Vec<FileMount> = files.collect();
+        Ok((!files.is_empty()).then_some(Self { changes, files, is_waiting: false }))
+    }
+
+    /// Mounts again what has been detached.
+    pub(super) fn restore(&mut self) {
+        self.is_waiting = false;
+        for file in &self.files {
+            // Without the mount, the task keeps running with the host's file. After a failure, the
+            // next change of the mounts causes another attempt.
+            let mut state = file.is_mounted();
+            if state == Ok(false) && file.mount().is_err() {
+                state = file.is_mounted();
+            }
+            self.is_waiting |= state == Err(Errno::NOENT);
+        }
+    }
+
+    /// How soon [`FileMounts::restore`] is due even without a change of the mounts.
+    pub(super) fn timeout(&self) -> Option<Timespec> {
+        self.is_waiting.then_some(RETRY_INTERVAL)
+    }
+}
+
+impl AsFd for FileMounts {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.changes.as_fd()
+    }
+}
+
+impl FileMount {
+    fn is_mounted(&self) -> Result<bool, Errno> {
+        let found =
+            statx(&self.directory, &self.name, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty())?;
+        // A kernel that cannot tell must not cause mounts on top of each other.
+        let is_known = found.stx_attributes_mask.contains(StatxAttributes::MOUNT_ROOT);
+        Ok(!is_known || found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+    }
+
+    fn mount(&self) -> io::Result<()> {
+        let tree = clone_at(self.source.as_fd(), Path::new(""), self.read_only)?;
+        place_at(&tree, self.directory.as_fd(), &self.name)
+    }
+}

@@ -1,0 +1,65 @@
+//! The feature gates of etcd 3.6. Each stands for a switch in the table of flags.
+
+use super::error::ConfigError;
+use super::flags;
+use super::input::FlagValues;
+use super::value;
+use std::collections::BTreeMap;
+
+const FLAG: &str = "feature-gates";
+const ALPHA: &str = "AllAlpha";
+const BETA: &str = "AllBeta";
+
+/// Each gate, the name that sets all gates of its stage, and its switch.
+const GATES: [(&str, &str, &str); 7] = [
+    ("CompactHashCheck", ALPHA, "compact-hash-check-enabled"),
+    ("InitialCorruptCheck", ALPHA, "initial-corrupt-check"),
+    ("LeaseCheckpoint", ALPHA, "enable-lease-checkpoint"),
+    ("LeaseCheckpointPersist", ALPHA, "enable-lease-checkpoint-persist"),
+    ("SetMemberLocalAddr", ALPHA, "set-member-localaddr"),
+    ("StopGRPCServiceOnDefrag", ALPHA, "stop-grpc-service-on-defrag"),
+    ("TxnModeWriteWithSharedBuffer", BETA, "txn-mode-write-with-shared-buffer"),
+];
+
+/// Sets the switches that `--feature-gates` names.
+pub(super) fn apply(given: &mut FlagValues) -> Result<(), ConfigError> {
+    let text = given.get(FLAG).unwrap_or_default().to_owned();
+    let wrong = |reason| ConfigError::Value { flag: FLAG, value: text.clone(), reason };
+    let chosen = parse(&text).map_err(wrong)?;
+    for (gate, stage, switch) in GATES {
+        let on = match (chosen.get(gate), given.is_set(switch)) {
+            (Some(_), true) => {
+                return Err(ConfigError::Invalid(format!(
+                    "cannot specify both --experimental-{switch} and --{FLAG}={gate}: remove one"
+                )));
+            }
+            (None, true) => None,
+            (on, false) => on.or_else(|| chosen.get(stage)),
+        };
+        let (Some(on), Some(switch)) = (on, flags::find(switch)) else { continue };
+        given.set(switch, on.to_string()).map_err(|error| match error {
+            ConfigError::Unsupported { reason, .. } => {
+                ConfigError::Unsupported { flag: FLAG, value: format!("{gate}={on}"), reason }
+            }
+            other => other,
+        })?;
+    }
+    Ok(())
+}
+
+/// Parses `NAME=BOOL` pairs separated by commas; the last one of a name counts.
+fn parse(text: &str) -> Result<BTreeMap<String, bool>, String> {
+    let mut chosen = BTreeMap::new();
+    for pair in value::list(text) {
+        let (name, on) = pair.split_once('=').unwrap_or((&pair, ""));
+        let name = name.trim();
+        if !GATES.iter().any(|(gate, stage, _)| [*gate, *stage].contains(&name)) {
+            let known = GATES.map(|(gate, ..)| gate).join(", ");
+            return Err(format!("unrecognized feature gate: {name}; there are {known}"));
+        }
+        let on = value::switch(on.trim());
+        let on = on.ok_or_else(|| format!("missing bool value for {name}: write {name}=true"))?;
+        chosen.insert(name.to_owned(), on);
+    }
+    Ok(chosen)
+}
