@@ -91,9 +91,9 @@ release-check:
 	@.ci/release-check $(CHECKS)
 
 # Faster than `cargo install --git`, which compiles RocksDB again.
-install: export QUORATE_COMMIT = $(or $(shell git rev-parse HEAD 2>/dev/null),unknown)
+install: export QUORATE_COMMIT = $(shell git rev-parse HEAD 2>/dev/null)
 install: prepare
-	$(CARGO) install --locked --path examples/mini-kube
+	$(CARGO) install --locked --path examples/mini-kube --features wasm
 	$(CARGO) install --locked --path raft-store/etcd
 
 dist: $(if $(BIN),,prepare)

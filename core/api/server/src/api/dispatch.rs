@@ -17,8 +17,8 @@ use tracing::Instrument;
 
 /// The commit that the program was built from. Git's name for none is all zeros; clients expect hexadecimal digits.
 const COMMIT: &str = match option_env!("QUORATE_COMMIT") {
-    Some(commit) => commit,
-    None => "0000000000000000000000000000000000000000",
+    Some(commit) if !commit.is_empty() => commit,
+    _ => "0000000000000000000000000000000000000000",
 };
 
 impl Api {

@@ -85,6 +85,28 @@ impl World {
 }
 
 #[tokio::test]
+async fn the_administrator_of_one_namespace_cannot_add_a_range_for_pods() {
+    const DEFAULT: &str = "/api/v1/namespaces/default";
+    let world = World::new().await;
+    let binding = json!({ "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding",
+        "metadata": { "name": "alice", "namespace": "default" },
+        "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin" },
+        "subjects": [{ "apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": "alice" }] });
+    create(&world.objects, binding).await;
+    let annotate = |name: &str| json!({ "metadata": { "annotations": { name: "10.64.0.0/11" } } });
+    let range = annotate("quorate.dev/cluster-cidr");
+    for path in [DEFAULT.to_owned(), format!("{DEFAULT}/status")] {
+        world.ask("alice", "PATCH", &path, range.clone()).await;
+        let (_, stored) = world.ask("root", "GET", DEFAULT, Value::Null).await;
+        assert!(!stored.to_string().contains("10.64.0.0/11"), "{path}: {stored}");
+    }
+    let (code, status) = world.ask("alice", "PATCH", DEFAULT, range.clone()).await;
+    assert!(code == 403 && status.to_string().contains("servicecidrs"), "{status}");
+    assert_eq!(world.ask("root", "PATCH", DEFAULT, range).await.0, 200);
+    assert_eq!(world.ask("alice", "PATCH", DEFAULT, annotate("example.com/note")).await.0, 200);
+}
+
+#[tokio::test]
 async fn refusals_read_as_those_of_kubernetes() {
     let world = World::new().await;
     let unauthorized = json!({
