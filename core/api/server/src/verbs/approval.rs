@@ -35,7 +35,9 @@ fn text<'o>(object: &'o Object, pointer: &str) -> &'o str {
 }
 
 fn parsed(object: &Object) -> Result<CertificateRequest, String> {
-    let pem = STANDARD.decode(text(object, "/spec/request")).map_err(|error| error.to_string())?;
+    // `base64` prints lines.
+    let encoded = text(object, "/spec/request").replace(['\r', '\n'], "");
+    let pem = STANDARD.decode(encoded).map_err(|error| error.to_string())?;
     CertificateRequest::read(&pem).map_err(|error| error.to_string())
 }
 

@@ -6,7 +6,7 @@ use crate::access::may_write;
 use crate::request::{Call, Target};
 use crate::response::{Failure, Reply, reply};
 use crate::served::{Served, conversion};
-use quorate_resources::{Error, Object};
+use quorate_resources::{Error, FieldReason, Object};
 
 pub(super) async fn create(
     api: &Served,
@@ -42,6 +42,8 @@ fn with_other_errors(own: Failure, dry_run: Result<Object, Error>) -> Failure {
     let Err(mut other) = dry_run else { return own };
     if let (Failure::Objects(Error::Invalid { causes: own, .. }), Error::Invalid { causes, .. }) =
         (own, &mut other)
+        // What cannot be decoded is not validated.
+        && causes.iter().all(|cause| cause.reason != FieldReason::Type)
     {
         causes.splice(..0, own);
     }

@@ -73,6 +73,25 @@ async fn invalid_objects_name_every_field_at_fault() {
     assert_eq!(client.get(&format!("{DEPLOYMENTS}/Web!")).await.0, 404);
 }
 
+#[tokio::test]
+async fn what_cannot_be_decoded_is_not_validated() {
+    let (_world, mut client) = Client::with_world().await;
+    let (metadata, spec) = (json!({ "name": "a" }), json!({ "request": "Not valid!" }));
+    for (path, object) in [
+        (
+            "/apis/events.k8s.io/v1/namespaces/default/events",
+            json!({ "metadata": metadata, "deprecatedFirstTimestamp": "Not valid!" }),
+        ),
+        (
+            "/apis/certificates.k8s.io/v1/certificatesigningrequests",
+            json!({ "metadata": metadata, "spec": spec }),
+        ),
+    ] {
+        let (code, status) = client.json("POST", path, object).await;
+        assert_eq!(code, 400, "{status}");
+    }
+}
+
 /// The errors of a real Kubernetes API server for the same objects: path, object, and the field and reason
 /// of the first cause.
 #[tokio::test]
