@@ -28,6 +28,15 @@ pub const OPEN_CLAIM: &str = "quorate/open-claim";
 /// Persistent volumes by the host that their node affinity names first: its hostname or the node's name.
 pub const VOLUME_HOST: &str = "quorate/volume-host";
 
+/// Objects by [`field_key`] of their field in [`SELECTABLE`].
+pub(crate) const FIELD: &str = "quorate/field";
+/// The kinds of the core group that clients list by a field, and that field. Pods have [`NODE`].
+pub(crate) const SELECTABLE: [(&str, [&str; 2]); 3] = [
+    ("Event", ["involvedObject.name", "/involvedObject/name"]),
+    ("Secret", ["type", "/type"]),
+    ("Service", ["spec.clusterIP", "/spec/clusterIP"]),
+];
+
 /// The finalizer that keeps a job's pods until they are counted.
 const TRACKING: &str = "batch.kubernetes.io/job-tracking";
 const JOB_NAME: &str = "batch.kubernetes.io/job-name";
@@ -38,7 +47,8 @@ const SELECTING: [&str; 6] =
 /// The annotation with the storage class of claims and volumes, from before there was a field for it.
 const CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
 
-pub(crate) const STANDARD: [Definition; 9] = [
+pub(crate) const STANDARD: [Definition; 10] = [
+    Definition { name: FIELD, values: Values::One(field) },
     Definition { name: NODE, values: Values::One(node) },
     Definition { name: HOST_PORT, values: Values::One(host_port) },
     Definition { name: SELECTOR, values: Values::One(selector) },
@@ -60,6 +70,7 @@ const INDEXED_FIELDS: Excerpt = {
     ]);
     const SPEC: Excerpt = Excerpt::Fields(&[
         ("nodeName", Excerpt::Whole),
+        ("clusterIP", Excerpt::Whole),
         ("containers", PORTS),
         ("initContainers", PORTS),
         ("volumes", CLAIM),
@@ -70,7 +81,12 @@ const INDEXED_FIELDS: Excerpt = {
         ("nodeAffinity", Excerpt::Whole),
     ]);
     const STATUS: Excerpt = Excerpt::Fields(&[("phase", Excerpt::Whole)]);
-    Excerpt::Fields(&[("spec", SPEC), ("status", STATUS)])
+    Excerpt::Fields(&[
+        ("spec", SPEC),
+        ("status", STATUS),
+        ("involvedObject", Excerpt::Whole),
+        ("type", Excerpt::Whole),
+    ])
 };
 
 /// The fields that a cache with these indexes has to read to index an object.
@@ -131,6 +147,15 @@ fn is_pod(object: &Object) -> bool {
 fn node(object: &Object) -> Option<String> {
     let name = is_pod(object).then(|| object.pointer("/spec/nodeName")?.as_str()).flatten()?;
     (!name.is_empty()).then(|| name.to_owned())
+}
+
+pub(crate) fn field_key(kind: &str, value: &str) -> String {
+    [kind, "=", value].concat()
+}
+
+fn field(object: &Object) -> Option<String> {
+    let (kind, [_, pointer]) = SELECTABLE.iter().find(|(kind, _)| is_core(object, kind))?;
+    Some(field_key(kind, object.pointer(pointer)?.as_str()?))
 }
 
 fn host_port(object: &Object) -> Option<String> {
@@ -297,7 +322,7 @@ mod tests {
         };
         let (named, open) = (json!({ "volumeName": "v" }), json!({ "storageClassName": "disk" }));
         let service = json!({ "apiVersion": "v1", "kind": "Service", "metadata": {},
-            "spec": { "selector": { "app": "web" } } });
+            "spec": { "selector": { "app": "web" }, "clusterIP": "None" } });
         let labels = json!({ "matchLabels": { "app": "web" } });
         let set = json!({ "apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": {},
             "spec": { "selector": labels } });

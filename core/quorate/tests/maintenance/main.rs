@@ -10,6 +10,8 @@ mod full;
 #[cfg(feature = "server")]
 mod grow;
 #[cfg(feature = "server")]
+mod indexes;
+#[cfg(feature = "server")]
 mod join;
 mod members;
 #[cfg(feature = "server")]

@@ -20,9 +20,25 @@ impl Snapshot {
         self.tables.labelled(kind, namespace, selector)
     }
 
-    /// The keys of the pods of a node, sorted.
-    pub fn keys_by_node(&self, node: &str) -> impl Iterator<Item = &Arc<ObjectKey>> + use<'_> {
-        self.tables.by(index::NODE, node).map(|entry| entry.shared_key())
+    /// The keys of the objects whose selectable field has a value, sorted; `None` if that field has no index, or the
+    /// value is empty.
+    #[must_use]
+    pub fn keys_by_field(
+        &self,
+        kind: &GroupKind,
+        field: &str,
+        value: &str,
+    ) -> Option<impl Iterator<Item = &Arc<ObjectKey>> + use<'_>> {
+        let is_indexed = |(of, [name, _]): &(&str, [&str; 2])| *of == kind.kind && *name == field;
+        let found = match (kind.kind.as_str(), field) {
+            _ if value.is_empty() || !kind.group.is_empty() => return None,
+            ("Pod", "spec.nodeName") => self.tables.by(index::NODE, value),
+            _ if index::SELECTABLE.iter().any(is_indexed) => {
+                self.tables.by(index::FIELD, &index::field_key(&kind.kind, value))
+            }
+            _ => return None,
+        };
+        Some(found.map(|entry| entry.shared_key()))
     }
 
     /// The value of an object as it would be stored now, and the revision of its last change. The other fields are

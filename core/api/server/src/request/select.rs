@@ -3,11 +3,35 @@
 use crate::request::{Query, Target};
 use crate::response::Failure;
 use crate::served::ServedVersion;
-use quorate_resources::{KindInfo, Object, Selector};
+use quorate_resources::{Error, Excerpt, KindInfo, Object, Selector, decode_excerpt};
+use quorate_store::KeyValue;
 use quorate_types::Requirement as LabelRequirement;
 use serde_json::Value;
 
 const NODE_NAME: &str = "spec.nodeName";
+
+/// The selectable fields of pods, which change more often than all other objects.
+const OF_PODS: Excerpt = {
+    use Excerpt::{Fields, Whole};
+    const SPEC: Excerpt = Fields(&[
+        ("nodeName", Whole),
+        ("restartPolicy", Whole),
+        ("schedulerName", Whole),
+        ("serviceAccountName", Whole),
+        ("hostNetwork", Whole),
+    ]);
+    const STATUS: Excerpt =
+        Fields(&[("phase", Whole), ("podIP", Whole), ("nominatedNodeName", Whole)]);
+    Fields(&[("spec", SPEC), ("status", STATUS)])
+};
+
+/// Decodes as much of a stored object as selectors need.
+pub(crate) fn selectable(info: &KindInfo, kv: &KeyValue) -> Result<Object, Error> {
+    match info.kind == "Pod" && info.group.is_empty() && info.custom.is_none() {
+        true => decode_excerpt(kv, OF_PODS),
+        false => info.decode_stored(kv),
+    }
+}
 
 /// What selectors look at.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -107,10 +131,9 @@ impl Selection {
         &self.labels
     }
 
-    /// The node, if the selector requires one.
-    pub(crate) fn node(&self) -> Option<&str> {
-        let found = self.fields.iter().find(|it| it.equal && it.field == NODE_NAME)?;
-        Some(found.value.as_str()).filter(|name| !name.is_empty())
+    /// The fields that must have one value, each with that value.
+    pub(crate) fn equalities(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.fields.iter().filter(|it| it.equal).map(|it| (it.field.as_str(), it.value.as_str()))
     }
 
     /// An attribute and the one value that it must have. Of several, it is the one that is likely to be rarest. Without
@@ -183,7 +206,7 @@ fn field(object: &Object, path: &str) -> String {
     // Selectors for Jobs have a name of their own for this field.
     let path =
         if path == "status.successful" && object.kind == "Job" { "status.succeeded" } else { path };
-    match object.pointer(&format!("/{}", path.replace('.', "/"))) {
+    match object.pointer(&["/", &path.replace('.', "/")].concat()) {
         Some(Value::String(text)) => text.clone(),
         None | Some(Value::Null) => match path {
             "spec.unschedulable" | "spec.hostNetwork" => "false".to_owned(),
@@ -236,6 +259,18 @@ mod tests {
             let event = serde_json::json!({ "apiVersion": "v1", "kind": "Event",
                 "source": { "component": component }, "reportingComponent": "scheduler" });
             assert_eq!(field(&Object::from_value(event).unwrap(), "source"), expected);
+        }
+    }
+
+    #[test]
+    fn every_selectable_field_of_a_pod_is_decoded() {
+        let registry = quorate_kinds::registry();
+        let info = registry.by_name("pods").unwrap();
+        for path in info.selectable {
+            let (part, name) = path.split_once('.').unwrap();
+            let pod = serde_json::json!({ "apiVersion": "v1", "kind": "Pod", "metadata": {}, part: { name: "x" } });
+            let kv = KeyValue { value: pod.to_string().into(), ..KeyValue::default() };
+            assert_eq!(field(&selectable(info, &kv).unwrap(), path), "x", "{path}");
         }
     }
 

@@ -4,6 +4,7 @@
 //!
 //! Invariant: only the latest change is kept, or a few short ones.
 
+use crate::request::selectable;
 use bytes::Bytes;
 use quorate_resources::{KindInfo, Object, write_stored};
 use quorate_seams::sync::Mutex;
@@ -43,6 +44,7 @@ impl EventType {
 pub(crate) struct CachedEvent {
     event: Event,
     before: OnceLock<Option<Object>>,
+    after: OnceLock<Option<Object>>,
     object: OnceLock<Option<Object>>,
     lines: [OnceLock<Option<Bytes>>; 3],
 }
@@ -71,8 +73,8 @@ impl WatchCache {
 
 impl CachedEvent {
     fn new(event: Event) -> Self {
-        let (before, object) = (OnceLock::new(), OnceLock::new());
-        Self { event, before, object, lines: Default::default() }
+        let (before, after, object) = Default::default();
+        Self { event, before, after, object, lines: Default::default() }
     }
 
     fn is_of(&self, event: &Event) -> bool {
@@ -91,10 +93,15 @@ impl CachedEvent {
         }
     }
 
-    /// The object before the change; `None` if there was none.
+    /// What selectors need of the object before the change; `None` if there was none.
     pub(crate) fn before(&self, info: &KindInfo) -> Option<&Object> {
-        let decoded = || info.decode_stored(self.event.prev_kv.as_ref()?).ok();
+        let decoded = || selectable(info, self.event.prev_kv.as_ref()?).ok();
         self.before.get_or_init(decoded).as_ref()
+    }
+
+    /// What selectors need of [`CachedEvent::object`].
+    pub(crate) fn after(&self, info: &KindInfo) -> Option<&Object> {
+        self.after.get_or_init(|| selectable(info, &self.stored()?).ok()).as_ref()
     }
 
     /// The object after the change, or its last state if it was deleted; `None` if it cannot be

@@ -114,7 +114,7 @@ async fn dispatch(
             let cached: Vec<_> = events.iter().map(|event| api.watch_cache().of(event)).collect();
             // Decoded before the lock is taken.
             let states: Vec<_> =
-                cached.iter().map(|it| (it.before(&info), it.object(&info))).collect();
+                cached.iter().map(|it| (it.before(&info), it.after(&info))).collect();
             let mut watchers = watchers.lock();
             for (event, (before, after)) in events.iter().zip(states) {
                 watchers.deliver(event, before, after);

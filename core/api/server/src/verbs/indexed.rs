@@ -108,8 +108,10 @@ fn candidates(
 ) -> Option<Vec<Arc<ObjectKey>>> {
     let (kind, namespace) = (target.info.group_kind(), target.namespace.as_deref());
     let namespace = namespace.filter(|_| target.info.namespaced);
-    if let Some(node) = selection.node().filter(|_| kind.group.is_empty() && kind.kind == "Pod") {
-        let keys = snapshot.keys_by_node(node);
+    let by_field = selection
+        .equalities()
+        .find_map(|(field, value)| snapshot.keys_by_field(&kind, field, value));
+    if let Some(keys) = by_field {
         let keys = keys.filter(|key| namespace.is_none() || key.namespace.as_deref() == namespace);
         return Some(keys.take(most).cloned().collect());
     }

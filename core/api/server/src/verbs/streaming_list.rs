@@ -6,13 +6,13 @@
 use super::chunks::{ChunkReader, cost, length, selected};
 use super::{render, undecodable};
 use crate::flow_control::Reservation;
-use crate::request::{Call, Selection, Target};
+use crate::request::{Call, Selection, Target, selectable};
 use crate::response::gzip::to_pack;
 use crate::response::{Failure, Reply, reply};
 use crate::served::{Served, conversion};
 use bytes::Bytes;
 use futures::stream::{self, StreamExt};
-use quorate_resources::{KindInfo, PageRequest, decode_stored, write_stored};
+use quorate_resources::{KindInfo, PageRequest, write_stored};
 use quorate_store::KeyValue;
 use std::io;
 use std::sync::Arc;
@@ -60,7 +60,7 @@ impl Reader {
         let mut text = Vec::with_capacity(stored.iter().map(|kv| kv.value.len() + 40).sum());
         let are_selected = self.selection.is_everything() || self.chunks.is_exact();
         for kv in stored {
-            if !are_selected && !self.selection.matches(&decode_stored(kv)?) {
+            if !are_selected && !self.selection.matches(&selectable(&self.info, kv)?) {
                 continue;
             }
             if std::mem::replace(&mut self.begun, true) {

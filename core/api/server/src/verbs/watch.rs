@@ -365,7 +365,7 @@ impl Lines {
     /// Adds the line for a change, or returns the object if this client needs another format than the stored one.
     fn event(&mut self, event: &Event) -> Option<(EventType, Box<Object>)> {
         let change = self.api.watch_cache().of(event);
-        if self.info.evolves() && change.object(&self.info).is_none() {
+        if self.info.evolves() && change.after(&self.info).is_none() {
             // Damaged: lists leave it out, too.
             return None;
         }
@@ -381,7 +381,7 @@ impl Lines {
         if is_gone && !was {
             return None;
         }
-        let Some(object) = change.object(&self.info) else {
+        let Some(object) = change.after(&self.info) else {
             let key = String::from_utf8_lossy(&event.kv.key);
             tracing::error!(%key, "aborting a watch: the stored object cannot be decoded");
             self.refused(&Failure::Internal(format!("the object at {key} cannot be decoded")));
@@ -394,7 +394,7 @@ impl Lines {
             self.add(line);
             return None;
         }
-        Some((event_type, Box::new(object.clone())))
+        Some((event_type, Box::new(change.object(&self.info)?.clone())))
     }
 
     /// Ends the watch with an `ERROR` event.

@@ -145,6 +145,22 @@ async fn lists_by_label_and_by_node_come_from_the_cache() {
     assert_eq!(list(&api, "pods?labelSelector=app").await["items"], json!([]));
 }
 
+#[tokio::test]
+async fn events_are_found_by_their_object() {
+    let (cached, empty) = (Servers::new(0).await, Servers::new(0).await);
+    for (name, about) in [("one", "web"), ("two", "db")] {
+        let event = json!({ "apiVersion": "v1", "kind": "Event",
+            "metadata": { "name": name, "namespace": "a" }, "involvedObject": { "name": about } });
+        let put = Txn::put(format!("/registry/core/events/a/{name}"), event.to_string());
+        cached.objects.store().txn(put).await.unwrap();
+    }
+    let api = empty.plain.with_cache(Cache::start(cached.objects.clone()).await.unwrap());
+    let path = "namespaces/a/events?fieldSelector=involvedObject.name%3Ddb";
+    let (found, expected) = (list(&api, path).await, list(&cached.plain, path).await);
+    assert_eq!(expected["items"][0]["metadata"]["name"], "two");
+    assert_eq!(found["items"], expected["items"]);
+}
+
 /// Watches begin at all times, some from a past revision. They are read at random, so that some fall behind.
 #[tokio::test]
 async fn watches_tell_each_change_of_the_selection_once_and_in_order() {
