@@ -25,7 +25,7 @@ impl Walk<'_> {
         let node = schemas.components().get(schema);
         let (Some(known), Some(node)) = (TYPES.get(short(schema)), node) else { return };
         for (name, value) in fields {
-            let path = field::child(path, name);
+            let path = || field::child(path, name);
             let remark = known.remarks.get(name.as_str());
             if let Some(remark) = remark.filter(|remark| remark.warns_of(value)) {
                 let what = if remark.effect == Effect::Refused {
@@ -33,11 +33,12 @@ impl Walk<'_> {
                 } else {
                     "accepted without effect"
                 };
-                self.found.push(format!("{path}: {what}: {}", remark.instead));
-            } else if let Some(node) = node["properties"].get(name)
+                self.found.push(format!("{}: {what}: {}", path(), remark.instead));
+            } else if (value.is_object() || value.is_array())
+                && let Some(node) = node["properties"].get(name)
                 && (known.done.contains(name.as_str()) || remark.is_some())
             {
-                self.value(node, value, &path);
+                self.value(node, value, &path());
             }
         }
     }
@@ -64,6 +65,6 @@ impl Walk<'_> {
 
 /// The schema that a part of another one refers to.
 pub(super) fn reference(node: &Value) -> Option<&str> {
-    let path = node.get("$ref").or_else(|| node.pointer("/allOf/0/$ref"))?;
+    let path = node.get("$ref").or_else(|| node.get("allOf")?.get(0)?.get("$ref"))?;
     path.as_str()?.strip_prefix(REFERENCE)
 }

@@ -43,19 +43,18 @@ impl<'i> PreparedChange<'i> {
         stored: Option<&KeyValue>,
     ) -> Result<Self, Error> {
         let key = Bytes::from(planned.info.storage_key(&planned.next.key()));
-        let write = match effect {
+        let value = match effect {
             Effect::Put if planned.info.evolves() => {
                 let replaced = stored.and_then(|kv| storage::decode_stored(kv).ok());
-                let value = storage::encode(&mut planned.info.to_stored(&planned.next, replaced)?)?;
-                if stored.is_some_and(|kv| kv.value == value) {
-                    effect = Effect::Keep;
-                }
-                (effect == Effect::Put).then(|| Op::put(key.clone(), value))
+                storage::encode(&mut planned.info.to_stored(&planned.next, replaced)?)?
             }
-            Effect::Put => Some(Op::put(key.clone(), storage::encode(&mut planned.next)?)),
-            Effect::Remove => Some(Op::delete(key.clone())),
-            Effect::Keep => None,
+            Effect::Put => storage::encode(&mut planned.next)?,
+            Effect::Remove | Effect::Keep => Bytes::new(),
         };
+        if effect == Effect::Put && stored.is_some_and(|kv| kv.value == value) {
+            effect = Effect::Keep;
+        }
+        let write = write_of(effect, key.clone(), value);
         Ok(Self { planned, effect, key, write })
     }
 
@@ -63,6 +62,16 @@ impl<'i> PreparedChange<'i> {
     pub(super) fn base(&self) -> Revision {
         let old = self.planned.old.as_ref();
         old.and_then(|old| old.metadata.resource_version).unwrap_or(Revision::NONE)
+    }
+}
+
+/// Inlined, Rust 1.95 copies its result with instructions that need more alignment than it has: see `.ci/misaligned`.
+#[inline(never)]
+fn write_of(effect: Effect, key: Bytes, value: Bytes) -> Option<Op> {
+    match effect {
+        Effect::Put => Some(Op::put(key, value)),
+        Effect::Remove => Some(Op::delete(key)),
+        Effect::Keep => None,
     }
 }
 

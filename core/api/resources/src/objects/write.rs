@@ -115,6 +115,14 @@ impl Objects {
         Ok(results.into_iter().map(|result| result.map(Committed::from)).collect())
     }
 
+    /// Makes one change, and returns the object after it, or its last state if that has removed it.
+    ///
+    /// # Errors
+    /// As for the request that the change stands for.
+    pub async fn commit_one(&self, change: Change) -> Result<Object, Error> {
+        self.one(change).await.map(|(_, object)| object)
+    }
+
     async fn one(&self, change: Change) -> Result<(Effect, Object), Error> {
         let mut outcome = self.run(vec![change]).await?;
         Ok(outcome.results.pop().expect("one change has one result"))

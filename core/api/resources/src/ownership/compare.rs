@@ -37,7 +37,9 @@ pub(super) fn compare(old: &Value, new: &Value, schema: Option<Schema<'_>>) -> C
             let gone = before.keys().filter(|name| !after.contains_key(*name));
             for name in after.keys().chain(gone) {
                 let below = pair(before.get(name), after.get(name), child(schema, name));
-                changes.add(&format!("f:{name}"), below);
+                if !below.set.is_empty() || !below.removed.is_empty() {
+                    changes.add(&["f:", name].concat(), below);
+                }
             }
             changes
         }

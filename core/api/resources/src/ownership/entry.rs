@@ -110,6 +110,9 @@ pub(super) fn take(
         if spared(entry) {
             return true;
         }
+        if !fields.may_be_in(&entry.fields) {
+            return entry.fields.as_object().is_some_and(|fields| !fields.is_empty());
+        }
         let before = entry.set();
         let left = before.difference(fields);
         if left != before {

@@ -23,7 +23,7 @@ fn collect(value: &Value, schema: Option<Schema<'_>>, containers: bool) -> Field
             for (name, value) in fields {
                 let mut below = collect(value, child(schema, name), containers);
                 below.here |= !schema.is_some_and(|schema| schema.declares(name));
-                set.add(format!("f:{name}"), below);
+                set.add(["f:", name].concat(), below);
             }
         }
         Value::Array(items) => {

@@ -50,6 +50,14 @@ impl FieldSet {
         Self { here: fields.contains_key("."), below }
     }
 
+    /// Whether `fieldsV1` may have one of these fields. Most writes take nothing from other managers, and this tells so
+    /// without parsing their fields.
+    pub(super) fn may_be_in(&self, json: &Value) -> bool {
+        let is_in =
+            |(name, set): (&String, &Self)| json.get(name).is_some_and(|it| set.may_be_in(it));
+        self.here || self.below.iter().any(is_in)
+    }
+
     /// Converts the set to `fieldsV1`.
     #[must_use]
     pub fn to_json(&self) -> Value {

@@ -4,7 +4,7 @@ use super::FieldSet;
 use super::compare::compare;
 use super::entry::{self, ManagedFields, Manager};
 use crate::schema::Schema;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 const UPDATE: &str = "Update";
 
@@ -55,20 +55,20 @@ const SYSTEM: &[&str] = &[
 /// An object without the fields that have no owner: its name, fields that the system sets, and the status,
 /// unless the write concerns it.
 pub(super) fn owned_part(object: &Value, manager: &Manager) -> Value {
-    let mut object = object.clone();
-    let Some(fields) = object.as_object_mut() else { return object };
-    fields.remove("apiVersion");
-    fields.remove("kind");
-    if matches!(manager.subresource.as_str(), "status" | "approval") {
-        fields.retain(|name, _| name == "status" || name == "metadata");
-    } else {
-        fields.remove("status");
-    }
-    if let Some(Value::Object(metadata)) = fields.get_mut("metadata") {
-        metadata.retain(|name, _| !SYSTEM.contains(&name.as_str()));
-        if metadata.is_empty() {
-            fields.remove("metadata");
-        }
-    }
-    object
+    let Some(fields) = object.as_object() else { return object.clone() };
+    let is_of_status = matches!(manager.subresource.as_str(), "status" | "approval");
+    let owned = |(name, value): (&String, &Value)| {
+        let value = match (name.as_str(), value) {
+            ("apiVersion" | "kind", _) => None,
+            ("metadata", Value::Object(metadata)) => {
+                let own = metadata.iter().filter(|(name, _)| !SYSTEM.contains(&name.as_str()));
+                let own: Map<_, _> = own.map(|(name, it)| (name.clone(), it.clone())).collect();
+                (!own.is_empty()).then(|| own.into())
+            }
+            ("metadata", _) => Some(value.clone()),
+            (name, _) => ((name == "status") == is_of_status).then(|| value.clone()),
+        };
+        Some((name.clone(), value?))
+    };
+    Value::Object(fields.iter().filter_map(owned).collect())
 }

@@ -115,7 +115,7 @@ impl<'s> Schema<'s> {
     fn at(self, outer: &'s Value) -> Self {
         let reference = outer
             .get("$ref")
-            .or_else(|| outer.pointer("/allOf/0/$ref"))
+            .or_else(|| outer.get("allOf")?.get(0)?.get("$ref"))
             .and_then(Value::as_str)
             .and_then(|path| path.strip_prefix(REFERENCE));
         let found = reference.and_then(|name| self.all.components.get(name));

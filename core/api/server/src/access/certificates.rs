@@ -4,11 +4,14 @@ use super::{AuthenticateError, Authenticator, Credentials, Known, User};
 use async_trait::async_trait;
 use quorate_auth::certificate::subject;
 use quorate_seams::SharedClock;
+use quorate_seams::sync::Mutex;
 use quorate_tls::{Unsupported, client_verifier};
-use rustls::pki_types::UnixTime;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ClientCertVerifierBuilder;
 use rustls::server::danger::ClientCertVerifier;
+use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 use thiserror::Error;
 
 /// Why the certificate authorities cannot be used.
@@ -30,7 +33,24 @@ impl CertificateError {
 pub struct Certificates {
     verifier: Arc<dyn ClientCertVerifier>,
     clock: SharedClock,
+    verified: Mutex<Verified>,
 }
+
+/// The chains that are valid from their first use until the end of the current interval. Checking a signature takes as
+/// long as all the rest of a small request.
+#[derive(Debug, Default)]
+struct Verified {
+    /// The last second of the interval.
+    until: u64,
+    /// The user of each chain, and the second from which on it is known to be valid.
+    chains: HashMap<Arc<[CertificateDer<'static>]>, (User, u64)>,
+}
+
+/// The length of these intervals in seconds.
+const INTERVAL: u64 = 600;
+/// The most chains that are remembered, and the most bytes of one.
+const MAX_CHAINS: usize = 8192;
+const MAX_CHAIN_BYTES: usize = 8192;
 
 impl Certificates {
     /// For these certificate authorities, in PEM format.
@@ -38,7 +58,7 @@ impl Certificates {
     /// # Errors
     /// There is no valid certificate.
     pub fn new(authorities: &[u8], clock: SharedClock) -> Result<Self, CertificateError> {
-        Ok(Self { verifier: verifier(authorities)?, clock })
+        Ok(Self { verifier: verifier(authorities)?, clock, verified: Mutex::default() })
     }
 }
 
@@ -53,16 +73,29 @@ pub(crate) fn verifier(
 
 #[async_trait]
 impl Authenticator for Certificates {
-    /// Certificates are verified for every request, because a connection may outlast its certificate.
+    /// Certificates are checked for every request, because a connection may outlast its certificate.
     async fn authenticate(
         &self,
         credentials: &Credentials,
     ) -> Result<Option<Known>, AuthenticateError> {
         let Some((own, others)) = credentials.certificates.split_first() else { return Ok(None) };
-        let now = UnixTime::since_unix_epoch(self.clock.wall().0);
+        let (chain, now) = (&credentials.certificates, self.clock.wall().0.as_secs());
+        let until = now - now % INTERVAL + INTERVAL - 1;
+        {
+            let mut verified = self.verified.lock();
+            if verified.until != until {
+                *verified = Verified { until, chains: HashMap::new() };
+            }
+            if let Some((user, _)) = verified.chains.get(chain).filter(|(_, since)| *since <= now) {
+                return Ok(Some(user.clone().into()));
+            }
+        }
+        let verify_at = |second| {
+            let time = UnixTime::since_unix_epoch(Duration::from_secs(second));
+            self.verifier.verify_client_cert(own, others, time)
+        };
         let refused = |reason: String| AuthenticateError::Certificate { reason };
-        let verified = self.verifier.verify_client_cert(own, others, now);
-        verified.map_err(|error| match Unsupported::in_error(&error) {
+        verify_at(now).map_err(|error| match Unsupported::in_error(&error) {
             Some(cause) => {
                 // The client only learns that it is unauthorized.
                 tracing::warn!(%cause, "refused the certificate of a client");
@@ -76,6 +109,14 @@ impl Authenticator for Certificates {
             return Ok(None);
         }
         let groups = subject.organizations;
-        Ok(Some(User { groups, ..User::new(subject.common_name) }.into()))
+        let user = User { groups, ..User::new(subject.common_name) };
+        let bytes: usize = chain.iter().map(|certificate| certificate.len()).sum();
+        if bytes <= MAX_CHAIN_BYTES && verify_at(until).is_ok() {
+            let mut verified = self.verified.lock();
+            if verified.until == until && verified.chains.len() < MAX_CHAINS {
+                verified.chains.insert(Arc::clone(chain), (user.clone(), now));
+            }
+        }
+        Ok(Some(user.into()))
     }
 }

@@ -87,6 +87,23 @@ async fn certificates_of_others_of_servers_and_of_the_past_make_no_user() {
     assert!(Certificates::new(b"", clock).is_err());
 }
 
+#[tokio::test]
+async fn a_certificate_in_constant_use_ends_when_it_would_for_a_new_server() {
+    let (clock, second) = (ManualClock::new(), Duration::from_secs(1));
+    clock.advance(100 * second);
+    let authority = Authority::create("own", clock.wall()).unwrap();
+    let users = || Certificates::new(authority.certificate().as_bytes(), clock.clone()).unwrap();
+    let alice = shown(&authority.client(&User::new("alice"), clock.wall()).unwrap());
+    let (used, mut outcomes) = (users(), Vec::new());
+    clock.advance(YEAR - 3 * second);
+    for _ in 0..6 {
+        outcomes.push(used.authenticate(&alice).await.is_ok());
+        assert_eq!(outcomes.last(), Some(&users().authenticate(&alice).await.is_ok()));
+        clock.advance(second);
+    }
+    assert_eq!((outcomes[0], outcomes[5]), (true, false));
+}
+
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
 /// Whether a client with the right time finds a valid certificate of the authority.

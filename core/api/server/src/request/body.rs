@@ -196,11 +196,27 @@ pub(crate) fn yaml(bytes: &[u8]) -> Result<Value, Failure> {
 }
 
 fn lenient_yaml(bytes: &[u8]) -> Result<Sent, Failure> {
+    // Clients send JSON for an apply, and its own parser takes a fraction of the time.
+    if let Ok(value @ Value::Object(_)) = serde_json::from_slice(bytes)
+        && !has_fraction(&value)
+        && duplicates::find(bytes).is_empty()
+    {
+        return Ok(Sent { value, duplicates: Vec::new() });
+    }
     let text = manifest::text("the body", bytes.to_vec())
         .map_err(|error| Failure::bad(error.to_string()))?;
     let (value, duplicate) = manifest::lenient_value(&text)
         .map_err(|error| Failure::bad(format!("the body is not valid YAML: {error}")))?;
     Ok(Sent { value, duplicates: duplicate.into_iter().collect() })
+}
+
+/// Whether there is a number such as `1.0`, which is an integer in YAML.
+fn has_fraction(value: &Value) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(has_fraction),
+        Value::Object(fields) => fields.values().any(has_fraction),
+        other => other.is_f64(),
+    }
 }
 
 #[cfg(test)]

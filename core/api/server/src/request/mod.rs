@@ -17,4 +17,4 @@ pub(crate) use head::{Head, Validation};
 pub(crate) use media::{Encoding, Form};
 pub(crate) use query::Query;
 pub(crate) use route::{ReviewTarget, Route, Target};
-pub(crate) use select::{Attribute, Selection};
+pub(crate) use select::{Attribute, Selection, selectable};

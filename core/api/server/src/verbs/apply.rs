@@ -11,6 +11,7 @@ use crate::served::{Served, conversion};
 use quorate_resources::schema::drop_nulls;
 use quorate_resources::{Error, FieldError, KindInfo, Object, ObjectKey, confusable, ownership};
 use serde_json::{Value, json};
+use std::sync::Arc;
 
 /// The most unknown fields that an error names.
 const MAX_REPORTED: usize = 100;
@@ -51,7 +52,7 @@ pub(super) async fn apply(
 struct Outcome {
     object: Object,
     /// The object before; `None` if it was created.
-    live: Option<Object>,
+    live: Option<Arc<Object>>,
 }
 
 /// The applied configuration without defaults: with its nulls and empty maps, which have owners, and as an object.
@@ -141,7 +142,7 @@ async fn once(
 ) -> Result<Outcome, Failure> {
     let kind = target.info.group_kind();
     let live = match api.objects(false).get(&kind, key).await {
-        Ok(live) => Some(live),
+        Ok(live) => Some(Arc::new(live)),
         Err(Error::NotFound { .. }) if part.is_empty() => None,
         Err(error) => return Err(error.into()),
     };
@@ -149,7 +150,7 @@ async fn once(
         Some(live) => conversion::upgraded(api, call, target.info, live).await?,
         None => None,
     };
-    let before = upgraded.as_ref().or(live.as_ref()).map_or(Value::Null, |live| json!(live));
+    let before = upgraded.as_ref().or(live.as_deref()).map_or(Value::Null, |live| json!(live));
     let entries = live.as_ref().map(|it| it.metadata.managed_fields.clone()).unwrap_or_default();
     let mut manager = manager(api, call, target.info, part);
     if target.info.custom.is_none() {

@@ -52,7 +52,7 @@ pub(super) async fn edit(
     let mut attempts = 0;
     loop {
         attempts += 1;
-        let live = api.objects(false).get(&kind, key).await?;
+        let live = Arc::new(api.objects(false).get(&kind, key).await?);
         let before = json!(live);
         let shown = conversion::edited(api, call, target.info, &live).await?;
         let changed = change(shown.as_ref().unwrap_or(&before))?;
@@ -129,7 +129,7 @@ pub(super) async fn store(
     info: &KindInfo,
     part: &str,
     mut object: Object,
-    live: &Object,
+    live: &Arc<Object>,
 ) -> Result<Object, Failure> {
     if part != "status" {
         quorate_kinds::count_template_generation(&mut object, live);
@@ -139,14 +139,14 @@ pub(super) async fn store(
     super::event::check(call, &object, Some(live))?;
     let dry_run = call.dry_run()?;
     let objects = call.writing(api, part, dry_run);
-    let mut stored = if matches!(part, "status" | approval::PART) {
+    let change = if matches!(part, "status" | approval::PART) {
         // The new status would not fit the other fields of an older version.
-        let old = conversion::upgraded(api, call, info, live).await?.map(Arc::new);
-        let written = objects.commit(vec![Change::UpdateStatus { object, old }]).await?;
-        written.objects.into_iter().flatten().next().ok_or(Failure::NoSuchPath)?
+        let upgraded = conversion::upgraded(api, call, info, live).await?;
+        Change::UpdateStatus { object, old: Some(upgraded.map_or_else(|| live.clone(), Arc::new)) }
     } else {
-        objects.update(object).await?
+        Change::Update { object, old: Some(live.clone()) }
     };
+    let mut stored = objects.commit_one(change).await?;
     if dry_run {
         stored.metadata.resource_version = live.metadata.resource_version;
     }

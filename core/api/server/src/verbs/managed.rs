@@ -45,17 +45,20 @@ pub(super) fn owners(
         ([], Some(live)) => live.metadata.managed_fields.clone(),
         (given, Some(_)) => given.to_vec(),
     };
-    let mut after = sent.clone();
+    let mut after = without_owners(sent);
     info.normalize(&mut after);
     as_sent(info, &mut after, sent);
     if info.is_built_in() {
         restore_dropped(&mut after.body, &sent.body);
     }
-    let mut before = live.cloned().unwrap_or_else(|| Object {
-        api_version: sent.api_version.clone(),
-        kind: sent.kind.clone(),
-        ..Object::default()
-    });
+    let mut before = live.map_or_else(
+        || Object {
+            api_version: sent.api_version.clone(),
+            kind: sent.kind.clone(),
+            ..Object::default()
+        },
+        without_owners,
+    );
     match live {
         Some(_) => info.normalize(&mut before),
         // What every object of the kind has is no change.
@@ -66,7 +69,7 @@ pub(super) fn owners(
         before.body.remove("spec");
         after.body.remove("spec");
     }
-    let (schemas, mut forms) = (api.schemas(), [before, after].map(without_owners));
+    let (schemas, mut forms) = (api.schemas(), [before, after].map(into_value));
     let mut schema = schemas.of(&info.group_kind());
     if let Some(served) =
         call.served_version.as_ref().filter(|it| it.listed && info.custom.is_none())
@@ -78,9 +81,19 @@ pub(super) fn owners(
     write(entries, &forms[0], &forms[1], schema, &manager(api, call, info, part))
 }
 
-fn without_owners(mut object: Object) -> Value {
+fn without_owners(object: &Object) -> Object {
+    let mut object = object.clone();
     object.metadata.managed_fields.clear();
-    json!(object)
+    object
+}
+
+/// The JSON of an object, without another copy of its body.
+fn into_value(object: Object) -> Value {
+    let Object { api_version, kind, metadata, mut body } = object;
+    let head =
+        [("apiVersion", api_version.into()), ("kind", kind.into()), ("metadata", json!(metadata))];
+    body.extend(head.map(|(name, value)| (name.to_owned(), value)));
+    Value::Object(body)
 }
 
 fn as_sent(info: &KindInfo, after: &mut Object, sent: &Object) {
