@@ -342,6 +342,7 @@ fn database_options(options: &RocksOptions) -> Result<Options, Error> {
 fn family_options(family: Family, cache: &Cache) -> Result<Options, Error> {
     let mut blocks = BlockBasedOptions::default();
     blocks.set_block_cache(cache);
+    blocks.set_block_size(BLOCK_BYTES);
     // The binding has no setters for these.
     let mut others = format!("bottommost_file_compaction_delay={REWRITTEN_AFTER}");
     if matches!(family, Family::Cur | Family::Idx) {
@@ -360,13 +361,7 @@ fn family_options(family: Family, cache: &Cache) -> Result<Options, Error> {
         options.set_memtable_prefix_bloom_ratio(FILTER_RATIO);
     }
     options.set_block_based_table_factory(&blocks);
-    let mut compression = [DBCompressionType::Lz4; LEVELS];
-    // History in chronological order moves to lower levels unchanged. All other files of the first
-    // level are soon rewritten, and read often until then.
-    if family != Family::Rev {
-        compression[0] = DBCompressionType::None;
-    }
-    options.set_compression_per_level(&compression);
+    options.set_compression_type(DBCompressionType::Lz4);
     Ok(options)
 }
 
@@ -389,8 +384,9 @@ const L0_FILES: i32 = 8;
 /// Write buffers per family, including full ones that wait for their flush. With RocksDB's default
 /// of two, writes stop whenever one buffer fills up before the previous one is flushed.
 const WRITE_BUFFERS: i32 = 4;
-/// RocksDB's default number of levels.
-const LEVELS: usize = 7;
+/// Bytes that are compressed together. Neighbouring objects resemble each other, and with RocksDB's
+/// default of 4 KiB most would be compressed alone.
+const BLOCK_BYTES: usize = 16 * 1024;
 
 pub(super) fn failed(operation: &'static str) -> impl FnOnce(rocksdb::Error) -> Error {
     move |error| {
