@@ -51,23 +51,11 @@ pub(crate) fn builder(dev: &Dev) -> Result<ClusterBuilder> {
 }
 
 /// Short intervals, so that a lost node is noticed within seconds. With TLS, nodes in other
-/// processes can join. They renew their leases less often, so they have the usual time for it.
+/// processes can join, so all have the usual intervals.
 fn timing(tls: bool) -> NodeTiming {
     let (heartbeat, short) = (Duration::from_secs(1), Duration::from_secs(5));
     match tls {
-        true => NodeTiming { heartbeat, ..NodeTiming::default() },
+        true => NodeTiming::default(),
         false => NodeTiming { heartbeat, lease: short, evict_after: short },
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_node_lease_outlasts_two_heartbeats_of_joined_nodes() {
-        // Nodes in other processes have the default timing.
-        let joined = NodeTiming::default();
-        assert!(timing(true).lease > 2 * joined.heartbeat, "{:?}", timing(true));
     }
 }

@@ -163,8 +163,11 @@ impl SpaceRecoveryTask {
     pub(crate) async fn run(self, state: Weak<Mvcc>) {
         let mut last = None;
         loop {
-            let _ =
-                timeout(&*self.clock, POLL_INTERVAL, self.space_recovery.wanted.notified()).await;
+            tokio::select! {
+                biased;
+                () = self.space_recovery.wanted.notified() => {}
+                () = self.clock.tick(POLL_INTERVAL) => {}
+            }
             let Some(state) = state.upgrade() else { return };
             if let Err(error) = self.look(&state, &mut last).await {
                 tracing::warn!(%error, "cannot free space now; trying again later");

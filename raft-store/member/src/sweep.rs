@@ -46,7 +46,7 @@ pub(crate) async fn drive(state: Weak<Mvcc>, clock: SharedClock, maintenance: St
             tracing::error!(%error, "compaction stopped: cannot remove compacted revisions");
             return;
         }
-        clock.sleep(POLL_INTERVAL).await;
+        clock.tick(POLL_INTERVAL).await;
     }
 }
 

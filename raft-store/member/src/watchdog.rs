@@ -12,9 +12,9 @@ use quorate_seams::timeout;
 use std::time::Duration;
 
 /// Interval between checks of the state.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Bytes that are scrubbed with each check: 2 MiB a second, a few milliseconds of work.
-const SCRUB_BYTES: usize = 1024 * 1024;
+const SCRUB_BYTES: usize = 2 * 1024 * 1024;
 /// Time before the first scrub.
 const FIRST_SCRUB: Duration = Duration::from_secs(10);
 /// Time before another attempt, after a failure that is no damage.
@@ -43,7 +43,7 @@ pub(crate) async fn run(store: MemberStore) {
 /// The time until the next scrub, after one of this many steps. The smaller a state, the cheaper it
 /// is to find damage early: 5 s up to 10 MiB, minutes for 100 MiB, a day from 1.3 GiB on.
 fn rest(steps: u32) -> Duration {
-    let rest = Duration::from_millis(50) * steps.saturating_mul(steps);
+    let rest = Duration::from_millis(200) * steps.saturating_mul(steps);
     rest.clamp(Duration::from_secs(5), Duration::from_secs(24 * 3600))
 }
 
@@ -53,7 +53,7 @@ async fn state_failure(store: &MemberStore) -> Error {
     let (mut position, mut due) = (ScrubPosition::default(), clock.now() + FIRST_SCRUB);
     let mut steps = 0;
     loop {
-        clock.sleep(POLL_INTERVAL).await;
+        clock.tick(POLL_INTERVAL).await;
         // The member is stopping.
         let Ok(state) = store.inner.state() else { continue };
         if let Err(error) = state.check() {

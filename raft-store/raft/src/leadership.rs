@@ -156,6 +156,9 @@ impl Observer {
             let leads = now.failed.is_none() && now.leader == Some(own);
             lone.lead_others(leads && members.membership().voter_ids().any(|id| id != own.0));
             leading.store(leads, Ordering::Relaxed);
+            // openraft ticks five times in each heartbeat interval, for elections and heartbeats. A leader without
+            // other members has neither.
+            raft.runtime_config().tick(!leads || members.nodes().any(|(id, _)| *id != own.0));
             publish.send_if_modified(|old| {
                 let changed = *old != now;
                 *old = now;

@@ -76,7 +76,7 @@ pub(crate) async fn drive(
                 continue;
             }
             () = backlog.grown() => flushed,
-            () = clock.sleep(interval) => false,
+            () = clock.tick(interval) => false,
         };
         let mut stopped = raft.metrics().borrow_watched().running_state.is_err();
         let (snapshot, purged) = ends(&raft);

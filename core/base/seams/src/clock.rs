@@ -65,6 +65,15 @@ pub trait Clock: Send + Sync + fmt::Debug + 'static {
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
         self.sleep_until(self.now() + duration)
     }
+
+    /// Resolves at the next multiple of the period. Periodic checks that wait this way are due
+    /// together, so an idle process wakes up once for all of them.
+    fn tick(&self, period: Duration) -> BoxFuture<'static, ()> {
+        let now = self.now();
+        let passed = now.0.as_nanos().checked_rem(period.as_nanos()).unwrap_or_default();
+        let passed = Duration::from_nanos(u64::try_from(passed).unwrap_or_default());
+        self.sleep_until(now + period.saturating_sub(passed))
+    }
 }
 
 /// A clock that components share.
@@ -222,6 +231,16 @@ mod tests {
         assert!(futures::poll!(&mut late).is_pending());
         clock.advance(Duration::from_secs(1));
         late.await;
+    }
+
+    #[test]
+    fn ticks_are_multiples_of_their_period() {
+        let (clock, second) = (ManualClock::new(), Duration::from_secs(1));
+        for (millis, due) in [(300, 1), (699, 1), (1, 2)] {
+            clock.advance(Duration::from_millis(millis));
+            let _tick = clock.tick(second);
+            assert_eq!(clock.next_deadline(), Some(Monotonic(due * second)));
+        }
     }
 
     #[test]

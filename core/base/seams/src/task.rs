@@ -2,6 +2,7 @@
 
 use crate::sync::Mutex;
 use crate::world::{self, WorldHandle, WorldSleep};
+use futures::future::BoxFuture;
 use std::cell::Cell;
 use std::fmt;
 use std::future::Future;
@@ -33,12 +34,17 @@ enum Handle<T> {
 
 /// Starts a task on the current runtime, or in the current world. It keeps running if the handle is
 /// dropped.
-#[allow(clippy::disallowed_methods, reason = "this is the seam")]
 pub fn spawn_detached<F>(future: F) -> Detached<F::Output>
 where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
+    spawn_boxed(Box::pin(future))
+}
+
+/// The runtime's code for tasks is compiled for each type that it is given, so it gets one for each result.
+#[allow(clippy::disallowed_methods, reason = "this is the seam")]
+fn spawn_boxed<T: Send + 'static>(future: BoxFuture<'static, T>) -> Detached<T> {
     Detached(match world::current() {
         Some(current) => Handle::World(WorldHandle::spawn(&current, future)),
         None => Handle::Tokio(tokio::spawn(future)),
@@ -122,6 +128,11 @@ pub fn start_blocking_from_runtime() {
 /// Starts blocking work off the async threads. It keeps running if the handle is dropped. In a
 /// world it runs inline, after a delay drawn from the host's latency.
 pub fn start_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Detached<T> {
+    start_boxed(Box::new(work))
+}
+
+/// Boxed for the same reason as in [`spawn_boxed`].
+fn start_boxed<T: Send + 'static>(work: Box<dyn FnOnce() -> T + Send>) -> Detached<T> {
     let Some(current) = world::current() else {
         if STARTS_FROM_RUNTIME.get() {
             return spawn_detached(async move { result(tokio::task::spawn_blocking(work)).await });

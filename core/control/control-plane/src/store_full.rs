@@ -57,7 +57,7 @@ async fn run(is_full: impl Fn() -> bool, cache: Arc<Cache>, objects: Objects) {
                 }
             }
         }
-        clock.sleep(POLL_INTERVAL).await;
+        clock.tick(POLL_INTERVAL).await;
     }
 }
 

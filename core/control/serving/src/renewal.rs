@@ -36,7 +36,7 @@ impl Issued {
     ) -> Task<()> {
         spawn(async move {
             loop {
-                clock.sleep(POLL_INTERVAL).await;
+                clock.tick(POLL_INTERVAL).await;
                 let next = Self { at: clock.wall(), names: names() };
                 if !self.is_replaced_by(&next) {
                     continue;

@@ -48,7 +48,7 @@ impl ImageManager {
                 *self.images.lock() = Some(largest(all.collect()));
             }
             is_first = false;
-            self.node.seams.clock.sleep(PERIOD).await;
+            self.node.seams.clock.tick(PERIOD).await;
         }
     }
 

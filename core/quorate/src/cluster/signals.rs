@@ -83,7 +83,7 @@ impl Cluster {
     async fn data_dir_gone(&self) -> Error {
         let Some(dir) = &self.parts.data_dir else { return std::future::pending().await };
         while dir.exists() {
-            self.parts.seams.clock.sleep(POLL_INTERVAL).await;
+            self.parts.seams.clock.tick(POLL_INTERVAL).await;
         }
         let reason = "was moved or removed while the cluster was running, so the cluster stops: put it back and \
                       start again, or start a new cluster";

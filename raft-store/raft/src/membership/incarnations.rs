@@ -76,7 +76,7 @@ impl Members {
 /// alive.
 pub(crate) async fn keep_incarnations(members: Weak<Members>, clock: SharedClock, every: Duration) {
     loop {
-        clock.sleep(every).await;
+        clock.tick(every).await;
         let Some(members) = members.upgrade() else { return };
         if !members.node.raft.is_leader() || members.unrecorded_voters().is_empty() {
             continue;

@@ -35,7 +35,7 @@ impl Members {
 /// Completes unfinished changes whenever this member leads; does not keep `members` alive.
 pub(crate) async fn finish_changes(members: Weak<Members>, clock: SharedClock, every: Duration) {
     loop {
-        clock.sleep(every).await;
+        clock.tick(every).await;
         let Some(members) = members.upgrade() else { return };
         if !members.node.raft.is_leader()
             || !members.is_joint()

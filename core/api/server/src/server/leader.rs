@@ -47,7 +47,7 @@ impl LeaderMonitor {
     pub(crate) async fn run(self, objects: Objects) {
         let clock = &*objects.seams().clock;
         loop {
-            clock.sleep(PROBE_INTERVAL).await;
+            clock.tick(PROBE_INTERVAL).await;
             let was_lost = *self.0.borrow();
             if !was_lost && self.0.is_closed() {
                 continue;

@@ -80,7 +80,7 @@ impl EndpointLease {
         let publishing = async {
             let (mut published, mut is_failing) = (address.last(), false);
             loop {
-                clock.sleep(RENEW_INTERVAL).await;
+                clock.tick(RENEW_INTERVAL).await;
                 let written = async {
                     let current = address.current();
                     if current != published {

@@ -114,7 +114,7 @@ impl EvictionManager {
             for filesystem in &full {
                 self.relieve_disk(filesystem).await;
             }
-            clock.sleep(every).await;
+            clock.tick(every).await;
         }
     }
 

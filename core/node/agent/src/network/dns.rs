@@ -121,7 +121,7 @@ impl NodeDns<'_> {
                 note(self.node, true);
             }
             has_failed = redirect.is_none();
-            clock.sleep(if has_failed { RETRY } else { CHECK_PERIOD }).await;
+            clock.tick(if has_failed { RETRY } else { CHECK_PERIOD }).await;
         }
     }
 

@@ -31,7 +31,7 @@ pub(super) async fn watch(clock: &SharedClock, changed: &Notify) {
     // Something may have changed before the monitor was there.
     changed.notify_one();
     while let Some(mut known) = monitor.take() {
-        clock.sleep(POLL_INTERVAL).await;
+        clock.tick(POLL_INTERVAL).await;
         let polled = spawn_blocking(move || (known.has_changed(), known)).await;
         if polled.as_ref().is_some_and(|(has_changed, _)| *has_changed) {
             changed.notify_one();

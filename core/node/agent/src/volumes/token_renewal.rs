@@ -20,7 +20,7 @@ const PERIOD: Duration = Duration::from_secs(60);
 pub(crate) async fn renew_tokens(node: &NodeContext, workers: &PodManager) {
     let cache = node.cache.wait_for_sync().await;
     loop {
-        node.seams.clock.sleep(PERIOD).await;
+        node.seams.clock.tick(PERIOD).await;
         let pods = cache.snapshot().by::<Pod>(index::NODE, &node.options.node_name);
         let pods = pods.into_iter().filter(|pod| !has_ended(pod));
         let held = |pod: Typed<Pod>| {
