@@ -5,7 +5,7 @@ export CARGO_TARGET_DIR ?= $(HOME)/.cache/quorate/target
 CARGO ?= .ci/cargo
 KEEP ?= 0
 
-.PHONY: demo showcase test doc release-check install dist vm-test lint bench bench-api bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults many-nodes conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
+.PHONY: demo showcase test doc release-check install dist vm-test lint bench bench-api bench-peers bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults many-nodes conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
 
 SEEDS ?= 200
 FROM ?= 1
@@ -19,7 +19,7 @@ help:
 	@echo "make demo KEEP=1  the same, left running at the end"
 	@echo "make showcase     a movie recommender of five services, autoscaled under load"
 	@echo "make test         every test and doctest: CRATE=quorate-dns for those of one crate"
-	@echo "make install      installs mini-kube and quorate-etcd with cargo install"
+	@echo "make install      installs mini-kube, its shim and quorate-etcd with cargo install"
 	@echo "make dist         archives and Debian packages: ARCHS=x86_64 for one processor, BIN=folder for programs that are built"
 	@echo "make vm-test      the package in an emulated machine with systemd and firewalls (as root): STEPS='ufw reboot'"
 	@echo "make lint         formatting and clippy"
@@ -39,6 +39,7 @@ help:
 	@echo "make semver       checks that the public API is compatible with an earlier release: FROM=c816afe, or the latest"
 	@echo "make e2e          etcd's own end-to-end tests against quorate-etcd: TESTS picks some by name"
 	@echo "make bench        the figures of the control plane and the executors, measured here"
+	@echo "make bench-peers  compared with the newest Kubernetes and etcd (as root): PEERS='requests rest --ours-only' for some of it"
 	@echo "make bench-api    the API server of mini-kube: latency, lists, watches; API='greedy --minutes 60' for clients that misbehave"
 	@echo "make bench-showcase the movie recommender under 2,000 requests a second"
 	@echo "make bench-scale  thousands of simulated nodes: SCALE='small idle' for some of it"
@@ -94,13 +95,14 @@ release-check:
 install: export QUORATE_COMMIT = $(shell git rev-parse HEAD 2>/dev/null)
 install: prepare
 	$(CARGO) install --locked --path examples/mini-kube --features wasm
+	$(CARGO) install --locked --path executors/process
 	$(CARGO) install --locked --path raft-store/etcd
 
 dist: $(if $(BIN),,prepare)
 	@CARGO="$(CARGO)" examples/mini-kube/packaging/dist
 
 vm-test: $(if $(BIN),,prepare)
-	$(if $(BIN),,$(CARGO) build --package mini-kube --bins)
+	$(if $(BIN),,$(CARGO) build --package mini-kube --package quorate-process --bins)
 	@examples/mini-kube/tests/vm/run $(or $(BIN),$(CARGO_TARGET_DIR)/debug) $(STEPS)
 
 lint: prepare-tests
@@ -170,6 +172,11 @@ BENCHES = --release --package quorate-benches --package mini-kube --package quor
 bench: prepare
 	$(CARGO) build $(BENCHES) --bins
 	@$(CARGO_TARGET_DIR)/release/quorate-bench
+
+# The programs of `make dist`.
+bench-peers: prepare
+	$(CARGO) build --release --package mini-kube --package quorate-process --package quorate-etcd --features mini-kube/wasm --bins
+	@BIN=$(CARGO_TARGET_DIR)/release benches/peers/run $(PEERS)
 
 bench-api: prepare
 	$(CARGO) build --release --package quorate-benches --package mini-kube --no-default-features --features quorate-benches/api --bins

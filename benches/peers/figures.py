@@ -1,0 +1,44 @@
+"""The options of a run, and how its figures are printed."""
+
+import statistics
+import tempfile
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+
+@dataclass(frozen=True)
+class Options:
+    work: Path
+    ours_only: bool
+    rounds: int
+    seconds: int
+    keys: int
+    nodes: int
+    rate: int
+
+    def folder(self) -> Path:
+        """An empty folder, which is removed at the end of the scenario."""
+        return Path(tempfile.mkdtemp(dir=self.work))
+
+
+def spread(values: Sequence[float]) -> str:
+    """The median, and the range if there are several values."""
+    texts = [
+        f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
+        for value in (statistics.median(values), min(values), max(values))
+    ]
+    return texts[0] if len(values) == 1 else "{} ({} to {})".format(*texts)
+
+
+def report(what: str, ours: Sequence[float], peer: Sequence[float] = ()) -> None:
+    """Prints a figure of each round. Ratios compare the values of the same round."""
+    line = f"  {what:<52} ours {spread(ours):<26}"
+    if peer:
+        ratios = [one / other for one, other in zip(ours, peer, strict=True)]
+        line += f" peer {spread(peer):<26} ratio {spread(ratios)}"
+    print(line.rstrip(), flush=True)
+
+
+def percentile(values: Sequence[float], percent: int) -> float:
+    return sorted(values)[min(len(values) - 1, len(values) * percent // 100)]

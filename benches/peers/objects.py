@@ -1,0 +1,70 @@
+"""The objects that the scenarios create."""
+
+import asyncio
+from collections.abc import Iterable
+
+from http2 import Connection, Json
+
+PODS = "/api/v1/namespaces/default/pods"
+DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
+
+
+def template(app: str, **spec: Json) -> Json:
+    container = {
+        "name": "main",
+        "image": "file:///bin/sleep",
+        "args": ["3600"],
+        "env": [{"name": "MODE", "value": "bench"}],
+        "ports": [{"containerPort": 8080}],
+        "resources": {"requests": {"cpu": "1m", "memory": "8Mi"}},
+    }
+    return {"metadata": {"labels": {"app": app}}, "spec": {"containers": [container], **spec}}
+
+
+def pod(name: str, app: str, **spec: Json) -> Json:
+    whole = {"apiVersion": "v1", "kind": "Pod", **template(app, **spec)}
+    whole["metadata"]["name"] = name
+    return whole
+
+
+def deployment(name: str, replicas: int) -> Json:
+    selector = {"matchLabels": {"app": name}}
+    spec = {"replicas": replicas, "selector": selector, "template": template(name)}
+    return {"metadata": {"name": name}, "spec": spec}
+
+
+def node(name: str) -> Json:
+    capacity = {"cpu": "32", "memory": "128Gi", "pods": "110"}
+    ready = [{"type": "Ready", "status": "True"}]
+    labels = {"kubernetes.io/hostname": name, "quorate.dev/runtime-process": "true"}
+    return {
+        "metadata": {"name": name, "labels": labels},
+        "status": {"capacity": capacity, "allocatable": capacity, "conditions": ready},
+    }
+
+
+async def create_all(api: Connection, path: str, objects: Iterable[Json]) -> None:
+    rest = iter(objects)
+
+    async def work() -> None:
+        for one in rest:
+            await api.call("POST", path, one)
+
+    await asyncio.gather(*(work() for _ in range(16)))
+
+
+async def count_added(api: Connection, query: str, wanted: int) -> asyncio.Event:
+    """An event that is set when this many pods have begun to match a selector."""
+    done, count = asyncio.Event(), 0
+
+    def take(line: bytes) -> None:
+        nonlocal count
+        count += line.startswith(b'{"type":"ADDED"')
+        if count == wanted:
+            done.set()
+
+    watch = asyncio.create_task(api.watch(f"{PODS}?watch=1&{query}", take))
+    # It ends with an error when its server is killed.
+    watch.add_done_callback(lambda it: it.cancelled() or it.exception())
+    await api.call("GET", "/version")
+    return done

@@ -1,0 +1,177 @@
+"""Starts the servers, and reads what their processes use."""
+
+import asyncio
+import contextlib
+import json
+import os
+import ssl
+import subprocess
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from pathlib import Path
+
+from http2 import Connection, RefusedError
+
+CACHE = Path(os.environ["CACHE"])
+OURS = Path(os.environ["BIN"]).resolve()
+ETCD = CACHE / "etcd/unstable/etcd"
+
+
+def memory(pids: Iterable[int], field: str) -> float:
+    """The sum of a field of `smaps_rollup`, in MiB."""
+    texts = [Path(f"/proc/{pid}/smaps_rollup").read_text() for pid in pids]
+    return sum(int(text.split(f"\n{field}:")[1].split()[0]) for text in texts) / 1024
+
+
+class Processes:
+    """The processes of one side. They are killed at the end of a `with`."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.children: list[subprocess.Popen[bytes]] = []
+
+    def start(self, *command: object) -> None:
+        with (self.folder / "log").open("ab") as log:
+            self.children.append(subprocess.Popen([*map(str, command)], stdout=log, stderr=log))
+
+    def kill(self) -> None:
+        while self.children:
+            self.children[-1].kill()
+            self.children.pop().wait()
+
+    def cpu(self) -> float:
+        """Seconds of user and system time, from the clock of each process."""
+        return sum(time.clock_gettime(~child.pid << 3 | 2) for child in self.children)
+
+    def memory(self, field: str = "Rss") -> float:
+        return memory((child.pid for child in self.children), field)
+
+    async def until(self, what: str, holds: Callable[[], Awaitable[object]]) -> None:
+        deadline, error = time.monotonic() + 600, ""
+        while time.monotonic() < deadline and all(it.poll() is None for it in self.children):
+            try:
+                if await holds():
+                    return
+            except (OSError, RefusedError) as refused:
+                error = str(refused)
+            await asyncio.sleep(0.05)
+        raise SystemExit(f"never: {what}: {error}\n{(self.folder / 'log').read_text()[-3000:]}")
+
+    def __enter__(self) -> "Processes":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.kill()
+
+
+def openssl(folder: Path, words: str) -> None:
+    subprocess.run(["openssl", *words.split()], cwd=folder, check=True, capture_output=True)
+
+
+class ControlPlane(Processes):
+    """A Kubernetes API whose clients have certificates of the authority in `pki`."""
+
+    api: Connection
+
+    def __init__(self, folder: Path, port: int, pki: Path) -> None:
+        super().__init__(folder)
+        self.port, self.pki = port, pki
+
+    def credentials(self, user: str, group: str) -> ssl.SSLContext:
+        if not (self.folder / "client.key").exists():
+            openssl(self.folder, "ecparam -genkey -noout -name prime256v1 -out client.key")
+        openssl(
+            self.folder,
+            f"req -x509 -key client.key -subj /O={group}/CN={user} -config /dev/null -addext "
+            f"extendedKeyUsage=clientAuth -CA {self.pki}/ca.crt -CAkey {self.pki}/ca.key "
+            "-out client.crt",
+        )
+        # The server is ours, in our own network namespace.
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        context.set_alpn_protocols(["h2"])
+        # Some machines prefer P-384, which costs several times as much.
+        context.set_ecdh_curve("prime256v1")
+        context.load_cert_chain(self.folder / "client.crt", self.folder / "client.key")
+        return context
+
+    async def connect(self) -> None:
+        """Waits until `api` is connected as an administrator."""
+
+        async def is_ready() -> bool:
+            if not (self.pki / "ca.crt").exists() or not (self.pki / "ca.key").exists():
+                return False
+            self.api = await Connection.open(self.port, self.credentials("bench", "system:masters"))
+            return await self.api.call("GET", "/readyz") == b"ok"
+
+        await self.until("the API server is ready", is_ready)
+
+    async def takes_pods(self) -> None:
+        account = "/api/v1/namespaces/default/serviceaccounts/default"
+        await self.until("controllers run", lambda: self.api.get(account))
+
+
+def start_quorate(plane: ControlPlane, agents: int) -> None:
+    options = f"dev --tls --port {plane.port} --agents {agents} --data-dir"
+    plane.start(OURS / "mini-kube", *options.split(), plane.folder / "data")
+
+
+@contextlib.asynccontextmanager
+async def quorate(folder: Path, agents: int = 0) -> AsyncIterator[ControlPlane]:
+    plane = ControlPlane(folder, 8001, folder / "data/pki")
+    try:
+        start_quorate(plane, agents)
+        await plane.connect()
+        await plane.takes_pods()
+        yield plane
+    finally:
+        plane.kill()
+        if agents:
+            remove = [f"{OURS}/mini-kube", "uninstall", "--data-dir", f"{folder}/data"]
+            subprocess.run(remove, check=True, stdout=subprocess.DEVNULL)
+
+
+@contextlib.asynccontextmanager
+async def kubernetes(folder: Path) -> AsyncIterator[ControlPlane]:
+    """Its controllers and scheduler have no limit of requests, and take every node to be alive."""
+    plane, programs = ControlPlane(folder, 6443, folder), CACHE / "kubernetes/bin"
+    curve = "-newkey ec -pkeyopt ec_paramgen_curve:prime256v1"
+    openssl(folder, f"req -x509 {curve} -nodes -subj /CN=clients -out ca.crt -keyout ca.key")
+    openssl(folder, "ecparam -genkey -noout -name prime256v1 -out accounts.key")
+    (folder / "tokens").write_text("secret,controllers,,system:masters\n")
+    cluster = {"server": "https://127.0.0.1:6443", "insecure-skip-tls-verify": True}
+    config = {
+        "clusters": [{"name": "a", "cluster": cluster}],
+        "users": [{"name": "a", "user": {"token": "secret"}}],
+        "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}],
+        "current-context": "a",
+    }
+    (folder / "kubeconfig").write_text(json.dumps(config))
+    client = (
+        f"--kubeconfig={folder}/kubeconfig --leader-elect=false --secure-port=0 "
+        "--kube-api-qps=10000 --kube-api-burst=10000"
+    ).split()
+    with plane:
+        plane.start(ETCD, f"--data-dir={folder}/etcd")
+        plane.start(
+            programs / "kube-apiserver",
+            "--etcd-servers=http://127.0.0.1:2379",
+            "--bind-address=127.0.0.1",
+            "--advertise-address=127.0.0.1",
+            "--endpoint-reconciler-type=none",
+            "--authorization-mode=Node,RBAC",
+            "--disable-admission-plugins=TaintNodesByCondition",
+            "--service-cluster-ip-range=10.96.0.0/16",
+            f"--cert-dir={folder}/certificates",
+            f"--token-auth-file={folder}/tokens",
+            f"--client-ca-file={folder}/ca.crt",
+            f"--service-account-key-file={folder}/accounts.key",
+            f"--service-account-signing-key-file={folder}/accounts.key",
+            "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
+        )
+        await plane.connect()
+        controllers = "--controllers=*,-node-lifecycle-controller"
+        plane.start(programs / "kube-controller-manager", controllers, *client)
+        plane.start(programs / "kube-scheduler", *client)
+        await plane.takes_pods()
+        yield plane
