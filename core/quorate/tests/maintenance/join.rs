@@ -134,8 +134,10 @@ async fn with_encryption_a_backup_has_no_token_of_servers() {
     let b = b().encryption_config(&file).start().await.unwrap();
     assert_eq!(members(&a).await, ["a", "b"]);
     let stored = b.maintenance().backup_to(Vec::new()).await.unwrap().0;
-    let contains = |text: &str| stored.windows(text.len()).any(|part| part == text.as_bytes());
-    assert!(contains("quorate:enc:1:") && !contains(&a.server_token().unwrap().secret()[7..]));
+    // The files are compressed, which leaves only text that has not occurred before as it is.
+    let contains = |text: &[u8]| stored.windows(text.len()).any(|part| part == text);
+    assert!(contains(b"enc:1:"));
+    assert!(!a.server_token().unwrap().secret().as_bytes()[7..].windows(12).any(contains));
     shut_down([b, a]).await;
 }
 

@@ -211,8 +211,8 @@ async fn corruption_found_by_any_reader_stops_the_member_and_names_the_file() {
         let failed = match finder {
             "read" => member.range(RangeRequest::prefix("/")).await.is_err(),
             "compaction" => {
-                // Otherwise the files are moved to the next level unread.
-                member.txn(Txn::put("/0000", "new")).await.unwrap();
+                // Without a new key within their range, the files are moved to the next level unread.
+                member.txn(Txn::put("/0001", "new")).await.unwrap();
                 member.defragment().await.is_err()
             }
             _ => member.backup(root.path().join("backup")).await.is_err(),
