@@ -63,7 +63,14 @@ async def count_added(api: Connection, query: str, wanted: int) -> asyncio.Event
         if count == wanted:
             done.set()
 
-    watch = asyncio.create_task(api.watch(f"{PODS}?watch=1&{query}", take))
+    async def follow() -> None:
+        """Kubernetes ends a watch that falls behind. The next one begins with all that match."""
+        nonlocal count
+        while not done.is_set():
+            count = 0
+            await api.watch(f"{PODS}?watch=1&{query}", take)
+
+    watch = asyncio.create_task(follow())
     # It ends with an error when its server is killed.
     watch.add_done_callback(lambda it: it.cancelled() or it.exception())
     await api.call("GET", "/version")
