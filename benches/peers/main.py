@@ -33,7 +33,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=int, default=120, help="of `sustained`")
     parser.add_argument("--keys", type=int, default=1_000_000, help="of `sustained`")
     parser.add_argument("--nodes", type=int, default=2000, help="of `nodes`, with 30 pods each")
-    parser.add_argument("--rate", type=int, default=300, help="of `nodes`: new pods a second")
+    parser.add_argument("--rate", type=int, default=200, help="of `nodes`: new pods a second")
     given = vars(parser.parse_args())
     names = given.pop("scenarios") or list(SCENARIOS)
     if unknown := set(names) - set(SCENARIOS):
