@@ -72,8 +72,12 @@ async fn remove_others(first: &DurableMember) -> Result<(), Error> {
     let member = &first.member;
     member.wait_ready(READY_TIMEOUT).await?;
     for other in member.members().into_iter().filter(|other| other.id != FIRST) {
-        member.remove(other.id).await.map_err(|error| Error::member(other.id, &error))?;
+        let removed = member.remove(other.id).await;
         member.wait_ready(READY_TIMEOUT).await?;
+        // A leader that is removed cannot answer if the last voter has taken over before the commit.
+        if member.members().iter().any(|left| left.id == other.id) {
+            removed.map_err(|error| Error::member(other.id, &error))?;
+        }
     }
     Ok(())
 }
