@@ -170,11 +170,22 @@ pub(crate) fn current(view: &dyn View, key: &[u8]) -> Result<Option<Current>, Er
 /// The latest live values of a range.
 pub(crate) fn currents(view: &dyn View, range: &KeyRange) -> Result<Vec<Current>, Error> {
     let mut found = Vec::new();
-    scan_current(view, range, &mut |key, value| {
-        found.push(decode_current(Bytes::copy_from_slice(value), key)?);
-        Ok(Step::Next)
+    visit_currents(view, range, |current| {
+        found.push(current);
+        Step::Next
     })?;
     Ok(found)
+}
+
+/// The same one by one, so that a large range takes no memory.
+pub(crate) fn visit_currents(
+    view: &dyn View,
+    range: &KeyRange,
+    mut visit: impl FnMut(Current) -> Step,
+) -> Result<(), Error> {
+    scan_current(view, range, &mut |key, value| {
+        decode_current(Bytes::copy_from_slice(value), key).map(&mut visit)
+    })
 }
 
 fn scan_current(view: &dyn View, range: &KeyRange, visit: &mut Visit<'_>) -> Result<(), Error> {

@@ -4,7 +4,7 @@
 //! result is not part of the replicated state, and nothing here runs when an entry is applied.
 
 use super::txn::{Chosen, ChosenOp, choose};
-use crate::db::View;
+use crate::db::{Step, View};
 use crate::layout::size;
 use crate::{Error, read};
 use quorate_store::{PutOp, Txn};
@@ -48,9 +48,10 @@ impl Growth {
                 ChosenOp::Put(put) => self.put(view, put)?,
                 ChosenOp::Txn(nested) => self.all(view, nested)?,
                 ChosenOp::Delete { range, .. } => {
-                    let found = read::currents(view, range)?;
-                    let found = found.iter().map(|found| size(&found.kv.key, &found.kv.value));
-                    self.removed += found.sum::<u64>();
+                    read::visit_currents(view, range, |found| {
+                        self.removed += size(&found.kv.key, &found.kv.value);
+                        Step::Next
+                    })?;
                 }
             }
         }

@@ -3,7 +3,7 @@
 
 use super::Machine;
 use super::write::Writer;
-use crate::db::{Family, View};
+use crate::db::{Family, Step, View};
 use crate::layout::lease_key;
 use crate::{Error, Outcome, Reply, read};
 use quorate_seams::{bug, entropy};
@@ -228,16 +228,13 @@ fn unknown(op: &Op) -> Error {
 }
 
 fn holds(state: &dyn View, compare: &Compare) -> Result<bool, Error> {
-    let found = read::currents(state, &compare.range)?;
-    if found.is_empty() {
-        let missing = KeyValue::default();
-        let by_value = matches!(compare.target, CompareTarget::Value(_));
-        return Ok(!by_value && matches(&missing, compare));
-    }
-    if bug("mvcc-compares-any-instead-of-all") {
-        return Ok(found.iter().any(|current| matches(&current.kv, compare)));
-    }
-    Ok(found.iter().all(|current| matches(&current.kv, compare)))
+    let (decisive, mut last) = (bug("mvcc-compares-any-instead-of-all"), None);
+    read::visit_currents(state, &compare.range, |current| {
+        last = Some(matches(&current.kv, compare));
+        if last == Some(decisive) { Step::Stop } else { Step::Next }
+    })?;
+    let by_value = matches!(compare.target, CompareTarget::Value(_));
+    Ok(last.unwrap_or_else(|| !by_value && matches(&KeyValue::default(), compare)))
 }
 
 fn matches(kv: &KeyValue, compare: &Compare) -> bool {
