@@ -8,6 +8,8 @@ use jiff::fmt::temporal::Pieces;
 use quorate_seams::WallTime;
 
 const EPOCH: DateTime = date(1970, 1, 1).at(0, 0, 0, 0);
+/// The first second of the year 0. Go cannot read a negative year.
+pub(crate) const EARLIEST: i64 = -62_167_219_200;
 /// The last second that the `Time` of `k8s-openapi` can hold. An object with a later one cannot be decoded.
 pub(crate) const LATEST: i64 = 253_402_207_200;
 
@@ -35,12 +37,26 @@ pub fn parse(text: &str) -> Option<i64> {
     Some(whole - i64::from(read.to_numeric_offset()?.seconds()))
 }
 
-/// Whether date, time and `Z` are spelled as Go requires. Its clients cannot list objects if one has another spelling.
+/// Whether date, time and zone are spelled as Go requires. Its clients cannot list objects if one has another spelling.
 pub(crate) fn is_spelled_for_go(text: &str) -> bool {
     let fits = |(byte, form): (u8, u8)| byte == form || form == b'0' && byte.is_ascii_digit();
+    let offset = text.get(19..).and_then(|rest| rest.split_once(['+', '-']));
     text.bytes().zip(*b"0000-00-00T00:00:00").all(fits)
         && text.get(17..19).is_some_and(|second| second != "60")
         && !text.ends_with('z')
+        && offset.is_none_or(|(_, offset)| offset < "24")
+}
+
+/// Respells a time in UTC, with so many digits of its fraction. `None` if it is none, or Go could not read it.
+pub(crate) fn respell(text: &str, digits: usize) -> Option<String> {
+    let mut spelled = from_unix(parse(text).filter(|seconds| *seconds >= EARLIEST)?);
+    if digits > 0 {
+        let (_, fraction) = text.split_once(['.', ',']).unwrap_or_default();
+        let fraction = fraction.chars().take_while(char::is_ascii_digit);
+        let fraction: String = fraction.chain(std::iter::repeat('0')).take(digits).collect();
+        spelled.insert_str(spelled.len() - 1, &format!(".{fraction}"));
+    }
+    Some(spelled)
 }
 
 /// Whether separators stand where they must: jiff also reads the other forms of ISO 8601 and names of

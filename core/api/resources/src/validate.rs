@@ -66,8 +66,9 @@ fn metadata(info: &KindInfo, object: &Object) -> Causes {
 
 /// Clients may send these times, and no type checks those of a custom object or of a write to the status.
 fn managed_times(object: &Object, faults: &mut Causes) {
+    let range = timestamp::EARLIEST..=timestamp::LATEST;
     for time in object.metadata.managed_fields.iter().filter_map(|entry| entry.time.as_deref()) {
-        let is_time = timestamp::parse(time).is_some_and(|seconds| seconds <= timestamp::LATEST);
+        let is_time = timestamp::parse(time).is_some_and(|seconds| range.contains(&seconds));
         if !is_time || !timestamp::is_spelled_for_go(time) {
             let message = format!("{time:?} is not a time such as 2026-01-02T15:04:05Z");
             faults.push(FieldError::new("metadata.managedFields", FieldReason::Type, message));

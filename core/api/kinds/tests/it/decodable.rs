@@ -3,8 +3,9 @@
 use crate::{pod, set, shop};
 use quorate_kinds::Pod;
 use quorate_resources::ownership::ManagedFields;
-use quorate_resources::{DeleteOptions, Kind};
-use serde_json::json;
+use quorate_resources::{DeleteOptions, Kind, Object};
+use quorate_store::{Op, Txn};
+use serde_json::{Value, json};
 
 #[tokio::test]
 async fn a_pod_with_an_endless_grace_period_can_be_decoded_while_it_ends() {
@@ -33,4 +34,73 @@ async fn times_are_stored_only_as_go_reads_them() {
     let started = set(created, "status", "startTime", json!("2026-01-02 15:04:05z"));
     let stored = objects.update_status(started).await.unwrap();
     assert_eq!(stored.body["status"]["startTime"], "2026-01-02T15:04:05Z");
+}
+
+fn object(api_version: &str, kind: &str, mut body: Value) -> Object {
+    (body["apiVersion"], body["kind"]) = (api_version.into(), kind.into());
+    body["metadata"] = json!({ "name": "a", "namespace": "shop" });
+    Object::from_value(body).unwrap()
+}
+
+fn lease(spec: &Value) -> Object {
+    object("coordination.k8s.io/v1", "Lease", json!({ "spec": spec }))
+}
+
+#[tokio::test]
+async fn values_are_stored_as_go_reads_them_or_refused() {
+    let renewed = |time: &str| (lease(&json!({ "renewTime": time })), "/spec/renewTime");
+    let core = |kind, body, pointer| (object("v1", kind, body), pointer);
+    let quota = |cpu: &str| {
+        core("ResourceQuota", json!({ "spec": { "hard": { "cpu": cpu } } }), "/spec/hard/cpu")
+    };
+    let secret = |data: &str| core("Secret", json!({ "data": { "a": data } }), "/data/a");
+    let ports = json!({ "spec": { "ports": [{ "port": 1, "targetPort": 1_i64 << 31 }] } });
+    for ((object, pointer), expected) in [
+        (renewed("2026-01-02T15:04:05.000001Z"), Some("2026-01-02T15:04:05.000001Z")),
+        (renewed("2026-01-02T15:04:05Z"), Some("2026-01-02T15:04:05.000000Z")),
+        (renewed("2026-01-02 15:04:60,5z"), Some("2026-01-02T15:04:59.500000Z")),
+        (renewed("2026-01-02T15:04:05.123456789+01:00"), Some("2026-01-02T14:04:05.123456Z")),
+        (renewed("-000001-01-02T15:04:05.000000Z"), None),
+        (renewed("0000-01-01T00:00:00.000000+01:00"), None),
+        (renewed("2026-01-02T15:04:05.000000Z[UTC]"), None),
+        (
+            core(
+                "Event",
+                json!({ "lastTimestamp": "0000-01-01T00:00:00+01:00" }),
+                "/lastTimestamp",
+            ),
+            None,
+        ),
+        (quota("\n1000E"), Some("1000E")),
+        (quota("1000e2147483647"), None),
+        (secret("YR==\n"), Some("YQ==")),
+        (secret("YQ"), None),
+        (core("Service", ports, "/targetPort"), None),
+        ((lease(&json!({ "leaseTransitions": 1_i64 << 31 })), "/leaseTransitions"), None),
+        ((lease(&json!({ "leaseTransitions": 1.0 })), "/leaseTransitions"), None),
+    ] {
+        match (shop().await.create(object.clone()).await, expected) {
+            (Ok(stored), Some(text)) => assert_eq!(stored.pointer(pointer).unwrap(), text),
+            (Err(error), None) => {
+                let field = pointer.rsplit('/').next().unwrap();
+                assert!(error.causes()[0].path.contains(field), "{error}");
+            }
+            (outcome, _) => panic!("{:?}: {outcome:?}", object.body),
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_object_that_was_stored_with_such_a_value_can_be_read_and_deleted() {
+    let objects = shop().await;
+    let mut old = lease(&json!({ "renewTime": "-000001-01-02T15:04:05.000000Z" }));
+    old.metadata.finalizers.push("example.com/hold".to_owned());
+    let (kind, key) = (old.group_kind(), old.key());
+    let path = objects.registry().resolve(&old.api_version, "Lease").unwrap().storage_key(&key);
+    objects.store().txn(Txn::ops([Op::put(path, json!(old).to_string())])).await.unwrap();
+    objects.delete(&kind, &key, DeleteOptions::default()).await.unwrap();
+    let mut held = objects.get(&kind, &key).await.unwrap();
+    held.metadata.finalizers.clear();
+    objects.update(held).await.unwrap();
+    objects.get(&kind, &key).await.unwrap_err();
 }

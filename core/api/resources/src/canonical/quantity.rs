@@ -1,7 +1,7 @@
 //! The canonical spelling of quantities: without a fraction, with the largest suffix of the same family that loses
 //! nothing. `0.5` is `500m`, `1024Mi` is `1Gi`. Amounts are rounded up to `1n`.
 //!
-//! The calculation is in decimal digits, so that it is exact for any length.
+//! The calculation is in decimal digits, so that it is exact.
 
 /// The suffixes for 10⁻⁹ to 10¹⁸.
 const DECIMAL: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
@@ -9,6 +9,8 @@ const DECIMAL: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
 const BINARY: [&str; 7] = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 /// The exponent of the smallest amount.
 const NANO: i64 = -9;
+/// The most digits of an amount. Go calculates with all of them, so that `1e2000000000` would stall its clients.
+const MAX_DIGITS: i64 = 1000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Suffix {
@@ -31,6 +33,9 @@ pub(super) fn respell(text: &mut String) -> Option<()> {
         Suffix::Decimal(power) | Suffix::Exponent(power) => (power, 0),
         Suffix::Binary(doublings) => (0, doublings),
     };
+    if i64::try_from(whole.len()).ok()? + power.max(0) > MAX_DIGITS {
+        return None;
+    }
     let exponent = power - i64::try_from(fraction.len()).ok()?;
     let is_kept = match suffix {
         Suffix::Binary(power) => {
@@ -48,7 +53,7 @@ pub(super) fn respell(text: &mut String) -> Option<()> {
     match amount.spell(suffix) {
         Some(spelled) if spelled == "0" => *text = spelled,
         Some(spelled) => *text = format!("{sign}{spelled}"),
-        None => {}
+        None => *text = given.to_owned(),
     }
     Some(())
 }

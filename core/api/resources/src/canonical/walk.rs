@@ -127,9 +127,8 @@ impl Walk {
                 self.quantity(&mut text);
                 *value = Value::String(text);
             }
-            (FieldType::Time, Value::String(text)) => self.time(text),
-            // Otherwise it would be dropped as a missing value. Decoding reports all other mistakes.
-            (FieldType::MicroTime, Value::String(text)) if text.is_empty() => self.time(text),
+            (FieldType::Time, Value::String(text)) => self.time(text, 0),
+            (FieldType::MicroTime, Value::String(text)) => self.time(text, 6),
             (FieldType::Bytes, Value::String(text)) => base64(text),
             _ => {}
         }
@@ -144,13 +143,19 @@ impl Walk {
         self.faults.push((Vec::new(), message));
     }
 
-    /// Times are in UTC and in whole seconds. One of that length is left to decoding, which is faster.
-    fn time(&mut self, text: &mut String) {
-        if text.len() == "2006-01-02T15:04:05Z".len() && timestamp::is_spelled_for_go(text) {
+    /// Times are in UTC and have exactly so many `digits` of a fraction. One of that form is left to decoding, which is
+    /// faster.
+    fn time(&mut self, text: &mut String, digits: usize) {
+        let has_form = match text.as_bytes().get(19..) {
+            Some([b'Z']) => digits == 0,
+            Some([b'.', fraction @ .., b'Z']) => fraction.len() == digits,
+            _ => false,
+        };
+        if has_form && timestamp::is_spelled_for_go(text) {
             return;
         }
-        match timestamp::parse(text) {
-            Some(seconds) => *text = timestamp::from_unix(seconds),
+        match timestamp::respell(text, digits) {
+            Some(spelled) => *text = spelled,
             None if self.faults.len() < MAX_FAULTS => {
                 let message = format!("{text:?} is not a time such as 2026-01-02T15:04:05Z");
                 self.faults.push((Vec::new(), message));

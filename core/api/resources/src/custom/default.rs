@@ -1,5 +1,5 @@
 //! Sets the defaults of structural schemas in every existing object and list, and removes the nulls
-//! that a schema does not allow.
+//! that a schema does not allow. Integers lose a fraction of zero on the way.
 
 use quorate_types::limits::MAX_OBJECT_BYTES;
 use serde_json::{Map, Value};
@@ -99,6 +99,12 @@ fn any(schema: &Value, value: &mut Value, visit: fn(&Value, &mut Fields)) {
         Value::Array(items) => {
             if let Some(schema) = schema.get("items") {
                 items.iter_mut().for_each(|item| any(schema, item, visit));
+            }
+        }
+        // Go does not read `2.0` as an integer.
+        Value::Number(number) if number.is_f64() && schema["type"] == "integer" => {
+            if let Some(whole) = number.as_f64().and_then(|it| it.to_string().parse::<i64>().ok()) {
+                *number = whole.into();
             }
         }
         _ => {}

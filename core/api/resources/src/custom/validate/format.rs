@@ -22,7 +22,7 @@ const FORMATS: &[(&str, Format)] = &[
     ("cidr", Test(is_cidr)),
     ("creditcard", Test(is_card)),
     ("date", Test(|text| timestamp::parse(&format!("{text}T00:00:00Z")).is_some())),
-    ("datetime", Test(|text| timestamp::parse(text).is_some())),
+    ("datetime", Test(is_date_time)),
     ("duration", Pattern(DURATION)),
     ("email", Pattern(r"^([^<>]*<[^\s<>@]+@[^\s<>@]+>|[^\s<>@,]+@[^\s<>@,]+)$")),
     ("hexcolor", Pattern(r"^#?([\da-fA-F]{3}){1,2}$")),
@@ -63,6 +63,10 @@ pub(super) fn fits(name: &str, text: &str, patterns: &Patterns) -> bool {
         Some(Test(test)) => test(text),
         None => true,
     }
+}
+
+fn is_date_time(text: &str) -> bool {
+    timestamp::parse(text).is_some() && timestamp::is_spelled_for_go(text)
 }
 
 fn byte(digits: &str) -> Option<u8> {

@@ -23,6 +23,10 @@ impl SchemaValidator<'_> {
 
     pub(super) fn number(&mut self, schema: &Value, value: &Value, path: &str) {
         let Some(number) = value.as_f64() else { return };
+        if let Some(format) = exceeded_format(schema, value) {
+            let message = format!("{path} in body must be of type {format}, is {value}");
+            self.fault(path, FieldReason::Type, message);
+        }
         let bound = |name: &str| schema.get(name).and_then(Value::as_f64);
         if let Some(least) = bound("minimum") {
             if says(schema, "exclusiveMinimum") && number <= least {
@@ -44,5 +48,19 @@ impl SchemaValidator<'_> {
                 self.invalid(path, format!("{value}: must be a multiple of {step}"));
             }
         }
+    }
+}
+
+/// The integer type of a schema, if it cannot hold a number. Typed clients could not list such an object.
+fn exceeded_format(schema: &Value, value: &Value) -> Option<&'static str> {
+    let number = value.as_f64()?;
+    let is_int64 = value.is_i64() || number.abs() < 2_f64.powi(63);
+    let is_int32 = (f64::from(i32::MIN)..=f64::from(i32::MAX)).contains(&number);
+    match (schema["type"].as_str()?, schema["format"].as_str()) {
+        ("integer", Some("int32")) if !is_int32 => Some("int32"),
+        ("integer", Some("int64")) if !is_int64 => Some("int64"),
+        // Rust types may have all 64 bits.
+        ("integer", _) if !is_int64 && !value.is_u64() => Some("integer"),
+        _ => None,
     }
 }

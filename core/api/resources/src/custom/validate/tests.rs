@@ -84,3 +84,28 @@ fn formats_are_those_of_kubernetes() {
         assert_eq!(faults(&schema, json!(bad)), ["v"], "{format}");
     }
 }
+
+#[test]
+fn values_that_typed_clients_cannot_decode_are_refused_or_respelled() {
+    for (kind, format, last, beyond) in [
+        ("integer", "int32", json!(i32::MAX), json!(1_i64 << 31)),
+        ("integer", "int64", json!(i64::MAX), json!(1_u64 << 63)),
+        ("integer", "", json!(u64::MAX), json!(1e30)),
+        ("string", "date-time", json!("2026-01-01T00:00:59.5Z"), json!("2026-01-01T00:00:60Z")),
+        ("string", "date-time", json!("2026-01-01T00:00:00Z"), json!("2026-01-01 00:00:00z")),
+        (
+            "string",
+            "date-time",
+            json!("2026-01-01T00:00:00-23:59"),
+            json!("2026-01-01T00:00:00-25:00"),
+        ),
+    ] {
+        let schema = json!({ "type": kind, "format": format });
+        assert!(faults(&schema, last).is_empty(), "{schema}");
+        assert_eq!(faults(&schema, beyond), ["v"], "{schema}");
+    }
+    let schema = json!({ "additionalProperties": { "type": "integer" } });
+    let mut object = json!({ "a": 2.0, "b": 2.5 });
+    default::fill(&schema, object.as_object_mut().unwrap());
+    assert_eq!(object.to_string(), r#"{"a":2,"b":2.5}"#);
+}
