@@ -24,7 +24,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// The prefix of the names of bridges.
 pub(crate) const BRIDGE: &str = "quorate-";
 /// The name of the interface in a pod, as in other container runtimes.
-const POD_INTERFACE: &str = "eth0";
+pub(crate) const POD_INTERFACE: &str = "eth0";
 /// What pods may do in their own namespace, whatever user they run as: listen on every port and send pings.
 const POD_SYSCTLS: [(&str, &str); 2] =
     [("ip_unprivileged_port_start", "0"), ("ping_group_range", "0 2147483647")];
@@ -38,6 +38,7 @@ pub struct PodNetwork {
     cidrs: Mutex<ClusterCidrs>,
     egress_error: Option<String>,
     guards_sources: AtomicBool,
+    guards_raw_sockets: AtomicBool,
     /// The rules that the firewalls lacked when they were last read.
     missing: Mutex<Vec<Missing>>,
     /// Held while the network is being repaired.
@@ -133,6 +134,13 @@ impl PodNetwork {
         self.guards_sources.load(Ordering::Relaxed)
     }
 
+    /// Whether egress rules hold for packet sockets and raw sockets: `false` once the kernel has lacked something for
+    /// that.
+    #[must_use]
+    pub fn guards_raw_sockets(&self) -> bool {
+        self.guards_raw_sockets.load(Ordering::Relaxed)
+    }
+
     /// The former name of [`Self::egress_error`].
     #[deprecated(note = "renamed to `egress_error`")]
     #[must_use]
@@ -162,7 +170,10 @@ impl PodNetwork {
         let (namespace, rules) = (namespace.as_fd(), self.with_node(rules));
         let restrict = || {
             enter(namespace)?;
-            restrict::set(&rules)
+            restrict::set(&rules)?;
+            let is_guarded = restrict::raw::set(rules.egress.as_deref())?;
+            self.guards_raw_sockets.fetch_and(is_guarded, Ordering::Relaxed);
+            Ok(())
         };
         on_own_thread(restrict)
             .map_err(Error::doing("setting nftables rules for the traffic of a pod"))
@@ -214,7 +225,17 @@ impl PodNetwork {
     fn of(pods: Subnet, bridge: String, cidrs: ClusterCidrs) -> Self {
         let (guards_sources, missing, upkeep, turn) = Default::default();
         let cidrs = Mutex::new(cidrs);
-        Self { pods, bridge, cidrs, egress_error: None, guards_sources, missing, upkeep, turn }
+        Self {
+            pods,
+            bridge,
+            cidrs,
+            egress_error: None,
+            guards_sources,
+            guards_raw_sockets: true.into(),
+            missing,
+            upkeep,
+            turn,
+        }
     }
 
     fn gateway(&self) -> Ipv4Addr {

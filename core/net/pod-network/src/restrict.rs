@@ -10,6 +10,8 @@
 //!   chain egress   the same for what it sends
 //! ```
 
+pub(crate) mod raw;
+
 use crate::kernel::{
     NFPROTO_INET, NFT_MSG_DELTABLE, NFT_MSG_NEWCHAIN, NFT_MSG_NEWRULE, NFT_MSG_NEWSET,
     NFT_MSG_NEWSETELEM, NFT_MSG_NEWTABLE, NFT_SET_CONSTANT, NFT_SET_ELEM_INTERVAL_END,
@@ -17,7 +19,9 @@ use crate::kernel::{
     NFTA_SET_ELEM_LIST_SET, NFTA_SET_FLAGS, NFTA_SET_ID, NFTA_SET_KEY_LEN, NFTA_SET_KEY_TYPE,
     NFTA_SET_NAME, NLM_F_APPEND, NLM_F_CREATE,
 };
+use crate::link::LOOPBACK;
 use crate::message::{Attributes, Batch};
+use crate::network::POD_INTERFACE;
 use crate::nftables::{
     ADDRESS, CHAIN, CHAIN_HOOK, CHAIN_NAME, CHAIN_POLICY, CHAIN_TYPE, Is, LIST_ELEMENT, NETWORK,
     PROTOCOL_OF_NETWORK, PROTOCOL_OF_TRANSPORT, RULE_EXPRESSIONS, TABLE, TRANSPORT, Verdict, big,
@@ -52,6 +56,7 @@ pub struct Exception {
 /// What differs between received and sent packets.
 #[derive(Clone, Copy, Debug)]
 struct Side {
+    family: u8,
     chain: &'static str,
     /// The netfilter hook.
     hook: u32,
@@ -61,8 +66,10 @@ struct Side {
     peer: u32,
 }
 
-const INGRESS: Side = Side { chain: "ingress", hook: 1, interface: 4, peer: 12 };
-const EGRESS: Side = Side { chain: "egress", hook: 3, interface: 5, peer: 16 };
+const INGRESS: Side =
+    Side { family: NFPROTO_INET, chain: "ingress", hook: 1, interface: 4, peer: 12 };
+const EGRESS: Side =
+    Side { family: NFPROTO_INET, chain: "egress", hook: 3, interface: 5, peer: 16 };
 
 /// The number of IPv4 among the network protocols.
 const IPV4: u8 = 2;
@@ -73,51 +80,65 @@ const ESTABLISHED_OR_RELATED: u32 = 2 | 4;
 /// Replaces all rules in the namespace of the calling thread at once. Open connections stay.
 pub(crate) fn set(rules: &Restrictions) -> io::Result<()> {
     let sides = [(INGRESS, &rules.ingress), (EGRESS, &rules.egress)];
-    let of_family = head(NFPROTO_INET, 0);
-    let batch = transaction(|batch| {
-        // Deleting a table that does not exist fails: create it first.
-        let batch = table(batch, NFT_MSG_NEWTABLE);
-        let batch = table(batch, NFT_MSG_DELTABLE);
-        if sides.iter().all(|(_, exceptions)| exceptions.is_none()) {
-            return batch;
-        }
-        let all = sides.into_iter().filter_map(|(side, all)| Some((side, all.as_ref()?)));
-        all.fold(table(batch, NFT_MSG_NEWTABLE), |batch, (side, exceptions)| {
-            let batch = batch.add(NFT_MSG_NEWCHAIN, NLM_F_CREATE, &of_family, |of| {
-                of.text(TABLE, NAME);
-                of.text(CHAIN_NAME, side.chain);
-                of.text(CHAIN_TYPE, "filter");
-                of.nest(CHAIN_HOOK, |of| {
-                    big(of, 1, side.hook);
-                    big(of, 2, 0);
-                });
-                big(of, CHAIN_POLICY, Verdict::Drop as u32);
-            });
-            let batch = rule(batch, side, |of| {
-                load_meta(of, 1, side.interface);
-                // The loopback interface has the index 1 in every namespace.
-                compare(of, Is::Equal, &1_u32.to_ne_bytes());
-            });
+    let all = sides.into_iter().filter_map(|(side, all)| Some((side, all.as_ref()?)));
+    replace(NFPROTO_INET, |batch| {
+        all.fold(batch, |batch, (side, exceptions)| {
+            let batch = rule(chain(batch, side), side, |of| is_loopback(of, side, Is::Equal));
             let batch = rule(batch, side, |of| {
                 // Connections that were accepted before, including responses.
                 tracked(of, STATE, ESTABLISHED_OR_RELATED);
             });
-            exceptions.iter().enumerate().fold(batch, |batch, (number, exception)| {
-                allow(batch, side, &format!("{}-{number}", side.chain), exception)
-            })
+            allow_all(batch, side, exceptions)
         })
-    });
-    Socket::filter()?.tell(&batch)
+    })
 }
 
-fn table(batch: Batch, message: u16) -> Batch {
-    batch.add(message, NLM_F_CREATE, &head(NFPROTO_INET, 0), |of| of.text(TABLE, NAME))
+/// Deletes the table of a family, and adds other content in the same transaction.
+fn replace(family: u8, content: impl FnOnce(Batch) -> Batch) -> io::Result<()> {
+    Socket::filter()?.tell(&transaction(|batch| {
+        // Deleting a table that does not exist fails: create it first.
+        let batch = table(batch, family, NFT_MSG_NEWTABLE);
+        content(table(batch, family, NFT_MSG_DELTABLE))
+    }))
+}
+
+fn table(batch: Batch, family: u8, message: u16) -> Batch {
+    batch.add(message, NLM_F_CREATE, &head(family, 0), |of| of.text(TABLE, NAME))
+}
+
+/// A chain that drops what no rule accepts, and its table.
+fn chain(batch: Batch, side: Side) -> Batch {
+    let batch = table(batch, side.family, NFT_MSG_NEWTABLE);
+    batch.add(NFT_MSG_NEWCHAIN, NLM_F_CREATE, &head(side.family, 0), |of| {
+        of.text(TABLE, NAME);
+        of.text(CHAIN_NAME, side.chain);
+        of.text(CHAIN_TYPE, "filter");
+        of.nest(CHAIN_HOOK, |of| {
+            big(of, 1, side.hook);
+            big(of, 2, 0);
+            if side.family == raw::NETDEV {
+                of.text(3, POD_INTERFACE);
+            }
+        });
+        big(of, CHAIN_POLICY, Verdict::Drop as u32);
+    })
+}
+
+fn is_loopback(of: &mut Attributes<'_>, side: Side, is: Is) {
+    load_meta(of, 1, side.interface);
+    compare(of, is, &LOOPBACK.to_ne_bytes());
+}
+
+fn allow_all(batch: Batch, side: Side, exceptions: &[Exception]) -> Batch {
+    exceptions.iter().enumerate().fold(batch, |batch, (number, exception)| {
+        allow(batch, side, &format!("{}-{number}", side.chain), exception)
+    })
 }
 
 /// A rule that accepts the packets for which all expressions hold.
 fn rule(batch: Batch, side: Side, steps: impl FnOnce(&mut Attributes<'_>)) -> Batch {
     let flags = NLM_F_CREATE | NLM_F_APPEND;
-    batch.add(NFT_MSG_NEWRULE, flags, &head(NFPROTO_INET, 0), |of| {
+    batch.add(NFT_MSG_NEWRULE, flags, &head(side.family, 0), |of| {
         of.text(TABLE, NAME);
         of.text(CHAIN, side.chain);
         of.nest(RULE_EXPRESSIONS, |of| {
@@ -130,16 +151,20 @@ fn rule(batch: Batch, side: Side, steps: impl FnOnce(&mut Attributes<'_>)) -> Ba
 /// The rules for one exception: one for each range of ports.
 fn allow(batch: Batch, side: Side, set: &str, exception: &Exception) -> Batch {
     let batch = match &exception.peers {
-        Some(peers) => addresses(batch, set, peers),
+        Some(peers) => addresses(batch, side.family, set, peers),
         None => batch,
     };
     let ports = exception.ports.as_ref().map(|ports| ports.iter().copied().map(Some).collect());
     let ports: Vec<Option<(u8, u16, u16)>> = ports.unwrap_or_else(|| vec![None]);
     ports.into_iter().fold(batch, |batch, port| {
         rule(batch, side, |of| {
-            if exception.peers.is_some() {
+            if side.family == raw::NETDEV {
+                raw::is_ipv4(of);
+            } else if exception.peers.is_some() {
                 load_meta(of, 1, PROTOCOL_OF_NETWORK);
                 compare(of, Is::Equal, &[IPV4]);
+            }
+            if exception.peers.is_some() {
                 load(of, 1, NETWORK, (side.peer, 4));
                 look_up(of, set, 1, None);
             }
@@ -156,8 +181,8 @@ fn allow(batch: Batch, side: Side, set: &str, exception: &Exception) -> Batch {
 }
 
 /// A set of address ranges.
-fn addresses(batch: Batch, name: &str, ranges: &[(Ipv4Addr, Ipv4Addr)]) -> Batch {
-    let of_family = head(NFPROTO_INET, 0);
+fn addresses(batch: Batch, family: u8, name: &str, ranges: &[(Ipv4Addr, Ipv4Addr)]) -> Batch {
+    let of_family = head(family, 0);
     let batch = batch.add(NFT_MSG_NEWSET, NLM_F_CREATE, &of_family, |of| {
         of.text(TABLE, NAME);
         of.text(NFTA_SET_NAME, name);

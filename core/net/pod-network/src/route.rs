@@ -10,7 +10,7 @@ use crate::kernel::{
 use crate::message::{Batch, array, attributes, part};
 use crate::socket::Socket;
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Length of `struct ifaddrmsg`.
 const ADDRESS: usize = 8;
@@ -23,6 +23,9 @@ const RTN_UNREACHABLE: u8 = 7;
 const RT_SCOPE_LINK: u8 = 253;
 /// The next hops of a route that has several.
 const RTA_MULTIPATH: u16 = 9;
+/// A gateway of another family: the number of that, and the address.
+const RTA_VIA: u16 = 18;
+const AF_INET6: u16 = 10;
 /// For removals: any scope, and any type.
 const RT_SCOPE_NOWHERE: u8 = 255;
 const RTN_UNSPEC: u8 = 0;
@@ -39,7 +42,7 @@ pub(crate) struct Route {
     /// Whether this crate has created it.
     pub(crate) ours: bool,
     pub(crate) device: Option<u32>,
-    pub(crate) gateway: Option<Ipv4Addr>,
+    pub(crate) gateway: Option<IpAddr>,
 }
 
 /// The next hop of a route.
@@ -47,6 +50,8 @@ pub(crate) struct Route {
 pub(crate) enum Hop {
     /// A neighbour.
     Gateway(Ipv4Addr),
+    /// A neighbour on a link without IPv4 addresses. Packets of this machine itself get the source address.
+    Ipv6Gateway { gateway: Ipv6Addr, source: Ipv4Addr },
     /// An interface. Packets of this machine itself get the source address.
     Device { index: u32, source: Ipv4Addr },
     /// None: packets are rejected, and their sender is notified.
@@ -130,7 +135,7 @@ pub(crate) fn add_gateway(batch: Batch, to: Subnet, gateway: Ipv4Addr) -> Batch 
 /// Adds a route, and replaces a former one to the same addresses.
 pub(crate) fn add(batch: Batch, to: Subnet, hop: Hop) -> Batch {
     let (scope, kind) = match hop {
-        Hop::Gateway(_) => (RT_SCOPE_UNIVERSE, RTN_UNICAST),
+        Hop::Gateway(_) | Hop::Ipv6Gateway { .. } => (RT_SCOPE_UNIVERSE, RTN_UNICAST),
         Hop::Device { .. } => (RT_SCOPE_LINK, RTN_UNICAST),
         Hop::Refused => (RT_SCOPE_UNIVERSE, RTN_UNREACHABLE),
     };
@@ -138,6 +143,10 @@ pub(crate) fn add(batch: Batch, to: Subnet, hop: Hop) -> Batch {
         of.put(RTA_DST, &to.first().octets());
         match hop {
             Hop::Gateway(gateway) => of.put(RTA_GATEWAY, &gateway.octets()),
+            Hop::Ipv6Gateway { gateway, source } => {
+                of.put(RTA_VIA, &[&AF_INET6.to_ne_bytes()[..], &gateway.octets()].concat());
+                of.put(RTA_PREFSRC, &source.octets());
+            }
             Hop::Device { index, source } => {
                 of.number(RTA_OIF, index);
                 of.put(RTA_PREFSRC, &source.octets());
@@ -185,11 +194,12 @@ pub(crate) fn read(body: &[u8]) -> Option<Route> {
         parts.find(|(kind, _)| *kind == wanted).and_then(|(_, value)| array::<4>(value, 0))
     };
     let first = value(RTA_DST).map_or(Ipv4Addr::UNSPECIFIED, Ipv4Addr::from);
+    let via = || array::<16>(part(body.get(ROUTE..)?, RTA_VIA)?, 2).map(IpAddr::from);
     Some(Route {
         to: Subnet::new(first, prefix),
         leads: matches!(kind, RTN_UNICAST | RTN_LOCAL),
         ours: protocol == RTPROT_QUORATE,
         device: value(RTA_OIF).map(u32::from_ne_bytes),
-        gateway: value(RTA_GATEWAY).map(Ipv4Addr::from),
+        gateway: value(RTA_GATEWAY).map(IpAddr::from).or_else(via),
     })
 }

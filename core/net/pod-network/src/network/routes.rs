@@ -8,7 +8,7 @@ use crate::{Error, NextHop, Subnet, forwarding, guard, link, route};
 use rustix::io::Errno;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 impl PodNetwork {
     /// The addresses of this machine's interfaces.
@@ -97,7 +97,8 @@ impl PodNetwork {
         });
         let mut names = BTreeMap::new();
         let mut way = |route: route::Route| match (route.gateway, route.device) {
-            (Some(gateway), _) => NextHop::Gateway(gateway),
+            (Some(IpAddr::V4(gateway)), _) => NextHop::Gateway(gateway),
+            (Some(IpAddr::V6(gateway)), _) => NextHop::Ipv6Gateway(gateway),
             (None, Some(device)) if route.leads => NextHop::Interface(
                 names.entry(device).or_insert_with(|| socket.name(device)).clone(),
             ),
@@ -110,6 +111,9 @@ impl PodNetwork {
     fn hop(&self, socket: &Socket, way: &NextHop) -> io::Result<Hop> {
         Ok(match way {
             NextHop::Gateway(gateway) => Hop::Gateway(*gateway),
+            NextHop::Ipv6Gateway(gateway) => {
+                Hop::Ipv6Gateway { gateway: *gateway, source: self.gateway() }
+            }
             NextHop::Interface(name) => {
                 let index = socket.index(name)?.ok_or(Errno::NODEV)?;
                 // Masqueraded packets need a source address that the other machines know.

@@ -5,5 +5,7 @@
 
 mod firewalls;
 mod interfaces;
+mod ipv6;
+mod raw_sockets;
 mod sources;
 mod world;

@@ -16,7 +16,7 @@ use quorate_seams::sync::Mutex;
 use quorate_types::GroupKind;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -117,8 +117,20 @@ impl Backends {
         let usable = self.all.iter().filter(|backend| backend_data.contains_key(backend.name()));
         let mut usable: Vec<_> = usable.map(|backend| (backend, Vec::new())).collect();
         let mut ways = self.default_routes(pods, cidrs);
-        for RemoteNode { node, mut backend_data } in others {
+        for RemoteNode { node, ipv6, mut backend_data } in others {
             let common = usable.iter_mut().find(|(it, _)| backend_data.contains_key(it.name()));
+            if let (Some((backend, _)), Some(address)) = (&common, ipv6) {
+                let is_plain = backend.name() == HostGateway::NAME;
+                let way = if is_plain { NextHop::Ipv6Gateway(address) } else { NextHop::Nowhere };
+                ways.insert(node.pods.subnet(), way);
+                if !is_plain {
+                    let (node, backend) = (node.name, backend.name());
+                    outcome = outcome.and(Err(format!(
+                        "node {node} has no IPv4 address, which {backend} needs: give it one, or use host-gw"
+                    )));
+                }
+                continue;
+            }
             if let Some((backend, nodes)) = common {
                 let backend_data = backend_data.remove(backend.name()).unwrap_or_default();
                 nodes.push(PeerNode { backend_data, ..node });
@@ -203,6 +215,8 @@ pub(super) fn changes_routes(change: &CacheChange) -> bool {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct RemoteNode {
     node: PeerNode,
+    /// Its address, if that is not IPv4. No backend is told of such a node.
+    ipv6: Option<Ipv6Addr>,
     backend_data: BTreeMap<String, String>,
 }
 
@@ -217,9 +231,14 @@ fn others(
         let pods = node.pointer("/spec/podCIDR")?.as_str()?.parse::<PodAddresses>().ok()?;
         let addresses = node.pointer("/status/addresses")?.as_array()?;
         let internal = addresses.iter().find(|address| address["type"] == "InternalIP")?;
-        let address = internal["address"].as_str()?.parse::<Ipv4Addr>().ok()?;
+        let address = internal["address"].as_str()?.parse::<IpAddr>().ok()?;
         // A node that has published no real address of its machine can only be reached locally.
-        let elsewhere = !address.is_loopback() && !cluster.contains(address) && !is_here(address);
+        let (address, ipv6, elsewhere) = match address {
+            IpAddr::V4(it) => {
+                (it, None, !it.is_loopback() && !cluster.contains(it) && !is_here(it))
+            }
+            IpAddr::V6(it) => (pods.host(), Some(it), !it.is_loopback()),
+        };
         // An object may be out of date: it shows a former address of this machine or that of a
         // clone, or it has got this node's former range. A route would cut off the pods here.
         let is_local = pods.subnet().overlaps(range.subnet()) || is_here(pods.host());
@@ -235,6 +254,7 @@ fn others(
         let name = node.metadata.name.clone();
         Some(RemoteNode {
             node: PeerNode { name, address, pods, backend_data: String::new() },
+            ipv6,
             backend_data,
         })
     };
@@ -325,6 +345,16 @@ mod tests {
         let (ways, outcome) = backends.reach(own(), &cidrs(), found(nodes)).await;
         let ways = ways.into_iter().map(|(to, way)| (to.first().octets()[2], way));
         (ways.collect(), outcome.err().unwrap_or_default())
+    }
+
+    #[tokio::test]
+    async fn a_node_without_ipv4_is_reached_by_plain_routes_only() {
+        let far = |backends: &[&str]| [node("far", json!("10.20.2.0/24"), "fd00:7::2", backends)];
+        let gateway = NextHop::Ipv6Gateway("fd00:7::2".parse().unwrap());
+        assert_eq!(ways(&[], &far(&[])).await, (vec![(2, gateway)], String::new()));
+        let (found, error) = ways(&["fast"], &far(&["fast"])).await;
+        assert_eq!(found, [(0, NextHop::Nowhere), (2, NextHop::Nowhere)]);
+        assert!(error.contains("node far has no IPv4 address"), "{error}");
     }
 
     #[tokio::test]

@@ -80,7 +80,11 @@ impl PolicyEnforcer {
                 if policies.snapshot().is_some_and(|it| is_complete(&it)) =>
             {
                 let message = match network.guards_sources() {
-                    true => "network policies are enforced",
+                    true if network.guards_raw_sockets() => "network policies are enforced",
+                    true => {
+                        "network policies are enforced, but a pod with NET_RAW can pass its egress rules: the kernel's \
+                         nftables lack the egress hook, route realms or connection labels"
+                    }
                     false => {
                         "network policies are enforced, but a pod with NET_RAW can forge its address: the kernel has \
                          no nftables for bridges"

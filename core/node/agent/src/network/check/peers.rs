@@ -7,7 +7,7 @@ use quorate_network::policy::CHECK_ADDRESS;
 use quorate_resources::Object;
 use quorate_seams::Random;
 use serde_json::Value;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 /// How many nodes a round probes, besides at most as many that have failed before.
 const SAMPLE: usize = 3;
@@ -74,7 +74,7 @@ impl Peer {
         let pods: PodAddresses = node.pointer("/spec/podCIDR")?.as_str()?.parse().ok()?;
         let addresses = node.pointer("/status/addresses")?.as_array()?;
         let internal = addresses.iter().find(|address| address["type"] == "InternalIP")?;
-        let machine: Ipv4Addr = internal["address"].as_str()?.parse().ok()?;
+        let machine: IpAddr = internal["address"].as_str()?.parse().ok()?;
         let port = node.pointer("/status/daemonEndpoints/kubeletEndpoint/Port");
         let port = port.and_then(|port| u16::try_from(port.as_u64()?).ok());
         let port = port.filter(|port| *port != 0).unwrap_or(KUBELET_PORT);
