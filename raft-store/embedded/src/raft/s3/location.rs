@@ -15,6 +15,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 const PART_BYTES: u64 = 8 << 20;
 /// The limit of S3.
 const MAX_PARTS: u16 = 10_000;
+/// The limits of a listing, which a faulty server may never end. A page has up to 1,000 names.
+const MAX_PAGES: usize = 1000;
+const MAX_LISTED_BYTES: usize = 64 << 20;
 /// How many backups are offered to whoever names a folder.
 const OFFERED: usize = 15;
 
@@ -33,19 +36,29 @@ impl Location {
         let mut action = bucket.list_objects_v2(Some(credentials));
         action.with_prefix(prefix.clone());
         action.with_delimiter("/");
-        loop {
+        let mut bytes = 0;
+        for _ in 0..MAX_PAGES {
             let answer = client.send(action.clone(), Bytes::new()).await.map_err(failed)?;
             let page = client.parse(answer, ListObjectsV2::parse_response).await.map_err(failed)?;
+            bytes +=
+                page.contents.iter().map(|it| size_of::<String>() + it.key.len()).sum::<usize>();
+            if bytes > MAX_LISTED_BYTES {
+                break;
+            }
             names.extend(
                 page.contents
                     .iter()
                     .filter_map(|it| Some(it.key.strip_prefix(&prefix)?.to_owned())),
             );
-            match page.next_continuation_token {
+            match page.next_continuation_token.filter(|token| !token.is_empty()) {
                 Some(token) => action.with_continuation_token(token),
                 None => return Ok(names),
             }
         }
+        Err(failed(io::Error::other(format!(
+            "the listing does not end within {MAX_PAGES} pages and {} MiB: give backups a folder of their own",
+            MAX_LISTED_BYTES >> 20
+        ))))
     }
 
     /// Copies a file into this folder. It appears there whole or not at all.
@@ -151,4 +164,36 @@ async fn read(file: &mut File, bytes: u64) -> io::Result<Bytes> {
     let mut part = Vec::with_capacity(bytes.try_into().unwrap_or_default());
     file.take(bytes).read_to_end(&mut part).await?;
     Ok(part.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::S3Options;
+    use super::*;
+    use quorate_seams::Seams;
+    use tokio::io::{AsyncBufReadExt, BufReader};
+    use tokio::net::TcpListener;
+
+    const PAGE: &[u8] = b"HTTP/1.1 200 OK\r\n\r\n<ListBucketResult xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">\
+        <NextContinuationToken>more</NextContinuationToken></ListBucketResult>";
+
+    #[tokio::test]
+    async fn a_listing_without_an_end_fails() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = format!("http://{}", listener.local_addr().unwrap());
+        let options = S3Options::default().endpoint(endpoint).credentials("id", "secret");
+        let folder = options.locate("s3://b/c", &Seams::system()).unwrap();
+        let serve = async {
+            for _ in 0..2 * MAX_PAGES {
+                let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
+                while lines.next_line().await.unwrap().is_some_and(|line| !line.is_empty()) {}
+                lines.get_mut().write_all(PAGE).await.unwrap();
+            }
+        };
+        let error = tokio::select! {
+            listed = folder.list() => listed.unwrap_err().to_string(),
+            () = serve => panic!("the client still asks for more"),
+        };
+        assert!(error.contains("does not end within 1000 pages"), "{error}");
+    }
 }
