@@ -100,9 +100,12 @@ impl Cgroup {
         let file = if self.unified { "memory.max" } else { "memory.limit_in_bytes" };
         let used = self.working_set().unwrap_or(0).saturating_sub(self.memory_stat("active_file"));
         if used >= limit && self.number(file).is_none_or(|before| before > limit) {
-            return Err(io::Error::other(format!(
-                "attempting to set pod memory limit ({limit}) below current usage ({used})"
-            )));
+            return Err(io::Error::new(
+                io::ErrorKind::OutOfMemory,
+                format!(
+                    "attempting to set pod memory limit ({limit}) below current usage ({used})"
+                ),
+            ));
         }
         Ok(Some(limit))
     }

@@ -126,7 +126,8 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
     /// By default, this does nothing, and each task has only its own limits.
     ///
     /// # Errors
-    /// The pod uses more memory than the new limit, or the backend cannot be used.
+    /// An I/O error of the kind `OutOfMemory` if the pod uses more than the new limit, and keeps its
+    /// former one. After any other error, the agent starts no task of a pod with limits.
     async fn limit_pod(&self, _pod: &Uid, _resources: PodResources) -> Result<(), Error> {
         Ok(())
     }

@@ -30,6 +30,7 @@ mod deployment;
 mod endpointslice;
 mod event;
 mod garbage;
+mod idling;
 mod ingress;
 mod job;
 mod limits;
@@ -41,6 +42,7 @@ mod priority;
 mod quota;
 mod replicaset;
 mod replicationcontroller;
+mod restore;
 mod runtimeclass;
 mod serviceaccount;
 mod statefulset;
@@ -53,6 +55,7 @@ pub use limits::Limits;
 pub use node::{DefaultTolerationSeconds, NodeLifecycleOptions};
 pub use priority::Priorities;
 pub use quota::Quotas;
+pub use restore::mark_restored;
 pub use runtimeclass::expect_node;
 pub use serviceaccount::PodAccounts;
 pub use volume::{DefaultStorageClass, PersistentVolumeClaimResize, StorageObjectInUseProtection};
@@ -116,6 +119,7 @@ pub fn all(options: ControllerOptions) -> Vec<Arc<dyn Reconciler>> {
         Arc::new(cronjob::CronJobs),
         Arc::new(daemonset::DaemonSets::default()),
         Arc::new(statefulset::StatefulSets::default()),
+        Arc::new(restore::HeldPods),
         Arc::new(budget::Budgets::default()),
         Arc::new(volume::Volumes),
         Arc::new(volume::Protection),
@@ -124,6 +128,7 @@ pub fn all(options: ControllerOptions) -> Vec<Arc<dyn Reconciler>> {
         Arc::new(volume::LocalClass),
         Arc::new(event::Events::default()),
         autoscaler::autoscaler(options.metrics),
+        Arc::new(idling::Idler::default()),
         Arc::new(quota::Usage::default()),
         Arc::new(priority::SystemClasses),
         Arc::new(runtimeclass::DefaultRuntimeClass),
@@ -139,6 +144,7 @@ pub fn all(options: ControllerOptions) -> Vec<Arc<dyn Reconciler>> {
 pub fn admission() -> Vec<Arc<dyn Admission>> {
     vec![
         Arc::new(serviceaccount::ServiceAccountAdmission::default()),
+        Arc::new(node::MirrorPods),
         Arc::new(runtimeclass::PodRuntimeClass),
         Arc::new(Priorities),
         Arc::new(DefaultStorageClass),

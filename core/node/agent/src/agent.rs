@@ -246,7 +246,7 @@ impl AgentBuilder {
             volumes: VolumeManager::new(node.clone(), drivers.clone()),
             statuses: Arc::default(),
             lease: Arc::default(),
-            admission: Admission::new(node.clone(), self.sysctls),
+            admission: Admission::new(node.clone(), gates.clone(), self.sysctls),
             crashes: CrashGuard::open(crashes, node.options.kernel(), clock),
             gates,
             journal,

@@ -37,6 +37,15 @@ pub(crate) struct Gates {
 }
 
 impl Gates {
+    /// Whether the namespace of a pod is known to enforce a standard.
+    pub(crate) fn is_confined(&self, pod: &Object) -> bool {
+        let kind = GroupKind::new("", "Namespace");
+        let key = ObjectKey::cluster(pod.metadata.namespace.as_deref().unwrap_or_default());
+        let namespace = self.namespaces.snapshot().and_then(|all| all.object(&kind, &key));
+        namespace
+            .is_some_and(|it| Policy::of(&it.metadata.labels).enforce.level != Level::Privileged)
+    }
+
     /// The gate of a pod that is neither static nor on the node's network.
     pub(crate) fn of(self: &Arc<Self>, namespace: &str, executor: Option<&SharedExecutor>) -> Gate {
         // An executor that resolves names for its tasks also opens their sockets.
@@ -62,6 +71,11 @@ struct Tenant {
 impl Gate {
     /// The gate of a pod that is entitled to the machine in any namespace.
     pub(crate) const ENTITLED: Self = Self(None);
+
+    pub(crate) async fn is_entitled(&self) -> bool {
+        let Some(tenant) = &self.0 else { return true };
+        tenant.check_entitled().await.is_ok()
+    }
 
     /// Lets only a pod that is entitled to the machine do something to which there is this objection.
     pub(crate) async fn overrule(&self, objection: &str) -> Result<(), String> {

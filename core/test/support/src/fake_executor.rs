@@ -5,7 +5,8 @@ use futures::sink::{SinkExt, drain};
 use futures::stream::{BoxStream, StreamExt};
 use quorate_executor::{
     Capabilities, Error, Event, ExecEvent, ExecSession, ExecSpec, Executor, ExitCause, ExitRecord,
-    Found, Health, Observed, Resources, Started, Stop, TaskExtras, TaskId, TaskSpec, Usage,
+    Found, Health, Observed, PodResources, Resources, Started, Stop, TaskExtras, TaskId, TaskSpec,
+    Usage,
 };
 use quorate_seams::SystemClock;
 use quorate_types::Uid;
@@ -30,6 +31,8 @@ pub struct State {
     pub freed: BTreeSet<Uid>,
     /// Every call fails.
     pub cut: bool,
+    /// How `limit_pod` fails.
+    pub pod_limit_error: Option<std::io::ErrorKind>,
     /// `adopt` fails.
     pub mute: bool,
     pub images: BTreeMap<String, u64>,
@@ -119,6 +122,11 @@ impl FakeExecutor {
 impl Executor for FakeExecutor {
     fn kind(&self) -> &'static str {
         "fake"
+    }
+
+    async fn limit_pod(&self, _: &Uid, _: PodResources) -> Result<(), Error> {
+        let kind = self.state().pod_limit_error;
+        kind.map_or(Ok(()), |kind| Err(Error::io("setting the pod's limits", kind.into())))
     }
 
     fn capabilities(&self) -> Capabilities {

@@ -5,7 +5,8 @@
 //! nodes without an available pod than `maxUnavailable`. A pod that cannot be created or deleted
 //! does not block the others. Former templates are kept for rollbacks. Each reconcile evaluates
 //! only the nodes that have changed, or all of them if the set itself has changed. Unlike in
-//! Kubernetes the scheduler is not involved, so pods also run on nodes that are short of resources.
+//! Kubernetes the scheduler is not involved, so pods also run on nodes that are short of resources,
+//! unless their namespace enforces a Pod Security Standard.
 
 mod daemon_nodes;
 mod desired;

@@ -19,13 +19,16 @@ mod disruption;
 mod health;
 mod lost_node;
 mod lost_pod;
+mod mirror_pods;
 mod stale_disruption;
 mod taint_eviction;
 mod taints;
 
 pub use default_tolerations::DefaultTolerationSeconds;
+pub(crate) use mirror_pods::MirrorPods;
 pub(crate) use stale_disruption::StaleDisruptions;
 pub(crate) use taint_eviction::TaintEvictions;
+pub(crate) use taints::{OUT_OF_SERVICE, is_out_of_service};
 
 use crate::objects::{edit, nodes, pods};
 use async_trait::async_trait;
@@ -42,7 +45,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The namespace of node leases.
-const LEASES: &str = "kube-node-lease";
+pub(crate) const LEASES: &str = "kube-node-lease";
 
 /// When a node counts as lost, and when its pods are evicted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,7 +127,7 @@ impl Reconciler for Nodes {
         match standing {
             NodeHealth::Healthy(left) => {
                 self.arrivals.lock().remove(&key.name);
-                if taints::is_out_of_service(&node) {
+                if is_out_of_service(&node) {
                     let pods = nodes::pods_on(cx.snapshot(), &key.name);
                     let pods = pods.filter(|pod| lost_pod::awaits_node(pod)).collect();
                     disruption::evict(cx, pods, disruption::OUT_OF_SERVICE).await?;
@@ -232,7 +235,7 @@ fn node_in_question(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey>
     let key = ObjectKey::cluster(name);
     let node = snapshot.object(&nodes::kind(), &key);
     let concerned =
-        node.is_none_or(|node| taints::is_unreachable(&node) || taints::is_out_of_service(&node));
+        node.is_none_or(|node| taints::is_unreachable(&node) || is_out_of_service(&node));
     if concerned { vec![key] } else { Vec::new() }
 }
 

@@ -15,6 +15,7 @@ pub(crate) use sysctls::AllowedSysctls;
 
 use crate::capacity::{Amounts, extended_resources};
 use crate::context::NodeContext;
+use crate::gate::Gates;
 use crate::pod_spec::CRITICAL;
 use crate::status_manager::MIRROR;
 use fit::{Shortage, requests};
@@ -31,6 +32,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(crate) struct Admission {
     node: Arc<NodeContext>,
+    gates: Arc<Gates>,
     pub(crate) sysctls: AllowedSysctls,
     state: Mutex<State>,
 }
@@ -45,8 +47,8 @@ struct State {
 }
 
 impl Admission {
-    pub(crate) fn new(node: Arc<NodeContext>, sysctls: AllowedSysctls) -> Self {
-        Self { node, sysctls, state: Mutex::default() }
+    pub(crate) fn new(node: Arc<NodeContext>, gates: Arc<Gates>, sysctls: AllowedSysctls) -> Self {
+        Self { node, gates, sysctls, state: Mutex::default() }
     }
 
     /// Whether no agent has accepted this pod yet, as far as its object tells.
@@ -55,19 +57,24 @@ impl Admission {
     }
 
     /// Admits a new pod, and allocates its requests. `node` is the Node object; by default that in
-    /// the cache.
-    pub(crate) fn admit(&self, pod: &Object, node: Option<&Object>) -> Result<(), Rejection> {
+    /// the cache. A pod that [`belongs_to_node`] need not fit if it `is_entitled` to the machine.
+    pub(crate) fn admit(
+        &self,
+        pod: &Object,
+        node: Option<&Object>,
+        is_entitled: bool,
+    ) -> Result<(), Rejection> {
         fit::check_os(pod)?;
         fit::check_containers(pod)?;
         self.sysctls.admit(pod)?;
         let (mut state, wanted) = (self.state.lock(), requests(spec(pod)));
-        if !belongs_to_node(pod) {
+        if !(is_entitled && belongs_to_node(pod)) {
             let (kind, key) = self.node.identity();
             let cached = self.node.cache.snapshot().and_then(|all| all.object(&kind, &key));
             let (node, mut others) = (node.or(cached.as_deref()), self.others(&state, pod));
             if is_scheduled(pod) {
                 // They may have arrived while the scheduler was writing the binding.
-                others.retain(|other| !belongs_to_node(other));
+                others.retain(|other| !belongs_to_node(other) || self.gates.is_confined(other));
             }
             if spec(pod)["priority"].as_i64() < Some(CRITICAL.into()) {
                 let mut allocatable = node.map(extended_resources).unwrap_or_default();
@@ -177,9 +184,9 @@ fn is_scheduled(pod: &Object) -> bool {
     conditions.any(|it| it["type"] == "PodScheduled" && it["status"] == "True")
 }
 
-/// Whether this is a mirror pod or belongs to a DaemonSet. No scheduler makes room for such a pod,
-/// and it cannot run elsewhere, so it need not fit.
-fn belongs_to_node(pod: &Object) -> bool {
+/// Whether a pod says that it is a mirror pod or belongs to a DaemonSet, which any author can. No
+/// scheduler makes room for such a pod, and it cannot run elsewhere.
+pub(crate) fn belongs_to_node(pod: &Object) -> bool {
     let metadata = &pod.metadata;
     metadata.annotations.contains_key(MIRROR)
         || metadata.controller().is_some_and(|owner| owner.kind == "DaemonSet")

@@ -7,7 +7,8 @@
 //! | `imagefs.available`, `imagefs.inodesFree`, and so `containerfs` | `DiskPressure` | its writable layers |
 //! | `pid.available` | `PIDPressure` | its processes and threads |
 //!
-//! Unused images go before any pod does. A condition of the node stays for a while after the last
+//! Unused images and the files of ended pods go before any pod does.
+//! A condition of the node stays for a while after the last
 //! sign of a shortage, so that the node is not filled up again immediately.
 
 use super::ranking::{Candidate, candidate, victim};
@@ -18,11 +19,13 @@ use crate::node_status::{NodeStatusManager, Pressure};
 use crate::options::MemoryPressure;
 use crate::pod_manager::{PodManager, Runs};
 use crate::usage::task_usage;
+use crate::volumes::remains::{self, Logs};
 use quorate_executor::{SharedExecutor, TaskId, Usage, disk_usage, inode_usage};
 use quorate_seams::{Monotonic, spawn_blocking, timeout};
 use quorate_types::Uid;
-use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BinaryHeap};
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -110,6 +113,11 @@ impl EvictionManager {
                 reclaimed = Some(clock.now());
                 self.remove_images(&full).await;
                 full = self.full_filesystems().await;
+                if let Some(disk) = full.iter().find(|it| it.is_nodefs).map(|it| it.disk) {
+                    self.remove_remains(disk.bytes, disk_usage).await;
+                    self.remove_remains(disk.inodes, inode_usage).await;
+                    full = self.full_filesystems().await;
+                }
             }
             for filesystem in &full {
                 self.relieve_disk(filesystem).await;
@@ -139,6 +147,28 @@ impl EvictionManager {
             full.into_values().collect()
         };
         spawn_blocking(read).await.unwrap_or_default()
+    }
+
+    /// Removes the files of ended pods, the largest first, while they are a considerable part of what
+    /// has to be free.
+    async fn remove_remains(
+        &self,
+        shortage: Option<Shortage>,
+        measure: fn(&Path) -> io::Result<u64>,
+    ) {
+        let Some(shortage) = shortage else { return };
+        let dirs: Vec<_> = self.pods.ended().iter().map(|pod| self.node.pod_dir(pod)).collect();
+        let measured = spawn_blocking(move || {
+            let freed = dirs.into_iter().filter(|dir| remains::is_freed(dir));
+            freed.filter_map(|dir| Some((measure(&dir).ok()?, dir))).collect::<BinaryHeap<_>>()
+        });
+        let mut pods = measured.await.unwrap_or_default();
+        let mut left: u64 = pods.iter().map(|(used, _)| used).sum();
+        while let Some((used, dir)) = pods.pop().filter(|_| left >= shortage.threshold / 10) {
+            tracing::info!(dir = %dir.display(), "the disk is nearly full, removing the files of an ended pod");
+            remains::remove(dir, Logs::Remove).await;
+            left -= used;
+        }
     }
 
     async fn remove_images(&self, full: &[Filesystem]) {

@@ -11,6 +11,7 @@ use crate::hooks::{GracefulStop, StopOutcome};
 use crate::machine::{Action, StopRequest};
 use crate::probe::{ProbeReport, Subject};
 use crate::status::ContainerEvent;
+use crate::volumes::remains::{self, Logs};
 use quorate_executor::{Capabilities, Stop, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_reconcile::EventType;
@@ -64,7 +65,7 @@ impl PodWorker {
         let executor = self.executor.clone().ok_or("there is no executor")?;
         self.warn_unenforced(&task, &pod, executor.capabilities());
         self.note_resources(&task);
-        self.limit_pod_for_start().await;
+        let pod_limits = self.limit_pod_for_start().await;
         self.statuses.start_began(&task.name);
         let post_start = self.desired.hooks(&task.name).and_then(|hooks| hooks.post_start.clone());
         let post_start = post_start.map(|hook| (hook, self.gate()));
@@ -84,6 +85,7 @@ impl PodWorker {
             task,
             post_start,
             target,
+            pod_limits,
         };
         self.operations.start(start, span);
         Ok(())
@@ -217,6 +219,9 @@ impl PodWorker {
     async fn free(&mut self) -> Result<(), BoxError> {
         self.disconnect().await?;
         self.managers.volumes.remove_volumes(&self.history.record.uid).await?;
+        if self.history.record.eviction.is_some() {
+            remains::remove(self.node.pod_dir(&self.history.record.uid), Logs::Keep).await;
+        }
         self.managers.network.addresses.lock().note_end(&self.history.record.uid);
         self.history.note_freed();
         // The object of an evicted pod may stay for any time.

@@ -15,13 +15,14 @@ use crate::machine::{History, Requirements, is_over};
 use crate::pod_resources::{has_resources, pod_resources};
 use crate::status::{ContainerEvent, RESIZE_IN_PROGRESS, RESIZE_PENDING, View, keep_times};
 use crate::time::time;
-use quorate_executor::{Observed, PodResources, TaskExtras, TaskId};
+use quorate_executor::{Error, Observed, PodResources, Resources, TaskExtras, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodCondition, PodStatus};
 use quorate_reconcile::EventType;
 use quorate_resources::Object;
 use quorate_resources::pod::PendingResize;
 use quorate_seams::Monotonic;
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -226,10 +227,20 @@ impl PodWorker {
     }
 
     /// Sets the pod's limits even if they have not changed: its group may have gone with its tasks.
-    pub(super) async fn limit_pod_for_start(&mut self) {
+    ///
+    /// # Errors
+    /// A container would run without them. Other failures are repeated and reported once it runs.
+    pub(super) async fn limit_pod_for_start(&mut self) -> Result<(), String> {
         self.resize.whole = None;
-        // The container may be the one to free memory. Once it runs, this is repeated and reported.
-        let _ = self.limit_pod().await;
+        let Err(error) = self.limit_pod().await else { return Ok(()) };
+        // The former limit holds, and the container may be the one to free memory.
+        let is_shrinking = matches!(
+            error.downcast_ref::<Error>(),
+            Some(Error::Io { source, .. }) if source.kind() == ErrorKind::OutOfMemory
+        );
+        let has_limits =
+            self.whole().is_some_and(|it| it.limits.effective() != Resources::default());
+        if has_limits && !is_shrinking { Err(error.to_string()) } else { Ok(()) }
     }
 
     /// Sets the limits of the pod as a whole if they have changed.

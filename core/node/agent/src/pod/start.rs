@@ -36,6 +36,7 @@ use quorate_executor::{
     signal_number,
 };
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
+use quorate_kinds::restore::{HELD, UNCONFIRMED};
 use quorate_types::ObjectKey;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
@@ -81,6 +82,8 @@ pub(super) struct ContainerStart {
     pub(super) target: Option<TaskId>,
     /// Set if the pod asks for failover.
     pub(super) gate: Option<StartGate>,
+    /// Whether the limits of the pod as a whole are in force.
+    pub(super) pod_limits: Result<(), String>,
 }
 
 impl ContainerStart {
@@ -92,6 +95,10 @@ impl ContainerStart {
     }
 
     async fn steps(&mut self) -> Result<StartOutcome, StartOutcome> {
+        self.pod_limits
+            .as_ref()
+            .map_err(|why| StartOutcome::failed("CreatePodSandboxError", why))?;
+        self.check_not_held()?;
         let TaskRequest { spec, mut extras, pull } =
             self.resolve().await.map_err(|error| match *self.cancel.borrow() {
                 true => StartOutcome::Cancelled,
@@ -121,6 +128,18 @@ impl ContainerStart {
         let started = started.ok_or(StartOutcome::Cancelled)?.map_err(failed)?;
         self.after_start().await?;
         Ok(StartOutcome::Started(started))
+    }
+
+    /// The start is tried again as soon as the pod's annotations change.
+    fn check_not_held(&self) -> Result<(), StartOutcome> {
+        if self.pod.metadata.annotations.as_ref().is_none_or(|all| !all.contains_key(HELD)) {
+            return Ok(());
+        }
+        let message = format!(
+            "the cluster was restored, and this pod may still run on a node with the annotation {UNCONFIRMED}: start \
+             that node, or, if its machine is off, run `kubectl delete node`"
+        );
+        Err(StartOutcome::failed("HeldAfterRestore", message))
     }
 
     /// Connects the pod unless it uses the node's network. Returns whether the pod is in a sandbox.

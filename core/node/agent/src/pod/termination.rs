@@ -7,6 +7,7 @@ use super::managed_files::termination_log;
 use crate::context::NodeContext;
 use crate::logs::{LogOptions, select};
 use crate::machine::PodRecord;
+use crate::volumes::remains::MAX_MESSAGE_BYTES;
 use crate::volumes::{find_file, read_start};
 use quorate_executor::TaskId;
 use quorate_kinds::k8s_openapi::api::core::v1::{ContainerState, Pod, PodStatus};
@@ -14,9 +15,7 @@ use quorate_seams::spawn_blocking;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Maximum sizes as with a kubelet: of a message in bytes, and of the output that replaces it in
-/// bytes and lines.
-const MESSAGE: u64 = 4096;
+/// Maximum sizes as with a kubelet: of the output that replaces a message, in bytes and lines.
 const OUTPUT: usize = 2048;
 const OUTPUT_LINES: usize = 80;
 
@@ -96,7 +95,8 @@ fn falls_back(pod: &Pod, container: &str) -> bool {
 /// given.
 fn message(file: &Path, log: Option<&Path>) -> String {
     // A run without the file has no message, nor has one that has put something else in its place.
-    let mut said = find_file(file).and_then(|it| read_start(&it, MESSAGE)).unwrap_or_default();
+    let mut said =
+        find_file(file).and_then(|it| read_start(&it, MAX_MESSAGE_BYTES)).unwrap_or_default();
     if let Some(log) = log.filter(|_| said.is_empty()) {
         let options = LogOptions { tail_lines: Some(OUTPUT_LINES), ..LogOptions::default() };
         let output = select(log, &options).unwrap_or_default();

@@ -61,6 +61,12 @@ impl PodManager {
         self.runs.lock().len()
     }
 
+    /// The pods in which nothing runs any more.
+    pub(crate) fn ended(&self) -> Vec<Uid> {
+        let runs = self.runs.lock();
+        runs.iter().filter(|(_, runs)| runs.over).map(|(pod, _)| pod.clone()).collect()
+    }
+
     /// The pods that may still be running.
     pub(crate) fn active(&self) -> Vec<(Uid, Runs)> {
         let runs = self.runs.lock();

@@ -1,6 +1,7 @@
 //! The supervisor's loop.
 
 use super::adopt::{find_pods, find_tasks};
+use super::restore::confirm;
 use super::static_pods::{Manifests, StaticPods, mirrored};
 use crate::AgentOptions;
 use crate::admission::Admission;
@@ -12,24 +13,25 @@ use crate::pod_manager::{PodManager, PodSignal};
 use crate::pod_spec::grace_seconds;
 use crate::status::ContainerEvent;
 use crate::status::{catch_up, eviction_of, record_from_status};
-use futures::StreamExt;
 use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt};
 use quorate_executor::{Event, SharedExecutor, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
+use quorate_kinds::restore::UNCONFIRMED;
 use quorate_kinds::runtime_class;
 use quorate_reconcile::{Backoff, CacheChange, Changes, SyncingCache, Update, index};
 use quorate_resources::Object;
-use quorate_seams::{Task, TaskSet, spawn};
+use quorate_seams::{Task, TaskSet, bug, spawn};
 use quorate_types::{GroupKind, ObjectKey, Uid};
 use serde_json::Value;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tracing::Instrument;
 
-/// Number of messages that can wait. Each executor sends at most three.
+/// Number of messages that can wait.
 const MESSAGES: usize = 16;
 /// The wait before subscribing again to an executor whose event stream has ended.
 const LISTEN_AGAIN: Backoff =
@@ -44,6 +46,10 @@ pub(crate) enum Message {
     Silent { kind: &'static str, reason: String },
     /// The pods that exist. They were read after an executor of this kind had listed its tasks.
     Existing { kind: &'static str, existing: BTreeSet<Uid> },
+    /// The pods that a restored cluster has on this node. The reply says whether others may run.
+    Restored { pods: Vec<Object>, reply: oneshot::Sender<bool> },
+    /// The worker of a pod has ended.
+    Ended(Uid),
     /// The static pods according to their manifests.
     StaticPods(StaticPods),
     /// End all pod workers and the supervisor, but leave the tasks running.
@@ -56,12 +62,22 @@ struct WorkerHandle {
     updates: watch::Sender<PodUpdate>,
     task: Task<()>,
     key: ObjectKey,
+    /// The pod, if a restore or its manifest has brought it back. It waits for this worker to end.
+    revived: Option<Arc<Object>>,
 }
 
 impl WorkerHandle {
     /// Whether the worker has been notified that its pod is gone.
     fn was_removed(&self) -> bool {
         matches!(*self.updates.borrow(), PodUpdate::Removed)
+    }
+
+    /// Whether this version of the pod is from before a deletion that the worker knows of.
+    fn is_revived_by(&self, pod: &Object) -> bool {
+        match &*self.updates.borrow() {
+            PodUpdate::Object(known) => known.metadata.is_deleting() && !pod.metadata.is_deleting(),
+            _ => true,
+        }
     }
 }
 
@@ -88,6 +104,7 @@ pub(crate) struct Supervisor {
     silent: BTreeMap<&'static str, String>,
     static_pods: StaticPods,
     boot: String,
+    confirmation: Option<Task<()>>,
 }
 
 impl Supervisor {
@@ -116,6 +133,7 @@ impl Supervisor {
             silent: BTreeMap::new(),
             static_pods: StaticPods::new(),
             sender: sender.clone(),
+            confirmation: None,
             records,
             inbox,
             boot: boot_id(&node.options),
@@ -145,6 +163,7 @@ impl Supervisor {
         self.static_pods = manifests.read(&self.node).await.unwrap_or_default();
         self.helpers.spawn(manifests.follow(self.node.clone(), self.sender.clone()));
         self.update_all();
+        self.check_restore();
         loop {
             tokio::select! {
                 biased;
@@ -155,6 +174,9 @@ impl Supervisor {
                         self.update_all();
                     }
                     Message::Existing { kind, existing } => self.release_orphans(kind, &existing),
+                    // An error means that the Node has changed, and another attempt follows.
+                    Message::Restored { pods, reply } => _ = reply.send(self.restored(pods)),
+                    Message::Ended(uid) => self.revive(&uid),
                     Message::StaticPods(pods) => self.update_static_pods(pods),
                     Message::Detach => return self.detach().await,
                 },
@@ -166,7 +188,8 @@ impl Supervisor {
         }
     }
 
-    async fn detach(self) {
+    async fn detach(mut self) {
+        self.inbox.close();
         for worker in self.workers.values() {
             worker.updates.send_replace(PodUpdate::Detach);
         }
@@ -179,7 +202,46 @@ impl Supervisor {
     /// Starts the pods in the cache, which has just synced. Static pods may have waited for it.
     fn synced(&mut self) {
         self.update_all();
+        self.check_restore();
         self.static_pods.keys().for_each(|pod| self.managers.pods.notify_of_sources(pod));
+    }
+
+    /// Begins to confirm the node if a restored cluster waits for that.
+    fn check_restore(&mut self) {
+        let (kind, key) = self.node.identity();
+        let own = self.node.cache.snapshot().and_then(|snapshot| snapshot.object(&kind, &key));
+        let is_due = own.is_some_and(|node| node.metadata.annotations.contains_key(UNCONFIRMED));
+        self.confirmation = is_due.then(|| spawn(confirm(self.node.clone(), self.sender.clone())));
+    }
+
+    /// Returns whether other pods than these may run.
+    fn restored(&mut self, pods: Vec<Object>) -> bool {
+        let existing: BTreeSet<Uid> =
+            pods.iter().filter_map(|pod| pod.metadata.uid.clone()).collect();
+        // The restore may have undone the confirmation of a deletion, without a change in the cache.
+        for pod in
+            pods.into_iter().filter(|pod| pod.metadata.deletion_grace_period_seconds > Some(0))
+        {
+            self.workers.retain(|uid, it| {
+                !it.updates.is_closed() || pod.metadata.uid.as_ref() != Some(uid)
+            });
+            self.update_pod(&Arc::new(pod));
+        }
+        for kind in self.adopted.clone() {
+            self.release_orphans(kind, &existing);
+        }
+        let is_known = |uid: &Uid| existing.contains(uid) || self.static_pods.contains_key(uid);
+        self.node.options.executors.iter().any(|executor| !self.adopted.contains(executor.kind()))
+            || self.workers.iter().any(|(uid, it)| !it.task.is_finished() && !is_known(uid))
+    }
+
+    /// Starts a pod that has come back, if its former worker has ended.
+    fn revive(&mut self, uid: &Uid) {
+        let Some(worker) = self.workers.get_mut(uid) else { return };
+        if let Some(pod) = worker.revived.take_if(|_| worker.updates.is_closed()) {
+            self.workers.remove(uid);
+            self.update_pod(&pod);
+        }
     }
 
     fn update_all(&mut self) {
@@ -223,6 +285,7 @@ impl Supervisor {
         }
         match change.kind.kind.as_str() {
             "Pod" => self.apply_pod(change),
+            "Node" if change.key.name == self.node.options.node_name => self.check_restore(),
             "ConfigMap" | "Secret" | "PersistentVolumeClaim" => {
                 self.managers.pods.notify_users(&change.kind, &change.key);
             }
@@ -266,10 +329,13 @@ impl Supervisor {
 
     /// Handles the deletion of a pod's object.
     fn remove_pod(&mut self, uid: &Uid) {
-        if let Some(worker) = self.workers.get(uid) {
+        if let Some(worker) = self.workers.get_mut(uid) {
+            worker.revived = None;
             worker.updates.send_replace(PodUpdate::Removed);
         }
-        self.workers.retain(|_, worker| !(worker.was_removed() && worker.task.is_finished()));
+        self.workers.retain(|_, worker| {
+            worker.revived.is_some() || !(worker.was_removed() && worker.task.is_finished())
+        });
     }
 
     /// Sends the pod's object to its worker, and starts a worker if there is none. Ignores pods of
@@ -280,16 +346,14 @@ impl Supervisor {
         }
         let Some(uid) = object.metadata.uid.clone() else { return };
         let update = PodUpdate::Object(object.clone());
-        if let Some(worker) = self.workers.get(&uid) {
-            if !(self.static_pods.contains_key(&uid) && worker.was_removed()) {
-                worker.updates.send_replace(update);
-                return;
+        if let Some(worker) = self.workers.get_mut(&uid) {
+            if worker.is_revived_by(object) && !bug("agent-ignores-a-restored-pod") {
+                worker.updates.send_replace(PodUpdate::Removed);
+                worker.revived = Some(object.clone());
+                return self.revive(&uid);
             }
-            // The manifest was removed and has come back. The pod starts again once it has
-            // terminated.
-            if !worker.task.is_finished() {
-                return;
-            }
+            worker.updates.send_replace(update);
+            return;
         }
         let Some(kind) = self.executor_kind(&uid, object) else { return };
         if let Some(executor) = self.node.executor(&kind)
@@ -311,7 +375,7 @@ impl Supervisor {
         let is_new = !journalled && found.is_empty() && !self.static_pods.contains_key(&uid);
         // Pods are admitted here, so that those that arrive first get what there is.
         let admitted = !(is_new && Admission::is_new(object))
-            || self.managers.admission.admit(object, None).is_ok();
+            || self.managers.admission.admit(object, None, false).is_ok();
         let before = entry.clone();
         let Entry { record, notes } = &mut entry;
         if journalled {
@@ -391,8 +455,13 @@ impl Supervisor {
             signal,
         };
         let span = tracing::debug_span!(parent: None, "pod_worker", pod = %key, %uid);
-        let task = spawn(keep(config).instrument(span));
-        self.workers.insert(uid, WorkerHandle { updates, task, key });
+        let (sender, ended) = (self.sender.clone(), Message::Ended(uid.clone()));
+        let work = keep(config).then(|()| async move {
+            // An error means that the agent is stopping.
+            let _ = sender.send(ended).await;
+        });
+        let task = spawn(work.instrument(span));
+        self.workers.insert(uid, WorkerHandle { updates, task, key, revived: None });
     }
 
     /// Starts the workers for an executor's pods, now that it has listed its tasks.

@@ -25,6 +25,7 @@ pub(crate) mod memory;
 mod mount;
 mod read;
 mod reclaim;
+pub(crate) mod remains;
 mod token;
 mod token_renewal;
 

@@ -7,6 +7,7 @@ use quorate_reconcile::Snapshot;
 use quorate_resources::DeleteOptions;
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::{Value, json};
+use std::io::ErrorKind;
 
 /// The spec of a pod with further fields of its only container, and of its own.
 fn spec(mut container: Value, mut pod: Value) -> Value {
@@ -173,4 +174,44 @@ async fn extended_resources_in_the_capacity_are_allocatable_until_they_are_remov
     allocatable(&["dongle"]).await;
     set_capacity(None).await;
     allocatable(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_daemon_pods_of_a_confined_namespace_have_to_fit() {
+    let world = World::new().await;
+    let owner = json!({ "apiVersion": "apps/v1", "kind": "DaemonSet", "name": "logs", "uid": "1", "controller": true });
+    for (name, cpu) in [("small", "600m"), ("large", "1100m")] {
+        let metadata = json!({ "name": name, "namespace": "shop", "ownerReferences": [owner] });
+        let mut spec = requesting("cpu", cpu);
+        spec["nodeName"] = NODE.into();
+        let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec });
+        world.create(pod).await;
+    }
+    let (kind, key) = (GroupKind::new("", "Namespace"), ObjectKey::cluster("shop"));
+    let mut shop = world.objects.get(&kind, &key).await.unwrap();
+    let label = "pod-security.kubernetes.io/enforce";
+    shop.metadata.labels.insert(label.into(), "baseline".into());
+    world.objects.update(shop).await.unwrap();
+    world
+        .until("confined", |all| all.object(&kind, &key)?.metadata.labels.get(label).cloned())
+        .await;
+    let _agent = world.small_agent("1").await;
+    world.running("small").await;
+    assert_eq!(world.in_phase("large", "Failed").await.reason.unwrap(), "OutOfcpu");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_container_waits_until_the_limits_of_its_pod_are_set() {
+    let (world, _agent) = World::with_agent().await;
+    world.executor.state().pod_limit_error = Some(ErrorKind::ReadOnlyFilesystem);
+    let uid = world.pod("limited", requesting("cpu", "10m")).await;
+    let why = world.passing(world.waiting("limited", "CreatePodSandboxError")).await;
+    assert!(why.contains("setting the pod's limits: read-only"), "{why}");
+    assert!(!world.executor.state().specs.contains_key(&task(&uid, 0)));
+    let requests = json!({ "resources": { "requests": { "cpu": "10m" } } });
+    world.pod("unlimited", spec(requests, json!({}))).await;
+    world.passing(world.running("unlimited")).await;
+    // Former limits hold.
+    world.executor.state().pod_limit_error = Some(ErrorKind::OutOfMemory);
+    world.passing(world.running("limited")).await;
 }

@@ -370,3 +370,47 @@ async fn a_pod_whose_restarts_pile_up_shared_memory_is_evicted() {
     let message = world.passing(world.evicted("web")).await.message.unwrap();
     assert!(message.starts_with("Usage of shared memory"), "{message}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_evicted_pod_leaves_only_its_output_and_its_message() {
+    let world = World::new().await;
+    let mut options = world.options();
+    options.measure_every = Duration::from_secs(1);
+    let _agent = world.agent_with(options).await;
+    let main = json!({"name": "main", "image": "app", "resources": {"limits": {"ephemeral-storage": "4Mi"}}});
+    let uid = world.pod("writer", json!({"containers": [main]})).await;
+    world.running("writer").await;
+    let dir = world.executor.state().specs[&task(&uid, 0)].pod_dir.clone();
+    let files = ["logs/main-0.log", "termination/main-0", "hosts", "work/main/a", "tmp/tmp/a"];
+    let files = files.map(|file| dir.join(file));
+    for file in &files {
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(file, vec![b'a'; 1_000_000]).unwrap();
+    }
+    world.passing(world.evicted("writer")).await;
+    let sizes = || files.each_ref().map(|file| file.metadata().map_or(0, |it| it.len()));
+    world.eventually("its files are freed", || sizes() == [1_000_000, 4096, 0, 0, 0]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn disk_pressure_frees_the_large_files_of_ended_pods() {
+    let world = World::new().await;
+    let Some(disk) = SmallDisk::new() else { return };
+    let mut options = world.options();
+    options.dir = disk.0.path().to_owned();
+    let _agent = world.agent_with(options).await;
+    let mut logs = Vec::new();
+    for (name, bytes) in [("modest", 1000), ("greedy", 60 << 20)] {
+        let spec =
+            json!({"containers": [{"name": "main", "image": "app"}], "restartPolicy": "Never"});
+        let task = task(&world.pod(name, spec).await, 0);
+        world.running(name).await;
+        let log = world.executor.state().specs[&task].log_path.clone();
+        world.executor.exit(&task, Some(0), None);
+        world.in_phase(name, "Succeeded").await;
+        std::fs::write(&log, vec![1; bytes]).unwrap();
+        logs.push(log);
+    }
+    world.passing(world.eventually("the large log is gone", || !logs[1].exists())).await;
+    assert!(logs[0].exists());
+}
