@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use quorate_reconcile::{Cache, Reconciler};
 use quorate_resources::Objects;
 use std::any::Any;
+use std::path::Path;
 use std::sync::Arc;
 
 /// What an addon runs in every process, until it is dropped.
@@ -22,7 +23,7 @@ pub(crate) trait Addon: Send + Sync {
     }
 
     /// Starts its part in this process, once everything else runs.
-    fn start(&self, _: &Arc<Cache>, _: &Objects) -> Option<RunningAddon> {
+    fn start(&self, _: &Arc<Cache>, _: &Objects, _data_dir: Option<&Path>) -> Option<RunningAddon> {
         None
     }
 }

@@ -60,7 +60,10 @@ impl JoinTarget {
                     )));
                 }
                 Err(lost) if lost.reason.contains("certificate") => return Err(Error::other(lost)),
-                Err(lost) => Error::other(lost),
+                Err(lost) => Error::other(format!(
+                    "{lost}. If that server has several network cards, start it with `--advertise` and its address in \
+                     the network of this machine, and join there"
+                )),
             };
             if self.clock.now() >= give_up {
                 return Err(failure);

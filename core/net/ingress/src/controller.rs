@@ -11,7 +11,9 @@ use crate::workers::Workers;
 use quorate_kinds::{EndpointSlice, Ingress as IngressObject, IngressClass, Node, Secret, Service};
 use quorate_network::policy::{PolicyTable, PolicyWatch};
 use quorate_network::table::Omission;
-use quorate_network::{Dialer, ProxyGate, bind_when_free, is_local, open_files};
+use quorate_network::{
+    Activator, Dialer, MachinePorts, ProxyGate, bind_when_free, is_local, open_files,
+};
 use quorate_pod_network::PodNetwork;
 use quorate_reconcile::{Cache, CacheChange, Changes, EventRecorder, EventType, Snapshot};
 use quorate_resources::{Change, Kind, Object, Objects};
@@ -21,9 +23,9 @@ use quorate_types::ObjectKey;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
 
 /// Time between attempts to bind an address that is in use, and to write a status.
@@ -42,6 +44,9 @@ pub struct IngressOptions {
     /// Limit on simultaneous client connections; 20,000 by default. It never exceeds a sixteenth of the files that this
     /// process may open. Further clients wait until a connection ends.
     pub max_connections: usize,
+    /// The data directory in which the Service proxy records the ports of the machine's other programs, which are left
+    /// to them. Clusters and workers set their own.
+    pub data_dir: Option<PathBuf>,
 }
 
 impl IngressOptions {
@@ -62,7 +67,7 @@ impl IngressOptions {
 impl Default for IngressOptions {
     fn default() -> Self {
         let addresses = BTreeSet::new();
-        Self { http_port: 80, https_port: 443, addresses, max_connections: 20_000 }
+        Self { http_port: 80, https_port: 443, addresses, max_connections: 20_000, data_dir: None }
     }
 }
 
@@ -70,7 +75,8 @@ impl Default for IngressOptions {
 #[derive(Debug)]
 pub struct IngressProxy {
     _follower: Task<()>,
-    _connections: Arc<TaskSet>,
+    connections: Arc<TaskSet>,
+    activator: Arc<Activator>,
 }
 
 impl IngressProxy {
@@ -80,7 +86,11 @@ impl IngressProxy {
     pub fn start(cache: Arc<Cache>, objects: Objects, options: IngressOptions) -> Self {
         let seams = objects.seams().clone();
         let events = EventRecorder::start("ingress", Arc::clone(&cache), objects.clone());
-        Self::follow(&cache, seams, options, Reports::Objects { objects, events })
+        let reports = Reports::Objects { objects: objects.clone(), events };
+        let proxy = Self::follow(&cache, seams, options, reports);
+        let activator = Arc::clone(&proxy.activator);
+        proxy.connections.spawn(async move { activator.run(|it| objects.create(it)).await });
+        proxy
     }
 
     /// Starts to serve Ingresses for a node in a process of its own, on [`IngressOptions::addresses`] only. The cache
@@ -108,12 +118,19 @@ impl IngressProxy {
         Self::start_for_node(cache, seams, options, report)
     }
 
+    /// Requests wake Deployments that are scaled to zero only while somebody runs this, as [`Self::start`] does.
+    #[must_use]
+    pub fn activator(&self) -> &Arc<Activator> {
+        &self.activator
+    }
+
     fn follow(cache: &Arc<Cache>, seams: Seams, options: IngressOptions, reports: Reports) -> Self {
         let connections = Arc::new(TaskSet::new());
         let follower = Follower::new(seams, options, Tasks::of(&connections), reports);
         Self {
+            activator: Arc::clone(follower.dialer.activator()),
             _follower: spawn(follower.run(Arc::downgrade(cache), cache.changes())),
-            _connections: connections,
+            connections,
         }
     }
 }
@@ -139,6 +156,7 @@ struct Follower {
     upstreams: Upstreams,
     listeners: BTreeMap<SocketAddr, Task<()>>,
     listening: Arc<Listening>,
+    machine_ports: Arc<MachinePorts>,
     config: Config,
     dialer: Arc<Dialer>,
     /// The NetworkPolicies, and the task that follows them while there are Ingresses.
@@ -173,6 +191,7 @@ impl Follower {
         };
         Self {
             reports,
+            machine_ports: Arc::new(MachinePorts::new(options.data_dir.as_deref())),
             options,
             server: Arc::new(server),
             upstreams: Upstreams::default(),
@@ -316,7 +335,7 @@ impl Follower {
         for (address, tls) in wanted {
             self.listeners.entry(address).or_insert_with(|| {
                 let (server, listening) = (Arc::clone(&self.server), Arc::clone(&self.listening));
-                spawn(serve(server, listening, address, tls))
+                spawn(serve(server, listening, Arc::clone(&self.machine_ports), address, tls))
             });
         }
     }
@@ -379,13 +398,20 @@ impl Follower {
 }
 
 /// Listens on an address until the task is dropped.
-async fn serve(server: Arc<Server>, listening: Arc<Listening>, address: SocketAddr, tls: bool) {
+async fn serve(
+    server: Arc<Server>,
+    listening: Arc<Listening>,
+    ports: Arc<MachinePorts>,
+    address: SocketAddr,
+    tls: bool,
+) {
     let clock = Arc::clone(&server.seams.clock);
     let failed = |error: std::io::Error| {
         tracing::warn!(%address, %error, "cannot listen for Ingress traffic, retrying");
         listening.send_modify(|all| drop(all.insert(address, Err(error.to_string()))));
     };
-    let listener = bind_when_free(|| TcpListener::bind(address), &clock, RETRY, failed).await;
+    let bind = || ports.bind(address, server.seams.random.next_u64());
+    let listener = bind_when_free(bind, &clock, RETRY, failed).await;
     listening.send_modify(|all| drop(all.insert(address, Ok(()))));
     server.accept(listener, address, tls).await;
 }

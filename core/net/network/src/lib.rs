@@ -15,6 +15,7 @@
 //! Services share one. No other object gets traffic for an address of the cluster, and proxies connect
 //! only where the [`ProxyGate`] lets them. An open connection stays open when its pod stops being ready.
 
+mod activator;
 mod admission;
 mod affinity;
 mod agreement;
@@ -54,6 +55,7 @@ pub mod table;
 mod traffic;
 mod udp;
 
+pub use activator::{Activator, Hold};
 pub use admission::{NODE_PORTS, ServiceAddresses};
 pub use agreement::AgreedRange;
 pub use backend::{Backends, Connection};
@@ -70,6 +72,8 @@ pub use keep_alive::keep_alive;
 pub use listen::bind_when_free;
 pub use load_balancer::LoadBalancers;
 pub use machine::is_local;
+#[doc(hidden)]
+pub use machine_ports::MachinePorts;
 pub use nodes::NodeAddresses;
 pub use pool::{ClusterRange, LoopbackRange, RangeClaim};
 pub use proxy::{Proxy, ProxyMode, ProxyOptions, ProxyStats};

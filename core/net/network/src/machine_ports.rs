@@ -1,5 +1,5 @@
 //! The ports on which other programs of the machine have listened. A Service that took one while its program restarts
-//! would lock that out, so the proxy leaves them alone.
+//! would lock that out, so the proxies of Services and Ingresses leave them alone.
 //!
 //! Each is an empty file such as `machine-ports/tcp-0.0.0.0:22`. Deleting it releases the port.
 
@@ -10,17 +10,20 @@ use quorate_seams::disk::{self, Disk, OsDisk};
 use quorate_seams::spawn_blocking;
 use quorate_seams::sync::Mutex;
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::net::TcpListener;
 
 const SCAN_INTERVAL: Duration = Duration::from_secs(10);
 /// Ports from here on are recorded only when a Service asks for them: any user can listen there.
 const FIRST_UNPRIVILEGED: u16 = 1024;
 
+/// The record of these ports.
 #[derive(Debug, Default)]
-pub(crate) struct MachinePorts {
+pub struct MachinePorts {
     dir: Option<PathBuf>,
     /// The names of files that could not be written.
     unsaved: Mutex<BTreeSet<String>>,
@@ -37,8 +40,32 @@ fn file_name(Frontend { protocol, address }: Frontend) -> String {
 }
 
 impl MachinePorts {
-    pub(crate) fn new(data_dir: Option<&Path>) -> Self {
+    /// The record in a data directory; without one, it is in memory.
+    #[must_use]
+    pub fn new(data_dir: Option<&Path>) -> Self {
         Self { dir: data_dir.map(|dir| dir.join("machine-ports")), ..Self::default() }
+    }
+
+    /// Listens on an address, unless its port is the machine's.
+    ///
+    /// # Errors
+    /// The kernel's, or one that says how to release the port.
+    pub async fn bind(&self, address: SocketAddr, random: u64) -> io::Result<TcpListener> {
+        let frontend = Frontend { protocol: Protocol::Tcp, address };
+        let check = || {
+            let Some(remedy) = self.remedy(frontend) else { return Ok(()) };
+            let reason = format!(
+                "the port is or was in use by another program of the machine: to hand it over, stop that and {remedy}"
+            );
+            Err(io::Error::new(ErrorKind::AddrInUse, reason))
+        };
+        check()?;
+        let bound = TcpListener::bind(address).await;
+        if bound.is_err() && is_taken_everywhere(Protocol::Tcp, address.port(), random) {
+            self.record(wildcard(frontend));
+            check()?;
+        }
+        bound
     }
 
     pub(crate) fn record(&self, frontend: Frontend) {

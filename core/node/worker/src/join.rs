@@ -7,6 +7,7 @@ use crate::remote::Remote;
 use crate::{cidrs, duplicate, follow, network, nodes, pod_cidr, range, servers};
 use quorate_agent::{Agent, AgentBuilder, AgentOptions, PodAddresses, Ports};
 use quorate_api_client::{Client, ClientOptions, JoinToken, Trust};
+use quorate_ingress::IngressOptions;
 use quorate_kubelet_api::{Authenticator, NodeServer};
 use quorate_network::own_address::{SavedAddress, of_node};
 use quorate_network::{DeclaredCidrs, Proxy, ProxyOptions};
@@ -127,7 +128,7 @@ impl Registration {
             .and_then(|client| Client::new(client, Arc::clone(&registry), seams.clock.clone()))
             .map_err(|error| failed(name, error))?;
         let tasks = TaskSet::new();
-        tasks.spawn(crate::incarnation::remember(client.channel(), dir, &authority, seams));
+        client.channel().incarnation().persist(seams.disk.clone(), dir, &authority.to_string());
         servers::load(&client, dir, seams).await;
         identity.join(&client).await?;
         let (pods, cidrs) = match options.pod_addresses {
@@ -229,9 +230,23 @@ impl Registration {
         let agent = Arc::new(agent.start().await.map_err(|error| failed(&name, error))?);
 
         tasks.spawn(network::follow(client.clone(), Arc::clone(&common_feeder), clock.clone()));
-        tasks.spawn(network::serve(Arc::clone(&agent), common.clone(), seams.clone(), address));
+        let mut ingress = IngressOptions::default().address(address);
+        ingress.data_dir = Some(dir.clone());
+        tasks.spawn(network::serve(
+            Arc::clone(&agent),
+            client.clone(),
+            common.clone(),
+            seams.clone(),
+            ingress,
+        ));
         if is_assigned {
-            tasks.spawn(nodes::follow(client, common_feeder, cache.clone(), name, clock.clone()));
+            tasks.spawn(nodes::follow(
+                client.clone(),
+                common_feeder,
+                cache.clone(),
+                name,
+                clock.clone(),
+            ));
             tasks.spawn(cidrs::follow(common.clone(), dir.clone(), seams.disk.clone()));
             tasks.spawn(pod_cidr::follow(
                 Arc::clone(&agent),
@@ -241,7 +256,7 @@ impl Registration {
             ));
         }
         if let Some(options) = proxy {
-            tasks.spawn(run_proxy(Arc::clone(&agent), dir, cache, common, seams, options));
+            tasks.spawn(run_proxy(Arc::clone(&agent), client, dir, cache, common, seams, options));
         }
         let server = server.serve(Arc::clone(&agent), authenticator, clock);
         Ok(RunningNode { agent, _server: server, _reflectors: reflectors, _tasks: tasks })
@@ -251,6 +266,7 @@ impl Registration {
 /// Runs the service proxy once both caches have synced. Until then, the kernel's rules of an earlier agent stay in force.
 async fn run_proxy(
     agent: Arc<Agent>,
+    client: Client,
     dir: PathBuf,
     cache: SyncingCache,
     policies: SyncingCache,
@@ -260,8 +276,7 @@ async fn run_proxy(
     let (cache, policies) = (cache.wait_for_sync().await, policies.wait_for_sync().await);
     let proxy = Proxy::start_with_dir(Some(&dir), Arc::clone(&cache), policies, seams, options);
     let tell = move |service: Arc<Object>, reason, message| agent.warn(&service, reason, message);
-    let _proxy = proxy.with_event_sink(cache, tell);
-    std::future::pending::<()>().await;
+    network::activate(proxy.with_event_sink(cache, tell).activator(), &client).await;
 }
 
 /// The address of a node for which none was configured: the first one of its pod range if this machine has it or may

@@ -6,13 +6,13 @@ use quorate_agent::Agent;
 use quorate_api_client::{Call, Client};
 use quorate_ingress::{CONDITION, IngressOptions, IngressProxy};
 use quorate_kinds::IngressClass;
+use quorate_network::Activator;
 use quorate_reconcile::{Feeder, Snapshot, SyncingCache};
 use quorate_resources::Object;
 use quorate_seams::{Seams, SharedClock};
 use quorate_types::{GroupKind, ObjectKey};
 use std::collections::BTreeSet;
 use std::io;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,15 +41,24 @@ pub(crate) async fn follow(client: Client, feeder: Arc<Feeder>, clock: SharedClo
 }
 
 /// Serves Ingresses on the node's address, and reports in the node's object whether that works.
-pub(crate) async fn serve(agent: Arc<Agent>, cache: SyncingCache, seams: Seams, address: IpAddr) {
+pub(crate) async fn serve(
+    agent: Arc<Agent>,
+    client: Client,
+    cache: SyncingCache,
+    seams: Seams,
+    options: IngressOptions,
+) {
     let cache = cache.wait_for_sync().await;
     // Without an IngressClass, Ingresses belong to another controller.
     let has_class = |known: &Snapshot| known.list::<IngressClass>().next().map(drop);
     while cache.until(&seams.clock, WAIT_TIMEOUT, has_class).await.is_none() {}
-    let options = IngressOptions::default().address(address);
     let tell = move |fault| agent.set_condition(CONDITION, fault);
-    let _proxy = IngressProxy::start_for_node(&cache, seams, options, tell);
-    std::future::pending::<()>().await;
+    activate(IngressProxy::start_for_node(&cache, seams, options, tell).activator(), &client).await;
+}
+
+/// Reports the connections of a proxy to Services that are scaled to zero when they are idle. Never returns.
+pub(crate) async fn activate(activator: &Activator, client: &Client) {
+    activator.run(|event| async move { client.create(&event).await }).await;
 }
 
 /// The objects in the cache that came from a server's stream.

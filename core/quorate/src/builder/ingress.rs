@@ -6,6 +6,7 @@ use crate::addon::{Addon, RunningAddon};
 use quorate_ingress::{DefaultClass, IngressAdmission, IngressOptions, IngressProxy, NodeReporter};
 use quorate_reconcile::{Cache, Reconciler};
 use quorate_resources::{Admission, Objects};
+use std::path::Path;
 use std::sync::Arc;
 
 impl Addon for IngressOptions {
@@ -13,8 +14,15 @@ impl Addon for IngressOptions {
         vec![Arc::new(DefaultClass), Arc::new(NodeReporter)]
     }
 
-    fn start(&self, cache: &Arc<Cache>, objects: &Objects) -> Option<RunningAddon> {
-        Some(Box::new(IngressProxy::start(Arc::clone(cache), objects.clone(), self.clone())))
+    fn start(
+        &self,
+        cache: &Arc<Cache>,
+        objects: &Objects,
+        data_dir: Option<&Path>,
+    ) -> Option<RunningAddon> {
+        let mut options = self.clone();
+        options.data_dir = data_dir.map(Path::to_owned).or(options.data_dir);
+        Some(Box::new(IngressProxy::start(Arc::clone(cache), objects.clone(), options)))
     }
 }
 

@@ -78,6 +78,8 @@ impl Cluster {
             .await?;
         for (id, member) in &started.members {
             endpoints.insert(*id, &**member);
+            #[cfg(feature = "raft")]
+            parts.mark_restored(member.reserve()).await?;
         }
         let store: SharedStore = endpoints.clone();
         let source = parts.range.take().unwrap_or(RangeSource::Process);
@@ -121,7 +123,9 @@ impl Cluster {
         Ok(Self {
             _lock: None,
             proxy: parts.proxy.filter(|_| !clients).map(proxy),
-            addons: addons.filter_map(|addon| addon.start(&cache, &objects)).collect(),
+            addons: addons
+                .filter_map(|addon| addon.start(&cache, &objects, parts.data_dir.as_deref()))
+                .collect(),
             members: local,
             handle,
             nodes,
@@ -139,6 +143,16 @@ impl Cluster {
 }
 
 impl Parts {
+    /// After a restore, holds back the pods that may run elsewhere.
+    #[cfg(feature = "raft")]
+    async fn mark_restored(&self, store: SharedStore) -> Result<(), Error> {
+        let Some(first) = self.launcher.server().and_then(|it| it.restored_at()) else {
+            return Ok(());
+        };
+        let objects = Objects::new(store, self.registry.clone(), self.seams.clone());
+        Ok(quorate_controllers::mark_restored(&objects, first).await?)
+    }
+
     /// Checks the application's reconcilers, and gives them the handle.
     fn add_reconcilers(&mut self, handle: &Handle) -> Result<(), Error> {
         let snapshot = handle.snapshot();

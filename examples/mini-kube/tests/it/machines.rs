@@ -51,16 +51,16 @@ impl Network {
     }
 
     fn start(&self, machine: usize, line: &str) -> Program {
+        let mut program = self.spawn(machine, line);
+        program.ready();
+        program
+    }
+
+    fn spawn(&self, machine: usize, line: &str) -> Program {
         self.enter(machine);
         let line = format!("{line} --data-dir DIR/{machine}")
             .replace("DIR", self.dir.path().to_str().unwrap());
-        let mut program = Program::start(
-            &Release::current(),
-            &line,
-            self.dir.path().join(format!("{machine}.log")),
-        );
-        program.ready();
-        program
+        Program::start(&Release::current(), &line, self.dir.path().join(format!("{machine}.log")))
     }
 
     fn kubectl(&self, line: &str) -> Output {
@@ -144,4 +144,36 @@ fn a_service_gets_a_port_of_the_machine_only_once_it_is_released() {
         fs::remove_file(file).unwrap();
         until("the Service has the port", is_served);
     }
+}
+
+#[test]
+fn an_ingress_gets_a_port_of_the_machine_only_once_it_is_released() {
+    let Some(network) = Network::new() else { return };
+    network.enter(1);
+    let file = network.dir.path().join("1/nodes/a/machine-ports/tcp-0.0.0.0:80");
+    let program = TcpListener::bind("0.0.0.0:80").unwrap();
+    let _a = network.start(1, "server --name a --advertise 192.168.7.1");
+    until("the port is recorded", || file.exists());
+    drop(program);
+    succeeded("create", &network.kubectl("create ingress web --rule web.test/=web:80"));
+    network.shows("get events", &format!("delete {}", file.display()));
+    let is_served = || TcpStream::connect("192.168.7.1:80").is_ok();
+    assert!(!is_served());
+    fs::remove_file(file).unwrap();
+    until("the Ingress has the port", is_served);
+}
+
+#[test]
+fn a_server_that_joins_says_which_card_the_first_has_to_advertise() {
+    let Some(network) = Network::new() else { return };
+    let a = network.start(1, "server --name a");
+    let join = "server --name b --join https://192.168.7.1:6443 --token-file DIR/1/server-token";
+    let (b, remedy) = (network.spawn(2, join), "--advertise 192.168.7.1:6443");
+    let log = || fs::read_to_string(network.dir.path().join("2.log")).unwrap();
+    until("the way out is named", || log().contains(remedy));
+    assert!(log().contains("advertises 10.0.2.15:6445"), "{}", log());
+    drop((a, b));
+    let _a = network.start(1, &format!("server --name a {remedy}"));
+    let _b = network.start(2, join);
+    network.shows(ADDRESSES, "192.168.7.1 192.168.7.2");
 }

@@ -36,6 +36,9 @@ pub(super) struct JoinResponse {
     /// The first revision of the cluster's incarnation.
     #[serde(default)]
     pub(super) revision: Revision,
+    /// Where members call the server that answers.
+    #[serde(default)]
+    pub(super) peer_url: Option<String>,
 }
 
 impl Server {
@@ -86,7 +89,8 @@ impl Server {
         let authorities = entered?.authorities;
         tracing::info!(name = request.name, url = request.peer_url, "a server joins");
         let revision = self.restored_at().unwrap_or_default();
-        Ok(json!(JoinResponse { cluster: member.cluster(), authorities, revision }))
+        let peer_url = Some(self.0.address.peer_url());
+        Ok(json!(JoinResponse { cluster: member.cluster(), authorities, revision, peer_url }))
     }
 
     fn check(&self, request: &JoinRequest) -> Result<(), Error> {

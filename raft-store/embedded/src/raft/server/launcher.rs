@@ -18,10 +18,14 @@ use std::fmt;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio::net::TcpStream;
 use tokio::sync::{Notify, watch};
 
 /// How long a server that was admitted waits for the leader's first call.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(20);
+/// How often it calls the server that has admitted it, and the pause in between.
+const CALLS: usize = 5;
+const CALL_PAUSE: Duration = Duration::from_secs(1);
 
 /// The way to a server of the cluster that this one joins.
 #[async_trait]
@@ -148,7 +152,8 @@ impl ServerLauncher {
         if owner.is_some() || self.own.join.is_none() {
             identity.cluster = Some(cluster);
             identity.plaintext = owner.is_some() && self.own.peers.is_some();
-            identity.authorities.add(self.settings.seams.clock.wall())?;
+            let MemberSettings { platform, seams, .. } = &self.settings;
+            identity.authorities.add_on(platform.as_deref(), seams.clock.wall())?;
         }
         Ok(identity)
     }
@@ -184,6 +189,10 @@ impl ServerLauncher {
         let answer = client.send(json!(request)).await.map_err(Error::Join)?;
         let answer: JoinResponse =
             serde_json::from_value(answer).map_err(|error| Error::Join(error.into()))?;
+        // Another platform has a network of its own.
+        if let (Some(url), None) = (&answer.peer_url, &self.settings.platform) {
+            self.check_reaches(url, client.urls()).await?;
+        }
         (identity.cluster, identity.authorities) = (Some(answer.cluster), answer.authorities);
         (identity.joined, identity.incarnation.revision) = (true, answer.revision);
         identity.write(into)
@@ -191,7 +200,35 @@ impl ServerLauncher {
 
     pub(super) fn options(&self, cluster: ClusterId, id: MemberId) -> MemberOptions {
         let (dir, listen) = (self.settings.layout.only_member(), self.own.address.peer_socket());
-        MemberOptions::new(cluster, id, dir, listen)
+        let options = MemberOptions::new(cluster, id, dir, listen);
+        self.settings.platform.iter().fold(options, MemberOptions::platform)
+    }
+
+    /// Fails if the server that has answered at one of the `asked` URLs advertises an address that this one cannot use.
+    async fn check_reaches(&self, peer_url: &str, asked: &[String]) -> Result<(), Error> {
+        let (clock, peer) = (&*self.settings.seams.clock, peer_url.trim_start_matches("https://"));
+        let mut cause = "no answer".to_owned();
+        let calls = async {
+            for _ in 0..CALLS {
+                let Err(error) = TcpStream::connect(peer).await else { return true };
+                cause = error.to_string();
+                clock.sleep(CALL_PAUSE).await;
+            }
+            false
+        };
+        if timeout(clock, CONTACT_TIMEOUT, calls).await == Some(true) {
+            return Ok(());
+        }
+        let host = match asked {
+            [url] => url.trim().trim_start_matches("https://").trim_end_matches('/'),
+            _ => "HOST",
+        };
+        let reason = format!(
+            "the server that has answered advertises {peer}, which this machine does not reach ({cause}). If that \
+             is another of its network cards, restart it with `--advertise {host}`; otherwise check that the name \
+             resolves, and that no firewall blocks the port. Then start this server again"
+        );
+        Err(Error::Join(reason.into()))
     }
 
     /// Fails if no leader calls a member that has just been admitted.
