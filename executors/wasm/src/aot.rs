@@ -27,13 +27,19 @@ const TAG_BYTES: usize = 32;
 /// Version of the format of entries.
 const FORMAT_VERSION: &[u8] = b"quorate-wasm compiled program 1\0";
 
-/// The entries for one fingerprint of the engine.
+/// What an entry was compiled from, and by which engine.
+pub(crate) struct Name {
+    pub(crate) kind: Kind,
+    pub(crate) digest: String,
+    pub(crate) fingerprint: String,
+}
+
+/// The entries of one node.
 #[derive(Debug)]
 pub(crate) struct Cache {
     dir: PathBuf,
     key: hmac::Key,
     node: String,
-    fingerprint: String,
     limit: u64,
 }
 
@@ -42,27 +48,22 @@ impl Cache {
     ///
     /// # Errors
     /// The directory or the key cannot be used, or others can read the key.
-    pub(crate) fn open(
-        dir: PathBuf,
-        node: &str,
-        fingerprint: String,
-        limit: u64,
-    ) -> Result<Self, Error> {
+    pub(crate) fn open(dir: PathBuf, node: &str, limit: u64) -> Result<Self, Error> {
         let at = dir.join("key");
         let failed = |error| Error::io(format!("key file {}", at.display()), error);
         fs::create_dir_all(&dir).map_err(failed)?;
         let key = key(&at).map_err(failed)?;
         let key = hmac::Key::new(hmac::HMAC_SHA256, &key);
-        Ok(Self { dir, key, node: node.to_owned(), fingerprint, limit })
+        Ok(Self { dir, key, node: node.to_owned(), limit })
     }
 
     /// The compiled program of a module; `None` if there is no authentic entry.
-    pub(crate) fn load(&self, kind: Kind, digest: &str) -> Option<Vec<u8>> {
-        let path = self.path(kind, digest);
+    pub(crate) fn load(&self, name: &Name) -> Option<Vec<u8>> {
+        let path = self.path(name);
         let mut entry = fs::read(&path).ok()?;
         let signed = entry.split_at_checked(TAG_BYTES);
         let genuine = signed.is_some_and(|(tag, code)| {
-            hmac::verify(&self.key, &self.message(kind, digest, code), tag).is_ok()
+            hmac::verify(&self.key, &self.message(name, code), tag).is_ok()
         });
         if !genuine {
             // If this fails, the entry is rejected again next time.
@@ -75,10 +76,10 @@ impl Cache {
     }
 
     /// Stores a compiled program. If that fails, it is compiled again later.
-    pub(crate) fn store(&self, kind: Kind, digest: &str, code: &[u8]) {
-        let tag = hmac::sign(&self.key, &self.message(kind, digest, code));
+    pub(crate) fn store(&self, name: &Name, code: &[u8]) {
+        let tag = hmac::sign(&self.key, &self.message(name, code));
         let entry = [tag.as_ref(), code].concat();
-        if replace(&OsDisk, &self.path(kind, digest), &entry).is_ok() {
+        if replace(&OsDisk, &self.path(name), &entry).is_ok() {
             self.trim(self.limit);
         }
     }
@@ -88,14 +89,15 @@ impl Cache {
         make_room(&self.dir, limit, |file| !file.ends_with("key"));
     }
 
-    fn path(&self, kind: Kind, digest: &str) -> PathBuf {
-        self.dir.join(format!("{digest}.{}.{}", kind.name(), &self.fingerprint[..16]))
+    fn path(&self, name: &Name) -> PathBuf {
+        self.dir.join(format!("{}.{}.{}", name.digest, name.kind.name(), &name.fingerprint[..16]))
     }
 
     /// The message to authenticate. Each part is preceded by its length, so that no two lists of
     /// parts are equal.
-    fn message(&self, kind: Kind, digest: &str, code: &[u8]) -> Vec<u8> {
-        let parts = [self.node.as_str(), kind.name(), digest, &self.fingerprint].map(str::as_bytes);
+    fn message(&self, name: &Name, code: &[u8]) -> Vec<u8> {
+        let parts = [self.node.as_str(), name.kind.name(), &name.digest, &name.fingerprint]
+            .map(str::as_bytes);
         let mut message = FORMAT_VERSION.to_vec();
         for part in parts.into_iter().chain([code]) {
             message.extend_from_slice(&(part.len() as u64).to_le_bytes());
@@ -131,78 +133,83 @@ mod tests {
     use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
     use std::os::unix::fs::PermissionsExt;
 
-    fn open(dir: &Path, node: &str, fingerprint: &str, limit: u64) -> Cache {
-        let fingerprint = fingerprint.repeat(16);
-        Cache::open(dir.to_owned(), node, fingerprint, limit).unwrap()
+    fn open(dir: &Path, node: &str, limit: u64) -> Cache {
+        Cache::open(dir.to_owned(), node, limit).unwrap()
+    }
+
+    fn name(kind: Kind, digest: &str) -> Name {
+        Name { kind, digest: digest.to_owned(), fingerprint: "f".repeat(16) }
     }
 
     #[test]
     fn only_stored_entries_are_loaded() {
         let dir = tempfile::tempdir().unwrap();
-        let cache = open(dir.path(), "n1", "f", 1 << 20);
-        assert_eq!(cache.load(Kind::Core, "d1"), None);
-        cache.store(Kind::Core, "d1", b"code");
-        assert_eq!(cache.load(Kind::Core, "d1").unwrap(), b"code");
-        assert_eq!(open(dir.path(), "n1", "f", 9).load(Kind::Core, "d1").unwrap(), b"code");
+        let cache = open(dir.path(), "n1", 1 << 20);
+        assert_eq!(cache.load(&name(Kind::Core, "d1")), None);
+        cache.store(&name(Kind::Core, "d1"), b"code");
+        assert_eq!(cache.load(&name(Kind::Core, "d1")).unwrap(), b"code");
+        assert_eq!(open(dir.path(), "n1", 9).load(&name(Kind::Core, "d1")).unwrap(), b"code");
         // An entry under another name is invalid.
-        fs::copy(cache.path(Kind::Core, "d1"), cache.path(Kind::Core, "d2")).unwrap();
-        assert_eq!(cache.load(Kind::Core, "d2"), None);
-        fs::copy(cache.path(Kind::Core, "d1"), cache.path(Kind::Component, "d1")).unwrap();
-        assert_eq!(cache.load(Kind::Component, "d1"), None);
-        assert_eq!(open(dir.path(), "n2", "f", 9).load(Kind::Core, "d1"), None, "another node's");
-        assert_eq!(cache.load(Kind::Core, "d1"), None, "it was removed");
+        fs::copy(cache.path(&name(Kind::Core, "d1")), cache.path(&name(Kind::Core, "d2"))).unwrap();
+        assert_eq!(cache.load(&name(Kind::Core, "d2")), None);
+        fs::copy(cache.path(&name(Kind::Core, "d1")), cache.path(&name(Kind::Component, "d1")))
+            .unwrap();
+        assert_eq!(cache.load(&name(Kind::Component, "d1")), None);
+        assert_eq!(open(dir.path(), "n2", 9).load(&name(Kind::Core, "d1")), None, "another node's");
+        assert_eq!(cache.load(&name(Kind::Core, "d1")), None, "it was removed");
     }
 
     #[test]
     fn a_changed_byte_anywhere_is_seen() {
         let dir = tempfile::tempdir().unwrap();
-        let cache = open(dir.path(), "n1", "f", 1 << 20);
-        cache.store(Kind::Core, "d", b"code");
-        let path = cache.path(Kind::Core, "d");
+        let cache = open(dir.path(), "n1", 1 << 20);
+        cache.store(&name(Kind::Core, "d"), b"code");
+        let path = cache.path(&name(Kind::Core, "d"));
         let whole = fs::read(&path).unwrap();
         for at in 0..whole.len() {
             let mut changed = whole.clone();
             changed[at] ^= 1;
             fs::write(&path, &changed).unwrap();
-            assert_eq!(cache.load(Kind::Core, "d"), None, "byte {at}");
+            assert_eq!(cache.load(&name(Kind::Core, "d")), None, "byte {at}");
             assert!(!path.exists(), "it is removed");
         }
         for length in 0..whole.len() {
             fs::write(&path, &whole[..length]).unwrap();
-            assert_eq!(cache.load(Kind::Core, "d"), None, "{length} bytes");
+            assert_eq!(cache.load(&name(Kind::Core, "d")), None, "{length} bytes");
         }
         fs::write(&path, &whole).unwrap();
-        assert_eq!(cache.load(Kind::Core, "d").unwrap(), b"code");
+        assert_eq!(cache.load(&name(Kind::Core, "d")).unwrap(), b"code");
     }
 
     #[test]
     fn a_key_that_others_can_read_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        let cache = open(dir.path(), "n1", "f", 1 << 20);
-        cache.store(Kind::Core, "d", b"code");
+        let cache = open(dir.path(), "n1", 1 << 20);
+        cache.store(&name(Kind::Core, "d"), b"code");
         let key = dir.path().join("key");
         assert_eq!(fs::metadata(&key).unwrap().mode() & 0o777, 0o600);
         fs::set_permissions(&key, PermissionsExt::from_mode(0o640)).unwrap();
-        let refused = Cache::open(dir.path().into(), "n1", "f".repeat(16), 9).unwrap_err();
+        let refused = Cache::open(dir.path().into(), "n1", 9).unwrap_err();
         assert!(refused.to_string().contains("others can read it"), "{refused}");
         fs::remove_file(&key).unwrap();
-        assert_eq!(open(dir.path(), "n1", "f", 9).load(Kind::Core, "d"), None, "another key");
+        assert_eq!(open(dir.path(), "n1", 9).load(&name(Kind::Core, "d")), None, "another key");
     }
 
     #[test]
     fn the_oldest_entries_are_evicted() {
         let dir = tempfile::tempdir().unwrap();
-        let cache = open(dir.path(), "n1", "f", 250);
+        let cache = open(dir.path(), "n1", 250);
         for (at, digest) in ["d1", "d2", "d3"].iter().enumerate() {
-            cache.store(Kind::Core, digest, &[0; 68]);
+            cache.store(&name(Kind::Core, digest), &[0; 68]);
             let time = Timespec { tv_sec: 1000 + i64::try_from(at).unwrap(), tv_nsec: 0 };
             let times = Timestamps { last_access: time, last_modification: time };
-            utimensat(CWD, cache.path(Kind::Core, digest), &times, AtFlags::empty()).unwrap();
+            utimensat(CWD, cache.path(&name(Kind::Core, digest)), &times, AtFlags::empty())
+                .unwrap();
         }
-        cache.store(Kind::Core, "d4", &[0; 68]);
+        cache.store(&name(Kind::Core, "d4"), &[0; 68]);
         let there: Vec<_> = ["d1", "d2", "d3", "d4"]
             .into_iter()
-            .filter(|digest| cache.path(Kind::Core, digest).exists())
+            .filter(|digest| cache.path(&name(Kind::Core, digest)).exists())
             .collect();
         assert_eq!(there, ["d3", "d4"]);
     }

@@ -4,22 +4,34 @@
 //! name of cached ones.
 
 use crate::guest::{ComponentGuest, CoreGuest};
-use crate::lookup;
+use crate::limiter::INSTANCES;
+use crate::ticker::Ticker;
+use crate::{bind, lookup};
 use ring::digest::{Context, SHA256};
 use std::hash::{Hash, Hasher};
+use std::sync::Arc;
 use wasmtime::component::Linker as ComponentLinker;
 use wasmtime::{
-    Caller, Config, Engine, InstanceAllocationStrategy, Linker, PoolingAllocationConfig,
+    Caller, Config, Enabled, Engine, InstanceAllocationStrategy, Linker, PoolingAllocationConfig,
     StoreContextMut,
 };
-use wasmtime_wasi::{I32Exit, p1, p2};
+use wasmtime_wasi::{I32Exit, p1, p2, p3};
 
 /// The interface through which a guest learns that it should stop.
 const CONTROL: &str = "quorate:task/control@0.1.0";
 const STOP_REQUESTED: &str = "stop-requested";
 
-/// Core instances and tables per component: besides its own, it needs some for adapters and shims.
-const INSTANCES_PER_COMPONENT: u32 = 4;
+/// Tables per component: besides its own, it needs some for adapters and shims.
+const TABLES_PER_COMPONENT: u32 = 4;
+
+/// Stacks per component: one for its call, and one on which the host calls back into it.
+const STACKS_PER_COMPONENT: u32 = 2;
+
+/// This many bytes of what an instance has written are reset in place, which spares the next one
+/// its page faults. They stay with the pool. The larger amount needs a kernel that tells which
+/// pages were written (Linux 6.7).
+const KEEP_RESIDENT: usize = 64 << 10;
+const KEEP_RESIDENT_WITH_PAGEMAP: usize = 1 << 20;
 
 /// Maximum number of entries in a table.
 const TABLE_ENTRIES: usize = 100_000;
@@ -38,10 +50,11 @@ pub(crate) struct Host {
     pub(crate) component: ComponentLinker<ComponentGuest>,
     /// Whether instances are allocated from a pool.
     pub(crate) pooled: bool,
+    pub(crate) ticker: Arc<Ticker>,
 }
 
 impl Host {
-    /// Creates an engine with a pool of this many core instances. Without enough address space for
+    /// Creates an engine with a pool of this many memories. Without enough address space for
     /// the pool, instances are allocated on demand.
     pub(crate) fn new(pool: u32) -> wasmtime::Result<Self> {
         let (engine, pooled) = match Engine::new(&pooling(pool)) {
@@ -49,7 +62,8 @@ impl Host {
             Err(_) => (Engine::new(&on_demand())?, false),
         };
         let (core, component) = (link_core(&engine)?, link_component(&engine)?);
-        Ok(Self { engine, core, component, pooled })
+        let ticker = Arc::new(Ticker::start(&engine)?);
+        Ok(Self { engine, core, component, pooled, ticker })
     }
 
     /// A hash of everything besides the module that a compiled program depends on.
@@ -69,11 +83,18 @@ fn common() -> Config {
 
 fn pooling(size: u32) -> Config {
     let mut pool = PoolingAllocationConfig::new();
-    pool.total_core_instances(size.saturating_mul(INSTANCES_PER_COMPONENT))
+    let has_pagemap = PoolingAllocationConfig::is_pagemap_scan_available();
+    let resident = if has_pagemap { KEEP_RESIDENT_WITH_PAGEMAP } else { KEEP_RESIDENT };
+    pool.pagemap_scan(Enabled::Auto)
+        .linear_memory_keep_resident(resident)
+        .table_keep_resident(KEEP_RESIDENT);
+    // Core instances are only counted. A component has one for each library that it links.
+    pool.total_core_instances(size.saturating_mul(INSTANCES.into()))
         .total_component_instances(size)
         .total_memories(size)
-        .total_tables(size.saturating_mul(INSTANCES_PER_COMPONENT))
-        .total_stacks(size)
+        .total_tables(size.saturating_mul(TABLES_PER_COMPONENT))
+        .total_gc_heaps(size)
+        .total_stacks(size.saturating_mul(STACKS_PER_COMPONENT))
         .max_memories_per_module(MODULE_MEMORIES)
         .max_tables_per_module(MODULE_TABLES)
         .table_elements(TABLE_ENTRIES);
@@ -86,6 +107,8 @@ fn on_demand() -> Config {
     let mut config = common();
     config.memory_reservation(SMALL_MEMORY_RESERVATION).memory_guard_size(64 << 10);
     config.memory_reservation_for_growth(SMALL_MEMORY_RESERVATION);
+    config.gc_heap_reservation(SMALL_MEMORY_RESERVATION).gc_heap_guard_size(64 << 10);
+    config.gc_heap_reservation_for_growth(SMALL_MEMORY_RESERVATION);
     config
 }
 
@@ -108,6 +131,9 @@ fn link_component(engine: &Engine) -> wasmtime::Result<ComponentLinker<Component
     let mut linker = ComponentLinker::new(engine);
     p2::add_to_linker_async(&mut linker)?;
     wasmtime_wasi_http::p2::add_only_http_to_linker_async(&mut linker)?;
+    p3::add_to_linker(&mut linker)?;
+    wasmtime_wasi_http::p3::add_to_linker(&mut linker)?;
+    bind::link(&mut linker)?;
     lookup::link(&mut linker)?;
     let asked = |store: StoreContextMut<'_, ComponentGuest>, (): ()| {
         Ok((store.data().common.control.asked(),))

@@ -1,7 +1,6 @@
 //! The implementation of [`Executor`].
 
 use crate::aot::Cache;
-use crate::engine::Host;
 use crate::launch::{Launcher, Shared, unsupported_feature};
 use crate::mounts;
 use crate::options::WasmOptions;
@@ -11,7 +10,6 @@ use crate::programs::Programs;
 use crate::records::Records;
 use crate::runtime::GuestRuntime;
 use crate::tasks::{Start, Tasks};
-use crate::ticker::Ticker;
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use quorate_executor::{
@@ -48,8 +46,8 @@ impl WasmExecutor {
     /// directory.
     ///
     /// # Errors
-    /// [`Error::Unreachable`] if another executor uses the directory or this machine cannot run
-    /// WebAssembly; [`Error::Io`] if the directory cannot be used.
+    /// [`Error::Unreachable`] if another executor uses the directory; [`Error::Io`] if the
+    /// directory cannot be used.
     pub fn open(options: WasmOptions, seams: Seams) -> Result<Arc<Self>, Error> {
         let programs = options.dir.join("programs");
         Self::with(options, programs, Sink::File, None, seams)
@@ -67,27 +65,21 @@ impl WasmExecutor {
         let failed = |error| Error::io(format!("opening {}", options.dir.display()), error);
         OsDisk::private_dir(&options.dir).map_err(failed)?;
         let lock = lock(&options)?;
-        let host = Host::new(options.pool).map_err(|error| unreachable(format!("{error:#}")))?;
-        let host = Arc::new(host);
-        let limit = options.cache_bytes;
-        let cache = Cache::open(programs, &options.node, host.fingerprint(), limit)?;
-        let programs = Programs::new(Arc::clone(&host), cache);
+        let cache = Cache::open(programs, &options.node, options.cache_bytes)?;
+        let programs = Programs::new(options.pool, cache);
         let images = Images::open(sources(&options), seams.clock.clone()).map_err(failed)?;
         let records = Records::open(options.dir.join("tasks")).map_err(failed)?;
         let tasks = Tasks::open(records, seams.clock.wall().as_millis()).map_err(failed)?;
-        let ticker = Arc::new(Ticker::start(&host.engine).map_err(failed)?);
-        let guests = GuestRuntime::start(options.threads).map_err(failed)?;
+        let guests = GuestRuntime::default();
         let noting = Arc::default();
         let shared = Shared {
             options,
             seams,
             sink,
-            host,
             images,
             fetched,
             programs,
             tasks,
-            ticker,
             noting,
             lock: Mutex::new(Some(lock)),
         };
@@ -95,9 +87,10 @@ impl WasmExecutor {
     }
 
     /// Whether instances are allocated from a pool. Without one, each instance costs system calls.
+    /// This reserves the pool, if no program has yet.
     #[must_use]
     pub fn is_pooled(&self) -> bool {
-        self.shared.host.pooled
+        self.shared.programs.host().is_ok_and(|host| host.pooled)
     }
 
     /// Ends all tasks, waits for them, and releases the directory. The tasks are not reported as
@@ -154,9 +147,11 @@ impl WasmExecutor {
     }
 
     pub(crate) fn launcher(&self) -> Result<Launcher, Error> {
-        let handle = self.guests.handle().filter(|_| self.shared.lock.lock().is_some());
-        let handle =
-            handle.ok_or_else(|| unreachable("the executor has been closed".to_owned()))?;
+        if self.shared.lock.lock().is_none() {
+            return Err(unreachable("the executor has been closed".to_owned()));
+        }
+        let handle = self.guests.handle(self.shared.options.threads);
+        let handle = handle.map_err(|error| Error::io("starting the threads for guests", error))?;
         Ok(Launcher { shared: Arc::clone(&self.shared), runs: Arc::clone(&self.runs), handle })
     }
 }
@@ -208,7 +203,7 @@ fn lock(options: &WasmOptions) -> Result<File, Error> {
     }
 }
 
-fn unreachable(reason: String) -> Error {
+pub(crate) fn unreachable(reason: String) -> Error {
     Error::Unreachable { executor: KIND, reason }
 }
 

@@ -12,6 +12,9 @@ pub(crate) enum Failure {
     /// It cannot be read now.
     #[error("cannot be read: {0}")]
     Read(std::io::Error),
+    /// The engine or the compiler cannot be started now.
+    #[error("starting the engine: {0:#}")]
+    Engine(wasmtime::Error),
     /// It is too large.
     #[error("is larger than this node's limit of {0} bytes; strip its debug information")]
     Large(u64),
@@ -37,7 +40,7 @@ impl Failure {
     pub(crate) fn is_transient(&self) -> bool {
         match self {
             Self::Image(failure) => failure.is_transient(),
-            other => matches!(other, Self::Read(_)),
+            other => matches!(other, Self::Read(_) | Self::Engine(_)),
         }
     }
 
@@ -46,6 +49,7 @@ impl Failure {
         match self {
             Self::Image(failure) => failure.of_image(image),
             Self::Read(source) => ExecutorError::io(format!("reading image {image:?}"), source),
+            Self::Engine(_) => crate::executor::unreachable(self.to_string()),
             other => ExecutorError::Artifact { image: image.to_owned(), reason: other.to_string() },
         }
     }

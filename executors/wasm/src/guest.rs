@@ -16,7 +16,7 @@ use wasmtime_wasi::{FsPerms, WasiCtx, WasiCtxBuilder, WasiCtxView, WasiView};
 use wasmtime_wasi_http::{WasiHttpCtx, WasiHttpCtxView, WasiHttpView};
 
 /// Maximum number of handles (streams, sockets, files) per component.
-const MAX_HANDLES: usize = 10_000;
+pub(crate) const MAX_HANDLES: usize = 10_000;
 /// Maximum number of DNS lookups per component at the same time, including results that it still
 /// holds.
 const MAX_LOOKUPS: usize = 64;
@@ -70,7 +70,7 @@ impl ComponentGuest {
 }
 
 /// What all guests of a task share. A program that runs is one guest; a component that answers
-/// requests has one guest per request.
+/// requests has one for each concurrent request.
 #[derive(Debug)]
 pub(crate) struct TaskContext {
     pub(crate) spec: TaskSpec,

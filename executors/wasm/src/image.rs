@@ -2,15 +2,29 @@
 
 use crate::failure::Failure;
 use quorate_executor::{Descriptor, Pull, Security};
-use quorate_images::{Digest, Images, Reference};
-use quorate_seams::spawn_blocking;
+use quorate_images::{Images, Reference};
+use std::fs::File;
 use std::io::{self, Read};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// A module with its digest.
+/// A file that was changed within this many seconds may change again and keep its time stamps.
+const TIME_STAMP_RESOLUTION: i64 = 2;
+
+/// A module that a task may read.
 pub(crate) struct Image {
-    pub(crate) bytes: Vec<u8>,
-    pub(crate) digest: Digest,
+    file: File,
+    /// `None` if only reading it tells what it contains.
+    pub(crate) version: Option<Version>,
+}
+
+/// Stands for the content of a file.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Version {
+    /// Fetched content is named after its digest.
+    Fetched(PathBuf),
+    /// Unlike the time of modification, that of the last change cannot be set.
+    File { device: u64, inode: u64, bytes: u64, changed: (i64, i64) },
 }
 
 /// Parses an image reference. A plain path is one as well, because commands specify programs this
@@ -36,28 +50,41 @@ pub(crate) async fn file(images: &Images, image: &str, pull: &Pull) -> Result<Pa
     }
 }
 
-/// Reads a module of at most `limit` bytes, which is fetched if necessary and permitted. A file of
-/// the node is read with the rights of `reader`, unless that could as well have chosen to be root.
-pub(crate) async fn read(
-    images: &Images,
-    image: &str,
-    pull: &Pull,
-    reader: &Security,
-    limit: u64,
-) -> Result<Image, Failure> {
-    let path = file(images, image, pull).await?;
-    let reader = Some(reader).filter(|it| it.non_root && is_file(image)).cloned();
-    let read = spawn_blocking(move || {
-        let bytes = read_file(&path, &reader.unwrap_or_default(), limit)?;
-        Ok(Image { digest: Digest::of(&bytes), bytes })
-    });
-    read.await.unwrap_or_else(|| Err(Failure::Read(io::Error::other("reading it panicked"))))
+impl Image {
+    /// Opens a module that the node has fetched. Blocks.
+    pub(crate) fn fetched(path: PathBuf) -> Result<Self, Failure> {
+        Ok(Self { file: open(&path, &Security::default())?, version: Some(Version::Fetched(path)) })
+    }
+
+    /// Opens a file of the node with the rights of `reader`, unless that could as well have chosen
+    /// to be root. Blocks.
+    pub(crate) fn local(path: &Path, reader: &Security, now_ms: i64) -> Result<Self, Failure> {
+        let node = Security::default();
+        let file = open(path, if reader.non_root { reader } else { &node })?;
+        let meta = file.metadata().map_err(Failure::Read)?;
+        let is_settled = meta.ctime() < now_ms / 1000 - TIME_STAMP_RESOLUTION;
+        let version = is_settled.then(|| Version::File {
+            device: meta.dev(),
+            inode: meta.ino(),
+            bytes: meta.len(),
+            changed: (meta.ctime(), meta.ctime_nsec()),
+        });
+        Ok(Self { file, version })
+    }
+
+    /// Reads a module of at most `limit` bytes. Blocks.
+    pub(crate) fn read(self, limit: u64) -> Result<Vec<u8>, Failure> {
+        let mut bytes = Vec::new();
+        self.file.take(limit.saturating_add(1)).read_to_end(&mut bytes).map_err(Failure::Read)?;
+        let fits = u64::try_from(bytes.len()).is_ok_and(|length| length <= limit);
+        fits.then_some(bytes).ok_or(Failure::Large(limit))
+    }
 }
 
-fn read_file(path: &Path, reader: &Security, limit: u64) -> Result<Vec<u8>, Failure> {
+fn open(path: &Path, reader: &Security) -> Result<File, Failure> {
     // A guest has no user, so nothing else keeps it from naming root.
     let reader = Security { user: reader.user.filter(|user| *user != 0), ..reader.clone() };
-    let file = reader.with_rights(|| Descriptor::open(path)?.reader()).map_err(|error| {
+    reader.with_rights(|| Descriptor::open(path)?.reader()).map_err(|error| {
         let what = path.display().to_string();
         let reason = match error.kind() {
             io::ErrorKind::NotFound => return quorate_images::Failure::Missing(what).into(),
@@ -66,11 +93,7 @@ fn read_file(path: &Path, reader: &Security, limit: u64) -> Result<Vec<u8>, Fail
             _ => return Failure::Read(error),
         };
         quorate_images::Failure::Unfit { what, reason: reason.to_owned() }.into()
-    })?;
-    let mut bytes = Vec::new();
-    file.take(limit.saturating_add(1)).read_to_end(&mut bytes).map_err(Failure::Read)?;
-    let fits = u64::try_from(bytes.len()).is_ok_and(|length| length <= limit);
-    fits.then_some(bytes).ok_or(Failure::Large(limit))
+    })
 }
 
 #[cfg(test)]
@@ -82,8 +105,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("m");
         std::fs::write(&path, [7; 10]).unwrap();
-        assert_eq!(read_file(&path, &Security::default(), 10).unwrap(), [7; 10]);
-        assert!(matches!(read_file(&path, &Security::default(), 9), Err(Failure::Large(9))));
+        assert_eq!(Image::fetched(path.clone()).unwrap().read(10).unwrap(), [7; 10]);
+        assert!(matches!(Image::fetched(path.clone()).unwrap().read(9), Err(Failure::Large(9))));
     }
 
     #[test]

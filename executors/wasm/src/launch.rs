@@ -5,18 +5,19 @@ use crate::engine::Host;
 use crate::executor::KIND;
 use crate::failure::Failure;
 use crate::guest::TaskContext;
+use crate::image::Image;
 use crate::names::Resolver;
 use crate::network::NetworkAccess;
 use crate::options::WasmOptions;
 use crate::output::{Log, Sink};
-use crate::program::Program;
+use crate::program::{Entry, Program};
 use crate::programs::Programs;
 use crate::quota::{Bucket, Meter};
 use crate::run::{End, Guest, attend};
 use crate::serve::{Service, listen};
 use crate::tasks::{Running, Tasks};
-use crate::ticker::Ticker;
 use crate::{image, mounts};
+use futures::FutureExt;
 use quorate_executor::{Error, Pull, Security, Started, TaskId, TaskSpec};
 use quorate_images::Images;
 use quorate_seams::sync::Mutex;
@@ -33,13 +34,11 @@ pub(crate) struct Shared {
     pub(crate) options: WasmOptions,
     pub(crate) seams: Seams,
     pub(crate) sink: Sink,
-    pub(crate) host: Arc<Host>,
     pub(crate) images: Images,
     /// In a worker, the file that the node has fetched for it. The task's user need not reach that.
     pub(crate) fetched: Option<String>,
     pub(crate) programs: Programs,
     pub(crate) tasks: Tasks,
-    pub(crate) ticker: Arc<Ticker>,
     /// Read-locked while an exit record is written. Closing the executor takes the write lock.
     pub(crate) noting: Arc<RwLock<()>>,
     /// The lock on the directory, held while a task may run; `None` once the executor is closed.
@@ -60,11 +59,17 @@ impl Shared {
         pull: &Pull,
         reader: &Security,
     ) -> Result<Arc<Program>, Failure> {
-        let (limit, node) = (self.options.max_module_bytes, Security::default());
-        let reader = if self.fetched.as_deref() == Some(image) { &node } else { reader };
-        let image = image::read(&self.images, image, pull, reader, limit).await?;
-        let this = Arc::clone(self);
-        let made = spawn_blocking(move || this.programs.of(&image)).await;
+        let path = image::file(&self.images, image, pull).await?;
+        let is_local = image::is_file(image) && self.fetched.as_deref() != Some(image);
+        let (this, reader) = (Arc::clone(self), reader.clone());
+        let made = spawn_blocking(move || {
+            let image = match is_local {
+                true => Image::local(&path, &reader, this.seams.clock.wall().as_millis())?,
+                false => Image::fetched(path)?,
+            };
+            this.programs.of(image, this.options.max_module_bytes)
+        })
+        .await;
         made.unwrap_or_else(|| Err(Failure::Compile("the compiler panicked".to_owned())))
     }
 
@@ -105,7 +110,7 @@ impl Launcher {
     fn run(
         &self,
         spec: &TaskSpec,
-        program: &Program,
+        program: &Arc<Program>,
         started_ms: i64,
     ) -> wasmtime::Result<Running> {
         if let Some(reason) = unsupported_feature(program, spec) {
@@ -142,47 +147,50 @@ impl Launcher {
 
     fn begin(
         &self,
-        program: &Program,
+        program: &Arc<Program>,
         context: TaskContext,
         running: Running,
     ) -> wasmtime::Result<()> {
-        let engine = &self.shared.host.engine;
+        let host = self.shared.programs.host()?;
+        let engine = &host.engine;
         let (task, log) = (context.spec.id.clone(), Arc::clone(&context.log));
-        match program {
-            Program::Core(pre) => {
-                let run =
-                    self.meter(&context, &running, 1).around(context.core()?.run(engine, pre));
-                self.spawn(task, run, running, log, Arc::default());
-            }
-            Program::Command(pre) => {
-                let run =
-                    self.meter(&context, &running, 1).around(context.component()?.run(engine, pre));
-                self.spawn(task, run, running, log, Arc::default());
-            }
-            Program::Service(pre) => {
-                // Each request opens the mounted directories again. Try it now, so that errors show
-                // at the start.
+        let tasks = Arc::new(TaskSet::new());
+        let meter = |threads| self.meter(&host, &context, &running, threads);
+        let run = match program.entry(&context.spec) {
+            Entry::Core(pre) => meter(1).around(context.core()?.run(engine, pre)).boxed(),
+            Entry::Command(pre) => meter(1).around(context.component()?.run(engine, pre)).boxed(),
+            Entry::Service(pre) => {
+                // Each instance opens the mounted directories again. Try it now, so that errors
+                // show at the start.
                 drop(context.component()?);
                 let listeners = listen(&context.spec.serves)?;
-                let meter = self.meter(&context, &running, self.shared.options.threads);
-                let tasks = Arc::new(TaskSet::new());
-                let service = Service::new(pre.clone(), engine.clone(), context, meter, &tasks);
+                let meter = meter(self.shared.options.threads);
+                let service = Service::new(pre.clone(), engine.clone(), context, meter, &tasks)?;
                 // Services always handle stop requests.
                 running.control.asked();
-                self.spawn(task, service.serve(listeners), running, log, tasks);
+                service.serve(listeners).boxed()
             }
-        }
+        };
+        // Further replicas find the program as long as a task holds it.
+        let program = Arc::clone(program);
+        self.spawn(task, run.inspect(move |_| drop(program)), running, log, tasks);
         Ok(())
     }
 
     /// Measures the CPU time of a task whose guests run on at most this many threads at the same
     /// time.
-    fn meter(&self, context: &TaskContext, running: &Running, threads: usize) -> Meter {
+    fn meter(
+        &self,
+        host: &Host,
+        context: &TaskContext,
+        running: &Running,
+        threads: usize,
+    ) -> Meter {
         let clock = self.shared.seams.clock.clone();
         let share = context.spec.resources.cpu_milli;
         let bucket = share.and_then(|milli| Bucket::new(milli, threads, clock.now()));
         let bucket = bucket.map(|bucket| Arc::new(Mutex::new(bucket)));
-        let (spent, ticker) = (Arc::clone(&running.spent), Arc::clone(&self.shared.ticker));
+        let (spent, ticker) = (Arc::clone(&running.spent), Arc::clone(&host.ticker));
         Meter { bucket, spent, clock, ticker }
     }
 
@@ -231,11 +239,11 @@ pub(crate) fn running(task: &TaskId, started_ms: i64) -> Running {
 /// What the task requests but this program does not support.
 pub(crate) fn unsupported_feature(program: &Program, spec: &TaskSpec) -> Option<&'static str> {
     let somewhere = spec.working_dir.as_deref().is_some_and(|dir| dir != Path::new("/"));
-    match program {
-        Program::Core(_) if somewhere => {
+    match program.entry(spec) {
+        Entry::Core(_) if somewhere => {
             Some("a working directory for a core module; use absolute paths")
         }
-        Program::Service(_) if spec.serves.is_empty() => {
+        Entry::Service(_) if spec.serves.is_empty() => {
             Some("a wasi:http component without a container port; name one under ports")
         }
         _ => None,

@@ -8,10 +8,12 @@
 //! guests' runtime: a few threads ── many fibers, one per task ── epochs take the thread from a guest
 //! ```
 //!
-//! A task is a core module for WASI preview 1 (it exports `_start`) or a component for WASI 0.2. A
-//! component either runs to its end (it exports `wasi:cli/run`) or answers HTTP requests (it
-//! exports `wasi:http/incoming-handler`). For the latter, the executor listens at the pod's address
-//! on the container's ports.
+//! A task is a core module for WASI preview 1 (it exports `_start`) or a component for WASI 0.2 or
+//! 0.3. A component runs to its end (it exports `wasi:cli/run`) or answers HTTP requests (it exports
+//! the handler of `wasi:http`). For the latter, the executor listens at the pod's address on the
+//! container's ports. A component that can do both answers requests if the container has ports.
+//!
+//! The engine, its address space and the guests' threads exist only from the first program on.
 //!
 //! Guests are fibers on a separate runtime, not threads. An idle guest costs only the memory that
 //! it has touched and never wakes up, so a node can hold thousands. A guest that computes must
@@ -51,11 +53,13 @@
 //! ```
 
 mod aot;
+mod bind;
 mod control;
 mod engine;
 mod executor;
 mod failure;
 mod guest;
+mod handler;
 mod image;
 mod launch;
 mod limiter;
@@ -71,6 +75,7 @@ mod program;
 mod programs;
 mod quota;
 mod records;
+mod reuse;
 mod run;
 mod runtime;
 mod serve;

@@ -1,4 +1,4 @@
-//! Limits the total memory of a task: all linear memories and tables of all its current guests.
+//! Limits the total memory of a task: the linear memories, GC heaps and tables of all its guests.
 //!
 //! Invariant: the total never exceeds the limit. An allocation beyond it is not refused but ends
 //! the task, like the kernel's OOM killer. A guest whose allocation is refused would fail somewhere
@@ -7,13 +7,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use thiserror::Error;
-use wasmtime::ResourceLimiter;
+use wasmtime::{GcHeapOutOfMemory, ResourceLimiter};
 
 /// Size of a table entry.
 const ENTRY: usize = size_of::<usize>();
 
 /// Maximum numbers of instances, memories and tables per guest. A component has a few.
-const INSTANCES: usize = 64;
+pub(crate) const INSTANCES: u16 = 64;
 const MEMORIES: usize = 16;
 const TABLES: usize = 64;
 
@@ -53,16 +53,29 @@ pub(crate) struct Limiter {
     own: u64,
     /// The last allocation that was granted. It is subtracted again if the allocation fails.
     last: u64,
+    /// Why the last allocation was refused, if it was.
+    refused: Option<OverLimit>,
 }
 
 impl Limiter {
     pub(crate) fn new(limit: Option<u64>, held: Arc<MemoryUsage>) -> Self {
-        Self { limit, held, own: 0, last: 0 }
+        Self { limit, held, own: 0, last: 0, refused: None }
+    }
+
+    /// Adds the limit to a guest's error, if that is the cause. The collector ignores a refusal,
+    /// tries to make do with the heap that it has, and then fails with an error of its own.
+    pub(crate) fn explain(&self, error: wasmtime::Error) -> wasmtime::Error {
+        match self.refused {
+            Some(limit) if error.is::<GcHeapOutOfMemory<()>>() => error.context(limit),
+            _ => error,
+        }
     }
 
     fn grow(&mut self, by: usize) -> Result<(), OverLimit> {
         let by = u64::try_from(by).unwrap_or(u64::MAX);
-        self.held.take(by, self.limit)?;
+        let taken = self.held.take(by, self.limit);
+        self.refused = taken.err();
+        taken?;
         self.own += by;
         self.last = by;
         Ok(())
@@ -121,7 +134,7 @@ impl ResourceLimiter for Limiter {
     }
 
     fn instances(&self) -> usize {
-        INSTANCES
+        INSTANCES.into()
     }
 
     fn tables(&self) -> usize {

@@ -13,13 +13,15 @@ use std::sync::Arc;
 use std::vec;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use wasmtime::StoreContextMut;
-use wasmtime::component::{Linker, Resource, ResourceType};
+use wasmtime::component::{Accessor, Linker, Resource, ResourceType};
 use wasmtime_wasi::WasiView;
 use wasmtime_wasi::p2::bindings::sockets::network::{ErrorCode, IpAddress};
 use wasmtime_wasi::p2::{DynPollable, Network, Pollable, subscribe};
+use wasmtime_wasi::p3::bindings::sockets::ip_name_lookup as p3;
 
-/// The interface, in the version that wasmtime provides.
+/// The interface, in the versions that wasmtime provides.
 const INTERFACE: &str = "wasi:sockets/ip-name-lookup@0.2.12";
+const P3_INTERFACE: &str = "wasi:sockets/ip-name-lookup@0.3.0";
 
 /// Maximum length of a name in bytes. DNS names have at most 253 characters, but can be written in
 /// longer forms.
@@ -91,6 +93,25 @@ fn code(reason: Unresolved) -> ErrorCode {
     }
 }
 
+/// WASI 0.3 returns the whole result at once.
+async fn all_addresses(lookup: Result<Lookup, ErrorCode>) -> Result<Vec<p3::IpAddress>, ErrorCode> {
+    let Lookup { state, _place } = lookup?;
+    let answer = match state {
+        State::Asked(answer) => answer.await,
+        State::Answered(answer) => answer,
+    };
+    Ok(answer?.map(Into::into).collect())
+}
+
+fn p3_code(code: ErrorCode) -> p3::ErrorCode {
+    match code {
+        ErrorCode::InvalidArgument => p3::ErrorCode::InvalidArgument,
+        ErrorCode::NameUnresolvable => p3::ErrorCode::NameUnresolvable,
+        ErrorCode::TemporaryResolverFailure => p3::ErrorCode::TemporaryResolverFailure,
+        _ => p3::ErrorCode::PermanentResolverFailure,
+    }
+}
+
 /// Replaces wasmtime's functions, which have already been linked.
 pub(crate) fn link(linker: &mut Linker<ComponentGuest>) -> wasmtime::Result<()> {
     linker.allow_shadowing(true);
@@ -123,6 +144,16 @@ pub(crate) fn link(linker: &mut Linker<ComponentGuest>) -> wasmtime::Result<()> 
         |mut store: Store<'_>, (lookup,): (Resource<Lookup>,)| {
             let pollable: Resource<DynPollable> = subscribe(store.data_mut().ctx().table, lookup)?;
             Ok((pollable,))
+        },
+    )?;
+    linker.instance(P3_INTERFACE)?.func_wrap_concurrent(
+        "resolve-addresses",
+        |accessor: &Accessor<ComponentGuest>, (name,): (String,)| {
+            let lookup = accessor.with(|mut store| {
+                let guest = store.data_mut();
+                Lookup::start(guest.reach(), guest.lookups(), name)
+            });
+            Box::pin(async move { Ok((all_addresses(lookup).await.map_err(p3_code),)) })
         },
     )?;
     linker.allow_shadowing(false);

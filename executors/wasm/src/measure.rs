@@ -3,7 +3,7 @@
 use crate::WasmExecutor;
 use crate::failure::said;
 use crate::launch::running;
-use crate::program::Program;
+use crate::program::Entry;
 use crate::run::store;
 use quorate_executor::{Error, Pull, TaskSpec};
 use std::time::Duration;
@@ -24,20 +24,21 @@ impl WasmExecutor {
             Error::Start { task, command, reason: format!("{error:#}") }
         };
         let context = launcher.context(spec, &running(&spec.id, 0)).map_err(failed)?;
-        let (engine, clock) = (&shared.host.engine, &shared.seams.clock);
-        let _turn = shared.ticker.enter();
-        let (begin, made) = match &*program {
-            Program::Core(pre) => {
+        let host = shared.programs.host().map_err(failed)?;
+        let (engine, clock) = (&host.engine, &shared.seams.clock);
+        let _turn = host.ticker.enter();
+        let (begin, made) = match program.entry(spec) {
+            Entry::Core(pre) => {
                 let mut store = store(engine, context.core().map_err(failed)?);
                 (clock.now(), pre.instantiate_async(&mut store).await.map(drop))
             }
-            Program::Command(pre) => {
+            Entry::Command(pre) => {
                 let mut store = store(engine, context.component().map_err(failed)?);
-                (clock.now(), pre.instantiate_async(&mut store).await.map(drop))
+                (clock.now(), pre.linked().instantiate_async(&mut store).await.map(drop))
             }
-            Program::Service(pre) => {
+            Entry::Service(pre) => {
                 let mut store = store(engine, context.component().map_err(failed)?);
-                (clock.now(), pre.instantiate_async(&mut store).await.map(drop))
+                (clock.now(), pre.linked().instantiate_async(&mut store).await.map(drop))
             }
         };
         let took = clock.now() - begin;

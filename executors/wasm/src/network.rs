@@ -129,6 +129,17 @@ impl NetworkAccess {
         });
     }
 
+    /// Where to bind a socket for which a guest asks for this address. At a declared port, "any
+    /// address" means the pod's, unless the guest may listen on the whole machine.
+    pub(crate) fn local_address(&self, asked: SocketAddr) -> SocketAddr {
+        if self.network.inbound || !asked.ip().is_unspecified() {
+            return asked;
+        }
+        let fits =
+            |own: &SocketAddr| own.port() == asked.port() && own.is_ipv4() == asked.is_ipv4();
+        self.serves.iter().copied().find(fits).unwrap_or(asked)
+    }
+
     async fn allows(&self, address: SocketAddr, wanted: SocketAddrUse) -> bool {
         let inbound = self.network.inbound;
         // A guest that only sends binds to a port that the system chooses.

@@ -27,8 +27,8 @@ pub struct WasmOptions {
     pub authorities: Option<PathBuf>,
     /// Maximum size of a module in bytes. 64 MiB by default.
     pub max_module_bytes: u64,
-    /// Number of core instances in the pool. 1024 by default. Each reserves 4 GiB of address space,
-    /// but no memory. A component needs a few.
+    /// Number of memories in the pool. 1024 by default. Each reserves 4 GiB of address space,
+    /// from the first program on. A guest takes one for each memory, and one for its GC heap.
     pub pool: u32,
     /// Number of threads that run guests. The number of CPUs by default.
     pub threads: usize,

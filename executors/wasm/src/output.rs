@@ -63,7 +63,7 @@ impl Log {
 
     /// The output of one guest.
     pub(crate) fn output(self: &Arc<Self>) -> Arc<Output> {
-        let lines = Mutex::new([CriLines::new("stdout"), CriLines::new("stderr")]);
+        let lines = Mutex::new(None);
         Arc::new(Output { log: Arc::clone(self), lines })
     }
 
@@ -114,7 +114,8 @@ fn all(mut stream: impl Write, bytes: &[u8]) -> io::Result<()> {
 #[derive(Debug)]
 pub(crate) struct Output {
     log: Arc<Log>,
-    lines: Mutex<[CriLines; 2]>,
+    /// `None` until it writes to the file, which most requests never do.
+    lines: Mutex<Option<[CriLines; 2]>>,
 }
 
 impl Output {
@@ -127,6 +128,7 @@ impl Output {
             return self.log.pass(name, bytes);
         }
         let mut lines = self.lines.lock();
+        let lines = lines.get_or_insert_with(|| ["stdout", "stderr"].map(CriLines::new));
         self.log.append(|stamp, out| lines[name as usize].push(bytes, stamp, out));
     }
 }
@@ -134,10 +136,7 @@ impl Output {
 impl Drop for Output {
     /// Writes unfinished lines, because the guest has ended.
     fn drop(&mut self) {
-        if self.log.sink == Sink::Streams {
-            return;
-        }
-        let lines = self.lines.get_mut();
+        let Some(lines) = self.lines.get_mut() else { return };
         self.log.append(|stamp, out| lines.iter_mut().for_each(|lines| lines.finish(stamp, out)));
     }
 }
@@ -191,6 +190,7 @@ impl AsyncWrite for Stream {
         _cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        let bytes = &bytes[..bytes.len().min(MAX_WRITE_BYTES)];
         self.output.write(self.name, bytes);
         Poll::Ready(Ok(bytes.len()))
     }

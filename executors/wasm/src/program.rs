@@ -3,17 +3,18 @@
 use crate::engine::Host;
 use crate::failure::{Failure, said};
 use crate::guest::{ComponentGuest, CoreGuest};
-use wasmtime::component::Component;
+use crate::handler::HandlerPre;
+use quorate_executor::TaskSpec;
+use wasmtime::component::{self, Component};
 use wasmtime::{ExternType, InstancePre, Module};
-use wasmtime_wasi::p2::bindings::CommandPre;
-use wasmtime_wasi_http::p2::bindings::ProxyPre;
+use wasmtime_wasi::{p2, p3};
 
 /// The kinds of WebAssembly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// A core module for WASI preview 1.
     Core,
-    /// A component for WASI 0.2.
+    /// A component for WASI 0.2 or 0.3.
     Component,
 }
 
@@ -44,21 +45,59 @@ impl Kind {
 }
 
 /// A program that is linked and ready to be instantiated.
-pub(crate) enum Program {
+pub(crate) struct Program {
+    entry: Entry,
+    /// For tasks without ports: the command of a component that also answers requests.
+    without_ports: Option<Entry>,
+}
+
+impl Program {
+    /// How this task runs it. Some toolchains give every HTTP handler a `main` that only panics.
+    pub(crate) fn entry(&self, spec: &TaskSpec) -> &Entry {
+        self.without_ports.as_ref().filter(|_| spec.serves.is_empty()).unwrap_or(&self.entry)
+    }
+}
+
+/// An entry point of a program.
+pub(crate) enum Entry {
     /// A module that runs to its end.
     Core(InstancePre<CoreGuest>),
     /// A component that runs to its end.
-    Command(CommandPre<ComponentGuest>),
+    Command(CommandPre),
     /// A component that answers HTTP requests.
-    Service(ProxyPre<ComponentGuest>),
+    Service(HandlerPre),
 }
 
-/// Compiles a module to machine code.
+/// A linked component that runs to its end.
+#[derive(Clone)]
+pub(crate) enum CommandPre {
+    P2(p2::bindings::CommandPre<ComponentGuest>),
+    P3(p3::bindings::CommandPre<ComponentGuest>),
+}
+
+impl CommandPre {
+    fn new(linked: &component::InstancePre<ComponentGuest>) -> wasmtime::Result<Self> {
+        let newer = p3::bindings::CommandPre::new(linked.clone()).map(Self::P3);
+        newer.or_else(|_| p2::bindings::CommandPre::new(linked.clone()).map(Self::P2))
+    }
+
+    pub(crate) fn linked(&self) -> &component::InstancePre<ComponentGuest> {
+        match self {
+            Self::P2(pre) => pre.instance_pre(),
+            Self::P3(pre) => pre.instance_pre(),
+        }
+    }
+}
+
+/// Compiles a module to machine code, on all CPUs.
 pub(crate) fn compile(host: &Host, kind: Kind, bytes: &[u8]) -> Result<Vec<u8>, Failure> {
-    let compiled = match kind {
+    // Rayon's global pool belongs to the application, and its threads never end.
+    let threads = rayon::ThreadPoolBuilder::new().thread_name(|_| "wasm-compiler".into()).build();
+    let threads = threads.map_err(|error| Failure::Engine(error.into()))?;
+    let compiled = threads.install(|| match kind {
         Kind::Core => host.engine.precompile_module(bytes),
         Kind::Component => host.engine.precompile_component(bytes),
-    };
+    });
     compiled.map_err(|error| Failure::Compile(said(&error)))
 }
 
@@ -97,21 +136,22 @@ fn link_core(host: &Host, module: &Module) -> Result<Program, Failure> {
         }
     }
     let linked = host.core.instantiate_pre(module);
-    linked.map(Program::Core).map_err(|error| Failure::Link(said(&error)))
+    let linked = linked.map_err(|error| Failure::Link(said(&error)))?;
+    Ok(Program { entry: Entry::Core(linked), without_ports: None })
 }
 
 fn link_component(host: &Host, component: &Component) -> Result<Program, Failure> {
     let linked = host.component.instantiate_pre(component);
     let linked = linked.map_err(|error| Failure::Link(said(&error)))?;
-    if let Ok(command) = CommandPre::new(linked.clone()) {
-        return Ok(Program::Command(command));
+    let command = CommandPre::new(&linked).ok().map(Entry::Command);
+    match (HandlerPre::new(&linked), command) {
+        (Ok(pre), without_ports) => Ok(Program { entry: Entry::Service(pre), without_ports }),
+        (Err(_), Some(entry)) => Ok(Program { entry, without_ports: None }),
+        (Err(error), None) => Err(Failure::Entry(format!(
+            "is neither a wasi:cli/command nor a wasi:http/proxy component: {}",
+            said(&error)
+        ))),
     }
-    ProxyPre::new(linked).map(Program::Service).map_err(|error| {
-        let error = said(&error);
-        Failure::Entry(format!(
-            "is neither a wasi:cli/command nor a wasi:http/proxy component: {error}"
-        ))
-    })
 }
 
 #[cfg(test)]

@@ -1,17 +1,18 @@
 //! The programs of a node. Each is compiled once, cached on disk and shared by all tasks that run
 //! it.
 //!
-//! Invariant: only one compilation runs at a time, so that malicious modules cannot occupy all
-//! CPUs. Loading a compiled program does not wait for it.
+//! Invariant: only one compilation runs at a time, so that malicious modules cannot pile up
+//! threads and memory. Loading a compiled program does not wait for it.
 
-use crate::aot::Cache;
+use crate::aot::{Cache, Name};
 use crate::engine::Host;
 use crate::failure::Failure;
-use crate::image::Image;
+use crate::image::{Image, Version};
 use crate::program::{Kind, Program, compile, load};
 use quorate_images::Digest;
 use quorate_seams::sync::Mutex;
 use std::collections::{HashMap, VecDeque};
+use std::hash::Hash;
 use std::sync::{Arc, Weak};
 
 /// Number of programs that stay loaded without a task, because another task is likely to need them
@@ -23,61 +24,71 @@ type Slot = Arc<Mutex<Weak<Program>>>;
 
 /// Compiles, caches and shares programs. See the documentation of this module.
 pub(crate) struct Programs {
-    host: Arc<Host>,
+    pool: u32,
+    host: Mutex<Option<Arc<Host>>>,
     pub(crate) cache: Cache,
-    slots: Mutex<HashMap<Digest, Slot>>,
+    by_version: Slots<Version>,
+    by_digest: Slots<Digest>,
     recent: Mutex<VecDeque<Arc<Program>>>,
     compiling: Mutex<()>,
 }
 
 impl Programs {
-    pub(crate) fn new(host: Arc<Host>, cache: Cache) -> Self {
-        let (slots, recent, compiling) = Default::default();
-        Self { host, cache, slots, recent, compiling }
+    pub(crate) fn new(pool: u32, cache: Cache) -> Self {
+        let (host, recent, compiling) = Default::default();
+        let (by_version, by_digest) = (Slots(Mutex::default()), Slots(Mutex::default()));
+        Self { pool, host, cache, by_version, by_digest, recent, compiling }
     }
 
-    /// The program of a module. Blocks while it is compiled.
-    pub(crate) fn of(&self, image: &Image) -> Result<Arc<Program>, Failure> {
-        let kind = Kind::of(&image.bytes)?;
-        let slot = self.slot(&image.digest);
-        let mut slot = slot.lock();
-        if let Some(program) = slot.upgrade() {
-            return Ok(program);
+    /// The engine. The first call creates it, and reserves the address space of its pool.
+    pub(crate) fn host(&self) -> wasmtime::Result<Arc<Host>> {
+        let mut host = self.host.lock();
+        if let Some(host) = &*host {
+            return Ok(Arc::clone(host));
         }
-        let program = Arc::new(self.make(kind, image)?);
-        *slot = Arc::downgrade(&program);
-        let mut recent = self.recent.lock();
-        recent.truncate(MAX_IDLE_PROGRAMS - 1);
-        recent.push_front(Arc::clone(&program));
-        Ok(program)
+        Ok(Arc::clone(host.insert(Arc::new(Host::new(self.pool)?))))
     }
 
-    fn slot(&self, digest: &Digest) -> Slot {
-        let mut slots = self.slots.lock();
-        slots.retain(|_, slot| {
-            let used = slot.try_lock().is_none_or(|program| program.strong_count() > 0);
-            used || Arc::strong_count(slot) > 1
-        });
-        slots.entry(*digest).or_default().clone()
+    /// The program of a module of at most `limit` bytes, which is read only if it is not known.
+    /// Blocks while it is compiled.
+    pub(crate) fn of(&self, image: Image, limit: u64) -> Result<Arc<Program>, Failure> {
+        let version = image.version.clone();
+        let read = || self.of_bytes(&image.read(limit)?);
+        match version {
+            Some(version) => self.by_version.get_or_make(version, read),
+            None => read(),
+        }
+    }
+
+    fn of_bytes(&self, bytes: &[u8]) -> Result<Arc<Program>, Failure> {
+        let (kind, digest) = (Kind::of(bytes)?, Digest::of(bytes));
+        self.by_digest.get_or_make(digest, || {
+            let program = Arc::new(self.make(kind, &digest, bytes)?);
+            let mut recent = self.recent.lock();
+            recent.truncate(MAX_IDLE_PROGRAMS - 1);
+            recent.push_front(Arc::clone(&program));
+            Ok(program)
+        })
     }
 
     #[allow(unsafe_code, reason = "see the page of `aot`")]
-    fn make(&self, kind: Kind, image: &Image) -> Result<Program, Failure> {
-        let digest = image.digest.hex();
-        if let Some(code) = self.cache.load(kind, &digest) {
+    fn make(&self, kind: Kind, digest: &Digest, bytes: &[u8]) -> Result<Program, Failure> {
+        let host = self.host().map_err(Failure::Engine)?;
+        let name = Name { kind, digest: digest.hex(), fingerprint: host.fingerprint() };
+        if let Some(code) = self.cache.load(&name) {
             // SAFETY: the key authenticates that this node has stored the entry, and that it comes
             // from `compile` below with an engine of this fingerprint.
-            if let Ok(program) = unsafe { load(&self.host, kind, &code) } {
+            if let Ok(program) = unsafe { load(&host, kind, &code) } {
                 return Ok(program);
             }
         }
         let code = {
             let _one = self.compiling.lock();
-            compile(&self.host, kind, &image.bytes)?
+            compile(&host, kind, bytes)?
         };
         // SAFETY: it comes from `compile` with this engine.
-        let program = unsafe { load(&self.host, kind, &code) }?;
-        self.cache.store(kind, &digest, &code);
+        let program = unsafe { load(&host, kind, &code) }?;
+        self.cache.store(&name, &code);
         Ok(program)
     }
 }
@@ -85,5 +96,32 @@ impl Programs {
 impl std::fmt::Debug for Programs {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Programs").field("cache", &self.cache).finish_non_exhaustive()
+    }
+}
+
+/// The loaded programs, by some key.
+struct Slots<K>(Mutex<HashMap<K, Slot>>);
+
+impl<K: Eq + Hash> Slots<K> {
+    /// Of concurrent calls with one key, only the first makes the program.
+    fn get_or_make(
+        &self,
+        key: K,
+        make: impl FnOnce() -> Result<Arc<Program>, Failure>,
+    ) -> Result<Arc<Program>, Failure> {
+        let slot = self.slot(key);
+        let mut slot = slot.lock();
+        let program = slot.upgrade().map_or_else(make, Ok)?;
+        *slot = Arc::downgrade(&program);
+        Ok(program)
+    }
+
+    fn slot(&self, key: K) -> Slot {
+        let mut slots = self.0.lock();
+        slots.retain(|_, slot| {
+            let used = slot.try_lock().is_none_or(|program| program.strong_count() > 0);
+            used || Arc::strong_count(slot) > 1
+        });
+        slots.entry(key).or_default().clone()
     }
 }

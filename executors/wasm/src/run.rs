@@ -2,19 +2,20 @@
 
 use crate::control::{Control, KILL};
 use crate::failure::said;
-use crate::guest::{ComponentGuest, CoreGuest};
+use crate::guest::{ComponentGuest, CoreGuest, MAX_HANDLES};
 use crate::limiter::{Limiter, OverLimit};
+use crate::program::CommandPre;
 use futures::future::{BoxFuture, FutureExt};
 use quorate_executor::{ExitCause, ExitRecord};
 use quorate_seams::SharedClock;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use wasmtime::component::Accessor;
 use wasmtime::{
     Engine, InstancePre, PoolConcurrencyLimitError, ResourceLimiter, Store, UpdateDeadline,
 };
 use wasmtime_wasi::I32Exit;
-use wasmtime_wasi::p2::bindings::CommandPre;
 
 /// Epochs after which a guest yields.
 const EPOCHS_PER_YIELD: u64 = 1;
@@ -61,14 +62,15 @@ pub(crate) trait Guest: Sized + Send + 'static {
     /// Instantiates the program and calls its entry point.
     fn enter(
         pre: Self::Pre,
-        store: Store<Self>,
+        store: &mut Store<Self>,
     ) -> impl Future<Output = wasmtime::Result<i32>> + Send;
 
     /// Runs the guest and determines how it ended.
     fn run(self, engine: &Engine, pre: &Self::Pre) -> BoxFuture<'static, End> {
-        let (store, pre) = (store(engine, self), pre.clone());
+        let (mut store, pre) = (store(engine, self), pre.clone());
         async move {
-            let ended = Self::enter(pre, store).await;
+            let ended = Self::enter(pre, &mut store).await;
+            let ended = ended.map_err(|error| store.data_mut().limiter().explain(error));
             ended.map_or_else(|error| end_of(&error), End::Code)
         }
         .boxed()
@@ -82,24 +84,35 @@ impl Guest for CoreGuest {
         &mut self.common.limiter
     }
 
-    async fn enter(pre: Self::Pre, mut store: Store<Self>) -> wasmtime::Result<i32> {
-        let instance = pre.instantiate_async(&mut store).await?;
-        let start = instance.get_typed_func::<(), ()>(&mut store, "_start")?;
-        start.call_async(&mut store, ()).await?;
+    async fn enter(pre: Self::Pre, store: &mut Store<Self>) -> wasmtime::Result<i32> {
+        let instance = pre.instantiate_async(&mut *store).await?;
+        let start = instance.get_typed_func::<(), ()>(&mut *store, "_start")?;
+        start.call_async(&mut *store, ()).await?;
         Ok(0)
     }
 }
 
 impl Guest for ComponentGuest {
-    type Pre = CommandPre<Self>;
+    type Pre = CommandPre;
 
     fn limiter(&mut self) -> &mut Limiter {
         &mut self.common.limiter
     }
 
-    async fn enter(pre: Self::Pre, mut store: Store<Self>) -> wasmtime::Result<i32> {
-        let command = pre.instantiate_async(&mut store).await?;
-        let ended = command.wasi_cli_run().call_run(&mut store).await?;
+    async fn enter(pre: Self::Pre, store: &mut Store<Self>) -> wasmtime::Result<i32> {
+        let ended = match pre {
+            CommandPre::P2(pre) => {
+                let command = pre.instantiate_async(&mut *store).await?;
+                command.wasi_cli_run().call_run(store).await?
+            }
+            CommandPre::P3(pre) => {
+                let command = pre.instantiate_async(&mut *store).await?;
+                let run = async move |accessor: &Accessor<Self>| {
+                    command.wasi_cli_run().call_run(accessor).await
+                };
+                store.run_concurrent(run).await??
+            }
+        };
         Ok(i32::from(ended.is_err()))
     }
 }
@@ -108,6 +121,10 @@ impl Guest for ComponentGuest {
 pub(crate) fn store<G: Guest>(engine: &Engine, guest: G) -> Store<G> {
     let mut store = Store::new(engine, guest);
     store.limiter(|guest| guest.limiter() as &mut dyn ResourceLimiter);
+    // The streams, futures and pending calls of WASI 0.3 have a table of their own.
+    if let Some(table) = store.concurrent_resource_table() {
+        table.set_max_capacity(MAX_HANDLES);
+    }
     store.set_epoch_deadline(EPOCHS_PER_YIELD);
     store.epoch_deadline_callback(|_| Ok(UpdateDeadline::Yield(EPOCHS_PER_YIELD)));
     store

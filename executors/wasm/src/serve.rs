@@ -2,7 +2,7 @@
 //!
 //! The executor listens at the addresses that the pod declares. Each request has its own instance,
 //! which is dropped after the response. So a faulty request cannot harm another one, and an idle
-//! application holds nothing but its sockets.
+//! application holds nothing but its sockets. A task can ask to keep instances instead (`reuse`).
 //!
 //! ```text
 //! listener ── accept ── connection ── request ── guest: one store, metered with all others of its task
@@ -11,10 +11,11 @@
 //! Invariants: if a client disconnects before the response has begun, its guest is ended;
 //! everything that runs for a task is in the task's own set and ends with it.
 
-use crate::failure::said;
-use crate::guest::{ComponentGuest, TaskContext};
+use crate::guest::TaskContext;
+use crate::handler::{HandlerPre, Responder, authority};
 use crate::quota::Meter;
-use crate::run::{End, end_of, store};
+use crate::reuse::IdleInstances;
+use crate::run::{End, end_of};
 use bytes::Bytes;
 use futures::future::FutureExt;
 use http_body_util::{BodyExt, Full};
@@ -33,10 +34,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use wasmtime::Engine;
 use wasmtime::error::Context as _;
-use wasmtime_wasi_http::WasiHttpView;
 use wasmtime_wasi_http::io::TokioIo;
-use wasmtime_wasi_http::p2::bindings::ProxyPre;
-use wasmtime_wasi_http::p2::bindings::http::types::Scheme;
 use wasmtime_wasi_http::p2::body::HyperOutgoingBody;
 
 /// Maximum number of concurrent requests per task; others wait. Each uses instances from the pool.
@@ -55,11 +53,12 @@ type Body = HyperOutgoingBody;
 
 /// A task that answers requests.
 pub(crate) struct Service {
-    pre: ProxyPre<ComponentGuest>,
+    pre: HandlerPre,
     engine: Engine,
     context: TaskContext,
     meter: Meter,
     clock: SharedClock,
+    idle: IdleInstances,
     requests: Arc<Semaphore>,
     /// Whether connections should close after the current response.
     leaving: watch::Sender<bool>,
@@ -91,17 +90,18 @@ async fn left(mut leaving: watch::Receiver<bool>) {
 
 impl Service {
     pub(crate) fn new(
-        pre: ProxyPre<ComponentGuest>,
+        pre: HandlerPre,
         engine: Engine,
         context: TaskContext,
         meter: Meter,
         tasks: &Arc<TaskSet>,
-    ) -> Arc<Self> {
+    ) -> wasmtime::Result<Arc<Self>> {
         let clock = meter.clock.clone();
         let (requests, leaving) =
             (Arc::new(Semaphore::new(MAX_REQUESTS)), watch::Sender::new(false));
         let tasks = Arc::downgrade(tasks);
-        Arc::new(Self { pre, engine, context, meter, clock, requests, leaving, tasks })
+        let idle = IdleInstances::new(&context.spec, clock.clone())?;
+        Ok(Arc::new(Self { pre, engine, context, meter, clock, idle, requests, leaving, tasks }))
     }
 
     /// Answers requests until the task is stopped, and then finishes the pending ones.
@@ -111,6 +111,8 @@ impl Service {
             self.spawn(Arc::clone(&self).accept(listener, busy.clone()));
         }
         drop(busy);
+        let this = Arc::clone(&self);
+        self.spawn(async move { this.idle.expire().await });
         self.context.control.left().await;
         self.clock.sleep(LINGER).await;
         self.leaving.send_replace(true);
@@ -182,29 +184,23 @@ impl Service {
         }
     }
 
-    /// Answers a request with a new guest.
+    /// Has a guest answer a request, and returns when the response begins.
     async fn ask(
         self: &Arc<Self>,
         request: Request<Incoming>,
         asked: &str,
         busy: Busy,
     ) -> Result<Response<Body>, Refusal> {
+        if authority(&request).is_none() {
+            let reason = "the request has no valid Host header".to_owned();
+            return Err(Refusal { status: StatusCode::BAD_REQUEST, reason });
+        }
         let place = Arc::clone(&self.requests).acquire_owned().await;
-        let (answer, answered) = oneshot::channel();
-        let guest =
-            self.context.component().map_err(|error| Refusal::broken(format!("{error:#}")))?;
-        let mut store = store(&self.engine, guest);
-        let mut http = store.data_mut().http();
-        let request = http.new_incoming_request(Scheme::Http, request);
-        let request = request.map_err(|error| Refusal::bad(&error))?;
-        let answer = http.new_response_outparam(answer);
-        let answer = answer.map_err(|error| Refusal::broken(said(&error)))?;
-        let pre = self.pre.clone();
+        let (responder, answered) = oneshot::channel();
+        let this = Arc::clone(self);
         let guest = async move {
-            let proxy = pre.instantiate_async(&mut store).await?;
-            let handler = proxy.wasi_http_incoming_handler();
-            let ended = handler.call_handle(&mut store, request, answer).await;
-            drop((store, place, busy));
+            let ended = this.handle(request, responder).await;
+            drop((place, busy));
             ended
         };
         // Dropping this future, which happens if the client disconnects, ends the guest.
@@ -225,6 +221,20 @@ impl Service {
                 None => Refusal::broken("the engine failed".to_owned()),
             }),
         }
+    }
+
+    async fn handle(
+        &self,
+        request: Request<Incoming>,
+        responder: Responder,
+    ) -> wasmtime::Result<()> {
+        let mut instance = match self.idle.take() {
+            Some(instance) => instance,
+            None => self.pre.instantiate(&self.engine, self.context.component()?).await?,
+        };
+        instance.handle(request, responder).await?;
+        self.idle.offer(instance);
+        Ok(())
     }
 
     /// Lets a guest run to its end after its response has begun.
@@ -251,11 +261,6 @@ impl Refusal {
     /// The fault of the component or of the executor.
     fn broken(reason: String) -> Self {
         Self { status: StatusCode::INTERNAL_SERVER_ERROR, reason }
-    }
-
-    /// The fault of the request.
-    fn bad(error: &wasmtime::Error) -> Self {
-        Self { status: StatusCode::BAD_REQUEST, reason: said(error) }
     }
 
     /// The response for a guest that has failed.

@@ -1,6 +1,6 @@
 //! The caches of compiled programs and of modules.
 
-use crate::support::{Bench, options, start};
+use crate::support::{Bench, options, start, until};
 use quorate_executor::{Error, Executor};
 use quorate_seams::Seams;
 use quorate_wasm::{BlobDir, WasmExecutor};
@@ -117,4 +117,30 @@ async fn a_module_that_is_too_large_is_refused_unread() {
     let refused = bench.executor.prepare(&image).await.unwrap_err();
     assert!(matches!(refused, Error::Artifact { .. }), "{refused}");
     assert!(refused.to_string().contains("limit of 1000 bytes"), "{refused}");
+}
+
+/// The bytes that this process has read.
+fn bytes_read() -> usize {
+    let io = std::fs::read_to_string("/proc/self/io").unwrap();
+    io.lines().find_map(|line| line.strip_prefix("rchar: ")).unwrap().parse().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_known_file_is_read_again_only_if_it_changes() {
+    let (bench, padding) = (Bench::new(), "x".repeat(1 << 20));
+    let text =
+        |body| format!(r#"(module (@custom "pad" "{padding}") (func (export "_start") {body}))"#);
+    let image = bench.wat("m.wasm", &text("nop"));
+    until(async || {
+        let before = bytes_read();
+        bench.executor.prepare(&image).await.unwrap();
+        (bytes_read() - before < padding.len()).then_some(())
+    })
+    .await;
+    // The same inode, size and time of modification.
+    let file = std::fs::File::open(bench.path("m.wasm")).unwrap();
+    let modified = file.metadata().unwrap().modified().unwrap();
+    bench.wat("m.wasm", &text("unreachable"));
+    file.set_modified(modified).unwrap();
+    assert!(!bench.run_out(&bench.task(&image)).await.succeeded());
 }

@@ -50,3 +50,11 @@ async fn a_thousand_idle_modules_take_little_memory() {
 async fn a_thousand_idle_components_take_little_memory() {
     many_are_cheap(&wat::parse_str(include_str!("idle.wat")).unwrap()).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn executors_without_programs_reserve_no_address_space() {
+    // Their pools together would exceed the 128 TiB that a process has.
+    let open = |_| Bench::with(|options| options.pool = 1024);
+    let benches: Vec<_> = (0..40).map(open).collect();
+    assert_eq!(benches[39].executor.is_pooled(), benches[0].executor.is_pooled());
+}

@@ -1,6 +1,6 @@
 //! Components that answer HTTP requests.
 
-use crate::support::{Bench, lines, until};
+use crate::support::{Bench, lines, start, until};
 use quorate_executor::{Error, Executor, ExitCause, Observed, Stop, TaskSpec};
 use quorate_seams::spawn_blocking;
 use std::io::{Read, Write};
@@ -146,4 +146,87 @@ async fn a_service_needs_a_port_that_is_free() {
     let refused = bench.executor.start(&spec.id).await.unwrap_err();
     assert!(matches!(refused, Error::Start { .. }), "{refused}");
     assert!(refused.to_string().contains(&format!("listening at {address}")), "{refused}");
+}
+
+/// Runs `service.c`, with this many requests per instance and 2 MiB of memory.
+async fn serving_p3(bench: &Bench, requests: &str) -> Option<(TaskSpec, SocketAddr)> {
+    let image = bench.guest("service.c")?;
+    let change = |spec: &mut TaskSpec| {
+        spec.image = image;
+        spec.resources.memory_bytes = Some(2 << 20);
+        reuse(spec, requests);
+    };
+    Some(serving(bench, change).await)
+}
+
+fn reuse(spec: &mut TaskSpec, requests: &str) {
+    spec.env.push(("QUORATE_REQUESTS_PER_INSTANCE".into(), requests.into()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_component_with_a_command_and_a_handler_serves_if_it_has_a_port() {
+    let bench = Bench::new();
+    let Some((spec, address)) = serving_p3(&bench, "1").await else { return };
+    for _ in 0..3 {
+        assert_eq!(get(address, "/").await.1, "9\r\nrequest 1\r\n0\r\n\r\n", "{:?}", lines(&spec));
+    }
+    assert!(bench.run_out(&bench.task(&spec.image)).await.succeeded());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn limits_hold_for_reused_instances_of_wasi_0_3() {
+    let bench = Bench::new();
+    let Some((spec, address)) = serving_p3(&bench, "1000").await else { return };
+    for (path, why) in
+        [("/trap", "unreachable"), ("/memory", "memory limit"), ("/futures", "table")]
+    {
+        assert_eq!(get(address, "/denied").await.0, "200", "{:?}", lines(&spec));
+        assert_eq!(get(address, path).await.0, "500", "{path}");
+        assert!(lines(&spec).pop().unwrap().contains(why), "{:?}", lines(&spec));
+    }
+    let before = bench.executor.usage(&spec.id).await.unwrap().cpu_us;
+    let client = request(address, "/spin");
+    bench.until_usage(&spec, |usage| usage.cpu_us > before + 50_000).await;
+    drop(client);
+    nobody_is_there(&bench, &spec).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_body_that_a_trap_cuts_short_does_not_look_complete() {
+    let bench = Bench::new();
+    let Some((_, address)) = serving_p3(&bench, "1").await else { return };
+    for _ in 0..20 {
+        let answer = std::io::read_to_string(request(address, "/cut")).unwrap_or_default();
+        assert!(!answer.ends_with("\r\n0\r\n\r\n"), "{answer}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_instance_answers_as_many_requests_as_its_task_asks_for_and_expires() {
+    let bench = Bench::new();
+    let Some((spec, address)) = serving_p3(&bench, "3").await else { return };
+    for wanted in ["request 3", "request 1", "request 3", "request 1"] {
+        until(async || {
+            let (_, body) = get(address, "/").await;
+            assert!(!body.contains("request 4"));
+            body.contains(wanted).then_some(())
+        })
+        .await;
+    }
+    nobody_is_there(&bench, &spec).await;
+    let mut spec = TaskSpec { serves: vec![free()], ..bench.task(&spec.image) };
+    reuse(&mut spec, "many");
+    bench.executor.create(&spec).await.unwrap();
+    let refused = bench.executor.start(&spec.id).await.unwrap_err();
+    assert!(refused.to_string().contains("must be a positive number"), "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reused_instances_end_with_their_task() {
+    let bench = Bench::with(|options| options.pool = 1);
+    let (spec, address) = serving(&bench, |spec| reuse(spec, "1000")).await;
+    assert_eq!(get(address, "/").await.0, "200");
+    bench.kill(&spec.id).await;
+    let image = bench.wat("ok.wasm", &start(""));
+    until(async || bench.run_out(&bench.task(&image)).await.succeeded().then_some(())).await;
 }

@@ -5,6 +5,7 @@
 mod cache;
 mod conformance;
 mod density;
+mod gc;
 mod hostile;
 mod http;
 mod limits;
@@ -14,4 +15,5 @@ mod recovery;
 mod rights;
 mod stopping;
 mod support;
+mod toolchains;
 mod workers;

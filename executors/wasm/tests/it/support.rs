@@ -8,6 +8,7 @@ use quorate_types::Uid;
 use quorate_wasm::{WasmExecutor, WasmOptions};
 use std::fs::File;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
@@ -47,6 +48,16 @@ impl Bench {
     /// The same for a module in text format.
     pub(crate) fn wat(&self, name: &str, text: &str) -> String {
         self.module(name, &wat::parse_str(text).unwrap())
+    }
+
+    /// Compiles a source of `tests/guests`, and returns its image reference.
+    pub(crate) fn guest(&self, source: &str) -> Option<String> {
+        let path = self.path("guest.wasm");
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/guests/build");
+        let output = Command::new(script).arg(source).arg(&path).output().unwrap();
+        let built = output.status.success().then(|| format!("file://{}", path.display()));
+        let built = built.ok_or_else(|| String::from_utf8_lossy(&output.stderr));
+        require(Need::Peer(&format!("a compiler for {source}")), built)
     }
 
     /// A task that runs this image.
