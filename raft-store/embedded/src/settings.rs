@@ -18,18 +18,36 @@ pub struct MemberSettings {
     pub(crate) limits: StoreLimits,
     pub(crate) seams: Seams,
     pub(crate) machines: Machines,
+    #[cfg(feature = "raft")]
+    pub(crate) platform: Option<std::sync::Arc<dyn quorate_member::Platform>>,
 }
 
 impl MemberSettings {
     /// Settings of the members in this data directory.
     pub fn new(layout: Layout, timing: MemberTiming, limits: StoreLimits, seams: Seams) -> Self {
-        Self { layout, timing, limits, seams, machines: Machines::default() }
+        Self {
+            layout,
+            timing,
+            limits,
+            seams,
+            machines: Machines::default(),
+            #[cfg(feature = "raft")]
+            platform: None,
+        }
     }
 
     /// Sets the state machines of the application.
     #[must_use]
     pub fn machines(self, machines: Machines) -> Self {
         Self { machines, ..self }
+    }
+
+    /// Runs a server in a simulation.
+    #[cfg(feature = "raft")]
+    #[doc(hidden)]
+    #[must_use]
+    pub fn platform(self, platform: std::sync::Arc<dyn quorate_member::Platform>) -> Self {
+        Self { platform: Some(platform), ..self }
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::data_dir::DataDir;
 use crate::error::Error;
 use crate::member::{Member, open_state};
+use crate::platform::Platform;
 use quorate_log::{Identity, RaftLog};
 use quorate_mvcc::{Loader, Mvcc};
 use quorate_raft::{ClusterMember, Restored};
@@ -10,7 +11,7 @@ use quorate_seams::{Seams, spawn_blocking};
 use quorate_types::{ClusterId, MemberId, Revision};
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 
 impl Member {
     /// Writes everything that this member has applied to a new file, with a checksum for each
@@ -118,12 +119,26 @@ pub async fn restore_at(
     as_member: Restore,
     seams: Seams,
 ) -> Result<Revision, Error> {
-    let (backup, data_dir) = (backup.into(), data_dir.into());
+    restore_on(None, (backup.into(), data_dir.into()), first, as_member, seams).await
+}
+
+/// As [`restore_at`], in a simulation if there is a platform.
+///
+/// # Errors
+/// As [`restore`].
+#[doc(hidden)]
+pub async fn restore_on(
+    platform: Option<Arc<dyn Platform>>,
+    (backup, data_dir): (PathBuf, PathBuf),
+    first: impl FnOnce(Revision) -> Revision + Send + 'static,
+    as_member: Restore,
+    seams: Seams,
+) -> Result<Revision, Error> {
     aside(move || {
         let failed = |source| Error::Backup { path: backup.clone(), source };
         // Opened before anything is created, so that a wrong file name leaves nothing behind.
         std::fs::File::open(&backup).map_err(failed)?;
-        fill(&data_dir, &as_member, &seams, |state, dir| {
+        fill(&data_dir, &as_member, &seams, platform.as_deref(), |state, dir| {
             let (cluster, members) = (as_member.cluster, &as_member.members);
             let restored = quorate_raft::restore(&backup, state, &dir.transfer(), cluster, members);
             let restored = restored.map_err(failed)?;
@@ -152,7 +167,7 @@ pub async fn restore_with<T: Send + 'static>(
 ) -> Result<T, Error> {
     let data_dir = data_dir.into();
     aside(move || {
-        fill(&data_dir, &as_member, &seams, |state, dir| {
+        fill(&data_dir, &as_member, &seams, None, |state, dir| {
             let failed = |source| Error::Load { path: data_dir.clone(), source };
             let empty = state.load().map_err(|error| failed(error.into()))?;
             let loaded = load(empty).map_err(failed)?;
@@ -179,6 +194,7 @@ fn fill<T>(
     data_dir: &Path,
     to: &Restore,
     seams: &Seams,
+    platform: Option<&dyn Platform>,
     fill: impl FnOnce(&Mvcc, &DataDir) -> Result<(T, Restored), Error>,
 ) -> Result<T, Error> {
     if !to.members.iter().any(|member| member.id == to.id) {
@@ -193,7 +209,7 @@ fn fill<T>(
         return Err(Error::Damaged { path: data_dir.to_owned(), reason: reason.to_owned() });
     }
     let mut dir = DataDir::open(&seams.disk, data_dir, to.cluster, to.id, false)?;
-    let state = open_state(&dir.state(), quorate_mvcc::Options::default())?;
+    let state = open_state(&dir.state(), quorate_mvcc::Options::default(), platform)?;
     let (filled, restored) = fill(&state, &dir)?;
     begin_log(&dir, to, &restored, seams)?;
     dir.record_log(&seams.disk)?;
@@ -213,9 +229,7 @@ fn begin_log(dir: &DataDir, to: &Restore, from: &Restored, seams: &Seams) -> Res
     log.save_vote(from.vote.clone(), Box::new(move |result| drop(told.send(result))))
         .and_then(|()| log.purge(from.last, Box::new(move |result| drop(done.send(result)))))
         .map_err(failed)?;
-    for result in durable {
-        result.map_err(failed)?;
-    }
+    // This waits for both writes, also in a simulation, which has no other thread.
     log.close();
-    Ok(())
+    durable.into_iter().try_for_each(|result| result.map_err(failed))
 }

@@ -44,9 +44,10 @@ fn force(options: &MemberOptions, addr: String, seams: &Seams) -> Result<(), Err
     // A send fails only after this function has returned with an error.
     let done = Box::new(move |result| drop(told.send(result)));
     let appended = quorate_raft::force_new_cluster(&log, &alone, done).map_err(Error::io(&path));
-    let durable = appended.map(|()| durable.into_iter().next());
+    // This waits for the write, also in a simulation, which has no other thread.
     log.close();
-    match durable? {
+    appended?;
+    match durable.into_iter().next() {
         Some(result) => result.map_err(failed),
         None => Err(Error::io(&path)(std::io::Error::other(
             "the log was closed before the write was durable",

@@ -56,6 +56,10 @@ mod membership;
 mod metrics;
 #[cfg(feature = "node")]
 mod options;
+#[cfg(feature = "node")]
+mod peer_network;
+#[cfg(feature = "node")]
+mod platform;
 mod quorum;
 mod read_txn;
 #[cfg(feature = "node")]
@@ -77,7 +81,8 @@ mod watching;
 pub use authorized::Authorized;
 #[cfg(feature = "node")]
 pub use backup::{
-    LoadFailure, REVISION_BUMP, Restore, restore, restore_above, restore_at, restore_with,
+    LoadFailure, REVISION_BUMP, Restore, restore, restore_above, restore_at, restore_on,
+    restore_with,
 };
 pub use custom::Executed;
 #[cfg(feature = "node")]
@@ -95,6 +100,8 @@ pub use member_store::MemberStore;
 pub use metrics::{Histogram, Metrics, Requests};
 #[cfg(feature = "node")]
 pub use options::{MemberOptions, PeerSockets};
+#[cfg(feature = "node")]
+pub use platform::Platform;
 pub use quorate_mvcc::{
     Alarm, AlarmKind, AuthTables, HashKv, History, LoadError, Loaded, Loader, Machine,
     MachineEffects, MachineError, MachineView, Operations, StoredLease,

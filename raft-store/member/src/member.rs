@@ -5,6 +5,8 @@ use crate::error::Error;
 use crate::measured::{Durations, MeasuredDisk, MeasuredState, MeasuredTransport, Stopwatches};
 use crate::member_store::MemberStore;
 use crate::options::MemberOptions;
+use crate::peer_network::{Bound, Serving};
+use crate::platform::Platform;
 use crate::rebuild::{self, Replacement};
 use crate::watchdog;
 use futures::future::BoxFuture;
@@ -14,7 +16,6 @@ use quorate_raft::Parts;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, SharedClock, Task, spawn, spawn_blocking};
 use quorate_store::{SharedStore, Status};
-use quorate_transport::{GrpcTransport, Identity, KeepAlive, Listener, Server, Sockets};
 use quorate_types::{ClusterId, LogIndex, MemberId, Revision};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -41,7 +42,6 @@ pub(crate) struct Inner {
     options: MemberOptions,
     addr: SocketAddr,
     state_dir: PathBuf,
-    transport: Arc<GrpcTransport>,
     times: Arc<Stopwatches>,
     running: Mutex<Option<Running>>,
 }
@@ -51,7 +51,7 @@ pub(crate) struct Inner {
 struct Running {
     watchdog: Task<()>,
     state: Arc<Mvcc>,
-    server: Server,
+    server: Serving,
     dir: DataDir,
 }
 
@@ -92,42 +92,28 @@ impl Member {
 
     async fn open(options: MemberOptions, seams: Seams) -> Result<Self, Error> {
         options.check()?;
-        let listener = match &options.sockets {
-            Some(sockets) => {
-                let tls = sockets.server_tls.clone();
-                Listener::from(Sockets::bind_with(&sockets.listen, tls, sockets.reuse_port).await?)
-            }
-            None => Listener::bind(options.listen)
-                .await
-                .map_err(|source| Error::Listen { addr: options.listen, source })?,
-        };
+        let network = Bound::bind(&options, Arc::clone(&seams.clock)).await?;
         let (opened, within) = (options.clone(), seams.clone());
         let (opened, found) = blocking(move || Opened::open(&opened, &within)).await?;
-        Self::assemble(options, seams, listener, opened, found).await
+        Self::assemble(options, seams, network, opened, found).await
     }
 
     async fn assemble(
         options: MemberOptions,
         seams: Seams,
-        listener: Listener,
+        network: Bound,
         opened: Opened,
-        found: Inspection,
+        found: Option<Inspection>,
     ) -> Result<Self, Error> {
-        let identity = Identity { cluster: options.cluster, member: options.id };
-        let keep_alive = KeepAlive {
-            interval: options.timing.election_min.max(Duration::from_millis(200)),
-            timeout: options.timing.election_max.max(Duration::from_millis(500)),
-        };
-        let client_tls = options.sockets.as_ref().and_then(|sockets| sockets.client_tls.clone());
-        let clock = Arc::clone(&seams.clock);
-        let transport = GrpcTransport::new(identity, Arc::clone(&clock), keep_alive);
-        let transport = transport.with_tls(client_tls).with_addresses(options.addresses.clone());
-        let transport = Arc::new(transport);
-        let (addr, state_dir) = (listener.local_addr(), opened.dir.state());
+        let (addr, transport) = network.ends(&options);
+        let (clock, state_dir) = (Arc::clone(&seams.clock), opened.dir.state());
         let raft = raft_options(&options, addr, &opened.dir);
-        let replacement =
-            rebuild::replacement(&state_dir, found, (&raft, &opened.log), &*transport, &*clock)
-                .await?;
+        let mut replacement = None;
+        if let Some(found) = found {
+            let own = (&raft, &opened.log);
+            replacement =
+                rebuild::replacement(&state_dir, found, own, &*transport, &*clock).await?;
+        }
         let (with, timed) = (options.clone(), Arc::clone(&clock));
         let open = move || Ok((opened.state(&with, timed, replacement)?, opened));
         // The directory is bound first, so that a start that fails unlocks it last.
@@ -135,16 +121,16 @@ impl Member {
         let Opened { dir, log, times } = ready.1;
         let state = ready.0;
         let measured = Arc::new(MeasuredTransport {
-            transport: Arc::clone(&transport) as _,
+            transport,
             clock: Arc::clone(&clock),
             times: Arc::clone(&times),
         });
         let parts = Parts { log, state: Arc::clone(&state), transport: measured, seams };
         let core = MemberStore::start_within(raft, parts, options.quota_or_default()).await?;
-        let server = listener.serve(identity, keep_alive, core.service(), clock);
+        let server = network.serve(&options, core.service(), clock);
         let watchdog = spawn(watchdog::run(core.clone()));
         let running = Mutex::new(Some(Running { watchdog, state, server, dir }));
-        let inner = Inner { core, options, addr, state_dir, transport, times, running };
+        let inner = Inner { core, options, addr, state_dir, times, running };
         Ok(Self { inner: Arc::new(inner) })
     }
 
@@ -320,7 +306,6 @@ impl Member {
     async fn stop(&self, running: Running) -> DataDir {
         let Running { watchdog, state, server, dir } = running;
         watchdog.stop().await;
-        self.inner.transport.disconnect();
         server.stop().await;
         self.inner.core.stop().await;
         drop(state);
@@ -365,8 +350,8 @@ struct Opened {
 }
 
 impl Opened {
-    /// Opens the directory and the log, and inspects the state.
-    fn open(options: &MemberOptions, seams: &Seams) -> Result<(Self, Inspection), Error> {
+    /// Opens the directory and the log, and inspects the state if it is RocksDB's.
+    fn open(options: &MemberOptions, seams: &Seams) -> Result<(Self, Option<Inspection>), Error> {
         let times = Arc::<Stopwatches>::default();
         let disk = Arc::clone(&seams.disk);
         let (cluster, member) = (options.cluster, options.id);
@@ -381,8 +366,8 @@ impl Opened {
             .map_err(|source| Error::Log { path, source })?;
         dir.record_log(&seams.disk)?;
         let path = dir.state();
-        let found = RocksDb::inspect(&path, VERIFIED_AT_START);
-        let found = found.map_err(|source| Error::State { path, source })?;
+        let found = options.platform.is_none().then(|| RocksDb::inspect(&path, VERIFIED_AT_START));
+        let found = found.transpose().map_err(|source| Error::State { path, source })?;
         Ok((Self { log, times, dir }, found))
     }
 
@@ -394,6 +379,9 @@ impl Opened {
         replacement: Option<Replacement>,
     ) -> Result<Arc<Mvcc>, Error> {
         let path = self.dir.state();
+        if let Some(platform) = &options.platform {
+            return open_state(&path, state_options(options), Some(&**platform));
+        }
         if let Some(replacement) = &replacement {
             replacement.clear(&path)?;
         }
@@ -427,8 +415,15 @@ fn rocks_options(options: &MemberOptions) -> RocksOptions {
 }
 
 /// Opens the state in a directory.
-pub(crate) fn open_state(path: &Path, options: quorate_mvcc::Options) -> Result<Arc<Mvcc>, Error> {
+pub(crate) fn open_state(
+    path: &Path,
+    options: quorate_mvcc::Options,
+    platform: Option<&dyn Platform>,
+) -> Result<Arc<Mvcc>, Error> {
     let failed = |source| Error::State { path: path.to_owned(), source };
-    let db = RocksDb::open(path, RocksOptions::default()).map_err(failed)?;
-    Mvcc::open(Arc::new(db), options).map_err(failed)
+    let db = match platform {
+        Some(platform) => platform.state(path),
+        None => RocksDb::open(path, RocksOptions::default()).map(|db| Arc::new(db) as _),
+    };
+    Mvcc::open(db.map_err(failed)?, options).map_err(failed)
 }

@@ -1,6 +1,7 @@
 //! Configuration of a member.
 
 use crate::error::Error;
+use crate::platform::Platform;
 use crate::space::{Quota, WhenFull};
 use quorate_mvcc::{Machine, Machines};
 use quorate_raft::{Retention, Timing};
@@ -99,6 +100,7 @@ pub struct MemberOptions {
     pub when_full: WhenFull,
     /// Commands defined by the application; they must be the same on every member of the cluster.
     pub machines: Machines,
+    pub(crate) platform: Option<Arc<dyn Platform>>,
 }
 
 impl MemberOptions {
@@ -128,6 +130,7 @@ impl MemberOptions {
             quota_bytes: 0,
             when_full: WhenFull::default(),
             machines: Machines::default(),
+            platform: None,
         }
     }
 
@@ -196,6 +199,13 @@ impl MemberOptions {
     pub fn machine(mut self, machine: Arc<dyn Machine>) -> Self {
         self.machines = self.machines.with(machine);
         self
+    }
+
+    /// Runs the member in a simulation.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn platform(self, platform: &Arc<dyn Platform>) -> Self {
+        platform.tune(Self { platform: Some(Arc::clone(platform)), ..self })
     }
 
     pub(crate) fn quota_or_default(&self) -> Quota {

@@ -10,6 +10,7 @@ use hyper::client::conn::http2;
 use hyper::upgrade::Upgraded;
 use hyper::{Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use quorate_resources::incarnation::Fence;
 use quorate_seams::{SharedClock, Task, timeout};
 use quorate_types::Revision;
 use rustls::ClientConfig;
@@ -17,7 +18,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 use thiserror::Error;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::Mutex;
 
 /// Most requests on one connection, watches included. Servers allow a little more than twice as many.
 const MAX_STREAMS: usize = 100;
@@ -55,7 +56,7 @@ struct Shared {
     tls: Option<Arc<ClientConfig>>,
     clock: SharedClock,
     state: Mutex<State>,
-    incarnation: watch::Sender<Revision>,
+    fence: Fence,
 }
 
 /// The current server, and the connections to it.
@@ -119,8 +120,8 @@ impl Channel {
         }
         let tls = tls.map(Arc::new);
         let state = Mutex::new(State { servers: options.servers.clone(), ..State::default() });
-        let incarnation = watch::Sender::new(Revision::NONE);
-        Ok(Self { shared: Arc::new(Shared { options, tls, clock, state, incarnation }) })
+        let fence = Fence::default();
+        Ok(Self { shared: Arc::new(Shared { options, tls, clock, state, fence }) })
     }
 
     /// Sets further servers of the same cluster, which are tried after the configured ones. They replace those of an
@@ -144,18 +145,11 @@ impl Channel {
         Ok(())
     }
 
-    /// The first revision of the latest incarnation of the cluster that has responded: each restore begins one. Servers
-    /// of earlier ones refuse the requests of this channel.
+    /// The latest incarnation of the cluster that has responded: each restore begins one. Servers of earlier ones refuse
+    /// the requests of this channel.
     #[must_use]
-    pub fn incarnation(&self) -> watch::Receiver<Revision> {
-        self.shared.incarnation.subscribe()
-    }
-
-    /// Sets [`Self::incarnation`], unless a later one is known.
-    pub fn raise_incarnation(&self, first: Revision) {
-        self.shared
-            .incarnation
-            .send_if_modified(|known| std::mem::replace(known, first.max(*known)) < first);
+    pub fn incarnation(&self) -> &Fence {
+        &self.shared.fence
     }
 
     pub(crate) fn clock(&self) -> &SharedClock {
@@ -239,17 +233,20 @@ impl Channel {
     async fn once(&self, call: &Call) -> Result<Answer, Unanswered> {
         let Slot { server, generation, mut sender, guard } = self.checkout().await?;
         let options = &self.shared.options;
-        let incarnation = *self.shared.incarnation.borrow();
+        let incarnation = self.shared.fence.latest();
         let sent = Sent { name: &options.name, token: options.token.as_ref(), incarnation };
         let asked = connection::send(&mut sender, &server, call, &sent);
         let lost = |reason: String, sent| Unanswered { server: server.to_string(), reason, sent };
         let outcome = match timeout(&*self.shared.clock, call.timeout, asked).await {
             Some(Ok(response)) => {
                 let named = response.headers().get(INCARNATION);
-                if let Some(first) = named.and_then(|it| it.to_str().ok()?.parse().ok()) {
-                    self.raise_incarnation(Revision(first));
+                let named = named.and_then(|it| it.to_str().ok()?.parse().ok()).map(Revision);
+                let is_current = named.is_none_or(|named| self.shared.fence.accept(named));
+                let answer = Answer { response, guard };
+                match is_current || is_unavailable(&answer) {
+                    true => Ok(answer),
+                    false => Err(lost("the cluster was restored meanwhile".to_owned(), true)),
                 }
-                Ok(Answer { response, guard })
             }
             // A canceled request was never sent.
             Some(Err(error)) => Err(lost(error.to_string(), !error.is_canceled())),

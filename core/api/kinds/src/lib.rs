@@ -32,11 +32,13 @@ mod equivalent;
 pub mod failover;
 pub mod gate;
 mod given;
+pub mod idling;
 mod image;
 mod info;
 mod json;
 mod merge;
 mod node_selector;
+pub mod restore;
 pub mod runtime_class;
 #[cfg(feature = "schemas")]
 mod schema;

@@ -50,6 +50,7 @@ pub mod expression;
 pub mod field;
 mod has_schema;
 mod hint;
+pub mod incarnation;
 mod kind;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;

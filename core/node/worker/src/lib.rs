@@ -15,7 +15,6 @@ mod duplicate;
 mod error;
 mod follow;
 mod identity;
-mod incarnation;
 mod join;
 mod joined;
 mod network;

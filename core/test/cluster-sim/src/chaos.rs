@@ -1,13 +1,14 @@
 //! The faults. Each lasts for a while and then ends by itself; several may overlap, but no process has two at once.
 
+use crate::client::request;
 use crate::cluster::Cluster;
 use crate::executor::Exit;
 use crate::plan::{CHAOS, Choices};
+use crate::server::SERVERS;
 use crate::user::User;
-use crate::{node, server};
+use crate::{disaster, node, server};
 use quorate_seams::sync::Mutex;
-use quorate_seams::{Crash, Host, spawn_detached};
-use quorate_sim::Members;
+use quorate_seams::{Crash, Host, spawn_detached, timeout};
 use std::collections::BTreeSet;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
@@ -19,6 +20,8 @@ pub(crate) enum Fault {
     /// All servers lose their power.
     KillServers,
     PauseServer,
+    /// The leader hands over while writes of its controllers are on their way.
+    Depose,
     KillAgent,
     PauseAgent,
     /// An agent is restarted while it reaches no server.
@@ -29,6 +32,8 @@ pub(crate) enum Fault {
     Retire,
     /// A server or node loses some or all of its links, in one direction or both.
     Partition,
+    /// A node is cut off for long. Then its requests work again before its watches do.
+    StallWatches,
     /// The wall clock of a server or node is wrong by up to two minutes.
     ClockStep,
     CrashContainer,
@@ -36,16 +41,18 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
-    pub(crate) const ALL: [Self; 12] = [
+    pub(crate) const ALL: [Self; 14] = [
         Self::KillServer,
         Self::KillServers,
         Self::PauseServer,
+        Self::Depose,
         Self::KillAgent,
         Self::PauseAgent,
         Self::RestartIsolated,
         Self::PowerOff,
         Self::Retire,
         Self::Partition,
+        Self::StallWatches,
         Self::ClockStep,
         Self::CrashContainer,
         Self::Compact,
@@ -70,7 +77,8 @@ impl Chaos {
         for host in self.hosts() {
             control.set_drift(host, random.pick(&[-500, 0, 0, 500]));
         }
-        let (end, mut faults) = (clock.now() + CHAOS, Vec::new());
+        let (end, mut faults) =
+            (clock.now() + CHAOS, vec![spawn_detached(Arc::clone(&self).disasters())]);
         while !plan.faults.is_empty() {
             clock.sleep_until(end.min(clock.now() + random.up_to(plan.fault_gap))).await;
             if clock.now() >= end {
@@ -84,8 +92,29 @@ impl Chaos {
         }
     }
 
+    async fn disasters(self: Arc<Self>) {
+        let Cluster { clock, random, plan, .. } = &*self.cluster;
+        for kind in &plan.disasters {
+            clock.sleep(random.up_to(CHAOS / 2)).await;
+            if let Err(error) = disaster::strike(&self.cluster, &self, *kind).await {
+                self.cluster.state().violation(&format!("{kind:?}: {error}"));
+            }
+        }
+    }
+
+    /// Waits until the faults of these processes have ended, and keeps others away.
+    pub(crate) async fn reserve(&self, hosts: &[Host]) {
+        for host in hosts {
+            self.cluster.wait_for(|_| self.busy().insert(*host)).await;
+        }
+    }
+
+    pub(crate) fn release(&self, hosts: &[Host]) {
+        self.busy().retain(|host| !hosts.contains(host));
+    }
+
     fn hosts(&self) -> Vec<Host> {
-        [&Members::HOSTS[..], &self.cluster.plan.nodes[..]].concat()
+        [&SERVERS[..], &self.cluster.plan.nodes[..]].concat()
     }
 
     fn busy(&self) -> MutexGuard<'_, BTreeSet<Host>> {
@@ -94,24 +123,32 @@ impl Chaos {
 
     /// A server; mostly the leader, because the controllers run there.
     fn server(&self) -> Host {
-        let Cluster { members, random, .. } = &*self.cluster;
-        let leads =
-            |host: &Host| members.store(*host).is_some_and(|it| it.status().leading().is_some());
-        let leader = Members::HOSTS.into_iter().find(leads).filter(|_| random.chance(60));
-        leader.unwrap_or_else(|| random.pick(&Members::HOSTS))
+        let random = &self.cluster.random;
+        let leads = |host: &Host| {
+            let api = self.cluster.state().server(*host).api();
+            api.is_some_and(|api| api.objects.store().status().leading().is_some())
+        };
+        let leader = SERVERS.into_iter().find(leads).filter(|_| random.chance(60));
+        leader.unwrap_or_else(|| random.pick(&SERVERS))
     }
 
     async fn inject(self: Arc<Self>, fault: Fault) {
         let Cluster { random, plan, .. } = &*self.cluster;
         let (server, node) = (self.server(), random.pick(&plan.nodes));
         let hosts = match fault {
-            Fault::KillServers => Members::HOSTS.to_vec(),
-            Fault::KillServer | Fault::PauseServer => vec![server],
+            Fault::KillServers => SERVERS.to_vec(),
+            Fault::KillServer | Fault::PauseServer | Fault::Depose => vec![server],
             Fault::Partition | Fault::ClockStep => vec![random.pick(&[server, node])],
             _ => vec![node],
         };
-        let is_shared = matches!(fault, Fault::Partition | Fault::ClockStep | Fault::Compact);
-        let duration = random.up_to(Duration::from_secs(random.pick(&[2, 15, 45, 45])));
+        // Clocks order incarnations, so the operator makes sure that they are right before a restore.
+        let is_shared = matches!(fault, Fault::Partition | Fault::Compact)
+            || fault == Fault::ClockStep && plan.disasters.is_empty();
+        let duration = match fault {
+            Fault::StallWatches => Duration::from_secs(55),
+            Fault::Depose => random.up_to(Duration::from_secs(3)),
+            _ => random.up_to(Duration::from_secs(random.pick(&[2, 15, 45, 45]))),
+        };
         // All at once, so that the servers fail together.
         let each = hosts.into_iter().filter(|host| is_shared || self.busy().insert(*host));
         let each: Vec<_> = each.map(|host| self.affect(fault, host, duration, is_shared)).collect();
@@ -120,7 +157,7 @@ impl Chaos {
 
     async fn affect(&self, fault: Fault, host: Host, duration: Duration, is_shared: bool) {
         let cluster = &self.cluster;
-        let Cluster { clock, control, random, members, .. } = &**cluster;
+        let Cluster { clock, control, random, .. } = &**cluster;
         cluster.state().counts.faults += 1;
         cluster.state().note(&format!("FAULT {fault:?} on {host:?} for {duration:?}"));
         let end = cluster.state().faults_end.max(Some(control.now() + duration));
@@ -128,10 +165,7 @@ impl Chaos {
         let lasts = clock.sleep(duration);
         match fault {
             Fault::KillServer | Fault::KillServers => {
-                members.crash(
-                    host,
-                    random.pick(&[Crash::KeepAll, Crash::LoseAll, Crash::Prefix, Crash::Tear]),
-                );
+                server::stop(cluster, host);
                 lasts.await;
                 server::start(cluster, host);
             }
@@ -146,12 +180,12 @@ impl Chaos {
                 node::start_agent(cluster, host);
             }
             Fault::RestartIsolated => {
-                let links = Members::HOSTS.map(|server| (host, server));
-                self.set_cut(&links, true);
+                let links = SERVERS.map(|server| (host, server));
+                cluster.set_cut(&links, true);
                 node::kill_agent(cluster, host, Crash::KeepAll);
                 node::start_agent(cluster, host);
                 lasts.await;
-                self.set_cut(&links, false);
+                cluster.set_cut(&links, false);
             }
             Fault::PowerOff | Fault::Retire => {
                 node::power_off(cluster, host);
@@ -163,9 +197,9 @@ impl Chaos {
             }
             Fault::Partition => {
                 let links = self.links(host);
-                self.set_cut(&links, true);
+                cluster.set_cut(&links, true);
                 lasts.await;
-                self.set_cut(&links, false);
+                cluster.set_cut(&links, false);
             }
             Fault::ClockStep => {
                 let seconds = random.pick(&[-120, -30, -3, 3, 30, 120]);
@@ -173,6 +207,8 @@ impl Chaos {
                 lasts.await;
                 control.jump_wall(host, -seconds);
             }
+            Fault::Depose => self.depose(host, duration).await,
+            Fault::StallWatches => self.stall_watches(host, duration).await,
             Fault::CrashContainer => self.crash_container(host),
             Fault::Compact => User::new(cluster).compact().await,
         }
@@ -194,10 +230,36 @@ impl Chaos {
         links.flatten().collect()
     }
 
-    fn set_cut(&self, links: &[(Host, Host)], cut: bool) {
-        for (from, to) in links {
-            self.cluster.members.set_cut(*from, *to, cut);
-        }
+    async fn depose(&self, host: Host, duration: Duration) {
+        let cluster = &self.cluster;
+        cluster.state().server(host).delays_writes = true;
+        let hand_over = async {
+            // That gives the controllers something to write.
+            for workload in &cluster.plan.workloads {
+                User::new(cluster).delete_pod(*workload).await;
+            }
+            cluster.clock.sleep(duration / 4).await;
+            let asked = request(cluster, (Host::HARNESS, host), |api| async move {
+                if let Some(member) = api.running.durable() {
+                    member.core().hand_over().await;
+                }
+            });
+            // The server may be down.
+            let _ = asked.await;
+            std::future::pending::<()>().await;
+        };
+        timeout(&*cluster.clock, duration, hand_over).await;
+        cluster.state().server(host).delays_writes = false;
+    }
+
+    async fn stall_watches(&self, host: Host, duration: Duration) {
+        let (cluster, links) = (&self.cluster, SERVERS.map(|server| (host, server)));
+        cluster.state().machine(host).has_stalled_watches = true;
+        cluster.set_cut(&links, true);
+        cluster.clock.sleep(duration * 3 / 4).await;
+        cluster.set_cut(&links, false);
+        cluster.clock.sleep(duration / 4).await;
+        cluster.state().machine(host).has_stalled_watches = false;
     }
 
     fn crash_container(&self, host: Host) {

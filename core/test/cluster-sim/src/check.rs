@@ -1,6 +1,7 @@
-//! The checks: of every start and stop of a container (`tasks`), of every revision of the store (`objects`), and of the
-//! states that the cluster has to reach once the faults have ended (`convergence`).
+//! The checks: of every start and stop of a container (`tasks`), of every revision of the store (`objects`), of every
+//! response (`incarnations`), and of the states that the cluster has to reach (`convergence`).
 
 mod convergence;
+mod incarnations;
 mod objects;
 mod tasks;

@@ -6,13 +6,12 @@
 use crate::cluster::Cluster;
 use crate::history::node_of;
 use crate::plan::Choices;
-use crate::server::Request;
+use crate::server::{Api, Request, SERVERS};
 use async_trait::async_trait;
-use futures::future::pending;
 use quorate_agent::ControlPlane;
+use quorate_resources::incarnation::{Fence, serves};
 use quorate_resources::{DeleteOptions, Error, Object, ObjectList, Objects};
 use quorate_seams::{Host, Seams, timeout};
-use quorate_sim::Members;
 use quorate_store::Error as StoreError;
 use quorate_types::{GroupKind, ObjectKey, Selector};
 use std::sync::Arc;
@@ -23,12 +22,43 @@ use tokio::sync::oneshot;
 /// The time limit of a request.
 const LIMIT: Duration = Duration::from_secs(5);
 
+/// Runs `serve` on a server, and returns its result.
+pub(crate) async fn request<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+    cluster: &Cluster,
+    (from, server): (Host, Host),
+    serve: impl FnOnce(Arc<Api>) -> F + Send + 'static,
+) -> Result<T, StoreError> {
+    let (sender, response) = oneshot::channel();
+    let request: Request = Box::new(move |api| {
+        Box::pin(async move {
+            // The client may have given up.
+            let _ = sender.send(serve(api).await);
+        })
+    });
+    let exchange = async {
+        cluster.deliver(from, server).await;
+        let serving = cluster.state().server(server).serving.clone();
+        if serving.is_none_or(|(_, requests)| requests.send(request).is_err()) {
+            return Err(StoreError::unavailable("connection refused"));
+        }
+        // If the server has crashed, the outcome is unknown.
+        let result = response.await.or(Err(StoreError::Timeout));
+        cluster.deliver(server, from).await;
+        result
+    };
+    timeout(&*cluster.control.clock(from), LIMIT, exchange)
+        .await
+        .unwrap_or(Err(StoreError::Timeout))
+}
+
 /// One connection of a host to the servers.
 #[derive(Debug)]
 pub(crate) struct Client {
     cluster: Arc<Cluster>,
     host: Host,
     seams: Seams,
+    /// Shared by all connections of a process.
+    fence: Arc<Fence>,
     /// The index of the current server.
     server: AtomicUsize,
 }
@@ -43,21 +73,21 @@ struct Attempt<'a> {
 impl Drop for Attempt<'_> {
     fn drop(&mut self) {
         if !self.is_answered && self.current.load(Ordering::Relaxed) == self.server {
-            self.current.store((self.server + 1) % Members::HOSTS.len(), Ordering::Relaxed);
+            self.current.store((self.server + 1) % SERVERS.len(), Ordering::Relaxed);
         }
     }
 }
 
 impl Client {
-    pub(crate) fn new(cluster: &Arc<Cluster>, host: Host, seams: Seams) -> Self {
+    pub(crate) fn new(cluster: &Arc<Cluster>, host: Host, seams: Seams, fence: Arc<Fence>) -> Self {
         let server = AtomicUsize::new(cluster.random.pick(&[0, 1, 2]));
-        Self { cluster: Arc::clone(cluster), host, seams, server }
+        Self { cluster: Arc::clone(cluster), host, seams, fence, server }
     }
 
     /// Runs a request on the current server.
     pub(crate) async fn call<T, F>(
         &self,
-        request: impl FnOnce(Objects) -> F + Send + 'static,
+        work: impl FnOnce(Objects) -> F + Send + 'static,
     ) -> Result<T, Error>
     where
         T: Send + 'static,
@@ -65,49 +95,34 @@ impl Client {
     {
         let server = self.server.load(Ordering::Relaxed);
         let mut attempt = Attempt { current: &self.server, server, is_answered: false };
-        let (sender, response) = oneshot::channel();
-        let mut observed = self.cluster.observed.subscribe();
-        let request: Request = Box::new(move |objects: Objects| {
-            Box::pin(async move {
-                let store = Arc::clone(objects.store());
-                let result = request(objects).await;
-                // No client learns of a change before the checks have.
-                let applied = store.status().revision;
-                if observed.wait_for(|revision| *revision >= applied).await.is_ok() {
-                    // The client may have given up.
-                    let _ = sender.send(result);
-                }
-            })
-        });
-        let exchange = self.exchange(Members::HOSTS[server], request, response);
-        let result = timeout(&*self.seams.clock, LIMIT, exchange).await;
-        let result = result.unwrap_or(Err(Error::Store(StoreError::Timeout)));
+        let (mut observed, seen) = (self.cluster.observed.subscribe(), self.fence.latest());
+        let outdated = || StoreError::unavailable("the server is outdated");
+        let serve = move |api: Arc<Api>| async move {
+            let own = api.server.restored_at().unwrap_or_default();
+            if !serves(own, seen) {
+                return Err(outdated());
+            }
+            let result = work(api.objects.clone()).await;
+            // No client learns of a change before the checks have. The sender lives as long as the run.
+            let applied = api.objects.store().status().revision;
+            let _ = observed.wait_for(|revision| *revision >= applied).await;
+            Ok((own, api.incarnation, result))
+        };
+        let (named, incarnation, result) =
+            request(&self.cluster, (self.host, SERVERS[server]), serve).await??;
+        if !self.fence.accept(named) {
+            return Err(outdated().into());
+        }
+        if result.is_ok() {
+            self.cluster.state().check_acknowledgement(self.host, incarnation);
+        }
         attempt.is_answered = !matches!(&result, Err(Error::Store(error)) if error.is_transient());
         result
     }
 
-    async fn exchange<T>(
-        &self,
-        server: Host,
-        request: Request,
-        response: oneshot::Receiver<Result<T, Error>>,
-    ) -> Result<T, Error> {
-        self.carry(self.host, server).await;
-        let sender = self.cluster.state().servers.get(&server).cloned();
-        if sender.is_none_or(|sender| sender.send(request).is_err()) {
-            return Err(StoreError::unavailable("connection refused").into());
-        }
-        // If the server has crashed, the outcome is unknown.
-        let result = response.await.unwrap_or(Err(Error::Store(StoreError::Timeout)));
-        self.carry(server, self.host).await;
-        result
-    }
-
-    /// Waits until a message has arrived; forever if it is lost.
-    async fn carry(&self, from: Host, to: Host) {
-        if !self.cluster.members.carry(from, to).await {
-            pending::<()>().await;
-        }
+    /// Waits for as long as the watches of this host get no data.
+    pub(crate) async fn wait_while_stalled(&self) {
+        self.cluster.wait_for(|state| !state.machines[&self.host].has_stalled_watches).await;
     }
 
     pub(crate) async fn list(&self, kind: &GroupKind) -> Result<ObjectList, Error> {

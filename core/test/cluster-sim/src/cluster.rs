@@ -1,20 +1,27 @@
 //! What all parts of a run share.
 
 use crate::history::History;
+use crate::network::Links;
 use crate::node::Machine;
 use crate::plan::Plan;
 use crate::report::Counts;
-use crate::server::Request;
+use crate::server;
 use quorate_resources::Registry;
+use quorate_resources::incarnation::Fence;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Control, Host, Seams, SharedClock, SharedDisk, SharedRandom, World};
-use quorate_sim::Members;
-use quorate_types::Revision;
+use quorate_types::{ClusterId, Revision};
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
+
+/// How often the state is looked at.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+pub(crate) type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The servers and nodes of a run.
 pub(crate) struct Cluster {
@@ -23,7 +30,9 @@ pub(crate) struct Cluster {
     /// The true time, which no fault changes.
     pub(crate) clock: SharedClock,
     pub(crate) random: SharedRandom,
-    pub(crate) members: Members,
+    /// A real directory for all machines.
+    pub(crate) scratch: PathBuf,
+    pub(crate) user_fence: Arc<Fence>,
     pub(crate) registry: Arc<Registry>,
     /// The revision that the history has reached.
     pub(crate) observed: watch::Sender<Revision>,
@@ -36,8 +45,14 @@ pub(crate) struct State {
     pub(crate) control: Control,
     pub(crate) history: History,
     pub(crate) machines: BTreeMap<Host, Machine>,
-    /// Closed for servers that are down.
-    pub(crate) servers: BTreeMap<Host, mpsc::UnboundedSender<Request>>,
+    pub(crate) servers: BTreeMap<Host, server::Machine>,
+    pub(crate) links: Links,
+    /// The token with which servers join.
+    pub(crate) token: String,
+    /// Those that the operator has begun, in their order.
+    pub(crate) incarnations: Vec<ClusterId>,
+    /// The server that is about to begin the next one.
+    pub(crate) founder: Option<Host>,
     /// When the faults that were injected so far end.
     pub(crate) faults_end: Option<Duration>,
     pub(crate) counts: Counts,
@@ -45,15 +60,19 @@ pub(crate) struct State {
 }
 
 impl Cluster {
-    pub(crate) fn new(world: &World, members: Members) -> Arc<Self> {
+    pub(crate) fn new(world: &World, scratch: &Path) -> Arc<Self> {
         let plan = Plan::draw(&*world.random("plan"));
-        let machine = |host: &Host| (*host, Machine::new(*host, members.scratch()));
+        let machine = |host: &Host| (*host, Machine::new(*host, scratch));
         let state = State {
             plan: plan.clone(),
             control: world.control(),
             history: History::default(),
             machines: plan.nodes.iter().map(machine).collect(),
             servers: BTreeMap::new(),
+            links: Links::default(),
+            token: String::new(),
+            incarnations: Vec::new(),
+            founder: None,
             faults_end: None,
             counts: Counts::default(),
             violations: Vec::new(),
@@ -63,7 +82,8 @@ impl Cluster {
             control: world.control(),
             clock: world.clock(Host::HARNESS),
             random: world.random("cluster"),
-            members,
+            scratch: scratch.to_owned(),
+            user_fence: Arc::default(),
             registry: Arc::new(quorate_kinds::registry()),
             observed: watch::Sender::new(Revision::NONE),
             state: Mutex::new(state),
@@ -72,6 +92,12 @@ impl Cluster {
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock()
+    }
+
+    pub(crate) async fn wait_for(&self, is_reached: impl Fn(&State) -> bool) {
+        while !is_reached(&self.state()) {
+            self.clock.sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// The seams of a process on this host.
@@ -89,6 +115,10 @@ impl fmt::Debug for Cluster {
 impl State {
     pub(crate) fn machine(&mut self, host: Host) -> &mut Machine {
         self.machines.get_mut(&host).expect("every node of the plan has a machine")
+    }
+
+    pub(crate) fn server(&mut self, host: Host) -> &mut server::Machine {
+        self.servers.entry(host).or_default()
     }
 
     /// Logs what has happened, and makes it part of the run's hash.

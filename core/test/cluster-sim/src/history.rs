@@ -1,7 +1,10 @@
 //! What the store has committed, revision by revision, and what the checks have to remember of it.
 
+mod restore;
+
 use crate::cluster::State;
 use quorate_resources::{Object, Registry, decode_stored};
+use quorate_seams::Host;
 use quorate_store::{Event, EventKind};
 use quorate_types::Uid;
 use serde_json::Value;
@@ -32,6 +35,13 @@ pub(crate) struct History {
     pub(crate) retiring: BTreeSet<String>,
     /// Whether the user has begun to delete everything.
     pub(crate) is_ending: bool,
+    pub(crate) is_in_disaster: bool,
+    /// Whether old servers may have gone on after a restore. The history does not have what they commit.
+    pub(crate) has_old_majority: bool,
+    /// Restored pods that an earlier incarnation may have bound or deleted. Their nodes may still act on that.
+    pub(crate) rolled_back: BTreeSet<Uid>,
+    /// Nodes for which a restored cluster cannot wait.
+    pub(crate) unknown: BTreeSet<Host>,
 }
 
 impl History {
@@ -64,7 +74,9 @@ impl State {
         for event in events {
             let Some((kind, key)) = registry.parse_storage_key(&event.kv.key) else { continue };
             let (kind, name) = (kind.kind, key.name);
-            if kind == "Lease" || (kind == "Node" && event.kv.version == 1) {
+            if (kind == "Lease" && event.kind == EventKind::Put)
+                || (kind == "Node" && event.kv.version == 1)
+            {
                 self.history.renewals.entry(name.clone()).or_default().push(now);
             }
             if kind != "Node" && !WORKLOAD_KINDS.contains(&kind.as_str()) {

@@ -26,4 +26,13 @@ pub(crate) const CATALOGUE: &[Mutant] = &[
     mutant("job-forgets-deleted-pods", "a deleted pod does not count as failed"),
     mutant("job-starts-more-than-remain", "a Job runs more pods than still have to succeed"),
     mutant("garbage-collector-keeps-dependents", "objects outlive their owners"),
+    mutant("old-servers-are-not-fenced", "a node uses two incarnations in turn"),
+    mutant("node-forgets-its-incarnation", "a restarted node returns to the old servers"),
+    mutant("old-servers-do-not-step-aside", "two incarnations serve for good"),
+    mutant("restore-ignores-a-working-cluster", "a mistaken restore makes a second cluster"),
+    mutant("wiped-server-founds-a-cluster", "an empty disk makes a second cluster"),
+    mutant("copy-of-a-server-starts", "a member runs twice"),
+    mutant("restored-pods-start-at-once", "a pod that has moved since the backup runs twice"),
+    mutant("agent-confirms-a-restore-at-once", "a pod starts while its other copy is ending"),
+    mutant("agent-ignores-a-restored-pod", "a pod whose deletion was undone never runs"),
 ];

@@ -3,7 +3,7 @@
 //! The agent's journal is on a simulated disk. The directories of pods are real ones, which lose nothing.
 
 use crate::client::Client;
-use crate::cluster::Cluster;
+use crate::cluster::{BoxError, Cluster};
 use crate::executor::{FakeExecutor, Task};
 use crate::history::node_of;
 use crate::plan::{CPUS, Choices, HEARTBEAT, LEASE};
@@ -13,6 +13,7 @@ use quorate_agent::{Agent, AgentOptions, Capacity, MemoryPressure, NodeResources
 use quorate_executor::{ExitCause, ExitRecord, Hints, Observed, TaskId};
 use quorate_reconcile::Cache;
 use quorate_resources::Object;
+use quorate_resources::incarnation::Fence;
 use quorate_seams::{Crash, Host, SimDisk, TaskSet};
 use quorate_types::{GroupKind, Quantity, Uid};
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +35,9 @@ pub(crate) struct Machine {
     pub(crate) hints: Hints,
     /// The pods that have run since the machine was switched on.
     pub(crate) ran: BTreeSet<Uid>,
+    /// The latest incarnation that has acknowledged a request of its agents.
+    pub(crate) incarnation: usize,
+    pub(crate) has_stalled_watches: bool,
     boots: u64,
 }
 
@@ -47,6 +51,8 @@ impl Machine {
             tasks: BTreeMap::new(),
             hints: Hints::default(),
             ran: BTreeSet::new(),
+            incarnation: 0,
+            has_stalled_watches: false,
             boots: 0,
         }
     }
@@ -76,13 +82,14 @@ pub(crate) fn start_agent(cluster: &Arc<Cluster>, host: Host) {
     }));
 }
 
-async fn run_agent(
-    cluster: &Arc<Cluster>,
-    host: Host,
-) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+async fn run_agent(cluster: &Arc<Cluster>, host: Host) -> Result<(), BoxError> {
     let options = cluster.state().machine(host).options(host)?;
     let disk = cluster.state().machine(host).disk.shared();
-    let client = || Client::new(cluster, host, cluster.seams(host, Arc::clone(&disk)));
+    let fence = Arc::new(Fence::default());
+    disk.create_dir_all(&options.dir)?;
+    fence.persist(disk.clone(), &options.dir, "authority");
+    let client =
+        || Client::new(cluster, host, cluster.seams(host, Arc::clone(&disk)), fence.clone());
     let kinds = KINDS.map(|(group, kind)| GroupKind::new(group, kind));
     let (cache, feeder) = Cache::builder().syncing(Arc::clone(&cluster.registry), kinds);
     let (feeder, reflectors) = (Arc::new(feeder), TaskSet::new());

@@ -1,6 +1,7 @@
 //! The plan of a run: nodes, workloads and kinds of faults, all determined by the seed.
 
 use crate::chaos::Fault;
+use crate::disaster::Disaster;
 use crate::workload::Workload;
 use quorate_seams::{Host, Random};
 use std::time::Duration;
@@ -26,6 +27,12 @@ pub(crate) struct Plan {
     pub(crate) fault_gap: Duration,
     /// Whether a machine fails for good when the other faults end.
     pub(crate) loses_machine: bool,
+    /// They happen one after another, among the other faults.
+    pub(crate) disasters: Vec<Disaster>,
+    /// Whether the caches of controllers lag behind the store.
+    pub(crate) has_slow_caches: bool,
+    /// How far a member may lag before it needs a snapshot.
+    pub(crate) keep_entries: u64,
 }
 
 impl Plan {
@@ -37,6 +44,11 @@ impl Plan {
             faults: Fault::ALL.into_iter().filter(|_| random.chance(percent)).collect(),
             fault_gap: Duration::from_secs(random.pick(&[5, 12, 25])),
             loses_machine: random.chance(30),
+            disasters: (0..random.pick(&[0, 0, 0, 1, 1, 2]))
+                .map(|_| random.pick(&Disaster::ALL))
+                .collect(),
+            has_slow_caches: random.chance(30),
+            keep_entries: random.pick(&[20, 1000]),
         }
     }
 

@@ -29,6 +29,7 @@ impl Reflector {
     pub(crate) async fn run(self) {
         let mut seen = None;
         loop {
+            self.client.wait_while_stalled().await;
             let step = match seen {
                 None => self.list().await,
                 Some(revision) => self.watch(revision).await,

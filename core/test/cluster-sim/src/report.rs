@@ -6,6 +6,10 @@
 pub struct Counts {
     /// Faults injected.
     pub faults: u64,
+    /// Restores and forced clusters.
+    pub restores: u64,
+    /// Servers and commands that were refused, because they would have made a second cluster or member.
+    pub refusals: u64,
     /// Containers started.
     pub starts: u64,
     /// Containers that agents have stopped.
@@ -26,6 +30,8 @@ impl Counts {
     pub(crate) fn plus(self, other: Self) -> Self {
         Self {
             faults: self.faults + other.faults,
+            restores: self.restores + other.restores,
+            refusals: self.refusals + other.refusals,
             starts: self.starts + other.starts,
             stops: self.stops + other.stops,
             evictions: self.evictions + other.evictions,

@@ -29,7 +29,10 @@ pub(crate) struct User {
 impl User {
     pub(crate) fn new(cluster: &Arc<Cluster>) -> Self {
         let seams = cluster.seams(Host::HARNESS, SimDisk::new().shared());
-        Self { cluster: Arc::clone(cluster), client: Client::new(cluster, Host::HARNESS, seams) }
+        Self {
+            cluster: Arc::clone(cluster),
+            client: Client::new(cluster, Host::HARNESS, seams, cluster.user_fence.clone()),
+        }
     }
 
     pub(crate) async fn create_namespace(&self) {
@@ -81,7 +84,7 @@ impl User {
     }
 
     /// Deletes a pod, sometimes by force if neither its identity nor its CPU matters.
-    async fn delete_pod(&self, workload: Workload) {
+    pub(crate) async fn delete_pod(&self, workload: Workload) {
         let mut pods: Vec<_> = self.cluster.state().history.all("Pod").cloned().collect();
         pods.retain(|pod| workload.owns(&pod.metadata.name));
         if pods.is_empty() {
@@ -111,6 +114,7 @@ impl User {
         loop {
             // Repeated, because a request of the dead agent may still arrive and register the node again.
             let node = self.cluster.state().history.get("Node", &name).cloned();
+            self.cluster.state().note_retirement(host);
             match node {
                 Some(node) if deletes => {
                     let options = DeleteOptions {
@@ -129,6 +133,28 @@ impl User {
         }
         self.edit(&kind, &key, |node| set_out_of_service(node, false)).await;
         self.cluster.state().history.retiring.remove(&name);
+    }
+
+    /// Cordons all nodes but one, and deletes a pod of each StatefulSet, so that it moves there.
+    pub(crate) async fn move_pods(&self) {
+        let Cluster { plan, random, .. } = &*self.cluster;
+        let target = random.pick(&plan.nodes);
+        self.cordon(|host| host != target).await;
+        for workload in plan.workloads.iter().filter(|it| it.kind == Kind::StatefulSet) {
+            self.delete_pod(*workload).await;
+        }
+    }
+
+    /// Sets for each node whether it is cordoned.
+    pub(crate) async fn cordon(&self, is_set: impl Fn(Host) -> bool + Send + Sync) {
+        for host in &self.cluster.plan.nodes {
+            let key = ObjectKey::cluster(&self.cluster.state().machine(*host).name);
+            let change = |node: &mut Object| {
+                node.body.entry("spec").or_insert(Value::Null)["unschedulable"] =
+                    json!(is_set(*host));
+            };
+            self.edit(&GroupKind::new("", "Node"), &key, change).await;
+        }
     }
 
     /// Compacts the store's history, so that caches that lag have to list again.

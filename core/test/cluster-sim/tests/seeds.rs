@@ -18,23 +18,31 @@ fn the_first_seeds_are_clean() {
     assert!(faults > 10 && starts > 30, "the runs did something: {faults} faults, {starts} starts");
 }
 
-/// After a power failure had set the journal back, these seeds made pods that had ended run again.
+/// A rollback, a forced cluster and a restore; a cloned disk, a wiped one and a mistaken restore.
 #[test]
-fn seeds_that_found_something_are_clean() {
-    for seed in [22, 41] {
-        let violations = CLUSTER.run(seed).violations;
-        assert_eq!(violations, Vec::<String>::new(), "replay with SEED={seed} make sim-cluster");
+fn seeds_with_disasters_are_clean() {
+    let (mut restores, mut refusals) = (0, 0);
+    for seed in [8, 10, 35, 44] {
+        let report = CLUSTER.run(seed);
+        assert_eq!(
+            report.violations,
+            Vec::<String>::new(),
+            "replay with SEED={seed} make sim-cluster"
+        );
+        restores += report.counts.restores;
+        refusals += report.counts.refusals;
     }
+    assert_eq!((restores, refusals), (3, 3), "the plans of these seeds have changed");
 }
 
 #[test]
 fn a_seed_does_the_same_in_another_process_and_after_another_seed() {
     let mut program = Command::new(env!("CARGO_BIN_EXE_quorate-cluster-sim"));
-    program.args(["--seeds", "2", "--from", "5", "--jobs", "1", "--hashes", "1"]);
+    program.args(["--seeds", "2", "--from", "7", "--jobs", "1", "--hashes", "1"]);
     let output = program.env_remove("RUST_LOG").output().unwrap();
     assert!(output.status.success(), "{output:?}");
     let text = String::from_utf8(output.stdout).unwrap();
     let there: Vec<&str> = text.lines().take(2).collect();
-    let [six, five] = [6, 5].map(|seed| format!("{seed} {:016x}", CLUSTER.run(seed).hash));
-    assert_eq!(there, [five, six]);
+    let [eight, seven] = [8, 7].map(|seed| format!("{seed} {:016x}", CLUSTER.run(seed).hash));
+    assert_eq!(there, [seven, eight]);
 }

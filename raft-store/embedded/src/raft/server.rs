@@ -103,6 +103,7 @@ impl Server {
     /// Waits until the member is a voter. This is the last step of a start.
     pub async fn vote(&self, running: &Arc<dyn RunningMember>) -> Result<(), Error> {
         tokio::select! {
+            biased;
             () = raft_member(running, "joined")?.core().ask_for_vote() => Ok(()),
             failure = running.failed() => Err(failure),
         }

@@ -7,6 +7,7 @@ use super::{Api, Providers};
 use crate::response::Failure;
 use hyper::HeaderMap;
 use hyper::header::HeaderName;
+use quorate_resources::incarnation::serves;
 use quorate_types::Revision;
 
 const INCARNATION: HeaderName = HeaderName::from_static("quorate-incarnation");
@@ -22,7 +23,8 @@ impl Api {
 
     pub(super) fn check_incarnation(&self, request: &HeaderMap) -> Result<(), Failure> {
         let seen = request.get(INCARNATION).and_then(|it| it.to_str().ok()?.parse::<i64>().ok());
-        if self.inner.providers.incarnation.zip(seen).is_none_or(|(own, seen)| seen <= own.0) {
+        let own = self.inner.providers.incarnation;
+        if own.zip(seen).is_none_or(|(own, seen)| serves(own, Revision(seen))) {
             return Ok(());
         }
         let outdated = quorate_store::Error::unavailable(

@@ -11,7 +11,7 @@ use std::time::Duration;
 /// The taint of a lost node.
 pub(super) const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 /// The taint by which an administrator declares that a node's machine is off.
-pub(super) const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
+pub(crate) const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 /// The taint of a node whose agent reports that it is not ready.
 pub(super) const NOT_READY: &str = "node.kubernetes.io/not-ready";
 /// The taint of a cordoned node.
@@ -100,7 +100,7 @@ pub(super) fn is_unreachable(node: &Object) -> bool {
 }
 
 /// Whether the node is declared out of service. As in Kubernetes, that counts only while it is not ready.
-pub(super) fn is_out_of_service(node: &Object) -> bool {
+pub(crate) fn is_out_of_service(node: &Object) -> bool {
     taints(node).any(|taint| mark(taint).0 == OUT_OF_SERVICE)
         && nodes::ready(node) != Some("True")
         && !bug("out-of-service-is-ignored")

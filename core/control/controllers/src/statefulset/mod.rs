@@ -16,6 +16,7 @@ mod status;
 
 use crate::objects::separate_commits::commit_separately;
 use crate::objects::{edit, namespaces, pods, select};
+use crate::restore;
 use crate::workload::batch;
 use crate::workload::cache::WorkloadCache;
 use crate::workload::indexes::Indexes;
@@ -172,9 +173,14 @@ async fn execute(
 /// everything else.
 fn groups(seen: &ObservedSet<'_>, pods: &OwnedPods, plan: &mut Plan) -> Vec<Vec<Change>> {
     let view = seen.view;
+    let holds = !plan.create.is_empty() && restore::awaits_nodes(view.snapshot);
     let new = plan.create.iter().map(|ordinal| {
         let mut group = claims::missing(view.snapshot, view.set, *ordinal);
-        group.push(Change::Create(new_pod(seen, *ordinal)));
+        let mut pod = new_pod(seen, *ordinal);
+        if holds {
+            restore::hold(&mut pod);
+        }
+        group.push(Change::Create(pod));
         group
     });
     let new = batch::first(new);

@@ -15,7 +15,7 @@ use quorate_kinds::failover;
 use quorate_kinds::k8s_openapi::api::coordination::v1::LeaseSpec;
 use quorate_resources::{Error, Metadata, Object};
 use quorate_seams::{Monotonic, bug, timeout};
-use quorate_types::{GroupKind, ObjectKey};
+use quorate_types::{GroupKind, ObjectKey, Uid};
 use serde_json::Map;
 use std::sync::Arc;
 
@@ -30,6 +30,9 @@ pub(crate) struct Heartbeat {
     status: Arc<NodeStatusManager>,
     renewals: Arc<NodeLease>,
     lease: Option<Object>,
+    /// The Lease that was renewed last, and how many there have been.
+    uid: Option<Uid>,
+    generation: u64,
     warning: LogThrottle,
     /// Whether the last log message was about a failure.
     has_warned: bool,
@@ -43,7 +46,17 @@ impl Heartbeat {
         renewals: Arc<NodeLease>,
     ) -> Self {
         let warning = LogThrottle::default();
-        Self { node, pods, status, renewals, lease: None, warning, has_warned: false }
+        Self {
+            node,
+            pods,
+            status,
+            renewals,
+            lease: None,
+            uid: None,
+            generation: 0,
+            warning,
+            has_warned: false,
+        }
     }
 
     /// Sends heartbeats until the future is dropped.
@@ -112,9 +125,12 @@ impl Heartbeat {
         Ok(())
     }
 
-    fn renewed(&self, sent: Monotonic) {
+    fn renewed(&mut self, sent: Monotonic) {
         let confirmed = self.node.seams.clock.boot_time();
-        self.renewals.renewed(Renewal { sent, confirmed });
+        let uid = self.lease.as_ref().and_then(|lease| lease.metadata.uid.clone());
+        self.generation += u64::from(uid != self.uid);
+        self.uid = uid;
+        self.renewals.renewed(Renewal { sent, confirmed, generation: self.generation });
     }
 
     async fn renew(&mut self) -> Result<(), Error> {

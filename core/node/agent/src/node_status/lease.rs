@@ -13,6 +13,8 @@ use tokio::sync::watch;
 pub(crate) struct Renewal {
     pub(crate) sent: Monotonic,
     pub(crate) confirmed: Monotonic,
+    /// Increases when the Lease is another object than before, as after a restore.
+    pub(crate) generation: u64,
 }
 
 /// The node's lease.

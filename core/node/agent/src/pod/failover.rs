@@ -6,7 +6,8 @@
 //! Invariant: the node controller cannot have removed a pod before its deadline. The controller first
 //! marks the pod as deleted, then reads the lease, and removes the pod only if that renewal is older
 //! than the pod's time. So a renewal counts if it was confirmed before the previous deadline, or if
-//! the pod, read after it, is not marked.
+//! the pod, read after it, is not marked. The first renewal of another Lease always needs that read:
+//! servers from before a restore do not see it.
 
 use super::Managers;
 use super::start::cancelled;
@@ -17,6 +18,7 @@ use crate::time::time;
 use quorate_executor::{Error, SharedExecutor, Started, TaskId};
 use quorate_kinds::failover::CONDITION;
 use quorate_kinds::k8s_openapi::api::core::v1::{Pod, PodCondition, PodStatus};
+use quorate_kinds::restore::HELD;
 use quorate_seams::{Clock, Monotonic, Task, bug, spawn, timeout};
 use quorate_types::{GroupKind, ObjectKey, Uid};
 use std::sync::Arc;
@@ -180,10 +182,13 @@ impl Extender {
         let mut renewals = self.managers.lease.renewals();
         renewals.mark_changed();
         let mut previous: Option<Monotonic> = None;
+        let mut generation = 0;
         while renewals.changed().await.is_ok() {
             let Some(renewal) = *renewals.borrow_and_update() else { continue };
-            if previous.is_none_or(|deadline| deadline <= renewal.confirmed) {
-                if previous.take().is_some() {
+            let is_new = std::mem::replace(&mut generation, renewal.generation) != generation;
+            let has_passed = |deadline: Monotonic| deadline <= renewal.confirmed;
+            if is_new || previous.is_none_or(has_passed) {
+                if previous.take().is_some_and(has_passed) {
                     self.report_expiry();
                 }
                 if !bug("agent-extends-the-deadline-of-a-removed-pod") && !self.is_wanted().await {
@@ -220,14 +225,16 @@ impl Extender {
         }
     }
 
-    /// Whether the store has this pod, and has not marked it as deleted.
+    /// Whether the store has this pod, and has marked it neither as deleted nor as held.
     async fn is_wanted(&self) -> bool {
         let PodRecord { namespace, name, uid, .. } = &self.record;
         let (kind, key) = (GroupKind::new("", "Pod"), ObjectKey::namespaced(namespace, name));
         let read = self.node.objects.get(&kind, &key);
         let pod = timeout(&*self.node.seams.clock, self.after / RENEWALS, read).await;
         pod.and_then(Result::ok).is_some_and(|pod| {
-            pod.metadata.uid.as_ref() == Some(uid) && !pod.metadata.is_deleting()
+            pod.metadata.uid.as_ref() == Some(uid)
+                && !pod.metadata.is_deleting()
+                && !pod.metadata.annotations.contains_key(HELD)
         })
     }
 

@@ -8,6 +8,7 @@
 //! stale cache never ends a running pod.
 
 mod adopt;
+mod restore;
 mod static_pods;
 mod supervisor;
 

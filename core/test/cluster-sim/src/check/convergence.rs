@@ -52,6 +52,7 @@ impl State {
 
     /// All nodes are ready, exactly the pods of the API run, and all workloads have what they ask for.
     pub(crate) fn has_converged(&self) -> Result<(), String> {
+        self.has_recovered()?;
         for name in self.machines.values().map(|machine| &machine.name) {
             let node = self.history.get("Node", name);
             let is_ready = node.is_some_and(|node| holds(node, "Ready") && taints(node).is_empty());

@@ -22,8 +22,10 @@ impl State {
         let is_lost = |node: &Object| taints(node).contains(&UNREACHABLE);
         match (old.kind.as_str(), self.plan.workload_of(name), &old.metadata.uid) {
             ("Pod", Some(workload), Some(uid)) => {
-                self.check_pod(uid, old, new);
-                self.check_deletion(workload, uid, old, new);
+                if !self.history.rolled_back.contains(uid) {
+                    self.check_pod(uid, old, new);
+                    self.check_deletion(workload, uid, old, new);
+                }
                 self.count(workload, old, new);
             }
             ("Node", ..)

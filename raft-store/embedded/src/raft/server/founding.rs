@@ -9,7 +9,7 @@ use crate::{Error, MemberSettings};
 use futures::StreamExt;
 use futures::stream::unfold;
 use quorate_member::net::PeerAuthority;
-use quorate_seams::{disk, timeout};
+use quorate_seams::{bug, disk, timeout};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::pin::pin;
@@ -38,8 +38,15 @@ pub(super) async fn check(
     if let Some(path) = remains(settings) {
         return refuse(format!("{} shows that it had one", path.display()));
     }
+    let call = async {
+        match &settings.platform {
+            Some(platform) => Some(platform.caller().await),
+            None => caller(address.peer_socket()).await,
+        }
+    };
     // Every member calls every other one within an election timeout.
-    let called = timeout(&*seams.clock, 2 * timing.election, caller(address.peer_socket())).await;
+    let called = timeout(&*seams.clock, 2 * timing.election, call).await;
+    let called = called.filter(|_| !bug("wiped-server-founds-a-cluster"));
     let Some(member) = called.flatten() else { return Ok(()) };
     let path = layout.root().join(CALLED_BY);
     disk::replace(&*seams.disk, &path, format!("{member}\n").as_bytes())

@@ -3,8 +3,8 @@
 use super::incarnation::Incarnation;
 use crate::layout::{FORMAT, read_json, write_json};
 use crate::{Error, MemberSettings};
-use quorate_member::PeerSockets;
 use quorate_member::net::{ClientTls, PeerAuthority, PlaintextFallback, ServerTls, TlsError, Url};
+use quorate_member::{PeerSockets, Platform};
 use quorate_seams::WallTime;
 use quorate_types::{ClusterId, MemberId};
 use serde::{Deserialize, Serialize};
@@ -91,7 +91,17 @@ impl fmt::Debug for Authority {
 impl Authorities {
     /// Adds a generation. The first one signs at once.
     pub(super) fn add(&mut self, now: WallTime) -> Result<(), Error> {
-        let PeerAuthority { certificate, key, .. } = PeerAuthority::generate().map_err(unusable)?;
+        self.add_on(None, now)
+    }
+
+    /// The same, in a simulation if there is a platform.
+    pub(super) fn add_on(
+        &mut self,
+        platform: Option<&dyn Platform>,
+        now: WallTime,
+    ) -> Result<(), Error> {
+        let generated = platform.map_or_else(PeerAuthority::generate, Platform::authority);
+        let PeerAuthority { certificate, key, .. } = generated.map_err(unusable)?;
         let (generation, created) = (self.newest() + 1, now.0.max(EARLIEST).as_secs());
         self.trusted.push(Authority { generation, created, certificate, key });
         self.signing = self.signing.max(1);

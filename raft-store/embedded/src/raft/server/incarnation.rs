@@ -20,7 +20,7 @@ use crate::{Error, RunningMember};
 use async_trait::async_trait;
 use futures::future::join_all;
 use quorate_member::{Member, MemberStore, REVISION_BUMP};
-use quorate_seams::{Clock, WallTime, timeout};
+use quorate_seams::{Clock, WallTime, bug, timeout};
 use quorate_types::{ClusterId, MemberId, Revision};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -168,7 +168,9 @@ impl Survey<'_> {
         let urls = incarnation.servers.iter().chain(join).cloned().collect();
         for (url, answer) in self.ask(urls, "", TIMEOUT).await {
             let Ok(answer) = answer else { continue };
-            if (Some(answer.cluster), answer.member) == (*cluster, *member) {
+            if (Some(answer.cluster), answer.member) == (*cluster, *member)
+                && !bug("copy-of-a-server-starts")
+            {
                 return refused(format!(
                     "the server {name:?} already runs at {url}, and this data directory is a copy of its own: stop \
                      that server if this one is to take its place, or join with an empty directory and another name"
@@ -186,7 +188,7 @@ impl Survey<'_> {
         let mut urls = self.identity.incarnation.known();
         urls.remove(&self.url);
         let works = |answer: &Result<Answer, Unanswered>| match answer {
-            Ok(answer) => answer.has_majority,
+            Ok(answer) => answer.has_majority && !bug("restore-ignores-a-working-cluster"),
             Err(why) => *why == Unanswered::Refused,
         };
         let answers = self.ask(urls, "", RESTORE_TIMEOUT).await;
@@ -196,7 +198,9 @@ impl Survey<'_> {
 
 impl ServerIdentity {
     fn precedes(&self, cluster: Option<ClusterId>, revision: Revision) -> bool {
-        cluster != self.cluster && revision > self.incarnation.revision
+        cluster != self.cluster
+            && revision > self.incarnation.revision
+            && !bug("old-servers-do-not-step-aside")
     }
 }
 

@@ -11,7 +11,7 @@ use crate::raft::member::DurableMember;
 use crate::raft::scratch::ScratchDir;
 use crate::raft::staging::{Staging, on_other_disk};
 use crate::{Error, RunningMember};
-use quorate_member::{ClusterMember, MemberOptions, Restore, Role, force_new_cluster, restore_at};
+use quorate_member::{ClusterMember, MemberOptions, Restore, Role, force_new_cluster, restore_on};
 use quorate_seams::spawn_blocking;
 use std::fs;
 use std::net::Ipv4Addr;
@@ -50,8 +50,8 @@ impl ServerLauncher {
         copied.map_err(|source| io(copy.path(), source))?;
 
         // No other member knows this port.
-        let mut options =
-            MemberOptions::new(cluster, id, copy.path(), (Ipv4Addr::LOCALHOST, 0).into());
+        let mut options = self.options(cluster, id);
+        (options.data_dir, options.listen) = (copy.path().into(), (Ipv4Addr::LOCALHOST, 0).into());
         options.sockets = Some(self.private_sockets()?);
         self.force(options.clone()).await?;
         let alone = DurableMember::start(options, &self.settings).await?;
@@ -130,9 +130,10 @@ impl ServerLauncher {
         let (now, begun) = (seams.clock.wall(), before.revision);
         let first = move |backup| first_revision(begun.max(backup), now);
         let alone = ClusterMember::new(id, self.own.address.peer_url(), Role::Voter);
-        let (dir, to) =
-            (staging.settings.layout.only_member(), Restore::new(cluster, id, vec![alone]));
-        let restored = restore_at(backup, first, dir, to, seams.clone()).await;
+        let to = Restore { cluster, id, members: vec![alone], log: self.options(cluster, id).log };
+        let paths = (backup.to_owned(), staging.settings.layout.only_member());
+        let restored =
+            restore_on(self.settings.platform.clone(), paths, first, to, seams.clone()).await;
         let mut identity = ServerIdentity::new(name, id);
         identity.cluster = Some(cluster);
         identity.incarnation = before.next(restored.map_err(|error| Error::member(id, &error))?);

@@ -31,6 +31,7 @@ impl Server {
         let (clock, mut silent) = (&self.0.settings.seams.clock, BTreeMap::new());
         loop {
             tokio::select! {
+                biased;
                 _ = timeout(&**clock, RESYNC_INTERVAL, changed(&store, seen)) => {}
                 () = self.0.wake.notified() => {}
             }
