@@ -104,19 +104,32 @@ impl Forwarder {
         let mut status = StatusCode::SERVICE_UNAVAILABLE;
         // The pod may have closed an idle connection: then try the same pod again on a new one.
         let mut again = None;
-        for _ in 0..MAX_ATTEMPTS {
+        let mut hold = self.pool.dialer.activator().hold(&to.pods, asked.by).await;
+        let mut attempts = 0;
+        while attempts < MAX_ATTEMPTS {
             let fresh = again.is_some();
             let random = self.seams.random.next_u64();
             let chosen =
                 again.take().or_else(|| to.pods.choose(random, clock.now(), &tried, asked.by));
-            let Some(chosen) = chosen else { break };
+            let Some(mut chosen) = chosen else {
+                let Some(hold) = &mut hold else { break };
+                if !hold.retry().await {
+                    break;
+                }
+                tried.clear();
+                continue;
+            };
+            hold.as_ref().inspect(|hold| hold.keep_for(&mut chosen));
             let pod = chosen.address();
             let Ok(mut sender) = self.pool.connect(pod, http2, fresh).await else {
                 to.pods.eject(pod, clock.now());
                 tried.push(pod);
                 status = StatusCode::BAD_GATEWAY;
+                // A held request has a time limit instead.
+                attempts += usize::from(hold.is_none());
                 continue;
             };
+            attempts += 1;
             let content = body.take().map_or(Either::Right(Empty::new()), Either::Left);
             let request: Request<Sent> = Request::from_parts(head.clone(), content);
             let Some(answer) = sender.send(request, &**clock, RESPONSE_TIMEOUT).await else {

@@ -43,7 +43,7 @@ pub(crate) struct Pool {
     /// HTTP/2 connections, each of which carries many requests at once.
     shared: Mutex<BTreeMap<SocketAddr, http2::SendRequest<Sent>>>,
     tasks: Tasks,
-    dialer: Arc<Dialer>,
+    pub(crate) dialer: Arc<Dialer>,
 }
 
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 use crate::annotations::{STRICT, restricts};
 use crate::class::{CONTROLLER, IS_DEFAULT, LEGACY_CLASS_ANNOTATION};
 use crate::config::Config;
-use quorate_kinds::{EndpointSlice, IngressClass, Secret, Service};
+use quorate_kinds::{EndpointSlice, IngressClass, Secret, Service, idling};
 use quorate_network::table::SERVICE_LABEL;
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Kind, Metadata, Object};
@@ -46,7 +46,7 @@ fn reduced(object: &Object) -> Object {
     object.body.remove("status");
     let mut known = std::mem::take(&mut object.metadata);
     known.annotations.retain(|name, value| {
-        [LEGACY_CLASS_ANNOTATION, IS_DEFAULT, STRICT].contains(&name.as_str())
+        [LEGACY_CLASS_ANNOTATION, IS_DEFAULT, STRICT, idling::ANNOTATION].contains(&name.as_str())
             || (object.kind == "Ingress" && restricts(name, value))
     });
     object.metadata = Metadata {

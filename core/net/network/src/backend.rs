@@ -1,13 +1,16 @@
 //! Load balancing: chooses the pod for each new connection.
 
+use crate::activator::Demand;
 use crate::affinity::Affinity;
 use crate::policy::Ranges;
-use crate::table::Backing;
+use crate::table::{Backing, IdlingService};
 use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
+use quorate_types::ObjectKey;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Notify;
 
 /// How long a backend that refused a connection is skipped while others are available.
 const EJECTION_TIME: Duration = Duration::from_secs(1);
@@ -24,6 +27,7 @@ struct Backend {
 #[derive(Debug, Default)]
 pub struct Backends {
     state: Mutex<State>,
+    pub(crate) replaced: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -36,6 +40,7 @@ struct State {
     sources: Option<Ranges>,
     /// Whether these are the servers of the API.
     is_api: bool,
+    idling: Option<IdlingService>,
 }
 
 impl State {
@@ -92,6 +97,7 @@ impl State {
 pub struct Connection {
     backends: Arc<Backends>,
     pub(crate) address: SocketAddr,
+    pub(crate) demand: Option<Arc<Demand>>,
 }
 
 impl Connection {
@@ -125,6 +131,24 @@ impl Backends {
         }
         state.sources.clone_from(&wanted.sources);
         state.is_api = wanted.is_api;
+        state.idling.clone_from(&wanted.idling);
+        drop(state);
+        self.replaced.notify_waiters();
+    }
+
+    /// The Service and its idle time, if it is scaled to zero when idle and admits this client.
+    pub(crate) fn idles_after(&self, client: IpAddr) -> Option<(ObjectKey, Duration)> {
+        let state = self.state.lock();
+        let (service, idling) = state.idling.as_deref()?;
+        state.admits(client).then(|| (service.clone(), idling.after()))
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.state.lock().idling.as_deref().is_some_and(|(_, idling)| idling.idle)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.state.lock().pods.is_empty()
     }
 
     pub(crate) fn is_api(&self) -> bool {
@@ -160,7 +184,7 @@ impl Backends {
         client: IpAddr,
     ) -> Option<Connection> {
         let address = self.state.lock().choose(random, now, may_try, client)?;
-        Some(Connection { backends: self.clone(), address })
+        Some(Connection { backends: self.clone(), address, demand: None })
     }
 
     /// Records that a backend refused a connection.

@@ -3,6 +3,7 @@
 //! A pod whose ingress is restricted admits no other machine, except from the gateway address of a node. Proxies
 //! connect from there, after they have checked the policies for their client.
 
+use crate::activator::Activator;
 use crate::policy::PolicyTable;
 use crate::table::Protocol;
 use quorate_pod_network::PodNetwork;
@@ -28,13 +29,21 @@ pub struct Dialer {
     pub(crate) policies: watch::Sender<Arc<PolicyTable>>,
     /// The addresses of this machine, and until when they count.
     machine: Mutex<Option<(Addresses, Monotonic)>>,
+    activator: Arc<Activator>,
 }
 
 impl Dialer {
     /// One that knows no policies yet.
     #[must_use]
     pub fn new(clock: SharedClock) -> Self {
-        Self { clock, policies: watch::Sender::default(), machine: Mutex::default() }
+        let activator = Arc::new(Activator::new(Arc::clone(&clock)));
+        Self { clock, policies: watch::Sender::default(), machine: Mutex::default(), activator }
+    }
+
+    /// Where connections wait for pods that are scaled to zero.
+    #[must_use]
+    pub fn activator(&self) -> &Arc<Activator> {
+        &self.activator
     }
 
     /// Replaces the policies.

@@ -1,6 +1,7 @@
 //! The layer-4 proxy: listens on the addresses of Services, and forwards connections to ready pods.
 //! Connections that the kernel forwards (see `nftables`) do not reach it.
 
+use crate::activator::Activator;
 use crate::backend::{Backends, Connection};
 use crate::connection_limit::{AddressShare, ConnectionLimit, ConnectionPermit};
 use crate::dialer::Dialer;
@@ -107,6 +108,7 @@ pub struct Proxy {
     _follower: Task<()>,
     _ports: Task<()>,
     _events: Option<Task<()>>,
+    _activator: Option<Task<()>>,
 }
 
 impl Proxy {
@@ -193,14 +195,25 @@ impl Proxy {
         };
         let follower = spawn(follow(cache, namespaces, Arc::clone(&shared), tell));
         let _policies = spawn(follow_policies);
-        Self { shared, _policies, _kernel: kernel, _follower: follower, _ports, _events: None }
+        Self {
+            shared,
+            _policies,
+            _kernel: kernel,
+            _follower: follower,
+            _ports,
+            _events: None,
+            _activator: None,
+        }
     }
 
     /// Also writes an event for each Service on whose address this process cannot listen, because
     /// it lacks the right or another program has the port, and for each of which it leaves a part out.
+    /// Runs [`Proxy::activator`], too.
     #[must_use]
-    pub fn with_events(self, cache: Arc<Cache>, objects: Objects) -> Self {
-        let events = EventRecorder::start("service-proxy", Arc::clone(&cache), objects);
+    pub fn with_events(mut self, cache: Arc<Cache>, objects: Objects) -> Self {
+        let events = EventRecorder::start("service-proxy", Arc::clone(&cache), objects.clone());
+        let activator = Arc::clone(self.activator());
+        self._activator = Some(spawn(async move { activator.run(|it| objects.create(it)).await }));
         self.with_event_sink(cache, move |service, reason, message| {
             events.event(service, EventType::Warning, reason, message);
         })
@@ -228,6 +241,12 @@ impl Proxy {
         sink: impl Fn(Arc<Object>, &'static str, String) + Send + 'static,
     ) -> Self {
         self.with_event_sink(cache, sink)
+    }
+
+    /// Connections wake Deployments that are scaled to zero only while somebody runs this.
+    #[must_use]
+    pub fn activator(&self) -> &Arc<Activator> {
+        self.shared.dialer.activator()
     }
 
     /// The counters since it started.
@@ -525,6 +544,24 @@ async fn connect(
     if !shared.knows(client).await {
         return None;
     }
+    let mut hold = shared.dialer.activator().hold(backends, client).await;
+    loop {
+        if let Some((pod, mut chosen)) = connect_to_any(backends, shared, client).await {
+            hold.inspect(|hold| hold.keep_for(&mut chosen));
+            return Some((pod, chosen));
+        }
+        if !hold.as_mut()?.retry().await {
+            return None;
+        }
+    }
+}
+
+/// Tries each pod once.
+async fn connect_to_any(
+    backends: &Arc<Backends>,
+    shared: &Shared,
+    client: IpAddr,
+) -> Option<(TcpStream, Connection)> {
     let clock = &shared.seams.clock;
     let mut tried = BTreeSet::new();
     loop {

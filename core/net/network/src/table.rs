@@ -16,12 +16,15 @@ use crate::gate::{Here, ProxyGate, api, gateway, is_localhost};
 use crate::host_ports::{HostPort, HostPorts};
 use crate::policy::Ranges;
 use quorate_kinds::gate::Refusal;
+use quorate_kinds::idling::Idling;
 use quorate_kinds::k8s_openapi::api::core::v1::{ServicePort, ServiceSpec};
 use quorate_kinds::{EndpointSlice, Node, Pod, Service};
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Kind, Typed};
+use quorate_types::ObjectKey;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Label of an EndpointSlice that names its Service.
@@ -145,7 +148,12 @@ pub struct Backing {
     /// Whether this is the Service of the API. Its clients should not notice a server that has
     /// failed, and only the proxy tries another one.
     pub(crate) is_api: bool,
+    pub(crate) idling: Option<IdlingService>,
 }
+
+/// A Service whose pods are scaled to zero when they are idle. Only the proxy sees when its
+/// connections begin and end.
+pub(crate) type IdlingService = Arc<(ObjectKey, Idling)>;
 
 /// Everything that the proxy of one machine serves.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -199,7 +207,7 @@ fn of_service(
     let (key, mut all) = (service.object.key(), Vec::new());
     let Some(spec) = &service.spec else { return (all, None) };
     let (addresses, mut refused) = Addresses::of(spec, gate, here);
-    let mut endpoints = slices.endpoints(&key, gate, here);
+    let mut endpoints = slices.endpoints(service, gate, here);
     let is_confined = gate.is_confined(key.namespace.as_deref().unwrap_or_default());
     let (sources, affinity, is_api) = (sources(spec), affinity(spec), key == api());
     let ports = spec.ports.iter().flatten();
@@ -220,10 +228,11 @@ fn of_service(
             rank => rank,
         };
         let (sources, is_cluster_ip) = (sources.cloned(), rank == Rank::ClusterIp);
+        let idling = endpoints.idling.clone();
         all.push((
             served.frontend,
             rank,
-            Backing { pods, affinity, sources, is_cluster_ip, is_api },
+            Backing { pods, affinity, sources, is_cluster_ip, is_api, idling },
         ));
     }
     (all, refused.or(endpoints.refused))

@@ -28,6 +28,7 @@ pub(crate) fn deployment(object: &Object, old: Option<&Object>) -> Faults {
         faults.push(deadline.invalid("must be greater than minReadySeconds"));
     }
     strategy(&spec.field("strategy"), &mut faults);
+    faults.extend(crate::idling::validate(object, old));
     faults
 }
 

@@ -19,11 +19,12 @@ pub(crate) const REVISION: &str = "deployment.kubernetes.io/revision";
 /// resized them. It is current on all that have pods.
 const DESIRED: &str = "deployment.kubernetes.io/desired-replicas";
 /// Annotations that are not copied from the deployment to replica sets.
-const UNCOPIED_ANNOTATIONS: [&str; 4] = [
+const UNCOPIED_ANNOTATIONS: [&str; 5] = [
     "kubectl.kubernetes.io/last-applied-configuration",
     "deprecated.deployment.rollback.to",
     REVISION,
     DESIRED,
+    quorate_kinds::idling::PREVIOUS_REPLICAS,
 ];
 /// Length of the hash in names and labels.
 const HASH_LENGTH: usize = 10;

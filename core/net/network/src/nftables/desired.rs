@@ -155,6 +155,7 @@ impl DesiredRules {
         let suits = !port.address.is_loopback()
             && (backing.is_cluster_ip || !self.occupied.contains(frontend))
             && !backing.is_api
+            && backing.idling.is_none()
             && backing.affinity != Some(Duration::ZERO)
             && backing.sources.is_none();
         let pods = pods.filter(|_| suits).unwrap_or_default();

@@ -1,7 +1,8 @@
 //! The pods behind the ports of Services, from their EndpointSlices.
 
-use super::{Backing, MAX_ENTRIES, Omission, Protocol, SERVICE_LABEL, affinity};
+use super::{Backing, IdlingService, MAX_ENTRIES, Omission, Protocol, SERVICE_LABEL, affinity};
 use crate::gate::{Here, ProxyGate};
+use quorate_kinds::idling::Idling;
 use quorate_kinds::k8s_openapi::api::core::v1::ServicePort;
 use quorate_kinds::{EndpointSlice, Service};
 use quorate_reconcile::{CacheChange, Snapshot};
@@ -9,6 +10,7 @@ use quorate_resources::{Kind, Metadata, Typed};
 use quorate_types::ObjectKey;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 /// The EndpointSlices of all Services.
 #[derive(Debug)]
@@ -88,14 +90,15 @@ impl ServicePods {
         here: &dyn Fn(IpAddr) -> bool,
     ) -> (Vec<Backing>, Option<Omission>) {
         let affinity = service.spec.as_ref().and_then(affinity);
-        let mut endpoints = self.endpoints(&service.object.key(), gate, here);
+        let mut endpoints = self.endpoints(service, gate, here);
         let mut omission = endpoints.refused;
         let backing = |port: &ServicePort| {
             let pods = endpoints.pods(port, false, 0);
             if pods.is_none() {
                 omission = Some(Omission::Ports);
             }
-            Backing { pods: pods.unwrap_or_default(), affinity, ..Backing::default() }
+            let idling = endpoints.idling.clone();
+            Backing { pods: pods.unwrap_or_default(), affinity, idling, ..Backing::default() }
         };
         (ports.into_iter().map(backing).collect(), omission)
     }
@@ -103,11 +106,13 @@ impl ServicePods {
     /// The endpoints of a Service that pass the gate.
     pub(super) fn endpoints(
         &self,
-        service: &ObjectKey,
+        service: &Typed<Service>,
         gate: &ProxyGate,
         here: Here<'_>,
     ) -> Endpoints<'_> {
-        let mut all = Endpoints { budget: MAX_ENTRIES, ..Endpoints::default() };
+        let (idling, service) = (Idling::of_service(service.metadata()), &service.object.key());
+        let idling = idling.map(|idling| Arc::new((service.clone(), idling)));
+        let mut all = Endpoints { budget: MAX_ENTRIES, idling, ..Endpoints::default() };
         for (at, slice) in self.0.get(service).into_iter().flatten().enumerate() {
             for port in slice.ports.iter().flatten() {
                 let number = port.port.and_then(|number| u16::try_from(number).ok());
@@ -159,6 +164,7 @@ pub(super) struct Endpoints<'s> {
     budget: usize,
     /// The first that the gate has refused.
     pub(super) refused: Option<Omission>,
+    pub(super) idling: Option<IdlingService>,
 }
 
 impl Endpoints<'_> {
@@ -187,7 +193,8 @@ impl Endpoints<'_> {
                 }
             }
         }
-        Some(if ready.is_empty() { serving } else { ready })
+        // A connection that can be held waits for new pods instead.
+        Some(if ready.is_empty() && self.idling.is_none() { serving } else { ready })
     }
 }
 

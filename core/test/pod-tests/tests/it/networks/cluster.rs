@@ -82,12 +82,12 @@ pub(crate) const WEB: &str = "apiVersion: v1\nkind: Service\nmetadata: {name: we
                    spec: {type: NodePort, selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}\n---\n";
 
 /// An HTTP server that responds with the host name.
-const PAGE: &str = "import http.server, socket
+pub(crate) const PAGE: &str = "import http.server, socket
 class Page(http.server.BaseHTTPRequestHandler):
   def do_GET(self): self.send_response(200); self.end_headers(); self.wfile.write(socket.gethostname().encode())
 http.server.HTTPServer((\"0.0.0.0\", 8080), Page).serve_forever()";
 
-const PAGES: &str = "
+pub(crate) const PAGES: &str = "
 apiVersion: v1
 kind: Service
 metadata: {name: pages}

@@ -6,6 +6,7 @@ mod cluster;
 mod command_line;
 mod containers;
 mod firewalls;
+mod idling;
 mod machine_ports;
 mod network_check;
 mod pods;
