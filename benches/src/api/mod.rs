@@ -10,6 +10,7 @@ mod list;
 mod load;
 mod overhead;
 mod process;
+mod restore;
 mod watch;
 
 use crate::Outcome;
@@ -23,7 +24,7 @@ const SETTLE_TIME: Duration = Duration::from_secs(5);
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// What to measure (default: all but greedy).
-    #[arg(value_parser = ["ready", "overhead", "requests", "events", "watch", "list", "greedy"])]
+    #[arg(value_parser = ["ready", "restore", "overhead", "requests", "events", "watch", "list", "greedy"])]
     parts: Vec<String>,
     /// Duration of greedy.
     #[arg(long, value_name = "N", default_value_t = 1)]
@@ -36,6 +37,9 @@ pub(crate) async fn run(Options { parts: named, minutes }: Options) -> Outcome<(
     Figure::heading();
     if wanted("ready") {
         ready().await?;
+    }
+    if wanted("restore") {
+        restore::config_maps().await?.print();
     }
     if wanted("overhead") {
         overhead::all().await?.into_iter().for_each(Figure::print);

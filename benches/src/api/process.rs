@@ -5,8 +5,13 @@ use crate::Outcome;
 use crate::usage::{peak_mib, reset_peak, resident_mib};
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
+
+pub(super) fn program() -> Outcome<PathBuf> {
+    Ok(std::env::current_exe()?.with_file_name("mini-kube"))
+}
 
 /// The process, until this is dropped.
 pub(crate) struct MiniKube {
@@ -14,7 +19,7 @@ pub(crate) struct MiniKube {
     pub(crate) address: SocketAddr,
     /// Milliseconds from its start until it reports that it is ready.
     pub(crate) ready_ms: f64,
-    _dir: tempfile::TempDir,
+    pub(super) dir: tempfile::TempDir,
 }
 
 impl Drop for MiniKube {
@@ -27,9 +32,12 @@ impl Drop for MiniKube {
 
 impl MiniKube {
     pub(crate) fn start() -> Outcome<Self> {
-        let program = std::env::current_exe()?.with_file_name("mini-kube");
-        let dir = tempfile::tempdir()?;
-        let begin = Instant::now();
+        Self::start_in(tempfile::tempdir()?)
+    }
+
+    /// Its data directory is `data` in this one.
+    pub(super) fn start_in(dir: tempfile::TempDir) -> Outcome<Self> {
+        let (program, begin) = (program()?, Instant::now());
         let mut process = Command::new(&program)
             .args(["dev", "--shared-network", "--port", "0", "--data-dir"])
             .arg(dir.path().join("data"))
@@ -48,7 +56,7 @@ impl MiniKube {
             let _ = process.kill();
             return Err("mini-kube did not start".into());
         };
-        Ok(Self { process, address, ready_ms, _dir: dir })
+        Ok(Self { process, address, ready_ms, dir })
     }
 
     pub(crate) fn resident_mib(&self) -> Outcome<f64> {
