@@ -64,7 +64,7 @@ pub(crate) struct Server {
     pub(crate) node: Node,
     #[command(flatten)]
     pub(crate) common: Common,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Backups")]
     pub(crate) backups: Backups,
 }
 

@@ -138,7 +138,7 @@ impl ServerLauncher {
                 ));
             } else if identity.formed && owner.is_none() {
                 return self.unusable(
-                    "has no data of its member any more: mount its disk; or remove the member, delete \
+                    "has no data of its member any more: mount its disk; or remove the member if it is listed, delete \
                      server.json and join again; or, if no other server is left, restore a backup with --in-place",
                 );
             }

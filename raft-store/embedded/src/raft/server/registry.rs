@@ -186,9 +186,10 @@ impl Registry {
             );
         };
         match token.used_by {
-            Some(other) if other != member => {
-                refused("another server has used this token: create a new one")
-            }
+            Some(other) if other != member => refused(
+                "a server has used this token already, and it works once, also after a restore: create a new \
+                     one, or use the one in the file server-token of a server",
+            ),
             _ if now.0.as_secs() >= token.expires => {
                 refused("the token has expired: create a new one")
             }
