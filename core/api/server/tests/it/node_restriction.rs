@@ -51,6 +51,10 @@ async fn a_node_may_update_itself_but_not_its_taints_or_restricted_labels() {
             "modify taints",
         ),
         (json!({ "metadata": { "ownerReferences": owner } }), "modify ownerReferences"),
+        (
+            json!({ "metadata": { "annotations": { quorate_kinds::restore::UNCONFIRMED: "" } } }),
+            "modify quorate.dev/unconfirmed-after-restore",
+        ),
     ] {
         let (code, message) = change(patch).await;
         assert!(code == 403 && message.contains(reason), "{reason}: {code} {message}");

@@ -4,6 +4,7 @@ use super::{MIRROR, NodeAuthorizer, NodeUser, is_join_token};
 use crate::access::Caller;
 use crate::request::{Call, Target};
 use crate::response::Failure;
+use quorate_kinds::restore::UNCONFIRMED;
 use quorate_resources::pod::references;
 use quorate_resources::{Error, Metadata, Object, ObjectKey, OwnerReference};
 use serde_json::Value;
@@ -110,7 +111,10 @@ fn node_fault(new: &Object, old: Option<&Object>) -> Option<String> {
     let blank = Metadata::default();
     let (now, before) = (&new.metadata, old.map_or(&blank, |old| &old.metadata));
     let differs = |field: &str| old.is_some_and(|old| new.pointer(field) != old.pointer(field));
+    let is_unconfirmed = |node: &Metadata| node.annotations.contains_key(UNCONFIRMED);
     [
+        // It would keep the StatefulSets of all nodes from starting.
+        (UNCONFIRMED, is_unconfirmed(now) && !is_unconfirmed(before)),
         ("taints", differs("/spec/taints")),
         ("podCIDR", differs("/spec/podCIDR") || differs("/spec/podCIDRs")),
         ("ownerReferences", now.owner_references != before.owner_references),
