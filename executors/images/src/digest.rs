@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 /// A SHA-256 digest. Its text form is `sha256:` and 64 lower-case hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Digest([u8; 32]);
+pub struct Digest(pub(crate) [u8; 32]);
 
 impl Digest {
     /// Computes the digest of these bytes.

@@ -276,7 +276,7 @@ fn file(path: &Path) -> Result<PathBuf, Failure> {
     }
 }
 
-fn panicked() -> Failure {
+pub(crate) fn panicked() -> Failure {
     Failure::Io {
         what: "storing the image".to_owned(),
         source: io::Error::other("a call panicked"),

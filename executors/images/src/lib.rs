@@ -22,6 +22,8 @@ mod digest;
 mod failure;
 mod images;
 mod keep;
+#[cfg(feature = "layers")]
+pub mod layers;
 mod reference;
 mod registry;
 mod room;

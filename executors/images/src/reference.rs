@@ -45,7 +45,7 @@ impl FromStr for Reference {
 
 /// Parses `host[:port]/name[:tag]@sha256:…`. The tag is ignored, because the digest is more
 /// precise.
-fn remote(text: &str) -> Result<Remote, Failure> {
+pub(crate) fn remote(text: &str) -> Result<Remote, Failure> {
     let wrong = |reason: &str| Failure::Form(reason.to_owned());
     let (place, digest) = text.split_once('@').ok_or_else(|| {
         wrong("has no digest: write oci://host/name@sha256:<digest>, since tags can move")

@@ -1,6 +1,7 @@
 //! The executor, which forwards each call to the pod concerned.
 
 use crate::cgroup::Subtree;
+use crate::container::Container;
 use crate::convert::idle;
 use crate::feed::Feed;
 use crate::isolation::Isolation;
@@ -108,6 +109,33 @@ impl ProcessExecutor {
             HostFeatures { privileged, user_namespaces, landlock, sandboxes, controllers };
         let shared = Arc::new(Shared { options, seams, images, features, cgroups, turns });
         Ok(Arc::new(Self { shared, feed, created: Mutex::default() }))
+    }
+
+    /// Registers a task that an OCI runtime starts. Its image, variables and security context are
+    /// those of `container`.
+    #[doc(hidden)]
+    pub async fn create_container(
+        &self,
+        spec: &TaskSpec,
+        extras: &TaskExtras,
+        container: Container,
+    ) -> Result<(), Error> {
+        let spec = TaskSpec { env: Vec::new(), security: Default::default(), ..spec.clone() };
+        let mut launch =
+            Launch::resolve(&spec, extras, Some(&container.runtime), &self.shared.features)?;
+        launch.container = Some(Box::new(container));
+        let (shared, pod) = (self.shared.clone(), self.pod(&spec.id.pod));
+        spawn_blocking(move || shared.restore_cgroups()).await.transpose()?;
+        pod.create(launch.clone()).await?;
+        self.created.lock().entry(spec.id).or_insert(launch);
+        self.feed.watch(pod);
+        Ok(())
+    }
+
+    /// Removes the cgroups that an OCI runtime has added for a removed task, or for a whole pod. Blocks.
+    #[doc(hidden)]
+    pub fn remove_runtime_groups(&self, pod: &Uid, task: Option<&TaskId>) {
+        self.shared.features.controllers.remove_runtime_groups(pod, task);
     }
 
     fn pod(&self, uid: &Uid) -> Pod {

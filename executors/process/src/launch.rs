@@ -5,6 +5,7 @@
 //! record gets it without the values that may come from Secrets.
 
 use crate::cgroup::{Controllers, Group};
+use crate::container::Container;
 use crate::environment::{DEFAULT_PATH, variables};
 use crate::isolation::{DEFAULT_PIDS, Isolation};
 use crate::shim::check_security;
@@ -66,6 +67,9 @@ pub(crate) struct Launch {
     /// Set if the task is kept apart from other pods.
     #[serde(default)]
     pub(crate) isolation: Option<Isolation>,
+    /// Set if an OCI runtime starts the task; never in a record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) container: Option<Box<Container>>,
 }
 
 /// How a task's mount namespace differs from the host's.
@@ -150,12 +154,19 @@ impl Launch {
             downstream: downstream(extras)?,
             exact: extras.exact_mounts.clone(),
             isolation: None,
+            container: None,
         })
     }
 
     /// The task without its arguments, its variables, and the paths into which these are expanded.
     pub(crate) fn without_values(&self) -> Self {
-        Self { argv: Vec::new(), env: Vec::new(), mounts: Vec::new(), ..self.clone() }
+        Self {
+            argv: Vec::new(),
+            env: Vec::new(),
+            mounts: Vec::new(),
+            container: None,
+            ..self.clone()
+        }
     }
 
     /// Whether it has these, and so can be started.
@@ -171,6 +182,9 @@ impl Launch {
     /// Whether the task is in an IPC namespace of its pod. Pods have one only to be isolated, or to
     /// set its parameters.
     pub(crate) fn has_own_ipc(&self) -> bool {
+        if let Some(container) = &self.container {
+            return container.pod_ipc;
+        }
         self.isolation.is_some()
             || self.sysctls.iter().any(|sysctl| sysctl.namespace() == Some(SysctlNamespace::Ipc))
     }

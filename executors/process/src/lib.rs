@@ -52,6 +52,7 @@
 //! ```
 
 mod cgroup;
+mod container;
 mod context;
 mod convert;
 mod ensure;
@@ -82,6 +83,8 @@ mod wire;
 mod work_dir;
 
 pub use cgroup::{Unenforced, check_limits, remove_cgroups};
+#[doc(hidden)]
+pub use container::Container;
 pub use executor::ProcessExecutor;
 pub use options::{ProcessOptions, ShimCommand};
 pub use shim::maybe_shim;

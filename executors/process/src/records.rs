@@ -238,6 +238,7 @@ mod tests {
             downstream: Default::default(),
             exact: Default::default(),
             isolation: None,
+            container: None,
         };
         let records = Records::new(dir.path().into(), pod);
         (dir, records, launch)

@@ -14,8 +14,8 @@ use std::io;
 use std::time::Duration;
 
 /// Version of the protocol. Version 2 has added `exec` and `attach`, version 3 sandboxes, version 4
-/// deadlines, version 5 resizing and sysctls, version 6 isolation.
-pub(crate) const VERSION: u32 = 6;
+/// deadlines, version 5 resizing and sysctls, version 6 isolation, version 7 containers.
+pub(crate) const VERSION: u32 = 7;
 
 /// Maximum length of a frame in bytes. The kernel accepts at most 6 MiB of arguments and
 /// environment.
@@ -35,6 +35,7 @@ impl Request {
     /// releases accept it.
     pub(crate) fn new(op: Op) -> Self {
         let v = match &op {
+            Op::Create(launch) if launch.container.is_some() => 7,
             Op::Create(launch) if launch.isolation.is_some() => 6,
             Op::Resize { .. } => 5,
             Op::Create(launch) if !launch.sysctls.is_empty() => 5,

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The files and directories of that code.
-const GUARDED: [&str; 13] = [
+const GUARDED: [&str; 16] = [
     "core/node/agent/src/logs",
     "core/node/agent/src/pod/managed_files",
     "core/node/agent/src/pod/managed_files.rs",
@@ -17,6 +17,9 @@ const GUARDED: [&str; 13] = [
     "core/node/agent/src/volumes",
     "executors/api/src/disk.rs",
     "executors/docker/src/pins.rs",
+    "executors/images/src/layers/unpack.rs",
+    "executors/oci/src/user.rs",
+    "executors/process/src/shim/bundle.rs",
     "executors/process/src/shim/mount_points.rs",
     "executors/wasm/src/guest.rs",
     "executors/wasm/src/image.rs",

@@ -14,6 +14,7 @@ use quorate_http::{Connection, Io};
 use quorate_metrics::Progress;
 use quorate_seams::{SharedClock, timeout};
 use std::fmt;
+use std::fs::File;
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -61,13 +62,24 @@ impl Client {
     /// other servers, and those cannot ask for any.
     pub(super) async fn get(
         &self,
+        url: Uri,
+        headers: Headers,
+        limit: u64,
+    ) -> io::Result<HttpResponse> {
+        self.get_into(url, headers, limit, None).await
+    }
+
+    /// The same, but with a `sink` the resource is written there, and no body is kept in memory.
+    pub(super) async fn get_into(
+        &self,
         mut url: Uri,
         mut headers: Headers,
         limit: u64,
+        sink: Option<&File>,
     ) -> io::Result<HttpResponse> {
         let mut is_elsewhere = false;
         for _ in 0..=MAX_REDIRECTS {
-            let mut answer = self.ask(&url, &headers, limit).await?;
+            let mut answer = self.ask(&url, &headers, limit, sink).await?;
             if is_elsewhere {
                 answer.challenges.clear();
             }
@@ -85,7 +97,13 @@ impl Client {
         Err(io::Error::other("too many redirects"))
     }
 
-    async fn ask(&self, url: &Uri, headers: &Headers, limit: u64) -> io::Result<HttpResponse> {
+    async fn ask(
+        &self,
+        url: &Uri,
+        headers: &Headers,
+        limit: u64,
+        sink: Option<&File>,
+    ) -> io::Result<HttpResponse> {
         let server = Origin::of(url)?;
         let proxy = self.proxies.to(&server)?;
         let connecting = async {
@@ -106,7 +124,7 @@ impl Client {
             *request.uri_mut() = url.clone();
             authorize(&mut request, &proxy)?;
         }
-        self.talk(stream, request, limit).await
+        self.talk(stream, request, limit, sink).await
     }
 
     /// A stream that takes requests for a server.
@@ -137,6 +155,7 @@ impl Client {
         stream: impl Io,
         request: Request<Empty<Bytes>>,
         limit: u64,
+        sink: Option<&File>,
     ) -> io::Result<HttpResponse> {
         let silent = || io::Error::new(io::ErrorKind::TimedOut, "timed out waiting for data");
         let pulling = Progress::new(format!("pulling {}", request.uri().path()));
@@ -149,15 +168,23 @@ impl Client {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
         pulling.set_total(total);
-        let mut bytes = Vec::with_capacity(usize::try_from(total).unwrap_or(0));
+        let capacity = if sink.is_some() { 0 } else { usize::try_from(total).unwrap_or(0) };
+        let (mut bytes, mut length) = (Vec::with_capacity(capacity), 0);
         while let Some(frame) =
             timeout(&*self.clock, IDLE_TIMEOUT, body.frame()).await.ok_or_else(silent)?
         {
             let frame = frame.map_err(io::Error::other)?;
             let data = frame.data_ref().map_or(&[][..], |data| &data[..]);
-            bytes.extend_from_slice(data);
+            match sink {
+                Some(mut file) if head.status == StatusCode::OK => {
+                    io::Write::write_all(&mut file, data)?;
+                }
+                Some(_) => break,
+                None => bytes.extend_from_slice(data),
+            }
+            length += data.len() as u64;
             pulling.add(data.len() as u64);
-            if u64::try_from(bytes.len()).is_ok_and(|length| length > limit) {
+            if length > limit {
                 return Err(io::ErrorKind::FileTooLarge.into());
             }
         }

@@ -19,6 +19,7 @@ use hyper::header::{ACCEPT, AUTHORIZATION};
 use proxy::Proxies;
 use quorate_executor::Login;
 use quorate_seams::SharedClock;
+use std::fs::File;
 use std::path::PathBuf;
 
 pub(crate) use manifest::{Manifest, Part};
@@ -97,20 +98,27 @@ fn repository_url(Remote { registry, name, .. }: &Remote) -> String {
 impl RepositoryClient<'_> {
     /// The manifest with this digest.
     pub(crate) async fn manifest(&mut self, digest: &Digest) -> Result<Vec<u8>, Failure> {
-        self.fetch("manifests", digest, MAX_MANIFEST_BYTES).await
+        self.fetch("manifests", &digest.to_string(), MAX_MANIFEST_BYTES, None).await
     }
 
     /// The layer with this digest.
     pub(crate) async fn blob(&mut self, digest: &Digest, limit: u64) -> Result<Vec<u8>, Failure> {
-        self.fetch("blobs", digest, limit).await
+        self.fetch("blobs", &digest.to_string(), limit, None).await
     }
 
-    async fn fetch(&mut self, sort: &str, digest: &Digest, limit: u64) -> Result<Vec<u8>, Failure> {
-        let what = format!("{}/{sort}/{digest}", repository_url(self.remote));
+    /// Content by its digest or tag. With a `sink`, it is written there instead of being returned.
+    pub(crate) async fn fetch(
+        &mut self,
+        sort: &str,
+        reference: &str,
+        limit: u64,
+        sink: Option<&File>,
+    ) -> Result<Vec<u8>, Failure> {
+        let what = format!("{}/{sort}/{reference}", repository_url(self.remote));
         let url: Uri = what.parse().map_err(|_| {
             Failure::Form("its registry must be a host with an optional port".into())
         })?;
-        let mut answer = self.ask(&url, limit).await.map_err(Failure::io(&what))?;
+        let mut answer = self.ask(&url, limit, sink).await.map_err(Failure::io(&what))?;
         let Some(challenge) = challenge(&answer) else { return self.judge(answer, &url) };
         // Like a kubelet, try all logins: each may have access to other repositories. If they have
         // expired, the artifact may still be public.
@@ -121,7 +129,7 @@ impl RepositoryClient<'_> {
                 continue;
             }
             self.authorization = shown;
-            answer = self.ask(&url, limit).await.map_err(Failure::io(&what))?;
+            answer = self.ask(&url, limit, sink).await.map_err(Failure::io(&what))?;
             // Some registries hide what a user may not see.
             if !matches!(answer.status, 401 | 403 | 404) {
                 break;
@@ -130,10 +138,15 @@ impl RepositoryClient<'_> {
         self.judge(answer, &url)
     }
 
-    async fn ask(&self, url: &Uri, limit: u64) -> std::io::Result<HttpResponse> {
+    async fn ask(
+        &self,
+        url: &Uri,
+        limit: u64,
+        sink: Option<&File>,
+    ) -> std::io::Result<HttpResponse> {
         let mut headers = vec![(ACCEPT, manifest::ACCEPTED.to_owned())];
         headers.extend(self.authorization.clone().map(|value| (AUTHORIZATION, value)));
-        self.client.get(url.clone(), headers, limit).await
+        self.client.get_into(url.clone(), headers, limit, sink).await
     }
 
     /// The `Authorization` header that the registry requests, for a login or for nobody; `None` if

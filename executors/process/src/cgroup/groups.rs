@@ -149,6 +149,17 @@ impl Controllers {
         }
     }
 
+    /// Removes the groups that an OCI runtime has added for a task that has ended, or for a whole pod.
+    pub(crate) fn remove_runtime_groups(&self, pod: &Uid, task: Option<&TaskId>) {
+        let Some(own) = self.pids.as_ref().filter(|own| !own.unified) else { return };
+        for parent in crate::container::in_all_hierarchies(&own.dir) {
+            match task {
+                Some(task) => of_task(&parent, task).remove(),
+                None => Self { pids: Some(parent), ..Self::default() }.remove_groups(pod),
+            }
+        }
+    }
+
     /// The shared memory that is charged to a pod.
     pub(crate) fn shared_memory(&self, pod: &Uid) -> u64 {
         self.memory.as_ref().map_or(0, |parent| of_pod(parent, pod).memory_stat("shmem"))
@@ -241,6 +252,10 @@ impl Setting {
 }
 
 impl Group {
+    pub(crate) fn dir(&self) -> &Path {
+        &self.dir
+    }
+
     /// Creates the group unless it exists, and writes its settings.
     pub(crate) fn make(&self) -> io::Result<()> {
         let named = |what: &Path| {

@@ -3,6 +3,7 @@
 //! Invariant: a path that the pod names is used only after the process has closed the descriptors of
 //! its reaper. In an isolated task, it is also used only with the task's own rights.
 
+use super::bundle::Bundle;
 use super::confine::Confinement;
 use super::file_mounts::FileMounts;
 use super::mount_ns::Isolated;
@@ -71,6 +72,8 @@ pub(super) struct Program {
     cgroup_procs: Arc<[File]>,
     confinement: Confinement,
     isolation: Option<Isolation>,
+    /// Set if the program is the OCI runtime of this container.
+    pub(super) bundle: Option<Bundle>,
 }
 
 /// What an isolated task has in addition.
@@ -109,13 +112,16 @@ pub(super) struct Streams {
 impl Program {
     /// Prepares a task's program, with its arguments and environment in the kernel's format.
     pub(super) fn find(launch: &Launch, inherited: &Inherited) -> io::Result<Self> {
+        let ipc = inherited.ipc.clone().filter(|_| launch.has_own_ipc());
+        let bundle = Bundle::of(launch, inherited.shm.as_ref());
+        let runtime = bundle.as_ref().map(Bundle::runtime);
+        let launch = runtime.as_ref().unwrap_or(launch);
         let argv = launch.argv.iter().cloned().map(c_string).collect::<Result<_, _>>()?;
         let env = launch.env.iter().map(|(name, value)| c_string(format!("{name}={value}")));
         let sandbox = inherited.sandbox.clone().filter(|_| launch.sandbox);
         if sandbox.is_none() && launch.sandbox {
             return Err(io::Error::other("the pod's network was lost with an earlier shim"));
         }
-        let ipc = inherited.ipc.clone().filter(|_| launch.has_own_ipc());
         // No task gets a lower score than the agent.
         let own = inherited.oom_score.as_deref().and_then(|own| own.trim().parse::<i32>().ok());
         let score = |score: u16| own.map_or(i32::from(score), |own| own.max(i32::from(score)));
@@ -139,6 +145,7 @@ impl Program {
                 .map_err(io::Error::other)?
                 .write_only_to(launch.writable.clone()),
             isolation: Isolation::of(launch, inherited)?,
+            bundle,
         })
     }
 
@@ -161,6 +168,7 @@ impl Program {
             cgroup_procs: Arc::clone(&self.cgroup_procs),
             confinement: self.confinement.clone(),
             isolation: self.isolation.clone().map(|own| Isolation { image: None, ..own }),
+            bundle: None,
         })
     }
 
@@ -168,7 +176,10 @@ impl Program {
     pub(super) fn descriptors(&self) -> impl Iterator<Item = RawFd> {
         let sandbox = self.sandboxes.iter().flat_map(Sandbox::descriptors);
         let namespaces = self.isolation.iter().flat_map(|it| it.namespaces.descriptors());
-        self.own_descriptors().chain(sandbox).chain(namespaces)
+        self.own_descriptors()
+            .chain(sandbox)
+            .chain(namespaces)
+            .chain(self.bundle.iter().flat_map(Bundle::descriptors))
     }
 
     /// Those of them that its own process needs.

@@ -10,7 +10,9 @@
 //! `file_mounts`, `userns`, `landlock_rules`, `confine`, `seccomp` and `syscalls` restrict what a
 //! task sees and does. `explain` describes why a program does not start, `sweep` replaces dead
 //! reapers, `watchdog` is the timer of a deadline, and `sys` contains the unsafe system calls.
+//! `bundle` hands a task to an OCI runtime.
 
+mod bundle;
 mod confine;
 mod conn;
 mod entry;

@@ -80,11 +80,16 @@ impl PodNamespaces {
 
     /// A detached mount of the pod's shared memory.
     pub(super) fn shared_memory(&self) -> io::Result<OwnedFd> {
-        self.shm.visit(|| clone(CWD, SHM_STAGE, false))
+        shared_memory_of(&self.shm)
     }
 }
 
-fn make_shm() -> io::Result<Sandbox> {
+/// A detached mount of what [`make_shm`] has created.
+pub(super) fn shared_memory_of(holder: &Sandbox) -> io::Result<OwnedFd> {
+    holder.visit(|| clone(CWD, SHM_STAGE, false))
+}
+
+pub(super) fn make_shm() -> io::Result<Sandbox> {
     let made = Sandbox::unshared(&["mnt"], || {
         sys::unshare_mounts()?;
         mount_change("/", MountPropagationFlags::DOWNSTREAM | MountPropagationFlags::REC)?;

@@ -7,6 +7,7 @@
 //! shim dies, its socket closes, and the reaper kills everything as well, as it does at the task's
 //! deadline.
 
+use super::bundle::{Bundle, Starting};
 use super::exec::{Program, Streams};
 use super::file_mounts::FileMounts;
 use super::pod_namespaces::NodePids;
@@ -20,7 +21,7 @@ use crate::scm_rights;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType, send, socketpair};
 use rustix::pipe::{PipeFlags, pipe_with};
-use rustix::process::{Pid, WaitOptions, WaitStatus, getpid, set_child_subreaper, wait};
+use rustix::process::{Pid, WaitOptions, WaitStatus, getpid, set_child_subreaper, wait, waitpid};
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{self, Read};
@@ -100,8 +101,11 @@ struct Reaper<'p> {
     program: &'p Program,
     watchdog: Option<&'p Watchdog>,
     files: Option<FileMounts>,
-    /// Additional commands that are running, and the pipes for reporting their exits.
-    execs: Vec<(Pid, OwnedFd)>,
+    /// Additional commands that are running, the pipes for reporting their exits, and the files
+    /// that a runtime reads for them.
+    execs: Vec<(Pid, OwnedFd, Option<File>)>,
+    /// Set while the main process is still the runtime of a container.
+    starting: Option<Starting>,
     control: OwnedFd,
     children: OwnedFd,
     main: Pid,
@@ -138,15 +142,17 @@ impl<'p> Reaper<'p> {
         let begin = || {
             let node_pids = program.pid_namespace().map(|_| NodePids::open()).transpose()?;
             let files = program.enter_namespaces()?;
+            let starting = program.bundle.as_ref().map(Bundle::enter).transpose()?;
             if watchdog.is_some_and(Watchdog::has_expired) {
                 return Err(io::Error::other("its deadline has passed"));
             }
             let main = Main::fork(program, &streams).context("creating its process")?;
             let own = main.pid.as_raw_nonzero().get();
             let on_node = node_pids.map_or(Ok(own), |pids| pids.of(main.pid))?;
-            Ok((files, main, on_node))
+            Ok((files, starting, main, on_node))
         };
-        let (files, Main { pid: main, children, executing }, main_on_node) = match begin() {
+        let (files, starting, Main { pid: main, children, executing }, main_on_node) = match begin()
+        {
             Ok(begun) => begun,
             Err(error) => {
                 tell(&control, &Report::Failed(error.to_string()))?;
@@ -165,6 +171,7 @@ impl<'p> Reaper<'p> {
             watchdog,
             files,
             execs,
+            starting,
             control,
             children,
             main,
@@ -192,7 +199,7 @@ impl<'p> Reaper<'p> {
             }
             self.ending |= ready.expired;
             let childless = self.reap()?;
-            if !self.ending {
+            if !self.ending && !childless {
                 self.signal();
             } else if childless {
                 return self.end();
@@ -231,10 +238,37 @@ impl<'p> Reaper<'p> {
         let Some(mut pipe) = self.executing.take() else { return Ok(()) };
         let mut reason = [0; MAX_REASON];
         let report = match pipe.read(&mut reason) {
-            Ok(length @ 1..) => Report::Failed(String::from_utf8_lossy(&reason[..length]).into()),
+            Ok(length @ 1..) => {
+                self.starting = None;
+                Report::Failed(String::from_utf8_lossy(&reason[..length]).into())
+            }
+            _ if self.starting.is_some() => return Ok(()),
             _ => Report::Started { pid: self.main_on_node },
         };
         tell(&self.control, &report)
+    }
+
+    /// Makes the container's first process the main one, after its runtime has exited.
+    fn detached(&mut self, runtime: WaitStatus) -> io::Result<()> {
+        self.executed()?;
+        match self.starting.take().map(|it| it.finish(runtime.exit_status() == Some(0))) {
+            Some(Ok((pid, terminal))) => {
+                self.main = pid;
+                let report =
+                    serde_json::to_vec(&Report::Started { pid: pid.as_raw_nonzero().get() })?;
+                // As in `tell`, the shim may be gone.
+                let _ = scm_rights::send(
+                    &self.control,
+                    &report,
+                    terminal.as_ref().map(AsFd::as_fd).as_slice(),
+                );
+                return Ok(());
+            }
+            Some(Err(error)) => tell(&self.control, &Report::Failed(error.to_string()))?,
+            None => {}
+        }
+        self.ending = true;
+        Ok(())
     }
 
     fn obey(&mut self) {
@@ -251,20 +285,22 @@ impl<'p> Reaper<'p> {
     /// Runs an additional command. If it comes too late, the pipe closes without a report, from
     /// which the agent concludes that the task has ended.
     fn invite(&mut self, order: &[u8], descriptors: Vec<OwnedFd>) {
-        let Ok(request) = serde_json::from_slice::<ExecRequest>(order) else { return };
+        let Ok(mut request) = serde_json::from_slice::<ExecRequest>(order) else { return };
         let Ok([stdin, stdout, stderr, report]) = <[OwnedFd; 4]>::try_from(descriptors) else {
             return;
         };
         if self.ending {
             return;
         }
-        let program = match self.program.beside(request) {
-            Ok(program) => program,
+        let file = self.program.bundle.as_ref().map(|it| it.wrap(&mut request)).transpose();
+        let (file, program) = match file.and_then(|file| Ok((file, self.program.beside(request)?)))
+        {
+            Ok(both) => both,
             Err(error) => return ExecStatus::Failed(error.to_string()).tell(&report),
         };
         let parent = getpid();
         match sys::fork() {
-            Ok(Some(pid)) => self.execs.push((pid, report)),
+            Ok(Some(pid)) => self.execs.push((pid, report, file)),
             Ok(None) => {
                 let streams = Streams { stdin: stdin.into(), stdout, stderr };
                 ExecStatus::Failed(program.execute(&streams, parent, &report)).tell(&report);
@@ -279,6 +315,13 @@ impl<'p> Reaper<'p> {
         let mut signals = [0; 512];
         // This only clears the descriptor. `wait` says which children have exited.
         let _ = rustix::io::read(&self.children, &mut signals);
+        if self.starting.is_some() {
+            // No other child is collected before it is known which one is the container.
+            let Some((_, status)) = waitpid(Some(self.main), WaitOptions::NOHANG)? else {
+                return Ok(false);
+            };
+            self.detached(status)?;
+        }
         loop {
             match wait(WaitOptions::NOHANG) {
                 Ok(Some((pid, status))) if pid == self.main => {
@@ -296,8 +339,8 @@ impl<'p> Reaper<'p> {
 
     /// Reports the exit of an additional command. Exits of other descendants are not reported.
     fn part(&mut self, pid: Pid, status: WaitStatus) {
-        if let Some(at) = self.execs.iter().position(|(exec, _)| *exec == pid) {
-            let (_, report) = self.execs.swap_remove(at);
+        if let Some(at) = self.execs.iter().position(|(exec, ..)| *exec == pid) {
+            let (_, report, _) = self.execs.swap_remove(at);
             ExecStatus::from(status).tell(&report);
         }
     }
@@ -305,10 +348,10 @@ impl<'p> Reaper<'p> {
     /// Forwards the request to terminate once the program runs in its own process group. The main
     /// process has not been collected yet, so its ID cannot have been reused.
     fn signal(&mut self) {
-        if self.terminate && self.executing.is_none() {
+        if self.terminate && self.executing.is_none() && self.starting.is_none() {
             self.terminate = false;
             // The process may just have exited. The next iteration notices that.
-            let _ = sys::signal_group(self.main, self.program.stop_signal);
+            let _ = sys::signal(self.main, self.program.bundle.is_none(), self.program.stop_signal);
         }
     }
 

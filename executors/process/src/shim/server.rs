@@ -269,13 +269,8 @@ impl Server {
             }
             Some(Task::Created(launch)) => Launch::clone(launch),
         };
-        if launch.has_own_ipc() && self.inherited.ipc.is_none() {
-            match Sandbox::make_ipc() {
-                Ok(ipc) => self.inherited.ipc = Some(ipc),
-                Err(error) => {
-                    return Some(refused_io("creating the pod's IPC namespace".to_owned(), &error));
-                }
-            }
+        if let Err(error) = self.inherited.ensure_ipc(&launch) {
+            return Some(refused_io("creating the pod's IPC namespace".to_owned(), &error));
         }
         if launch.isolation.is_some()
             && let Err(error) = PodNamespaces::ensure(&mut self.inherited.namespaces)

@@ -3,11 +3,12 @@
 //! The agent passes the listening socket as standard input, the pod's lock as standard output, and
 //! a file for error messages as standard error.
 
-use super::pod_namespaces::PodNamespaces;
+use super::pod_namespaces::{PodNamespaces, make_shm};
 use super::sandbox::Sandbox;
 use super::server::Server;
 use super::{CGROUP_VARIABLE, OOM_SCORE, REFUSAL, USERNS_PROBE, mount_ns, sys};
 use crate::context::Context;
+use crate::launch::Launch;
 use crate::records::Records;
 use quorate_types::Uid;
 use rustix::io::{fcntl_dupfd_cloexec, fcntl_getfd};
@@ -35,8 +36,23 @@ pub(super) struct Inherited {
     pub(super) sandbox: Option<Sandbox>,
     /// The pod's IPC namespace, once a task has needed one.
     pub(super) ipc: Option<Sandbox>,
+    /// The holder of the `/dev/shm` that the pod's containers share.
+    pub(super) shm: Option<Sandbox>,
     /// The pod's further namespaces, once an isolated task has needed them.
     pub(super) namespaces: Option<PodNamespaces>,
+}
+
+impl Inherited {
+    /// Creates what a task needs of the pod's IPC namespace and shared memory.
+    pub(super) fn ensure_ipc(&mut self, launch: &Launch) -> io::Result<()> {
+        if launch.has_own_ipc() && self.ipc.is_none() {
+            self.ipc = Some(Sandbox::make_ipc()?);
+        }
+        if launch.has_own_ipc() && launch.container.is_some() && self.shm.is_none() {
+            self.shm = Some(make_shm()?);
+        }
+        Ok(())
+    }
 }
 
 /// Runs a shim in the background. Returns the exit code of the foreground process, for which the
@@ -128,8 +144,14 @@ fn serve(records: Records) -> io::Result<()> {
     chdir("/")?;
     sys::ignore_signals();
     set_child_subreaper(Some(getpid()))?;
-    let inherited =
-        Inherited { lock, oom_score: protect(), sandbox: None, ipc: None, namespaces: None };
+    let inherited = Inherited {
+        lock,
+        oom_score: protect(),
+        sandbox: None,
+        ipc: None,
+        shm: None,
+        namespaces: None,
+    };
     Server::new(records, listener, inherited)?.run()
 }
 

@@ -137,10 +137,11 @@ pub(super) fn add_filter(filter: &[libc::sock_filter]) -> io::Result<()> {
     if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Sends a signal to all processes in a group. rustix does not support signals without a name.
-pub(super) fn signal_group(group: Pid, signal: i32) -> io::Result<()> {
+/// Sends a signal to a process, or to its group. rustix does not support signals without a name.
+pub(super) fn signal(leader: Pid, whole_group: bool, signal: i32) -> io::Result<()> {
+    let pid = leader.as_raw_nonzero().get();
     // SAFETY: takes no pointer; an invalid signal number is rejected.
-    let done = unsafe { libc::kill(-group.as_raw_nonzero().get(), signal) };
+    let done = unsafe { libc::kill(if whole_group { -pid } else { pid }, signal) };
     if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 

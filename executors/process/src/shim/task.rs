@@ -13,13 +13,13 @@ use crate::exec_request::ExecRequest;
 use crate::launch::{Launch, candidates, is_executable};
 use crate::procfs::Process;
 use crate::records::{Run, lost};
-use crate::terminal;
 use crate::wire::State;
+use crate::{scm_rights, terminal};
 use quorate_executor::{Console, ExitCause, ExitRecord, Started, Stop};
 use quorate_seams::Monotonic;
 use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::io::Errno;
-use rustix::net::{RecvFlags, SendFlags, recv, send};
+use rustix::net::{SendFlags, send};
 use rustix::pipe::{PipeFlags, pipe_with};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use std::fs::{File, OpenOptions};
@@ -137,12 +137,19 @@ impl Active {
     }
 
     /// Reads the next message of the reaper.
-    pub(super) fn receive(&self) -> Message {
+    pub(super) fn receive(&mut self) -> Message {
         let mut buffer = [0; reaper::MAX_REPORT];
-        match recv(&self.control, &mut buffer, RecvFlags::empty()) {
+        match scm_rights::receive(&self.control, &mut buffer) {
             // A reaper that exits with an unread order causes one reset, before its last reports.
             Err(Errno::AGAIN | Errno::INTR | Errno::CONNRESET) => Message::Nothing,
-            Ok((length @ 1.., _)) => {
+            Ok((length @ 1.., mut descriptors)) => {
+                // A container has a terminal of its own, which takes the place of its runtime's.
+                if let Some(terminal) = descriptors.pop()
+                    && fcntl_setfl(&terminal, OFlags::NONBLOCK).is_ok()
+                {
+                    self.input = terminal.try_clone().ok();
+                    self.pumps = vec![Pump::new(terminal.into(), "stdout")];
+                }
                 serde_json::from_slice(&buffer[..length]).map_or(Message::Gone, Message::Report)
             }
             Ok(_) | Err(_) => Message::Gone,
@@ -153,7 +160,8 @@ impl Active {
     pub(super) fn has_started(&mut self, pid: i32, now_ms: i64) -> Started {
         let process = Process::read(pid).map(|process| (pid, process.ticks));
         self.run = Run { started_ms: now_ms, process };
-        let external_id = format!("process://{pid}");
+        let scheme = if self.launch.container.is_some() { "oci" } else { "process" };
+        let external_id = format!("{scheme}://{pid}");
         let started = Started { started_ms: now_ms, pid: u32::try_from(pid).ok(), external_id };
         self.started = Some(started.clone());
         started
@@ -205,7 +213,8 @@ impl Active {
         let (command, path) = (argv.first().map_or("", String::as_str), self.launch.path());
         let there = |file: &PathBuf| is_executable(&self.launch.cwd.join(file));
         // If the task has its own mounts, only its reaper can tell whether the file exists.
-        if self.launch.mount_namespace().is_none() && !candidates(command, path).iter().any(there) {
+        let sees_host = self.launch.container.is_none() && self.launch.mount_namespace().is_none();
+        if sees_host && !candidates(command, path).iter().any(there) {
             return Err(io::Error::other(explain::missing(command, path)));
         }
         ExecRequest { argv, tty }.send(&self.control, descriptors)

@@ -1,0 +1,72 @@
+//! The JSON documents of the OCI image specification.
+
+use crate::{Digest, Failure};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// How an image wants to be run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+#[non_exhaustive]
+pub struct ImageConfig {
+    /// The program and its first arguments.
+    pub entrypoint: Option<Vec<String>>,
+    /// The default for further arguments.
+    pub cmd: Option<Vec<String>>,
+    /// Variables as `NAME=value`.
+    pub env: Option<Vec<String>>,
+    /// `user[:group]`, as names or numbers.
+    pub user: Option<String>,
+    /// The working directory.
+    pub working_dir: Option<String>,
+    /// The signal that asks it to stop.
+    pub stop_signal: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Configuration {
+    pub(super) os: String,
+    pub(super) architecture: String,
+    pub(super) config: Option<ImageConfig>,
+    pub(super) rootfs: RootFs,
+}
+
+#[derive(Deserialize)]
+pub(super) struct RootFs {
+    pub(super) diff_ids: Vec<String>,
+}
+
+/// A manifest or an index.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Listing {
+    pub(super) config: Option<Link>,
+    pub(super) layers: Vec<Link>,
+    pub(super) manifests: Vec<Link>,
+}
+
+/// What the specification calls a descriptor.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Link {
+    pub(super) digest: String,
+    pub(super) size: u64,
+    pub(super) annotations: BTreeMap<String, String>,
+}
+
+pub(super) fn parse<T: DeserializeOwned>(what: &str, bytes: &[u8]) -> Result<T, Failure> {
+    serde_json::from_slice(bytes).map_err(|error| unfit(what, format!("is invalid: {error}")))
+}
+
+pub(super) fn digest(text: &str) -> Result<Digest, Failure> {
+    text.parse().map_err(Failure::Form)
+}
+
+pub(super) fn verify(wanted: Digest, found: Digest) -> Result<(), Failure> {
+    if wanted == found { Ok(()) } else { Err(Failure::Damaged { what: wanted.to_string(), found }) }
+}
+
+pub(super) fn unfit(what: &str, reason: impl Into<String>) -> Failure {
+    Failure::Unfit { what: what.to_owned(), reason: reason.into() }
+}

@@ -1,0 +1,16 @@
+//! Container images, unpacked for overlayfs. This needs the feature `layers`, and root.
+//!
+//! Invariants: a directory in `layers/` is verified, complete and durable before it gets its name,
+//! the digest of its uncompressed archive, and loses that name before it is deleted. All unfinished
+//! work lies in `tmp/`, which is emptied at each start.
+
+mod archive;
+mod documents;
+mod name;
+mod source;
+mod store;
+mod stream;
+mod unpack;
+
+pub use documents::ImageConfig;
+pub use store::{Image, ImageSources, LayerStore};

@@ -1,0 +1,147 @@
+//! Turns a task and its image into the `config.json` of the OCI runtime specification.
+
+use crate::{privileges, seccomp, user};
+use quorate_executor::{
+    Error, Mount, MountPropagation, NamespaceMode, Seccomp, TaskExtras, TaskSpec,
+};
+use quorate_images::layers::ImageConfig;
+use serde_json::{Value, json};
+use std::collections::HashSet;
+use std::path::{Path, PathBuf};
+
+const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+const MASKED: &str = "/proc/acpi /proc/asound /proc/interrupts /proc/kcore /proc/keys \
+                      /proc/latency_stats /proc/sched_debug /proc/scsi /proc/timer_list \
+                      /proc/timer_stats /sys/devices/virtual/powercap /sys/firmware";
+const READ_ONLY: &str = "/proc/bus /proc/fs /proc/irq /proc/sys /proc/sysrq-trigger";
+/// The most that the kernel allows. With a limit, each container has a cgroup.
+const MAX_PIDS: u64 = 1 << 22;
+
+/// What a task asks for that this executor cannot do.
+pub(crate) fn unsupported(spec: &TaskSpec, extras: &TaskExtras) -> Option<&'static str> {
+    let both_ways = extras.mount_propagation.values().any(|it| *it != MountPropagation::HostToTask);
+    let asked = [
+        (extras.pid_namespace == NamespaceMode::Pod, "shareProcessNamespace"),
+        (both_ways, "bidirectional mount propagation"),
+        (
+            matches!(spec.security.seccomp, Seccomp::Localhost(_)),
+            "seccomp profiles of the type Localhost",
+        ),
+        (
+            extras.target.is_some() && extras.pid_namespace == NamespaceMode::Task,
+            "targetContainerName",
+        ),
+    ];
+    asked.into_iter().find_map(|(is_asked, what)| is_asked.then_some(what))
+}
+
+/// Adds what a task leaves to its image and its node. The command then includes the arguments.
+pub(crate) fn complete(
+    spec: &mut TaskSpec,
+    extras: &TaskExtras,
+    image: &ImageConfig,
+) -> Result<(), Error> {
+    if spec.command.is_empty() {
+        spec.command = image.entrypoint.clone().filter(|it| *it != [""]).unwrap_or_default();
+        if spec.args.is_empty() {
+            spec.args = image.cmd.clone().unwrap_or_default();
+        }
+    }
+    spec.command.append(&mut spec.args);
+    if spec.command.is_empty() {
+        return Err(spec.invalid("command", "is required, because the image names none"));
+    }
+    let dir = spec.working_dir.take().or_else(|| image.working_dir.clone().map(PathBuf::from));
+    spec.working_dir = Some(Path::new("/").join(dir.unwrap_or_default()));
+    let mut env = vec![("PATH", PATH)];
+    env.extend(extras.host_name.as_deref().map(|name| ("HOSTNAME", name)));
+    env.extend(spec.console.tty.then_some(("TERM", "xterm")));
+    env.extend(image.env.iter().flatten().filter_map(|it| it.split_once('=')));
+    env.extend(spec.env.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    let mut seen = HashSet::new();
+    let last = env.into_iter().rev().filter(|(name, _)| seen.insert(*name));
+    spec.env = last.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    spec.env.reverse();
+    spec.resources.pids = spec.resources.effective().pids.or(Some(MAX_PIDS));
+    let shm = (extras.ipc_namespace == NamespaceMode::Node).then_some(("/dev/shm", false));
+    for (path, read_only) in
+        [("/etc/hosts", true), ("/etc/resolv.conf", true)].into_iter().chain(shm)
+    {
+        let path = Path::new(path);
+        if path.exists() && !spec.mounts.iter().any(|it| path.starts_with(&it.task_path)) {
+            spec.mounts.push(Mount { read_only, ..Mount::new(path, path) });
+        }
+    }
+    spec.check()
+}
+
+/// The configuration of a completed task.
+pub(crate) fn of(
+    spec: &TaskSpec,
+    extras: &TaskExtras,
+    image: &ImageConfig,
+    layers: &[PathBuf],
+) -> Result<Value, Error> {
+    let (security, invalid) = (&spec.security, |reason: String| spec.invalid("security", reason));
+    let user =
+        user::resolve(security, image.user.as_deref().unwrap_or(""), layers).map_err(invalid)?;
+    let capabilities = privileges::capabilities(security).map_err(invalid)?;
+    let names: Vec<_> = capabilities.iter_names().map(|(name, _)| format!("CAP_{name}")).collect();
+    let held = if user["uid"] == 0 { &names[..] } else { &[] };
+    let env: Vec<_> = spec.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    let mut linux = json!({
+        "namespaces": namespaces(extras, security.privileged),
+        "rootfsPropagation": "rslave",
+        // The runtime adds the harmless ones, such as `/dev/null`.
+        "resources": { "devices": [{ "allow": security.privileged, "access": "rwm" }] },
+    });
+    if security.privileged {
+        linux["devices"] = privileges::devices(Path::new("/dev")).into();
+    } else {
+        linux["maskedPaths"] = MASKED.split(' ').collect();
+        linux["readonlyPaths"] = READ_ONLY.split(' ').collect();
+        if security.seccomp != Seccomp::Unconfined {
+            linux["seccomp"] = seccomp::default_profile(capabilities);
+        }
+    }
+    Ok(json!({
+        "ociVersion": "1.0.2",
+        "root": { "readonly": security.read_only_root },
+        "process": {
+            "args": spec.command, "env": env, "user": user, "terminal": spec.console.tty,
+            "cwd": spec.working_dir.as_deref().map(Path::to_string_lossy),
+            "capabilities": { "bounding": names, "effective": held, "permitted": held },
+            "noNewPrivileges": security.no_new_privileges,
+        },
+        "mounts": kernel_mounts(security.privileged),
+        "linux": linux,
+    }))
+}
+
+/// The container's own namespaces. It inherits the others from the shim: its pod's or its node's.
+fn namespaces(extras: &TaskExtras, privileged: bool) -> Value {
+    let kinds = [
+        ("mount", true),
+        ("pid", extras.pid_namespace != NamespaceMode::Node),
+        ("uts", !extras.sandbox),
+        ("cgroup", !privileged && Path::new("/sys/fs/cgroup/cgroup.controllers").exists()),
+    ];
+    kinds.iter().filter(|(_, is_own)| *is_own).map(|(kind, _)| json!({ "type": kind })).collect()
+}
+
+fn kernel_mounts(privileged: bool) -> Value {
+    let system = if privileged { "nosuid noexec nodev rw" } else { "nosuid noexec nodev ro" };
+    let mounts = [
+        ("/proc", "proc", "nosuid noexec nodev"),
+        ("/dev", "tmpfs", "nosuid mode=755 size=65536k"),
+        ("/dev/pts", "devpts", "nosuid noexec newinstance ptmxmode=0666 mode=0620 gid=5"),
+        ("/dev/mqueue", "mqueue", "nosuid noexec nodev"),
+        ("/sys", "sysfs", system),
+        ("/sys/fs/cgroup", "cgroup", system),
+    ];
+    let mount = |(path, kind, options): (&str, &str, &str)| {
+        let options: Value = options.split(' ').collect();
+        json!({ "destination": path, "type": kind, "source": kind, "options": options })
+    };
+    mounts.into_iter().map(mount).collect()
+}

@@ -1,0 +1,240 @@
+//! The executor: it keeps images and writable layers, and leaves tasks to the shims.
+
+use crate::{OciOptions, config};
+use async_trait::async_trait;
+use futures::stream::BoxStream;
+use quorate_executor::{
+    Capabilities, Error, Event, ExecSession, ExecSpec, Executor, Found, Health, NamespaceMode,
+    Observed, PodResources, Pull, PullPolicy, Resources, Started, Stop, TaskExtras, TaskId,
+    TaskSpec, Usage, disk_usage, is_plain_name, remove_tree, signal_number,
+};
+use quorate_images::layers::LayerStore;
+use quorate_process::{Container, ProcessExecutor, ProcessOptions, ShimCommand};
+use quorate_seams::{OsDisk, Seams, spawn_blocking};
+use quorate_types::Uid;
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, io};
+
+/// Runs tasks as containers. See the [crate's documentation](crate).
+#[derive(Debug)]
+pub struct OciExecutor {
+    handler: &'static str,
+    runtime: PathBuf,
+    /// Has a directory for each pod, with one for each task.
+    containers: PathBuf,
+    images: Arc<LayerStore>,
+    shims: Arc<ProcessExecutor>,
+}
+
+impl OciExecutor {
+    /// Creates an executor with a directory of its own, on a file system that overlayfs can write to.
+    ///
+    /// # Errors
+    /// [`Error::Unreachable`] without a runtime, a shim, root or cgroups. [`Error::Io`] if the directory
+    /// cannot be used.
+    pub fn new(
+        dir: impl AsRef<Path>,
+        options: OciOptions,
+        seams: Seams,
+    ) -> Result<Arc<Self>, Error> {
+        let (dir, handler) = (dir.as_ref(), options.handler);
+        let unfit = |reason| Error::Unreachable { executor: handler, reason };
+        let runtime = options.find_runtime().map_err(unfit)?;
+        let failed = |error| Error::io(format!("opening {}", dir.display()), error);
+        let dir = OsDisk::private_dir(dir).map_err(failed)?;
+        let images = LayerStore::open(&dir.join("images"), options.images, seams.clock.clone());
+        let images = Arc::new(images.map_err(failed)?);
+        let shim = options.shim.map_or_else(ShimCommand::beside, ShimCommand::Program);
+        let shims = ProcessExecutor::new(
+            ProcessOptions { shim, ..ProcessOptions::new(dir.join("shims")) },
+            seams,
+        )?;
+        let can = shims.capabilities();
+        if !(rustix::process::geteuid().is_root() && can.file_mounts && can.limits_pids) {
+            return Err(unfit(
+                "containers need root with CAP_SYS_ADMIN, and writable cgroups".to_owned(),
+            ));
+        }
+        Ok(Arc::new(Self { handler, runtime, containers: dir.join("containers"), images, shims }))
+    }
+
+    fn dir(&self, task: &TaskId) -> Option<PathBuf> {
+        let name = format!("{}/{}.{}", task.pod, task.name, task.attempt);
+        task.is_possible().then(|| self.containers.join(name))
+    }
+}
+
+async fn blocking<T: Send + 'static>(
+    what: &str,
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> Result<T, Error> {
+    let done = spawn_blocking(work).await.unwrap_or_else(|| Err(io::Error::other("it panicked")));
+    done.map_err(|error| Error::io(what, error))
+}
+
+#[async_trait]
+impl Executor for OciExecutor {
+    fn kind(&self) -> &'static str {
+        self.handler
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        let mut capabilities = self.shims.capabilities();
+        // The first process of a PID namespace does not die of its own signals.
+        capabilities.exit_signals = false;
+        capabilities
+    }
+
+    async fn health(&self) -> Health {
+        if !self.runtime.is_file() {
+            return Health::Unhealthy(format!(
+                "{} is gone; install it again",
+                self.runtime.display()
+            ));
+        }
+        self.shims.health().await
+    }
+
+    async fn prepare(&self, image: &str) -> Result<(), Error> {
+        self.pull(image, &Pull::default()).await
+    }
+
+    async fn pull(&self, image: &str, how: &Pull) -> Result<(), Error> {
+        self.images.pull(image, how).await.map(drop).map_err(|failure| failure.of_image(image))
+    }
+
+    async fn create(&self, spec: &TaskSpec) -> Result<(), Error> {
+        self.create_with(spec, &TaskExtras::default()).await
+    }
+
+    async fn create_with(&self, spec: &TaskSpec, extras: &TaskExtras) -> Result<(), Error> {
+        spec.check()?;
+        if let Some(what) = config::unsupported(spec, extras) {
+            return Err(Error::Unsupported { executor: self.handler, what: what.to_owned() });
+        }
+        let present = Pull { policy: PullPolicy::Never, logins: Vec::new() };
+        let image = self.images.pull(&spec.image, &present).await;
+        let image = image.map_err(|failure| failure.of_image(&spec.image))?;
+        let (layers, defaults) = (self.images.layers(&image), image.config.clone());
+        let dir = self.dir(&spec.id).ok_or_else(|| Error::Absent(spec.id.clone()))?;
+        let (images, pod, own) = (self.images.clone(), spec.id.pod.clone(), dir.clone());
+        let provide = move || {
+            images.pin(pod.as_str(), &image)?;
+            ["upper", "work", "bundle"]
+                .iter()
+                .try_for_each(|it| fs::create_dir_all(own.join(it)))?;
+            fs::set_permissions(own.join("upper"), PermissionsExt::from_mode(0o755))
+        };
+        blocking("preparing a container's layers", provide).await?;
+        let (mut spec, mut extras) = (spec.clone(), extras.clone());
+        let of_image = defaults.stop_signal.as_deref();
+        let of_image = of_image.and_then(|name| name.parse().ok().or_else(|| signal_number(name)));
+        extras.stop_signal = extras.stop_signal.or(of_image);
+        config::complete(&mut spec, &extras, &defaults)?;
+        let config = config::of(&spec, &extras, &defaults, &layers)?;
+        let pod_ipc = extras.ipc_namespace != NamespaceMode::Node;
+        let container = Container { runtime: self.runtime.clone(), dir, layers, config, pod_ipc };
+        self.shims.create_container(&spec, &extras, container).await
+    }
+
+    async fn remove(&self, task: &TaskId) -> Result<(), Error> {
+        self.shims.remove(task).await?;
+        let Some(dir) = self.dir(task) else { return Ok(()) };
+        let (shims, task) = (self.shims.clone(), task.clone());
+        let remove = move || {
+            shims.remove_runtime_groups(&task.pod, Some(&task));
+            remove_tree(&dir)
+        };
+        blocking("removing a writable layer", remove).await
+    }
+
+    async fn remove_pod(&self, pod: &Uid) -> Result<(), Error> {
+        self.shims.remove_pod(pod).await?;
+        if !is_plain_name(pod.as_str(), 64) {
+            return Ok(());
+        }
+        let dir = self.containers.join(pod.as_str());
+        let (shims, images, pod) = (self.shims.clone(), self.images.clone(), pod.clone());
+        let remove = move || {
+            shims.remove_runtime_groups(&pod, None);
+            remove_tree(&dir).and_then(|()| images.unpin(pod.as_str()))
+        };
+        blocking("removing a pod's layers", remove).await
+    }
+
+    async fn remove_unused_images(&self) -> Result<(), Error> {
+        let images = self.images.clone();
+        blocking("removing unused layers", move || images.remove_unused()).await
+    }
+
+    async fn written(&self, task: &TaskId) -> Result<u64, Error> {
+        let dir =
+            self.dir(task).filter(|dir| dir.exists()).ok_or_else(|| Error::Absent(task.clone()))?;
+        blocking("measuring a writable layer", move || disk_usage(&dir.join("upper"))).await
+    }
+
+    fn events(&self) -> BoxStream<'static, Event> {
+        self.shims.events()
+    }
+
+    async fn limit_pod(&self, pod: &Uid, resources: PodResources) -> Result<(), Error> {
+        self.shims.limit_pod(pod, resources).await
+    }
+
+    async fn open_sandbox(&self, pod: &Uid, host_name: Option<&str>) -> Result<OwnedFd, Error> {
+        self.shims.open_sandbox(pod, host_name).await
+    }
+
+    async fn start(&self, task: &TaskId) -> Result<Started, Error> {
+        self.shims.start(task).await
+    }
+
+    async fn start_until(&self, task: &TaskId, deadline: Duration) -> Result<Started, Error> {
+        self.shims.start_until(task, deadline).await
+    }
+
+    async fn extend_deadline(&self, pod: &Uid, deadline: Duration) -> Result<(), Error> {
+        self.shims.extend_deadline(pod, deadline).await
+    }
+
+    async fn observe(&self, task: &TaskId) -> Observed {
+        self.shims.observe(task).await
+    }
+
+    async fn stop(&self, task: &TaskId, how: Stop) -> Result<(), Error> {
+        self.shims.stop(task, how).await
+    }
+
+    async fn adopt(&self) -> Result<Vec<Found>, Error> {
+        self.shims.adopt().await
+    }
+
+    async fn exec(&self, task: &TaskId, exec: &ExecSpec) -> Result<ExecSession, Error> {
+        self.shims.exec(task, exec).await
+    }
+
+    async fn attach(&self, task: &TaskId, stdin: bool) -> Result<ExecSession, Error> {
+        self.shims.attach(task, stdin).await
+    }
+
+    async fn resize(
+        &self,
+        task: &TaskId,
+        limits: Resources,
+        extras: &TaskExtras,
+    ) -> Result<(), Error> {
+        self.shims.resize(task, limits, extras).await
+    }
+
+    async fn usage(&self, task: &TaskId) -> Result<Usage, Error> {
+        self.shims.usage(task).await
+    }
+
+    async fn shared_memory(&self, pod: &Uid) -> Result<u64, Error> {
+        self.shims.shared_memory(pod).await
+    }
+}

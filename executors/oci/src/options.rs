@@ -1,0 +1,49 @@
+//! Settings of an executor, and the search for its runtime.
+
+use quorate_images::layers::ImageSources;
+use std::path::{Path, PathBuf, absolute};
+use std::{env, fs};
+
+/// Settings of an [`OciExecutor`](crate::OciExecutor).
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct OciOptions {
+    /// The name by which pods, or the `handler` of a RuntimeClass, select it; `oci` by default.
+    pub handler: &'static str,
+    /// A program with the command line of runc. By default `crun` or else `runc`, first beside the
+    /// running program and then on the `PATH`.
+    pub runtime: Option<PathBuf>,
+    /// Where images come from.
+    pub images: ImageSources,
+    /// The shim program, if it is not the default one of processes.
+    pub shim: Option<PathBuf>,
+}
+
+impl Default for OciOptions {
+    fn default() -> Self {
+        Self { handler: "oci", runtime: None, images: ImageSources::default(), shim: None }
+    }
+}
+
+impl OciOptions {
+    pub(crate) fn find_runtime(&self) -> Result<PathBuf, String> {
+        if let Some(named) = &self.runtime {
+            let found = absolute(named).ok().filter(|path| path.is_file());
+            return found.ok_or_else(|| format!("the runtime {} does not exist", named.display()));
+        }
+        // crun refuses machines that have controllers in both versions of cgroups.
+        let hybrid =
+            fs::read_to_string("/sys/fs/cgroup/unified/cgroup.controllers").unwrap_or_default();
+        let names: &[&str] = if hybrid.trim().is_empty() { &["crun", "runc"] } else { &["runc"] };
+        let beside = env::current_exe().ok().and_then(|own| own.parent().map(Path::to_owned));
+        let path: Vec<_> = env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect();
+        let find = |dirs: &[PathBuf]| {
+            let mut files =
+                names.iter().flat_map(|name| dirs.iter().map(move |dir| dir.join(name)));
+            files.find(|file| file.is_absolute() && file.is_file())
+        };
+        let found = find(beside.as_slice()).or_else(|| find(&path));
+        found
+            .ok_or_else(|| format!("install {}, or put it beside this program", names.join(" or ")))
+    }
+}

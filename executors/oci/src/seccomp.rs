@@ -1,0 +1,56 @@
+//! The default seccomp profile: it refuses the calls that affect or observe the whole machine, unless
+//! the container has the capability that they belong to.
+
+use rustix::io::Errno;
+use rustix::thread::{CapabilitySet, UnshareFlags};
+use serde_json::{Value, json};
+
+const ALWAYS: &str = "add_key io_uring_enter io_uring_register io_uring_setup kexec_file_load \
+                      kexec_load keyctl pivot_root request_key swapoff swapon userfaultfd";
+
+const WITHOUT: [(CapabilitySet, &str); 9] = [
+    (
+        CapabilitySet::SYS_ADMIN,
+        "bpf fanotify_init fsconfig fsmount fsopen fspick lookup_dcookie mount mount_setattr \
+         move_mount open_tree perf_event_open quotactl setdomainname sethostname setns syslog \
+         umount umount2 unshare",
+    ),
+    (CapabilitySet::DAC_READ_SEARCH, "open_by_handle_at"),
+    (CapabilitySet::SYS_BOOT, "reboot"),
+    (CapabilitySet::SYS_MODULE, "delete_module finit_module init_module"),
+    (CapabilitySet::SYS_PACCT, "acct"),
+    (CapabilitySet::SYS_PTRACE, "kcmp pidfd_getfd"),
+    (CapabilitySet::SYS_RAWIO, "ioperm iopl"),
+    (CapabilitySet::SYS_TIME, "clock_settime clock_settime64 settimeofday stime"),
+    (CapabilitySet::SYS_TTY_CONFIG, "vhangup"),
+];
+
+/// Sockets of this family reach the hypervisor from any network namespace.
+const AF_VSOCK: u32 = 40;
+
+pub(crate) fn default_profile(capabilities: CapabilitySet) -> Value {
+    let refuse = |names: &str, errno: Errno| {
+        let names: Vec<_> = names.split(' ').collect();
+        json!({ "names": names, "action": "SCMP_ACT_ERRNO", "errnoRet": errno.raw_os_error() })
+    };
+    let refuse_if = |name: &str, mask: u32, value: u32| {
+        let mut rule = refuse(name, Errno::PERM);
+        rule["args"] =
+            json!([{ "index": 0, "op": "SCMP_CMP_MASKED_EQ", "value": mask, "valueTwo": value }]);
+        rule
+    };
+    let mut rules = vec![refuse(ALWAYS, Errno::PERM), refuse_if("socket", u32::MAX, AF_VSOCK)];
+    let lacking = WITHOUT.iter().filter(|(needed, _)| !capabilities.contains(*needed));
+    rules.extend(lacking.map(|(_, names)| refuse(names, Errno::PERM)));
+    if !capabilities.contains(CapabilitySet::SYS_ADMIN) {
+        // The kernel itself refuses the other namespaces. No filter can read the flags of `clone3`.
+        let users = UnshareFlags::NEWUSER.bits();
+        rules.extend([refuse_if("clone", users, users), refuse("clone3", Errno::NOSYS)]);
+    }
+    let architectures: &[&str] = match std::env::consts::ARCH {
+        "x86_64" => &["SCMP_ARCH_X86_64", "SCMP_ARCH_X86"],
+        "aarch64" => &["SCMP_ARCH_AARCH64", "SCMP_ARCH_ARM"],
+        _ => &[],
+    };
+    json!({ "defaultAction": "SCMP_ACT_ALLOW", "architectures": architectures, "syscalls": rules })
+}

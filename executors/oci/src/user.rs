@@ -1,0 +1,71 @@
+//! The user and groups of a container, from its security context and its image.
+
+use quorate_executor::{Descriptor, Security};
+use serde_json::{Value, json};
+use std::io::{self, Read};
+use std::path::PathBuf;
+
+const MAX_TABLE_BYTES: u64 = 1 << 20;
+
+/// The `user` of the runtime's configuration. `named` is the image's `user[:group]`.
+pub(crate) fn resolve(
+    security: &Security,
+    named: &str,
+    layers: &[PathBuf],
+) -> Result<Value, String> {
+    let [users, groups] =
+        ["etc/passwd", "etc/group"].map(|path| read(layers, path).unwrap_or_default());
+    let (users, groups) = (rows(&users), rows(&groups));
+    let named = security.user.map_or_else(|| named.to_owned(), |user| user.to_string());
+    let (user, group) = named.split_once(':').unwrap_or((&named, ""));
+    let uid = if user.is_empty() { 0 } else { id(&users, user)? };
+    let by_id = || users.iter().find(|row| row[2].parse() == Ok(uid));
+    let row = users.iter().find(|row| row[0] == user).or_else(by_id);
+    let gid = match (security.group, group) {
+        (Some(gid), _) => gid,
+        (None, "") => row.and_then(|row| row[3].parse().ok()).unwrap_or(0),
+        (None, name) => id(&groups, name)?,
+    };
+    let joined = groups
+        .iter()
+        .filter(|it| row.is_some_and(|row| it[3].split(',').any(|name| name == row[0])));
+    let mut all: Vec<u32> = joined.filter_map(|it| it[2].parse().ok()).chain([gid]).collect();
+    all.extend(&security.groups);
+    all.sort_unstable();
+    all.dedup();
+    // Runtimes have taken larger numbers for root.
+    if let Some(id) = all.iter().chain([&uid]).find(|id| i32::try_from(**id).is_err()) {
+        return Err(format!("{id} is not the number of a user or group"));
+    }
+    if security.non_root && uid == 0 {
+        return Err("runAsNonRoot is set, but it would run as root; set runAsUser".to_owned());
+    }
+    Ok(json!({ "uid": uid, "gid": gid, "additionalGids": all }))
+}
+
+fn rows(table: &str) -> Vec<Vec<&str>> {
+    table
+        .lines()
+        .map(|line| line.split(':').collect::<Vec<_>>())
+        .filter(|row| row.len() >= 4)
+        .collect()
+}
+
+fn id(rows: &[Vec<&str>], name: &str) -> Result<u32, String> {
+    let listed = || rows.iter().find(|row| row[0] == name)?[2].parse().ok();
+    name.parse()
+        .ok()
+        .or_else(listed)
+        .ok_or_else(|| format!("the image has no user or group {name:?}"))
+}
+
+/// A regular file of the topmost layer that has this path. Links are not followed.
+fn read(layers: &[PathBuf], path: &str) -> io::Result<String> {
+    for layer in layers {
+        match Descriptor::open(layer)?.exact(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            found => return io::read_to_string(found?.reader()?.take(MAX_TABLE_BYTES)),
+        }
+    }
+    Ok(String::new())
+}

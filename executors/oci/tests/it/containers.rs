@@ -1,0 +1,119 @@
+//! The conformance suite for executors, and what a container takes from its image.
+
+use crate::support::{IMAGE, archives, configuration, dir, save, tar};
+use quorate_conformance::{Probe, Subject, cases, run_side_by_side};
+use quorate_executor::{
+    Error, NamespaceMode, Observed, SharedExecutor, TaskExtras, TaskId, TaskSpec,
+};
+use quorate_oci::{OciExecutor, OciOptions};
+use quorate_seams::{Seams, SystemClock};
+use quorate_test_support::installed;
+use quorate_types::Uid;
+use serde_json::json;
+use std::path::Path;
+use std::time::Duration;
+use tar::EntryType::Regular;
+
+/// The variable `RUNC` may name another runtime.
+fn options(dir: &Path) -> Option<OciOptions> {
+    let mut options = OciOptions::default();
+    (options.images, options.runtime) = (archives(dir), Some(installed("runc")?));
+    Some(options)
+}
+
+fn open(dir: &Path, options: &OciOptions) -> Result<SharedExecutor, Error> {
+    Ok(OciExecutor::new(dir.join("run"), options.clone(), Seams::system())?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_oci_executor_holds_to_the_contract() {
+    let Some(dir) = dir() else { return };
+    let Some(options) = options(dir.path()) else { return };
+    let layer = Probe::build(dir.path()).unwrap().rootfs().unwrap();
+    save(
+        dir.path(),
+        &configuration(&[&layer], &json!({ "Entrypoint": [Probe::IN_IMAGE] })),
+        &[&layer],
+    );
+    let subjects = ["a", "b", "c", "d"].map(|name| {
+        let (dir, options) = (dir.path().join(name), options.clone());
+        let kit = dir.join("kit");
+        let opener = Subject::opener(move || std::future::ready(open(&dir, &options)));
+        let mut subject = Subject::new(opener, IMAGE, Path::new(Probe::IN_IMAGE), kit);
+        subject.missing_image = "localhost/missing:1".to_owned();
+        subject
+    });
+    let mut cases = cases();
+    // `shareProcessNamespace` is refused, as the next test shows.
+    cases.retain(|case| case.name != "namespaces.tasks_share_those_of_their_pod");
+    let report = run_side_by_side(&subjects, &cases).await;
+    println!("{report}");
+    assert!(report.failures().next().is_none() && report.passed() > 100);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_container_has_the_files_and_the_user_of_its_image_and_is_confined() {
+    let Some(dir) = dir() else { return };
+    let dir = dir.path();
+    let Some(options) = options(dir) else { return };
+    let probe = Probe::build(dir).unwrap().rootfs().unwrap();
+    let lower = tar(&[
+        ("etc/passwd", Regular, b"web:x:7:8::/:\n"),
+        ("etc/group", Regular, b"staff:x:50:web\n"),
+        ("gone", Regular, b""),
+        ("srv/old", Regular, b""),
+    ]);
+    let upper = tar(&[
+        (".wh.gone", Regular, b""),
+        ("srv/.wh..wh..opq", Regular, b""),
+        ("srv/new", Regular, b"fresh"),
+    ]);
+    // The user owns the hidden files, so it could write them if they were still there.
+    let steps = [
+        "refused=/gone",
+        "refused=old",
+        "read=new",
+        "write=new:changed",
+        "read=/proc/self/status",
+        "read=/proc/mounts",
+    ];
+    let config = json!({ "Entrypoint": [Probe::IN_IMAGE], "Cmd": steps, "User": "web", "WorkingDir": "/srv" });
+    let layers = [&probe[..], &lower, &probe, &upper];
+    save(dir, &configuration(&layers, &config), &layers);
+    let (executor, pod) =
+        (open(dir, &options).unwrap(), Uid::from_random(std::process::id().into()));
+    for attempt in 0..2 {
+        let spec =
+            TaskSpec::new(TaskId { pod: pod.clone(), name: "main".into(), attempt }, IMAGE, dir);
+        let mut shared = TaskExtras::default();
+        shared.pid_namespace = NamespaceMode::Pod;
+        assert!(matches!(
+            executor.create_with(&spec, &shared).await,
+            Err(Error::Unsupported { .. })
+        ));
+        executor.create(&spec).await.unwrap();
+        executor.remove_unused_images().await.unwrap();
+        executor.start(&spec.id).await.unwrap();
+        while !matches!(executor.observe(&spec.id).await, Observed::Exited(_)) {
+            SystemClock::shared().sleep(Duration::from_millis(20)).await;
+        }
+        let log = std::fs::read_to_string(&spec.log_path).unwrap();
+        assert_eq!(log.matches("F refused\n").count(), 2, "{log}");
+        for text in [
+            "read fresh",
+            "Uid:\t7\t",
+            "Groups:\t8 50",
+            "Seccomp:\t2",
+            "/proc/sys proc ro",
+            " /sys/firmware ",
+        ] {
+            assert!(log.contains(text), "{text}: {log}");
+        }
+        executor.remove(&spec.id).await.unwrap();
+    }
+    executor.remove_pod(&pod).await.unwrap();
+    executor.remove_unused_images().await.unwrap();
+    for left in ["run/containers", "run/images/layers"] {
+        assert_eq!(dir.join(left).read_dir().unwrap().count(), 0, "{left}");
+    }
+}

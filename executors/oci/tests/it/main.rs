@@ -1,0 +1,8 @@
+//! Containers with a real runtime, and images from archives and a real registry.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod containers;
+mod layers;
+mod registry;
+mod support;
