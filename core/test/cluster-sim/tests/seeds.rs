@@ -35,6 +35,12 @@ fn seeds_with_disasters_are_clean() {
     assert_eq!((restores, refusals), (3, 3), "the plans of these seeds have changed");
 }
 
+/// The agent's cache never showed that status, so the rollback changed nothing in it.
+#[test]
+fn a_status_that_a_rollback_has_undone_is_written_again() {
+    assert_eq!(CLUSTER.run(107).violations, Vec::<String>::new());
+}
+
 #[test]
 fn a_seed_does_the_same_in_another_process_and_after_another_seed() {
     let mut program = Command::new(env!("CARGO_BIN_EXE_quorate-cluster-sim"));

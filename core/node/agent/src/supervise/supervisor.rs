@@ -175,7 +175,7 @@ impl Supervisor {
                     }
                     Message::Existing { kind, existing } => self.release_orphans(kind, &existing),
                     // An error means that the Node has changed, and another attempt follows.
-                    Message::Restored { pods, reply } => _ = reply.send(self.restored(pods)),
+                    Message::Restored { pods, reply } => _ = reply.send(self.restored(&pods)),
                     Message::Ended(uid) => self.revive(&uid),
                     Message::StaticPods(pods) => self.update_static_pods(pods),
                     Message::Detach => return self.detach().await,
@@ -215,18 +215,15 @@ impl Supervisor {
     }
 
     /// Returns whether other pods than these may run.
-    fn restored(&mut self, pods: Vec<Object>) -> bool {
+    fn restored(&mut self, pods: &[Object]) -> bool {
         let existing: BTreeSet<Uid> =
             pods.iter().filter_map(|pod| pod.metadata.uid.clone()).collect();
-        // The restore may have undone the confirmation of a deletion, without a change in the cache.
-        for pod in
-            pods.into_iter().filter(|pod| pod.metadata.deletion_grace_period_seconds > Some(0))
-        {
-            self.workers.retain(|uid, it| {
-                !it.updates.is_closed() || pod.metadata.uid.as_ref() != Some(uid)
-            });
-            self.update_pod(&Arc::new(pod));
+        // The restore may have undone statuses and confirmations of deletions that the cache never showed.
+        for pod in pods.iter().filter(|pod| pod.metadata.deletion_grace_period_seconds > Some(0)) {
+            let is_other = |uid: &Uid| pod.metadata.uid.as_ref() != Some(uid);
+            self.workers.retain(|uid, it| is_other(uid) || !it.updates.is_closed());
         }
+        self.update_all();
         for kind in self.adopted.clone() {
             self.release_orphans(kind, &existing);
         }
