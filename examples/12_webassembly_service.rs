@@ -1,7 +1,7 @@
 //! A service as WebAssembly: a component that answers requests, without a process or a container.
 //!
 //! Shows: pods with `runtimeClassName: wasm` behind a Service. The component is in text format here, so that no
-//! toolchain has to be installed; `wasm/hello.rs` is one in Rust. The page `docs/workloads/images.md` says what else can be a
+//! toolchain has to be installed; `wasm/hello.rs` is one in Rust. The page `docs/workloads/webassembly.md` says what else can be a
 //! pod.
 
 #![allow(clippy::print_stdout, reason = "an example speaks to a person")]
