@@ -103,7 +103,9 @@ async fn remove(dir: &Path, docker: Option<&Path>, delete_data: bool) -> Result<
     }
     for node in &nodes {
         quorate::agent::uninstall(node)?;
-        quorate::process::remove_cgroups(&node.join("run/process")).map_err(at(node))?;
+        for shims in ["run/oci/shims", "run/process"] {
+            quorate::process::remove_cgroups(&node.join(shims)).map_err(at(node))?;
+        }
         done += &format!("{}: removed mounts, network and cgroups\n", node.display());
     }
     if !delete_data {

@@ -77,6 +77,8 @@ pub use quorate_blobs::BlobStore;
 pub use quorate_docker as docker;
 #[cfg(feature = "s3")]
 pub use quorate_embedded::S3Options;
+#[cfg(feature = "oci")]
+pub use quorate_oci as oci;
 #[cfg(feature = "process")]
 pub use quorate_process::{self as process, maybe_shim};
 #[cfg(feature = "simulated")]

@@ -6,6 +6,7 @@ use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{ArgMatches, Args};
 use quorate::agent::{PodAddresses, Ports};
 use quorate::client::JoinToken;
+use quorate::oci::OciOptions;
 use quorate::resources::manifest;
 use quorate::{Backend, ClusterBuilder, Worker};
 use std::net::IpAddr;
@@ -50,6 +51,12 @@ pub(crate) struct Node {
     /// Docker Engine for container images, such as /var/run/docker.sock.
     #[arg(long, value_name = "SOCKET", value_parser = PathBufValueParser::new().try_map(values::socket))]
     pub(crate) docker: Option<PathBuf>,
+    /// Run container images without an engine, by crun or runc; needs root.
+    #[arg(long)]
+    oci: bool,
+    /// Directory of *.tar files from 'docker save' or in the OCI layout, searched before registries.
+    #[arg(long, value_name = "DIR", requires = "oci")]
+    image_archives: Option<PathBuf>,
     /// Directories that pods may mount as hostPath volumes, separated by commas.
     #[arg(long = "host-path", value_name = "DIR")]
     host_paths: Vec<PathBuf>,
@@ -129,6 +136,12 @@ impl Node {
         })
     }
 
+    pub(crate) fn oci(&self) -> Option<OciOptions> {
+        let mut options = OciOptions::default();
+        options.images.archives.clone_from(&self.image_archives);
+        self.oci.then_some(options)
+    }
+
     pub(crate) fn ports(&self) -> Ports {
         let ports = self.kubelet_port.into_iter().fold(Ports::default(), Ports::kubelet);
         self.backend_port.into_iter().fold(ports, Ports::backend)
@@ -141,6 +154,9 @@ impl Node {
         }
         if let Some(socket) = &self.docker {
             builder = builder.docker(socket);
+        }
+        if let Some(options) = self.oci() {
+            builder = builder.oci(options);
         }
         let builder = self.host_paths().fold(builder, ClusterBuilder::host_path);
         let builder = builder.allowed_unsafe_sysctls(&self.allowed_unsafe_sysctls);

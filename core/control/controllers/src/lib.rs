@@ -56,7 +56,7 @@ pub use node::{DefaultTolerationSeconds, NodeLifecycleOptions};
 pub use priority::Priorities;
 pub use quota::Quotas;
 pub use restore::mark_restored;
-pub use runtimeclass::expect_node;
+pub use runtimeclass::{expect_node, expect_oci_node};
 pub use serviceaccount::PodAccounts;
 pub use volume::{DefaultStorageClass, PersistentVolumeClaimResize, StorageObjectInUseProtection};
 

@@ -43,6 +43,10 @@ impl ClusterBuilder {
         let seams = self.seams.unwrap_or_else(Seams::system);
         let nodes = nodes_in(&dir, &seams)?;
         let _lock = DirLock::take(&dir)?;
+        #[cfg(feature = "oci")]
+        if nodes.iter().any(|(_, dir)| seams.disk.exists(&dir.join("run/oci/containers"))) {
+            self.node.oci.entry("oci").or_default();
+        }
         self.node.check().await?;
         let count = u8::try_from(nodes.len()).unwrap_or(u8::MAX);
         let executors = self.node.factories(count, Some(&dir));

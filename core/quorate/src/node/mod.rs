@@ -7,6 +7,8 @@ pub(crate) mod clients;
 mod context;
 #[cfg(feature = "docker")]
 mod docker;
+#[cfg(feature = "oci")]
+mod oci;
 mod options;
 #[cfg(feature = "process")]
 mod process;
@@ -75,6 +77,12 @@ impl NodeLauncher {
         }
         if let Some(source) = self.options.image_source() {
             quorate_controllers::expect_node(&objects, source).await?;
+            #[cfg(feature = "oci")]
+            if source == quorate_kinds::runtime_class::ImageSource::None
+                && self.options.oci.contains_key("oci")
+            {
+                quorate_controllers::expect_oci_node(&objects).await?;
+            }
         }
         let dir = self.dir.join(&name);
         let seams = objects.seams().clone();

@@ -31,6 +31,8 @@ pub(crate) struct NodeOptions {
     pub(crate) capacity: Capacity,
     pub(crate) resources: NodeResources,
     pub(crate) docker: Option<PathBuf>,
+    #[cfg(feature = "oci")]
+    pub(crate) oci: BTreeMap<&'static str, quorate_oci::OciOptions>,
     /// The directory of local images, which are named `name:tag`.
     pub(crate) images: Option<PathBuf>,
     /// The shim program, if one was configured.
@@ -136,6 +138,15 @@ macro_rules! node_settings {
                 self
             }
 
+            /// Runs the runtime class `oci`: containers without a daemon, as root. It is the default class unless a node
+            /// has [`Self::images`] or a Docker Engine. Call it again with another `handler` to add another runtime.
+            #[cfg(feature = "oci")]
+            #[must_use]
+            pub fn oci(mut self, options: quorate_oci::OciOptions) -> Self {
+                self.node.oci.insert(options.handler, options);
+                self
+            }
+
             /// Runs the runtime class `docker` on the Docker Engine that listens on this socket, usually
             /// `/var/run/docker.sock`. It is the default class unless a node has [`Self::images`].
             #[cfg(feature = "docker")]
@@ -204,7 +215,11 @@ impl NodeOptions {
             #[cfg(feature = "docker")]
             super::docker::factory(self.docker.as_deref(), dir),
         ];
-        built_in.into_iter().flatten().chain(self.executors.iter().cloned()).collect()
+        let built_in = built_in.into_iter().flatten();
+        #[cfg(feature = "oci")]
+        let built_in = built_in
+            .chain(self.oci.values().map(|it| super::oci::factory(it.clone(), self.shim.clone())));
+        built_in.chain(self.executors.iter().cloned()).collect()
     }
 
     /// The settings of a node's agent, which keeps its files in `dir`. The caller still has to set the pod addresses.

@@ -37,7 +37,7 @@ edition = "2024"
 [workspace]
 
 [dependencies]
-quorate = { version = "0.1", features = ["dashboard", "docker", "server", "simulated", "wasm", "worker"] }
+quorate = { version = "0.1", features = ["dashboard", "docker", "oci", "server", "simulated", "wasm", "worker"] }
 quorate-client = "0.1"
 quorate-conformance = "0.1"
 quorate-etcd = "0.1"

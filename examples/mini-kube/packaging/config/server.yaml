@@ -9,6 +9,8 @@
 #token: TOKEN
 
 #docker: /var/run/docker.sock
+# Or without an engine, by crun or runc.
+#oci: true
 #data-dir: /var/lib/mini-kube/server
 
 # Backups go to the data directory unless this names another, best one on another machine.

@@ -17,6 +17,7 @@ mod kills;
 mod machines;
 mod maintenance;
 mod nodes;
+mod oci;
 mod peer_tls;
 mod processes;
 mod python;

@@ -1,6 +1,6 @@
 //! Kubernetes' admission plugin `RuntimeClass`, and the default class of pods that name none.
 
-use super::{follows_nodes, has_plain_images};
+use super::{OCI, follows_nodes, has_plain_images};
 use crate::admission::{default_class, local_read};
 use crate::objects::{edit, pods};
 use async_trait::async_trait;
@@ -57,7 +57,7 @@ impl Admission for PodRuntimeClass {
             local_read::get(objects, &RuntimeClass::group_kind(), &key, is_built_in).await?;
         let class = Option::as_ref(&found);
         let executor = class.map_or(name.as_str(), runtime_class::executor);
-        if is_default && executor == DOCKER && !has_plain_images(pod) {
+        if is_default && matches!(executor, DOCKER | OCI) && !has_plain_images(pod) {
             return Ok(Claims::default());
         }
         // A node with a built-in executor may still register.
@@ -93,7 +93,8 @@ async fn default(objects: &Objects, pod: &Object) -> Result<Option<String>, Erro
         let chosen = default_class::name(marked.iter(), IS_DEFAULT);
         let follows =
             |name: &str| marked.iter().any(|it| it.metadata.name == name && follows_nodes(it));
-        Ok(chosen.or_else(|| (follows(DOCKER) && !follows(PROCESS)).then(|| DOCKER.to_owned())))
+        let derived = [DOCKER, OCI].into_iter().find(|name| follows(name) && !follows(PROCESS));
+        Ok(chosen.or(derived.map(str::to_owned)))
     };
     Ok(Option::clone(&*objects.read_once("default runtime class", read).await?))
 }

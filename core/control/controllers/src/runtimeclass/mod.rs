@@ -26,6 +26,9 @@ use std::sync::Arc;
 
 /// The value of [`IS_DEFAULT`] that this controller sets.
 const AUTO: &str = "auto";
+/// The executor of containers without an engine, and the label of its nodes.
+const OCI: &str = "oci";
+const HAS_OCI: &str = "quorate.dev/runtime-oci";
 /// The two keys of this controller.
 const NODES: &str = "nodes";
 const PODS: &str = "pods";
@@ -44,8 +47,7 @@ impl Reconciler for DefaultRuntimeClass {
         let keys = |name, wanted: bool| Vec::from_iter(wanted.then(|| ObjectKey::cluster(name)));
         vec![
             Watch::map(Node::group_kind(), move |_, change| {
-                let [old, new] =
-                    [&change.old, &change.new].map(|it| ImageSource::of(it.as_deref()?));
+                let [old, new] = [&change.old, &change.new].map(|it| it.as_deref().map(means));
                 keys(NODES, old != new || change.new.is_none())
             }),
             Watch::map(RuntimeClass::group_kind(), |_, _| {
@@ -60,12 +62,16 @@ impl Reconciler for DefaultRuntimeClass {
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
         let snapshot = cx.snapshot();
         let changes = if key.name == NODES {
-            let sources = snapshot.objects(&Node::group_kind()).map(|node| ImageSource::of(&node));
-            class_of(sources)
+            let nodes: Vec<_> =
+                snapshot.objects(&Node::group_kind()).map(|node| means(&node)).collect();
+            let has_oci = nodes.iter().any(|(_, oci)| *oci)
+                && nodes.iter().all(|(source, _)| source.is_some());
+            class_of(nodes.iter().map(|(source, _)| *source))
+                .or(has_oci.then_some(OCI))
                 .and_then(|name| mark(name, class(snapshot, name)))
                 .into_iter()
                 .collect()
-        } else if let Some(docker) = derived_docker(snapshot) {
+        } else if let Some(docker) = derived_class(snapshot) {
             let all = snapshot.scan(&Pod::group_kind());
             all.filter(|pod| is_stuck(pod, &docker)).map(|pod| edit::deletion(&pod)).collect()
         } else {
@@ -83,6 +89,18 @@ impl Reconciler for DefaultRuntimeClass {
 /// The store failed.
 pub async fn expect_node(objects: &Objects, source: ImageSource) -> Result<(), ObjectError> {
     let Some(name) = class_of([Some(source)].into_iter()) else { return Ok(()) };
+    expect_class(objects, name).await
+}
+
+/// Like [`expect_node`], for a node that has the executor `oci` and no other source of images.
+///
+/// # Errors
+/// The store failed.
+pub async fn expect_oci_node(objects: &Objects) -> Result<(), ObjectError> {
+    expect_class(objects, OCI).await
+}
+
+async fn expect_class(objects: &Objects, name: &str) -> Result<(), ObjectError> {
     let mut nodes = PageRequest::new(Node::group_kind(), None);
     nodes.limit = 1;
     if !objects.stored_page(nodes).await?.items.is_empty() {
@@ -92,6 +110,11 @@ pub async fn expect_node(objects: &Objects, source: ImageSource) -> Result<(), O
         Err(error) if !error.is_already_exists() => Err(error),
         _ => Ok(()),
     }
+}
+
+/// The source of a node, and whether it has the executor `oci`.
+fn means(node: &Object) -> (Option<ImageSource>, bool) {
+    (ImageSource::of(node), node.metadata.labels.contains_key(HAS_OCI))
 }
 
 /// The class that plain image names stand for on nodes with these sources, if that is certain.
@@ -126,10 +149,13 @@ fn follows_nodes(class: &Object) -> bool {
     class.metadata.annotations.get(IS_DEFAULT).is_some_and(|mark| mark == AUTO)
 }
 
-/// The class `docker`, if no node can run plain image names in another way.
-fn derived_docker(snapshot: &Snapshot) -> Option<Arc<Object>> {
-    let docker = class(snapshot, DOCKER).filter(|class| follows_nodes(class))?;
-    class(snapshot, PROCESS).is_none().then_some(docker)
+/// The class `docker` or else `oci`, if no node can run plain image names in another way.
+fn derived_class(snapshot: &Snapshot) -> Option<Arc<Object>> {
+    let derived = [DOCKER, OCI]
+        .into_iter()
+        .filter_map(|name| class(snapshot, name))
+        .find(|class| follows_nodes(class))?;
+    class(snapshot, PROCESS).is_none().then_some(derived)
 }
 
 /// Whether no image of a pod is the URL of a program, such as `file:///bin/sh`.
@@ -151,7 +177,7 @@ fn is_stuck(pod: &Object, docker: &Object) -> bool {
 /// Whether a pod was admitted before there was a default class, but stored afterwards.
 fn is_late(snapshot: &Snapshot, change: &CacheChange) -> bool {
     let (None, Some(pod)) = (&change.old, &change.new) else { return false };
-    derived_docker(snapshot).is_some_and(|docker| is_stuck(pod, &docker))
+    derived_class(snapshot).is_some_and(|docker| is_stuck(pod, &docker))
 }
 
 #[cfg(test)]

@@ -41,6 +41,22 @@ fn plain_names_are_containers_only_if_no_node_could_mean_something_else() {
 }
 
 #[tokio::test]
+async fn oci_is_the_default_until_there_is_an_engine_or_a_folder() {
+    for (source, name, expected) in [("engine", DOCKER, Some(DOCKER)), ("directory", PROCESS, None)]
+    {
+        let world = world().await;
+        let _running = world.start(vec![Arc::new(DefaultRuntimeClass)]);
+        world.create(node("a", &json!({ IMAGE_SOURCE: "none", HAS_OCI: "true" }))).await;
+        world.wait("oci is marked", |s| class(s, OCI).is_some()).await;
+        assert_eq!(admitted(&world, "nginx").await.as_deref(), Some(OCI));
+        assert_eq!(admitted(&world, "file:///bin/sh").await, None);
+        world.create(node("b", &json!({ IMAGE_SOURCE: source }))).await;
+        world.wait("the other is marked", |s| class(s, name).is_some()).await;
+        assert_eq!(admitted(&world, "web:1").await.as_deref(), expected);
+    }
+}
+
+#[tokio::test]
 async fn the_default_follows_the_nodes_and_never_returns_to_containers() {
     let world = world().await;
     let _running = world.start(vec![Arc::new(DefaultRuntimeClass)]);
