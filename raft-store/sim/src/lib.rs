@@ -3,7 +3,7 @@
 //!
 //! Place: on top of the crates of the store; not published. The harness simulates what machines provide: disks that lose
 //! unsynced data ([`quorate_seams::SimDisk`]), an unreliable network (`net`), and clocks that drift. The simulation of a
-//! whole cluster builds on [`Members`] and [`Simulation`].
+//! whole cluster builds on [`Simulation`].
 //!
 //! Invariants: a run is a pure function of its seed, so that one command replays a failure; all faults are legal, so
 //! that every violation is a bug of the store. Unsynced bytes may be lost on any member, durable ones only on a
