@@ -59,6 +59,8 @@ impl OciExecutor {
                 "containers need root with CAP_SYS_ADMIN, and writable cgroups".to_owned(),
             ));
         }
+        // It also tells whoever stops the pods of a node that this executor has worked there.
+        fs::create_dir_all(dir.join("containers")).map_err(failed)?;
         Ok(Arc::new(Self { handler, runtime, containers: dir.join("containers"), images, shims }))
     }
 
