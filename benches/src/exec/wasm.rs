@@ -17,7 +17,7 @@ use tokio::time::sleep;
 
 /// A component that sleeps, one that answers HTTP requests, and a module that computes.
 const IDLE: &str = include_str!("../../../executors/wasm/tests/it/idle.wat");
-const SERVICE: &str = include_str!("../../../executors/wasm/tests/it/service.wat");
+pub(super) const SERVICE: &str = include_str!("../../../executors/wasm/tests/it/service.wat");
 const BUSY: &str = r#"(module (func (export "_start") (loop (br 0))))"#;
 
 const INSTANCES: usize = 2000;
@@ -128,13 +128,18 @@ impl Fixture {
         let address = unused_loopback(1)?.remove(0);
         spec.serves = vec![address];
         start(&*self.executor, &spec).await?;
-        let until = Instant::now() + MEASURED;
-        let clients =
-            futures::future::try_join_all((0..CONNECTIONS).map(|_| client(address, until)));
-        let answered: u32 = clients.await?.iter().sum();
+        let rate = requests_per_second(address).await?;
         end(&*self.executor, &spec).await?;
-        Ok(f64::from(answered) / MEASURED.as_secs_f64())
+        Ok(rate)
     }
+}
+
+/// How many requests a server answers per second, over `CONNECTIONS` connections.
+pub(super) async fn requests_per_second(address: SocketAddr) -> Outcome<f64> {
+    let begin = Instant::now();
+    let clients = (0..CONNECTIONS).map(|_| client(address, begin + MEASURED));
+    let answered: u32 = futures::future::try_join_all(clients).await?.iter().sum();
+    Ok(f64::from(answered) / begin.elapsed().as_secs_f64())
 }
 
 fn open(dir: &Path) -> Outcome<Arc<WasmExecutor>> {
@@ -159,6 +164,9 @@ async fn client(address: SocketAddr, end: Instant) -> std::io::Result<u32> {
         while !answer.ends_with(b"\r\n0\r\n\r\n") {
             if stream.read_buf(&mut answer).await? == 0 {
                 return Err(std::io::ErrorKind::UnexpectedEof.into());
+            }
+            if answer.get(9..12).is_some_and(|status| status != b"200") {
+                return Err(std::io::Error::other(String::from_utf8_lossy(&answer)));
             }
         }
         answered += 1;
