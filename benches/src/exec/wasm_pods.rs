@@ -77,15 +77,6 @@ impl Node {
         self.pod(guest, file, 1).await?;
         print("first pod", "ms", "", begin.elapsed().as_secs_f64() * 1e3);
 
-        let (this, pods) = ([std::process::id()], f64::from(FURTHER_PODS));
-        let (cpu, memory) = (cpu_seconds(&this)?, resident_mib(&this)?);
-        for number in 0..FURTHER_PODS {
-            self.pod(&format!("{guest}-{number}"), file, 1).await?;
-        }
-        print("further pod, CPU", "ms", cpu_target, (cpu_seconds(&this)? - cpu) * 1e3 / pods);
-        let memory = (resident_mib(&this)? - memory) * 1024.0 / pods;
-        print("further pod, memory", "KiB", "<= 1024 KiB", memory);
-
         for (kind, requests) in [("new", 1), ("reused", 1000)] {
             let pod = self.pod(&format!("{guest}-{kind}"), file, requests).await?;
             let (ours, theirs) =
@@ -94,6 +85,16 @@ impl Node {
             print(&format!("wasmtime serve, {kind} instances"), "/s", "", theirs);
             print(&format!("ratio, {kind} instances"), "%", ">= 100 %", ours / theirs * 100.0);
         }
+
+        // Last, because the allocator takes a while to give back what the compiler has freed.
+        let (this, pods) = ([std::process::id()], f64::from(FURTHER_PODS));
+        let (cpu, memory) = (cpu_seconds(&this)?, resident_mib(&this)?);
+        for number in 0..FURTHER_PODS {
+            self.pod(&format!("{guest}-{number}"), file, 1).await?;
+        }
+        print("further pod, CPU", "ms", cpu_target, (cpu_seconds(&this)? - cpu) * 1e3 / pods);
+        let memory = (resident_mib(&this)? - memory) * 1024.0 / pods;
+        print("further pod, memory", "KiB", "<= 1024 KiB", memory);
         Ok(())
     }
 
