@@ -90,15 +90,34 @@ fn suffix_factor(suffix: &str) -> Option<(i128, i128)> {
         "Ti" => two(4),
         "Pi" => two(5),
         "Ei" => two(6),
-        _ => exponent_factor(suffix),
+        _ => None,
     }
 }
 
-fn exponent_factor(suffix: &str) -> Option<(i128, i128)> {
-    let digits = suffix.strip_prefix(['e', 'E'])?;
-    let power: i32 = digits.parse().ok().filter(|p| (-9..=18).contains(p))?;
-    let size = 10i128.pow(power.unsigned_abs());
-    Some(if power >= 0 { (1000 * size, 1) } else { (1000, size) })
+/// A number times a power of ten, in thousandths; `None` if that overflows.
+fn with_exponent(whole: &str, fraction: &str, power: i32) -> Option<i128> {
+    let digits = format!("{whole}{fraction}");
+    let point = i64::try_from(whole.len()).ok()? + i64::from(power) + 3;
+    let point = usize::try_from(point).unwrap_or(0);
+    let (kept, finer) = digits.split_at(point.min(digits.len()));
+    let milli = match kept.trim_start_matches('0') {
+        "" => 0,
+        number => {
+            let zeros = u32::try_from(point - kept.len()).ok()?;
+            number.parse::<i128>().ok()?.checked_mul(10i128.checked_pow(zeros)?)?
+        }
+    };
+    milli.checked_add(finer.bytes().any(|digit| digit != b'0').into())
+}
+
+/// A number times the factor of a suffix; `None` if that overflows.
+fn with_factor(whole: &str, fraction: &str, (factor, divisor): (i128, i128)) -> Option<i128> {
+    // Programs that calculate with floating-point numbers write `0.30000000000000004`.
+    let (fraction, finer) = fraction.split_at(fraction.len().min(DECIMALS));
+    let is_finer = finer.bytes().any(|digit| digit != b'0');
+    let divisor = divisor * 10i128.pow(u32::try_from(fraction.len()).unwrap_or(0));
+    let product = format!("{whole}{fraction}").parse::<i128>().ok()?.checked_mul(factor)?;
+    (product / divisor).checked_add((is_finer || product % divisor != 0).into())
 }
 
 impl FromStr for Quantity {
@@ -120,18 +139,17 @@ impl FromStr for Quantity {
         if fraction.contains('.') {
             return Err(fail("not a number"));
         }
-        let (factor, divisor) = suffix_factor(suffix).ok_or_else(|| {
-            fail("unknown suffix, use n u m k M G T P E Ki Mi Gi Ti Pi Ei or e<n>")
-        })?;
-        // Programs that calculate with floating-point numbers write `0.30000000000000004`.
-        let (fraction, finer) = fraction.split_at(fraction.len().min(DECIMALS));
-        let is_finer = finer.bytes().any(|digit| digit != b'0');
-        let divisor = divisor * 10i128.pow(u32::try_from(fraction.len()).unwrap_or(0));
-        let digits = format!("{whole}{fraction}").parse::<i128>().ok();
-        let product = digits.and_then(|digits| digits.checked_mul(factor));
-        let rounded =
-            |product: i128| product / divisor + i128::from(is_finer || product % divisor != 0);
-        let milli = product.map_or(MAX_MILLIS, rounded).min(MAX_MILLIS);
+        let power = suffix.strip_prefix(['e', 'E']).and_then(|digits| digits.parse().ok());
+        let milli = match (power, suffix_factor(suffix)) {
+            (Some(power), _) => with_exponent(whole, fraction, power),
+            (None, Some(factor)) => with_factor(whole, fraction, factor),
+            (None, None) => {
+                return Err(fail(
+                    "unknown suffix, use n u m k M G T P E Ki Mi Gi Ti Pi Ei or e<n>",
+                ));
+            }
+        };
+        let milli = milli.unwrap_or(MAX_MILLIS).min(MAX_MILLIS);
         Ok(Self { milli: if negative { -milli } else { milli } })
     }
 }
@@ -194,6 +212,18 @@ mod tests {
         assert_eq!(milli("9223372036854775807"), MAX_MILLIS);
         assert_eq!(milli("-999999999999999Ei"), -MAX_MILLIS);
         assert_eq!(milli(&"9".repeat(50)), MAX_MILLIS);
+    }
+
+    #[test]
+    fn every_exponent_is_read() {
+        for text in ["1e19", "1e30", "0.1E+40", "1e2147483647"] {
+            assert_eq!(milli(text), MAX_MILLIS, "{text}");
+        }
+        assert_eq!(milli("0e2147483647"), 0);
+        assert_eq!(milli("1e-2147483648"), 1);
+        assert_eq!(milli("-12.3451e0"), -12_346);
+        assert_eq!(milli("0.00000000000000000005e20"), 5000);
+        assert_eq!(milli(&format!("7{}e-50", "0".repeat(50))), 7000);
     }
 
     #[test]

@@ -192,6 +192,16 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
+        /// Quotas, limits and the scheduler take what they cannot read for nothing.
+        #[test]
+        fn whatever_is_stored_can_be_counted(
+            text in " ?[-+]?[0-9]{0,45}(\\.[0-9]{0,25})?(n||E|Ei|[eE][-+]?[0-9]{1,3})",
+        ) {
+            if let Some(stored) = respelled(&text) {
+                prop_assert!(stored.parse::<Quantity>().is_ok(), "{}", stored);
+            }
+        }
+
         #[test]
         fn the_amount_is_unchanged_and_the_spelling_final(
             text in "-?[0-9]{1,6}(\\.[0-9]{0,5})?(n|u|m||k|G|Ki|Mi|Gi|e-?[0-4])",

@@ -139,7 +139,8 @@ impl Walk {
             return;
         }
         let error = text.parse::<Quantity>().err();
-        let message = error.map_or_else(|| "is not a quantity".to_owned(), |it| it.to_string());
+        let message =
+            error.map_or_else(|| "is not a quantity: too large".to_owned(), |it| it.to_string());
         self.faults.push((Vec::new(), message));
     }
 

@@ -2,6 +2,7 @@
 //!
 //! The names of resources are those of "Resource Quotas" in the Kubernetes documentation.
 
+use super::scope::Scope;
 use crate::limits::amounts::{self, Amounts, add, read};
 use crate::objects::pods;
 use quorate_resources::{KindInfo, Object};
@@ -34,32 +35,9 @@ pub(super) struct Bounds {
     scopes: Vec<Scope>,
 }
 
-/// A scope: a condition on pods.
-#[derive(Clone, Debug)]
-struct Scope {
-    name: String,
-    operator: String,
-    values: Vec<String>,
-}
-
 impl Bounds {
     pub(super) fn of(quota: &Object) -> Self {
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let list = |pointer: &str| quota.pointer(pointer).and_then(Value::as_array).cloned();
-        let exists = |name: &Value| Scope {
-            name: text(name),
-            operator: "Exists".to_owned(),
-            values: vec![],
-        };
-        let mut scopes: Vec<Scope> =
-            list("/spec/scopes").unwrap_or_default().iter().map(exists).collect();
-        let rules = list("/spec/scopeSelector/matchExpressions").unwrap_or_default();
-        scopes.extend(rules.iter().map(|rule| Scope {
-            name: text(&rule["scopeName"]),
-            operator: text(&rule["operator"]),
-            values: rule["values"].as_array().into_iter().flatten().map(text).collect(),
-        }));
-        Self { hard: read(quota.pointer("/spec/hard")), scopes }
+        Self { hard: read(quota.pointer("/spec/hard")), scopes: Scope::all_of(quota) }
     }
 
     /// Whether objects of the kind can use anything of the quota.
@@ -111,12 +89,16 @@ fn is_detail(kind: &str, name: &str) -> bool {
         "Pod" => {
             let storage = name == "requests.storage" || name.contains(CLASS);
             let compute = name.starts_with("requests.") || name.starts_with("limits.");
-            (compute && !storage) || REQUESTED.contains(&name)
+            (compute && !storage) || means_requests(name)
         }
         "PersistentVolumeClaim" => name == "requests.storage" || name.contains(CLASS),
         "Service" => name.starts_with("services."),
         _ => false,
     }
+}
+
+fn means_requests(name: &str) -> bool {
+    REQUESTED.contains(&name) || name.starts_with("hugepages-")
 }
 
 /// Everything that an object uses.
@@ -182,7 +164,7 @@ fn pod(stored: &Object, usage: &mut Amounts) {
     let pod = &*pod;
     for (name, amount) in amounts::requests(pod) {
         usage.insert(format!("requests.{name}"), amount);
-        if REQUESTED.contains(&name.as_str()) {
+        if means_requests(&name) {
             usage.insert(name, amount);
         }
     }
@@ -215,36 +197,4 @@ fn service(service: &Object, usage: &mut Amounts) {
         more.insert("services.nodeports".to_owned(), ports);
     }
     add(usage, &more);
-}
-
-impl Scope {
-    /// Whether the scopes match an object. They match only pods.
-    fn holds(&self, info: &KindInfo, object: &Object) -> bool {
-        if !info.group.is_empty() || info.kind != "Pod" {
-            return false;
-        }
-        let bounded = object.pointer("/spec/activeDeadlineSeconds").is_some();
-        let modest = || amounts::requests(object).is_empty() && amounts::limits(object).is_empty();
-        match self.name.as_str() {
-            "Terminating" => bounded,
-            "NotTerminating" => !bounded,
-            "BestEffort" => modest(),
-            "NotBestEffort" => !modest(),
-            "PriorityClass" => {
-                let class = object.pointer("/spec/priorityClassName").and_then(Value::as_str);
-                self.chooses(class.unwrap_or_default())
-            }
-            _ => false,
-        }
-    }
-
-    fn chooses(&self, value: &str) -> bool {
-        let listed = self.values.iter().any(|one| one == value);
-        match self.operator.as_str() {
-            "In" => listed,
-            "NotIn" => !listed,
-            "Exists" => !value.is_empty(),
-            _ => value.is_empty(),
-        }
-    }
 }

@@ -7,6 +7,7 @@
 //! changed, or all of them if the quota itself has changed.
 
 mod count;
+mod scope;
 mod usage;
 
 use crate::admission::local_read;
@@ -22,6 +23,7 @@ use quorate_resources::{
     Admission, Admitted, Change, Claims, Kind, Object, Objects, Operation, Registry, Selector,
 };
 use quorate_types::{ObjectKey, Quantity};
+use scope::has_deadline;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -75,12 +77,14 @@ impl Admission for Quotas {
 }
 
 /// Whether a change can increase the usage. Of all updates, only those of claims and services can,
-/// and resizing a pod.
+/// resizing a pod, and giving it a deadline, which moves it to another scope.
 fn may_add(change: &Admitted<'_>) -> bool {
     match change.operation {
         Operation::Create => true,
         Operation::Update => match change.object.kind.as_str() {
-            "Pod" => change.old.is_some_and(|old| is_resized(old, change.object)),
+            "Pod" => change.old.is_some_and(|old| {
+                is_resized(old, change.object) || has_deadline(old) != has_deadline(change.object)
+            }),
             kind => matches!(kind, "PersistentVolumeClaim" | "Service"),
         },
         _ => false,

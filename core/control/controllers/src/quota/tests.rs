@@ -49,6 +49,62 @@ async fn a_quota_rejects_excess_and_deletion_frees_it() {
     assert!(world.objects.create(config_map("two")).await.is_err());
 }
 
+fn claim(name: &str, storage: &str) -> Object {
+    let spec = json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": storage } } });
+    manifest("v1", "PersistentVolumeClaim", name, spec)
+}
+
+async fn assert_limits(quota: Value, admitted: Object, refused: Object) {
+    let (world, _running) = world(quota).await;
+    world.objects.create(admitted).await.unwrap();
+    let error = world.objects.create(refused).await.unwrap_err().to_string();
+    assert!(error.contains("exceeded quota"), "{error}");
+}
+
+#[tokio::test]
+async fn huge_amounts_and_huge_pages_are_charged() {
+    let storage = json!({ "hard": { "requests.storage": "5Mi" } });
+    assert_limits(storage, claim("a", "1e6"), claim("b", "1e30")).await;
+    let mut paged = pod("b", "web");
+    paged.body["spec"]["containers"][0]["resources"] =
+        json!({ "limits": { "cpu": "1", "hugepages-2Mi": "2Mi" } });
+    assert_limits(json!({ "hard": { "hugepages-2Mi": "0" } }), pod("a", "web"), paged).await;
+}
+
+#[tokio::test]
+async fn scopes_choose_by_quality_of_service_affinity_and_attributes_class() {
+    let none = |kind: &str, scope: &str| json!({ "hard": { kind: "0" }, "scopes": [scope] });
+    assert_limits(none("pods", "BestEffort"), requesting("a", "1m"), requesting("b", "0")).await;
+
+    let avoiding = |name: &str, field: &str, value: Value| {
+        let (mut pod, term) = (pod(name, "web"), json!({ "topologyKey": "zone", field: value }));
+        pod.body["spec"]["affinity"] = json!({ "podAntiAffinity":
+            { "requiredDuringSchedulingIgnoredDuringExecution": [term] } });
+        pod
+    };
+    for (field, value) in [("namespaces", json!(["blue"])), ("namespaceSelector", json!({}))] {
+        let (own, others) =
+            (avoiding("a", "labelSelector", json!({})), avoiding("b", field, value));
+        assert_limits(none("pods", "CrossNamespacePodAffinity"), own, others).await;
+    }
+
+    let mut fast = claim("b", "1Mi");
+    fast.body["spec"]["volumeAttributesClassName"] = json!("fast");
+    let quota = none("persistentvolumeclaims", "VolumeAttributesClass");
+    assert_limits(quota, claim("a", "1Mi"), fast).await;
+}
+
+#[tokio::test]
+async fn a_pod_that_gets_a_deadline_is_charged_in_its_new_scope() {
+    let (world, _running) =
+        world(json!({ "hard": { "pods": "0" }, "scopes": ["Terminating"] })).await;
+    let (old, mut new) = (pod("a", "web"), pod("a", "web"));
+    new.body["spec"]["activeDeadlineSeconds"] = json!(60);
+    let changes = [Admitted { operation: Operation::Update, object: &new, old: Some(&old) }];
+    let error = Quotas.admit_all(&world.objects, &changes).await.unwrap_err().to_string();
+    assert!(error.contains("exceeded quota"), "{error}");
+}
+
 #[tokio::test]
 async fn a_resize_is_charged_with_the_difference() {
     let (world, _running) = world(json!({ "hard": { "requests.cpu": "1" } })).await;
