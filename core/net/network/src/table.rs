@@ -35,6 +35,8 @@ pub(crate) const SIMULATED_LABEL: &str = "quorate.dev/simulated";
 
 /// Default timeout of client affinity in seconds: three hours, as in Kubernetes.
 const AFFINITY: i32 = 10_800;
+/// The older form of `loadBalancerSourceRanges`, which counts if that field is empty.
+const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
 
 /// The most addresses with ports on which one machine listens for a Service. Each takes a socket.
 pub(crate) const MAX_FRONTENDS: usize = 4096;
@@ -209,7 +211,7 @@ fn of_service(
     let (addresses, mut refused) = Addresses::of(spec, gate, here);
     let mut endpoints = slices.endpoints(service, gate, here);
     let is_confined = gate.is_confined(key.namespace.as_deref().unwrap_or_default());
-    let (sources, affinity, is_api) = (sources(spec), affinity(spec), key == api());
+    let (sources, affinity, is_api) = (sources(service), affinity(spec), key == api());
     let ports = spec.ports.iter().flatten();
     for (port, served) in ports.flat_map(|it| addresses.frontends(spec, it).map(move |at| (it, at)))
     {
@@ -345,8 +347,13 @@ impl Addresses {
 }
 
 /// The clients that a load balancer admits. Anything other than an IPv4 range admits nobody.
-fn sources(spec: &ServiceSpec) -> Option<Ranges> {
-    let ranges = spec.load_balancer_source_ranges.as_ref().filter(|ranges| !ranges.is_empty())?;
+fn sources(service: &Typed<Service>) -> Option<Ranges> {
+    let field = service.spec.as_ref()?.load_balancer_source_ranges.iter().flatten();
+    let mut ranges: Vec<&str> = field.map(String::as_str).collect();
+    if ranges.is_empty() {
+        let annotation = service.object.metadata.annotations.get(SOURCE_RANGES);
+        ranges.extend(annotation.filter(|text| !text.trim().is_empty())?.split(','));
+    }
     Some(Ranges::of(ranges.iter().filter_map(|range| Ranges::parse(range.trim()))))
 }
 

@@ -148,6 +148,22 @@ fn a_load_balancer_honours_source_ranges() {
 }
 
 #[test]
+fn the_annotation_restricts_a_load_balancer_unless_the_field_does() {
+    let admitted = |annotation: &str, field: &[&str]| {
+        let spec = json!({ "type": "LoadBalancer", "ports": [{ "port": 80 }],
+            "loadBalancerSourceRanges": field });
+        let (mut service, [here, far]) = (service(spec), nodes());
+        service["metadata"]["annotations"] = json!({ SOURCE_RANGES: annotation });
+        let table = table(&[service, slice(json!([{ "name": "", "port": 8080 }])), here, far]);
+        let sources = table.frontends.into_values().find_map(|backing| backing.sources)?;
+        Some(sources.iter().map(|(first, _)| first.to_string()).collect::<Vec<_>>())
+    };
+    assert_eq!(admitted("10.1.0.0/16, 192.0.2.7/32", &[]).unwrap(), ["10.1.0.0", "192.0.2.7"]);
+    assert_eq!(admitted("10.1.0.0/16", &["192.0.2.7/32"]).unwrap(), ["192.0.2.7"]);
+    assert_eq!(admitted(" ", &[]), None);
+}
+
+#[test]
 fn terminating_pods_serve_if_none_is_ready() {
     let mut slice = slice(json!([{ "name": "", "port": 8080 }]));
     for at in 0..2 {
