@@ -42,7 +42,7 @@ pub enum Error {
     #[error(
         "log is damaged: {} at byte {offset}: {reason}; acknowledged entries may be lost, so keep the \
          files for diagnosis and replace this member with a new one that has an empty directory \
-         (`member replace`, or `member remove` and `member add`)",
+         (`member remove`, then let it join; with fixed peers, `member replace`)",
         path.display()
     )]
     Damaged {

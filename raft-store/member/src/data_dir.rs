@@ -69,13 +69,23 @@ impl DataDir {
     /// forgotten its votes and the entries that it acknowledged; a single-member cluster would
     /// silently start over.
     pub(crate) fn check_log(&self, disk: &SharedDisk, log: &Path) -> Result<(), Error> {
-        let has_files = || {
+        let has_files = |log: &Path| {
             let names = disk.list(log).unwrap_or_default();
             names.iter().any(|name| name.ends_with(".log"))
         };
+        // A restored member may have its former id, and would replay its former log over the backup.
+        let (own, is_restored) = (self.log(), !self.may_form() && !self.records_log());
+        if is_restored && own.canonicalize().ok() != log.canonicalize().ok() && has_files(&own) {
+            let (own, log) = (own.display(), log.display());
+            let reason = format!(
+                "this member was restored without --wal-dir, so its log is in {own}: empty {log}, \
+                 and move those files there"
+            );
+            return Err(Error::Options { reason });
+        }
         // Earlier releases did not record the log; there, a state shows that there was one.
         let had_log = self.records_log() || disk.exists(&self.state());
-        if !had_log || has_files() {
+        if !had_log || has_files(log) {
             return Ok(());
         }
         let (path, log) = (self.path.clone(), log.display());

@@ -63,7 +63,7 @@ pub enum Error {
     },
     /// The directory holds data but no valid owner, or its contents are inconsistent. Nothing in it
     /// was changed.
-    #[error("data directory {} is damaged: {reason}; choose another directory, or replace the member (`member replace`, or `member remove` and `member add`) and start it with an empty one", path.display())]
+    #[error("data directory {} is damaged: {reason}; choose another directory, or remove the member (`member remove`; with fixed peers, `member replace`) and let it join with an empty one", path.display())]
     Damaged {
         /// The directory.
         path: PathBuf,

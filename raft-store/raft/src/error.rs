@@ -5,7 +5,7 @@ use thiserror::Error;
 
 /// The remedy for a member whose log is lost.
 pub(crate) const REPLACE: &str = "remove the member and add a new one, with a new id and an empty \
-                                  directory (`member replace` does both)";
+                                  directory (with fixed peers, `member replace` does both)";
 
 /// Failure of consensus itself; requests fail with [`quorate_store::Error`].
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

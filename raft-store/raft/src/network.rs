@@ -157,7 +157,7 @@ impl Link {
             let what = if lane == Lane::Snapshot { "snapshots for" } else { "calls to" };
             tracing::warn!(
                 "{what} member {member} have failed for {} s: {error}; if its data is lost, \
-                 replace it (`member replace`)",
+                 remove it (`member remove`) and let it join again",
                 lasted.as_secs()
             );
         }

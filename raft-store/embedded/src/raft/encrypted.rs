@@ -121,7 +121,8 @@ impl EncryptedMember {
         let store = self.member.reserve();
         let Some(with) = &self.with else {
             if Marker::read(&store).await?.is_some() {
-                let reason = "the store holds encrypted values: name the file that has their keys";
+                let reason = "the store holds encrypted values: name the file that has their keys \
+                              (--encryption-provider-config)";
                 return Err(Error::Setting { field: "encryption_config", reason: reason.into() });
             }
             return Ok(());

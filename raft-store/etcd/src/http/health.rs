@@ -9,7 +9,7 @@ use axum::Router;
 use axum::extract::RawQuery;
 use axum::response::Response;
 use axum::routing::get;
-use quorate_member::{Alarm, AlarmKind};
+use quorate_member::{Alarm, AlarmKind, Role};
 use quorate_store::{Consistency, RangeRequest, Store};
 use std::sync::Arc;
 use tonic::codegen::http::StatusCode;
@@ -50,7 +50,20 @@ async fn check(context: &Shared, query: &Query) -> Result<(), String> {
         return Err("RAFT NO LEADER".to_owned());
     }
     let read = context.probe(serializable).await;
-    read.map_err(|status| format!("RANGE ERROR:{}", status.message()))
+    read.map_err(|status| format!("RANGE ERROR:{}", status.message()))?;
+    if !serializable && awaits_vote(context) {
+        return Err("RAFT NO VOTE YET".to_owned());
+    }
+    Ok(())
+}
+
+/// Whether a member that was added as a voter still refuses what a learner refuses.
+fn awaits_vote(context: &Shared) -> bool {
+    let own = context.member.members().into_iter().find(|it| it.id == context.member.id());
+    own.is_some_and(|own| match own.role {
+        Role::Learner => own.joining,
+        Role::Voter => context.rules.is_learner(),
+    })
 }
 
 /// The name of an alarm in etcd.

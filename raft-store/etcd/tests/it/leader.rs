@@ -121,3 +121,23 @@ async fn a_learner_serves_only_serializable_reads_and_status() {
     learner.kill().await;
     first.member.kill().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_added_member_is_healthy_only_once_it_takes_writes() {
+    let first = TestServer::cluster(1, ServerOptions::default(), Seams::system(), |it| it).await;
+    let (first, addr) = (&first[0], quorate_seams::unused_loopback(1).unwrap()[0]);
+    first.member.core().add_joining(MemberId(2), addr.to_string()).await.unwrap();
+    let started = start_member(MemberId(2), addr, Seams::system(), MemberOptions::join).await;
+    started.0.wait_ready(TIMEOUT).await.unwrap();
+    let added = TestServer::serve(started, Seams::system(), ServerOptions::default()).await;
+    let health = || get(added.addr, "/health");
+    until("the reason", || async { health().await.body.contains("RAFT NO VOTE YET") }).await;
+    assert_eq!(get(added.addr, "/health?serializable=true").await.status, 200);
+
+    added.member.core().ask_for_vote().await;
+    until("its health", || async { health().await.status == 200 }).await;
+    let put = pb::PutRequest { key: "k".into(), ..Default::default() };
+    pb::kv_client::KvClient::new(added.channel.clone()).put(put).await.unwrap();
+    added.member.kill().await;
+    first.member.kill().await;
+}

@@ -17,7 +17,7 @@ const KNOWN: [&str; 8] = [
     "write-out",
 ];
 /// Flags without a value.
-const SWITCHES: [&str; 2] = ["skip-hash-check", "mark-compacted"];
+const SWITCHES: [&str; 3] = ["skip-hash-check", "mark-compacted", "help"];
 
 /// The command line is syntactically valid, but its values are not usable.
 #[derive(Debug)]
@@ -44,6 +44,7 @@ impl Arguments {
         while let Some(argument) = arguments.next() {
             let flag = match argument.as_str() {
                 "-w" => "write-out",
+                "-h" => "help",
                 other => match other.strip_prefix("--") {
                     Some(flag) => flag,
                     None => {

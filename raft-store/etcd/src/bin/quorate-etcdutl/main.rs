@@ -72,6 +72,7 @@ async fn run() -> Result<String, Failure> {
     let arguments = Arguments::parse(given.into_iter())?;
     let words: Vec<&str> = arguments.words.iter().map(String::as_str).collect();
     match words[..] {
+        _ if arguments.is_on("help") => Ok(USAGE.to_owned()),
         ["snapshot", "status", file] => {
             let status = SnapshotFile::open_unchecked(file)?.status()?;
             Ok(status::write(&status, arguments.get("write-out", "simple"))?)

@@ -99,6 +99,44 @@ async fn a_restore_takes_etcds_flags() {
     member.shutdown().await.unwrap();
 }
 
+#[tokio::test]
+async fn a_restored_member_does_not_replay_its_former_log() {
+    let root = tempfile::tempdir().unwrap();
+    let (file, dir, wal) = (file(root.path()), root.path().join("data"), root.path().join("wal"));
+    let restore = || {
+        let (file, dir) = (file.to_str().unwrap(), dir.to_str().unwrap());
+        let output = run(&["snapshot", "restore", file, "--data-dir", dir, "--skip-hash-check"]);
+        assert!(output.status.success());
+    };
+    let start = async || {
+        let (cluster, id) = quorate_member::owner(&Seams::system().disk, &dir).unwrap().unwrap();
+        let mut options = MemberOptions::new(cluster, id, &dir, "127.0.0.1:0".parse().unwrap());
+        options.wal_dir = Some(wal.clone());
+        Member::start(options, Seams::system()).await
+    };
+    std::fs::create_dir(&wal).unwrap();
+    // First beside an empty directory, then beside the log of that run.
+    for _ in 0..2 {
+        restore();
+        let refusal = start().await.unwrap_err().to_string();
+        assert!(refusal.contains("was restored without --wal-dir"), "{refusal}");
+        std::fs::remove_dir_all(&wal).unwrap();
+        std::fs::rename(dir.join("log"), &wal).unwrap();
+        let member = start().await.unwrap();
+        member.wait_ready(Duration::from_secs(30)).await.unwrap();
+        assert_eq!(member.range(RangeRequest::key("k")).await.unwrap().kvs[0].value, "v");
+        member.txn(Txn::put("k", "new")).await.unwrap();
+        member.shutdown().await.unwrap();
+        std::fs::remove_dir_all(&dir).unwrap();
+    }
+}
+
+#[test]
+fn help_is_given_for_any_command() {
+    let (done, text) = told(&run(&["snapshot", "restore", "--help"]));
+    assert!(done && text.contains("[--wal-dir DIR]"), "{text}");
+}
+
 #[test]
 fn invalid_arguments_are_refused() {
     let cases: [(&[&str], &str); 5] = [
