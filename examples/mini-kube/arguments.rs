@@ -164,8 +164,11 @@ impl Command {
             Self::Dev(dev) | Self::Restore { target: RestoreTarget::Dev(dev), .. } => {
                 dev.resolve(matches)
             }
-            Self::Server(server)
-            | Self::ForceNewCluster(server)
+            Self::Server(server) => {
+                server.resolve(matches)?;
+                server.check_founding(matches)
+            }
+            Self::ForceNewCluster(server)
             | Self::Restore { target: RestoreTarget::Server(server), .. } => {
                 server.resolve(matches)
             }

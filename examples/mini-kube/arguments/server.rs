@@ -124,6 +124,23 @@ impl Server {
         self.peers.clone().unwrap_or_else(alone)
     }
 
+    /// Only a cluster issues tokens, so a new server that has one was not meant to found another.
+    pub(super) fn check_founding(&self, matches: &ArgMatches) -> Result<(), String> {
+        let joins = matches!(self.join, Some(Join::Servers(_)));
+        let has_run = ["server.json", "member", "members"].iter().any(|file| self.has(file));
+        if joins || has_run || !self.is_joinable() {
+            return Ok(());
+        }
+        let mut token = self.token.clone();
+        read_token(&mut token, self.token_file.as_deref(), true, matches)?;
+        if token.is_some_and(|token| token.parse::<JoinToken>().is_ok()) {
+            return Err("this server has the token of a cluster but no store, so it founds no cluster: add \
+                        --join URL, restore a backup, or leave the token out to found a new cluster"
+                .to_owned());
+        }
+        Ok(())
+    }
+
     pub(super) fn resolve(&mut self, matches: &ArgMatches) -> Result<(), String> {
         match &self.join {
             Some(Join::Servers(_)) => {

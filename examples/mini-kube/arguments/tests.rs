@@ -62,6 +62,19 @@ fn the_last_value_wins() {
 }
 
 #[test]
+fn a_new_server_with_the_token_of_a_cluster_founds_no_other() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = format!("server --data-dir {0} --token-file {0}/token", dir.path().display());
+    parse!(Server, "{server}");
+    fs::write(dir.path().join("token"), token("old")).unwrap();
+    assert!(parse(&server).unwrap_err().to_string().contains("founds no cluster"));
+    parse!(Server, "{server} --join https://a");
+    parse(&format!("restore monday.backup {server}")).unwrap();
+    fs::write(dir.path().join("server.json"), "").unwrap();
+    parse!(Server, "{server}");
+}
+
+#[test]
 fn a_token_file_from_powershell_is_read() {
     let (file, text) =
         (tempfile::NamedTempFile::new().unwrap(), format!("\u{feff}{}\r\n", token("s")));

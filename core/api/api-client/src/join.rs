@@ -65,11 +65,10 @@ impl FromStr for JoinToken {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let fail = |reason| JoinTokenError { reason };
-        let (secret, authority) = text
-            .trim_start_matches('\u{feff}')
-            .trim()
-            .split_once('.')
-            .ok_or(fail("there is no dot"))?;
+        let (secret, authority) =
+            text.trim_start_matches('\u{feff}').trim().split_once('.').ok_or(fail(
+                "there is no dot; tokens are not chosen, but copied from a server's data directory",
+            ))?;
         if secret.is_empty() {
             return Err(fail("there is no secret before the dot"));
         }

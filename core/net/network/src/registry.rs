@@ -279,7 +279,14 @@ impl RangeOwner {
     }
 
     fn is_same(&self, other: &Self) -> bool {
-        self.is_same_directory(other) || (self.cluster.is_some() && self.cluster == other.cluster)
+        self.is_same_directory(other)
+            || self.is_node_of(other)
+            || (self.cluster.is_some() && self.cluster == other.cluster)
+    }
+
+    /// The nodes of a server belong to whichever cluster is restored in its directory.
+    fn is_node_of(&self, server: &Self) -> bool {
+        self.data_dir().parent() == Some(&server.data_dir().join("nodes"))
     }
 
     /// Compares the directories themselves, because one directory can have several paths.
@@ -398,6 +405,19 @@ mod tests {
         let claims: Vec<_> = (0..3).map(|_| registry.claim_for_process().unwrap()).collect();
         assert!(claims.iter().all(|claim| claim.range() != range));
         drop(pod);
+    }
+
+    #[test]
+    fn a_restored_server_takes_the_range_of_its_own_nodes() {
+        let root = tempfile::tempdir().unwrap();
+        let (registry, range) = (RangeRegistry::at(root.path().join("registry")), remote(0));
+        let of = |name, uid| RangeOwner {
+            cluster: Some(Uid::from_stored(uid)),
+            ..owner(root.path(), name)
+        };
+        registry.enter(range, &of("a/nodes/a", "former"));
+        assert_eq!(registry.other_owner(range, &of("a", "restored")), None);
+        assert!(registry.other_owner(range, &of("b", "restored")).is_some());
     }
 
     #[tokio::test]

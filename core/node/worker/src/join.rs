@@ -4,7 +4,7 @@ use crate::error::{Error, failed};
 use crate::identity::Identity;
 use crate::joined::Joined;
 use crate::remote::Remote;
-use crate::{cidrs, duplicate, follow, network, nodes, pod_cidr, range, servers};
+use crate::{cidrs, duplicate, follow, network, nodes, pod_cidr, predecessor, range, servers};
 use quorate_agent::{Agent, AgentBuilder, AgentOptions, PodAddresses, Ports};
 use quorate_api_client::{Client, ClientOptions, JoinToken, Trust};
 use quorate_ingress::IngressOptions;
@@ -121,6 +121,7 @@ impl Registration {
         let authority = token.map(JoinToken::authority).or_else(known);
         let authority =
             authority.ok_or_else(|| failed(name, "has not joined yet, and needs a join token"))?;
+        predecessor::check(&seams.disk, dir, name, authority).await?;
         let client = ClientOptions::new(&urls)
             .and_then(|client| secret.into_iter().try_fold(client, ClientOptions::token))
             .map(|client| client.trust(Trust::Certificate(authority)))
@@ -131,14 +132,20 @@ impl Registration {
         client.channel().incarnation().persist(seams.disk.clone(), dir, &authority.to_string());
         servers::load(&client, dir, seams).await;
         identity.join(&client).await?;
-        let (pods, cidrs) = match options.pod_addresses {
-            Some(range) => (range, DeclaredCidrs::default()),
-            None => match pod_cidr::of_node(&client, name, dir, seams).await {
+        let ranges = match options.pod_addresses {
+            Some(range) => Some((range, DeclaredCidrs::default())),
+            // The directory has the ranges of another cluster.
+            None if saved().is_some_and(|former| former != authority) => None,
+            None => pod_cidr::remembered(&*seams.disk, dir)?,
+        };
+        let (pods, cidrs) = match ranges {
+            Some(ranges) => ranges,
+            None => match pod_cidr::assigned(&client, name, dir, seams).await {
                 Ok(assigned) => assigned,
                 // Its certificate may have ended since an earlier start.
                 Err(_) => {
                     identity.ensure_accepted(&client).await.map_err(|error| failed(name, error))?;
-                    pod_cidr::of_node(&client, name, dir, seams).await?
+                    pod_cidr::assigned(&client, name, dir, seams).await?
                 }
             },
         };

@@ -15,13 +15,17 @@ pub(crate) struct Joined {
 }
 
 impl Joined {
+    pub(crate) fn new(name: &str, authority: Fingerprint) -> Self {
+        Self { name: name.to_owned(), authority: authority.to_string() }
+    }
+
     pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Option<Self> {
         serde_json::from_slice(&disk::read(disk, &dir.join(FILE)).ok()?).ok()
     }
 
     /// A full disk must not keep the node from starting, so a failure is only logged.
     pub(crate) fn save(disk: &dyn Disk, dir: &Path, name: &str, authority: Fingerprint) {
-        let joined = Self { name: name.to_owned(), authority: authority.to_string() };
+        let joined = Self::new(name, authority);
         let text = serde_json::json!(joined).to_string();
         if Self::read(disk, dir) != Some(joined)
             && let Err(error) = disk::replace(disk, &dir.join(FILE), text.as_bytes())

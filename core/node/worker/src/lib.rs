@@ -20,6 +20,7 @@ mod joined;
 mod network;
 mod nodes;
 mod pod_cidr;
+mod predecessor;
 mod range;
 mod reflect;
 mod remote;

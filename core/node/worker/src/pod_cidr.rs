@@ -25,19 +25,23 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const NO_ADDRESSES: &str = "the cluster had no addresses left for its pods when it registered: delete another node, or \
                             add a range with --cluster-cidr; then delete this node, so that it registers again";
 
-/// The node's range of pod addresses, and the ranges of its cluster: from its directory, or at the first start from the
-/// cluster, where this creates the node's object.
-pub(crate) async fn of_node(
+/// The node's range of pod addresses and the ranges of its cluster, if its directory has them.
+pub(crate) fn remembered(
+    disk: &dyn Disk,
+    dir: &Path,
+) -> Result<Option<(PodAddresses, DeclaredCidrs)>, Error> {
+    let io = |source| Error::Io { path: dir.join(PLAIN_FILE), source };
+    Ok(load(disk, dir).map_err(io)?.zip(cidrs::load(disk, dir).map_err(io)?))
+}
+
+/// The same from the cluster, where this creates the node's object.
+pub(crate) async fn assigned(
     client: &Client,
     name: &str,
     dir: &Path,
     seams: &Seams,
 ) -> Result<(PodAddresses, DeclaredCidrs), Error> {
     let io = |source| Error::Io { path: dir.join(PLAIN_FILE), source };
-    let declared = cidrs::load(&*seams.disk, dir).map_err(io)?;
-    if let Some(known) = load(&*seams.disk, dir).map_err(io)?.zip(declared) {
-        return Ok(known);
-    }
     let mut retry_log = RetryLog::new(&seams.clock);
     let (range, declared) = loop {
         let ask = async { Ok((register(client, name).await?, declared_cidrs(client).await?)) };

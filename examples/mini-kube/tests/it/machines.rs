@@ -1,6 +1,6 @@
 //! Servers and agents on machines that share one network, and have their default routes in another.
 
-use super::harness::{client, finish, own_network, succeeded, text};
+use super::harness::{client, finish, mini_kube, own_network, succeeded, text};
 use super::processes::{Program, Release, pause};
 use quorate_test_support::netns::{Host, run};
 use quorate_test_support::{Need, installed, require};
@@ -176,4 +176,22 @@ fn a_server_that_joins_says_which_card_the_first_has_to_advertise() {
     let _a = network.start(1, &format!("server --name a {remedy}"));
     let _b = network.start(2, join);
     network.shows(ADDRESSES, "192.168.7.1 192.168.7.2");
+}
+
+#[test]
+fn a_backup_replaces_a_fresh_cluster_that_had_other_ranges() {
+    let Some(network) = Network::new() else { return };
+    let dir = network.dir.path().display();
+    let lost =
+        network.start(2, "server --name a --advertise 192.168.7.2 --cluster-cidr 172.28.0.0/16");
+    succeeded("backup", &mini_kube(&format!("store backup {dir}/backup --data-dir {dir}/2")));
+    drop(lost);
+    let server = "server --name b --advertise 192.168.7.1";
+    drop(network.start(1, server));
+    let restore = format!("restore --in-place {dir}/backup {server} --data-dir {dir}/1");
+    succeeded("restore", &mini_kube(&restore));
+    let _restored = network.start(1, server);
+    let range = fs::read_to_string(format!("{dir}/1/nodes/b/pod-addresses")).unwrap();
+    assert!(range.starts_with("172.28."), "{range}");
+    network.shows("get node b -o jsonpath={.spec.podCIDR}", &range);
 }

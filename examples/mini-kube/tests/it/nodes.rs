@@ -2,7 +2,8 @@
 //! reports why.
 
 use super::harness::{mini_kube, succeeded, text};
-use super::processes::{World, pause};
+use super::processes::{World, pause, processes};
+use super::revocation::KEEPER;
 use serde_json::json;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Output;
@@ -79,4 +80,26 @@ fn an_agent_that_cannot_join_says_why_and_keeps_trying() {
     while !alone.log().contains("no server accepts this node") {
         pause();
     }
+}
+
+#[test]
+fn a_node_moves_to_another_directory_only_once_its_pods_are_stopped() {
+    let Some(world) = World::start(1, 0) else { return };
+    let (root, mark) = (world.root.path().display(), world.root.path().join("keeper-mark"));
+    let token = std::fs::read_to_string(format!("{root}/a/join-token")).unwrap();
+    let agent = |dir| world.agent(dir, &format!("{token} --name edge --images {root}/images"));
+    let mut first = agent("former");
+    first.ready();
+    world.kubectl(0, "apply -f -", &KEEPER.replace("MARK", mark.to_str().unwrap()));
+    world.kubectl(0, "wait pod/keeper --for=condition=Ready --timeout=60s", "");
+    first.kill();
+    world.kubectl(0, "delete node edge", "");
+
+    let (mut second, remedy) = (agent("new"), format!("stop-pods --data-dir {root}/former"));
+    assert!(!second.ended().success());
+    assert!(second.log().contains(&remedy), "{}", second.log());
+    succeeded("stop-pods", &mini_kube(&remedy));
+    assert!(processes(&mark).is_empty());
+    second.restart();
+    second.ready();
 }

@@ -5,7 +5,7 @@ use super::processes::{World, pause, processes};
 use std::fs;
 
 /// Its process is found by the path that replaces `MARK`.
-const KEEPER: &str = r#"
+pub(crate) const KEEPER: &str = r#"
 apiVersion: v1
 kind: Pod
 metadata: {name: keeper}
