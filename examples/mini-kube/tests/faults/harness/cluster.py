@@ -24,10 +24,10 @@ class Cluster:
         self._network = network
         self._token = self.dir / "join-token"
         self._authority = self.dir / "peer-ca"
-        _new_certificate(self._authority, "peers")
         machines = [network.add_machine(name) for name in "abc"]
         self.servers = [self._new_server(machine, machines) for machine in machines]
         self.agents = [self.new_agent(name) for name in "xyz"]
+        self.issue_peer_certificates()
 
     @property
     def daemons(self) -> list[Daemon]:
@@ -39,6 +39,20 @@ class Cluster:
         servers = ",".join(f"https://{server.address}:6443" for server in self.servers)
         arguments = ["agent", "--name", node_name or machine.name, "--address", machine.address]
         return Daemon(machine, [*arguments, "--server", servers, "--token-file", str(self._token)])
+
+    def issue_peer_certificates(self, *environment: str) -> None:
+        """Runs OpenSSL with these further variables."""
+        ca = self._authority
+        _new_certificate(environment, ca, "peers")
+        for server in self.servers:
+            _new_certificate(
+                environment,
+                server.machine.dir / "peer",
+                server.name,
+                *("-CA", f"{ca}.crt", "-CAkey", f"{ca}.key"),
+                *("-addext", "basicConstraints=CA:FALSE"),
+                *("-addext", f"subjectAltName=IP:{server.address}"),
+            )
 
     def start(self) -> None:
         for server in self.servers:
@@ -112,13 +126,6 @@ class Cluster:
 
     def _new_server(self, machine: Machine, all_servers: Sequence[Machine]) -> Daemon:
         own, ca = machine.dir / "peer", self._authority
-        _new_certificate(
-            own,
-            machine.name,
-            *("-CA", f"{ca}.crt", "-CAkey", f"{ca}.key"),
-            *("-addext", "basicConstraints=CA:FALSE"),
-            *("-addext", f"subjectAltName=IP:{machine.address}"),
-        )
         peers = ",".join(f"{one.name}={one.address}:2380" for one in all_servers)
         tls = ["--peer-ca", f"{ca}.crt", "--peer-cert", f"{own}.crt", "--peer-key", f"{own}.key"]
         arguments = ["server", "--name", machine.name, "--listen", f"{machine.address}:6443"]
@@ -153,8 +160,9 @@ def admin_tls(kubeconfig: Path, directory: Path) -> ssl.SSLContext:
     return tls
 
 
-def _new_certificate(stem: Path, name: str, *options: str) -> None:
+def _new_certificate(environment: Sequence[str], stem: Path, name: str, *options: str) -> None:
     host.run(
+        *("env", *environment),
         *("openssl", "req", "-x509", "-nodes", "-days", "365", "-subj", f"/CN={name}"),
         *("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"),
         *("-keyout", f"{stem}.key", "-out", f"{stem}.crt"),

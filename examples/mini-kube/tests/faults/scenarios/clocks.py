@@ -13,6 +13,8 @@ def _preload_faketime(cluster: Cluster) -> None:
     library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
     if library is None:
         raise RuntimeError("libfaketime is not installed")
+    # A server whose clock is behind rightly refuses certificates that were issued just now.
+    cluster.issue_peer_certificates(f"LD_PRELOAD={library}", "FAKETIME=-1d")
     for daemon in cluster.daemons:
         _set_offset(daemon, 0)
         daemon.environment.update(
