@@ -204,6 +204,7 @@ fn documented_commands_parse() {
         let command = command.replace("--config server.yaml", "--data-dir data");
         let more = match command.split(' ').next() {
             Some("token" | "certificate" | "member" | "store") => "--kubeconfig k".to_owned(),
+            Some("server") if !command.contains("--join") => String::new(),
             Some("agent" | "server") => format!("--token {}", token("s")),
             _ => String::new(),
         };
