@@ -159,7 +159,9 @@ fn parse(path: &Path, text: &str) -> Result<(ClusterId, MemberId), Error> {
     let path = path.to_owned();
     let mut lines = text.lines();
     let found = lines.next().unwrap_or_default();
-    if found != FORMAT {
+    let has_format =
+        found.strip_prefix("quorate-member ").is_some_and(|it| it.parse::<u32>().is_ok());
+    if has_format && found != FORMAT {
         let (found, expected) = (format!("{found:?}"), format!("{FORMAT:?}"));
         return Err(Error::Format { path, found, expected });
     }
@@ -167,7 +169,8 @@ fn parse(path: &Path, text: &str) -> Result<(ClusterId, MemberId), Error> {
         let line = lines.next()?.strip_prefix(name)?;
         line.strip_prefix(' ')?.parse::<u64>().ok()
     };
-    let (Some(found_cluster), Some(found_member)) = (number("cluster"), number("member")) else {
+    let ids = number("cluster").zip(number("member")).filter(|_| has_format);
+    let Some((found_cluster, found_member)) = ids else {
         let reason = "its file `identity` cannot be read".to_owned();
         return Err(Error::Damaged { path, reason });
     };
@@ -366,8 +369,10 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         std::fs::write(root.path().join("identity"), "quorate-member 9\n").unwrap();
         assert!(matches!(open(root.path(), CLUSTER, MEMBER), Err(Error::Format { .. })));
-        std::fs::write(root.path().join("identity"), format!("{FORMAT}\ncluster x\n")).unwrap();
-        assert!(matches!(open(root.path(), CLUSTER, MEMBER), Err(Error::Damaged { .. })));
+        for damaged in [format!("{FORMAT}\ncluster x\n"), "\0".repeat(512), String::new()] {
+            std::fs::write(root.path().join("identity"), damaged).unwrap();
+            assert!(matches!(open(root.path(), CLUSTER, MEMBER), Err(Error::Damaged { .. })));
+        }
         std::fs::remove_file(root.path().join("identity")).unwrap();
         std::fs::create_dir(root.path().join("log")).unwrap();
         assert!(matches!(open(root.path(), CLUSTER, MEMBER), Err(Error::Damaged { .. })));

@@ -72,7 +72,8 @@ impl Bootstrap {
                 }
                 Err(reason) => {
                     tracing::warn!(member = %name, %reason, "failed to fetch members from a peer");
-                    last = reason;
+                    let urls: Vec<String> = urls.iter().map(ToString::to_string).collect();
+                    last = format!("{name}={}: {reason}", urls.join(","));
                 }
             }
         }
