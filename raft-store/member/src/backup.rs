@@ -208,10 +208,11 @@ fn fill<T>(
             "a backup can only be restored into a directory that is empty or does not exist yet";
         return Err(Error::Damaged { path: data_dir.to_owned(), reason: reason.to_owned() });
     }
-    let dir = DataDir::open(&seams.disk, data_dir, to.cluster, to.id, false)?;
+    let mut dir = DataDir::open(&seams.disk, data_dir, to.cluster, to.id, false)?;
     let state = open_state(&dir.state(), quorate_mvcc::Options::default(), platform)?;
     let (filled, restored) = fill(&state, &dir)?;
     begin_log(&dir, to, &restored, seams)?;
+    dir.record_restore(&seams.disk)?;
     Ok(filled)
 }
 

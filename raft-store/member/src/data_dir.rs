@@ -21,6 +21,8 @@ const FORMAT: &str = "quorate-member 1";
 const FORMS_NO_CLUSTER: &str = "forms no cluster";
 /// The line in `identity` of a member that has had a log. Earlier releases ignore it.
 const LOG_CREATED: &str = "log created";
+/// The line in `identity` from a restore until the first start. Earlier releases ignore it.
+const NOT_STARTED: &str = "not started";
 
 /// A data directory that this process owns until the value is dropped.
 #[derive(Debug)]
@@ -74,7 +76,7 @@ impl DataDir {
             names.iter().any(|name| name.ends_with(".log"))
         };
         // A restored member may have its former id, and would replay its former log over the backup.
-        let (own, is_restored) = (self.log(), !self.may_form() && !self.records_log());
+        let (own, is_restored) = (self.log(), self.records(NOT_STARTED));
         if is_restored && own.canonicalize().ok() != log.canonicalize().ok() && has_files(&own) {
             let (own, log) = (own.display(), log.display());
             let reason = format!(
@@ -96,11 +98,22 @@ impl DataDir {
     /// Records durably that the member has a log, if that is not recorded yet. Call this once the
     /// log exists durably, and before anything is acknowledged.
     pub(crate) fn record_log(&mut self, disk: &SharedDisk) -> Result<(), Error> {
+        if self.records(NOT_STARTED) {
+            return self.write(disk, self.identity.replace(&format!("{NOT_STARTED}\n"), ""));
+        }
         if self.records_log() {
             return Ok(());
         }
+        self.write(disk, format!("{}\n{LOG_CREATED}\n", self.identity.trim_end()))
+    }
+
+    /// The same for the log that a restore has created.
+    pub(crate) fn record_restore(&mut self, disk: &SharedDisk) -> Result<(), Error> {
+        self.write(disk, format!("{}\n{NOT_STARTED}\n{LOG_CREATED}\n", self.identity.trim_end()))
+    }
+
+    fn write(&mut self, disk: &SharedDisk, text: String) -> Result<(), Error> {
         let file = self.path.join("identity");
-        let text = format!("{}\n{LOG_CREATED}\n", self.identity.trim_end());
         disk::replace(&**disk, &file, text.as_bytes()).map_err(Error::io(&file))?;
         self.identity = text;
         Ok(())
