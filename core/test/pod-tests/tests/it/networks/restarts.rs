@@ -106,7 +106,7 @@ fn a_node_moves_to_another_address_but_a_clone_of_it_does_not_join() {
     with_service(|machines, _| {
         let dir = machines.dir.path();
         fs::create_dir(dir.join("clone")).unwrap();
-        for file in ["node.pem", "pod-addresses"] {
+        for file in ["joined.json", "node.pem", "pod-addresses"] {
             fs::copy(dir.join("far").join(file), dir.join("clone").join(file)).unwrap();
         }
         let url = machines.cluster.api_url().unwrap().to_owned();
