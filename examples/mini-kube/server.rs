@@ -7,6 +7,10 @@ use quorate::member::net::TlsOptions;
 use quorate::{ClusterBuilder, Peers, Result};
 
 pub(crate) async fn run(options: &Server) -> Result<()> {
+    if options.has_chosen_token() {
+        let file = options.common.quoted("server-token");
+        tracing::warn!(target: "quorate", "--token is ignored: the cluster issues its own tokens, such as {file}");
+    }
     let cluster = builder(options)?.start().await?;
     let url = cluster.api_url().unwrap_or_default();
     let servers = cluster.server_token().map(|_| {

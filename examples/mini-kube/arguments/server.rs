@@ -141,6 +141,11 @@ impl Server {
         Ok(())
     }
 
+    /// Whether a token was given that cannot be a cluster's, as for a first server of k3s.
+    pub(crate) fn has_chosen_token(&self) -> bool {
+        self.token.is_some() && self.token().is_err()
+    }
+
     pub(super) fn resolve(&mut self, matches: &ArgMatches) -> Result<(), String> {
         match &self.join {
             Some(Join::Servers(_)) => {

@@ -65,7 +65,8 @@ fn the_last_value_wins() {
 fn a_new_server_with_the_token_of_a_cluster_founds_no_other() {
     let dir = tempfile::tempdir().unwrap();
     let server = format!("server --data-dir {0} --token-file {0}/token", dir.path().display());
-    parse!(Server, "{server}");
+    assert!(!parse!(Server, "{server}").has_chosen_token());
+    assert!(parse!(Server, "{server} --token secret").has_chosen_token());
     fs::write(dir.path().join("token"), token("old")).unwrap();
     assert!(parse(&server).unwrap_err().to_string().contains("founds no cluster"));
     parse!(Server, "{server} --join https://a");

@@ -98,7 +98,11 @@ impl PodRange {
             }
         };
         if !chosen.is_empty() {
-            chosen.extend(objects, range).await?;
+            // Whoever has chosen the ranges does not know the objects that hold them.
+            chosen.extend(objects, range).await.map_err(|error| match error {
+                Error::Denied { reason, .. } => rejected(reason),
+                other => other,
+            })?;
         }
         let settled = Self { range, refused, declared: DeclaredCidrs::load(objects).await? };
         if is_fixed && has_nodes {

@@ -37,7 +37,7 @@ impl StateDir {
         let private = DirBuilder::new().recursive(true).mode(0o700).create(root);
         private.map_err(Error::io("create the directory", root))?;
         let state_dir = Self { root: root.to_owned() };
-        match state_dir.text("FORMAT")? {
+        match state_dir.mark()? {
             Some(mark) if mark == MARK => {}
             Some(mark) => return Err(state_dir.foreign(format!("has format {:?}", mark.trim()))),
             None if state_dir.is_new()? => state_dir.publish("FORMAT", MARK)?,
@@ -54,7 +54,7 @@ impl StateDir {
     /// [`StateDir::open`] writes or refuses.
     pub(super) fn find(root: &Path) -> Result<Option<Self>, Error> {
         let state_dir = Self { root: root.to_owned() };
-        let is_ours = state_dir.text("FORMAT")?.is_some_and(|mark| mark == MARK);
+        let is_ours = state_dir.mark()?.is_some_and(|mark| mark == MARK);
         Ok((is_ours && state_dir.text("ACTIVE")?.is_some()).then_some(state_dir))
     }
 
@@ -109,6 +109,17 @@ impl StateDir {
             }
         }
         Ok(())
+    }
+
+    /// The format mark. Beside a valid pointer, one that no version could have written is damage.
+    fn mark(&self) -> Result<Option<String>, Error> {
+        match self.text("FORMAT")? {
+            Some(mark) if !mark.starts_with("quorate-state ") && self.number().is_ok() => {
+                let reason = format!("{} names no format", self.root.join("FORMAT").display());
+                Err(Error::Corrupt { reason })
+            }
+            mark => Ok(mark),
+        }
     }
 
     fn number(&self) -> Result<u64, Error> {
@@ -202,6 +213,15 @@ mod tests {
         let error = StateDir::open(dir.path()).unwrap_err();
         assert!(error.to_string().contains("quorate-state 7"), "{error}");
         assert_eq!(listing(dir.path()), ["FORMAT"]);
+    }
+
+    #[test]
+    fn a_zeroed_mark_is_damage() {
+        let dir = tempfile::tempdir().unwrap();
+        StateDir::open(dir.path()).unwrap();
+        fs::write(dir.path().join("FORMAT"), [0; 16]).unwrap();
+        assert!(matches!(StateDir::find(dir.path()), Err(Error::Corrupt { .. })));
+        assert!(matches!(StateDir::open(dir.path()), Err(Error::Corrupt { .. })));
     }
 
     #[test]

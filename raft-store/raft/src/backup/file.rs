@@ -62,15 +62,24 @@ impl Frames {
         Ok(Self { file, ended: false })
     }
 
+    fn read(&mut self, buffer: &mut [u8]) -> Result<(), String> {
+        self.file.read_exact(buffer).map_err(|error| match error.kind() {
+            io::ErrorKind::UnexpectedEof => {
+                "the backup is truncated: copy the file again, or use another backup".to_owned()
+            }
+            _ => format!("cannot read the backup: {error}"),
+        })
+    }
+
     fn frame(&mut self) -> Result<Bytes, String> {
         let mut length = [0; 4];
-        self.file.read_exact(&mut length).map_err(|error| format!("the backup: {error}"))?;
+        self.read(&mut length)?;
         let length = u32::from_le_bytes(length);
         if length > FRAME_BYTES {
             return Err(format!("the backup is damaged: a frame of {length} bytes"));
         }
         let mut frame = vec![0; length as usize];
-        self.file.read_exact(&mut frame).map_err(|error| format!("the backup: {error}"))?;
+        self.read(&mut frame)?;
         Ok(frame.into())
     }
 }

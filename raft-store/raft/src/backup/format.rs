@@ -19,7 +19,8 @@ pub(super) fn check(from: &mut impl BufRead, expected: &str, path: &Path) -> io:
             "{path} is a backup of format {found}, but this program reads format {own}: restore it \
              with the version that wrote it"
         ),
-        _ => format!("{path} is not a backup"),
+        _ if line.is_empty() => format!("{path} is not a backup: the file is empty"),
+        _ => format!("{path} is not a backup; if it is compressed or an archive, unpack it first"),
     };
     Err(io::Error::new(io::ErrorKind::InvalidData, reason))
 }

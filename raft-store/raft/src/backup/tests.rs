@@ -40,12 +40,23 @@ fn a_backup_of_a_newer_format_is_refused_by_its_number() {
         ("quorate backup 12\n", "backup of format 12", "is not a backup"),
         ("quorate backup directory 2\n", "is not a backup", "backup of format 2"),
         ("quorate backup 1", "is not a backup", "is not a backup"),
-        ("", "is not a backup", "is not a backup"),
+        ("PK\x03\x04", "unpack it first", "is not a backup"),
+        ("", "the file is empty", "is not a backup"),
     ] {
         std::fs::write(&path, first).unwrap();
         let error = file::Frames::open(&path).err().unwrap().to_string();
         assert!(error.contains(of_file), "{first:?}: {error}");
         let error = directory::frames(root.path()).err().unwrap().to_string();
         assert!(error.contains(of_directory), "{first:?}: {error}");
+    }
+}
+
+#[test]
+fn a_backup_that_ends_early_is_reported_as_truncated() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    for rest in ["", "\x05\0", "\x05\0\0\0ab"] {
+        std::fs::write(file.path(), format!("quorate backup 1\n{rest}")).unwrap();
+        let error = file::Frames::open(file.path()).unwrap().next().unwrap().unwrap_err();
+        assert!(error.contains("truncated: copy the file again"), "{rest:?}: {error}");
     }
 }
