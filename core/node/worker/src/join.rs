@@ -121,6 +121,10 @@ impl Registration {
         let authority = token.map(JoinToken::authority).or_else(known);
         let authority =
             authority.ok_or_else(|| failed(name, "has not joined yet, and needs a join token"))?;
+        if identity.authority().is_some() {
+            let checked = Joined::new(name, authority).check_name(&*seams.disk, dir);
+            checked.map_err(|reason| failed(name, reason))?;
+        }
         predecessor::check(&seams.disk, dir, name, authority).await?;
         let client = ClientOptions::new(&urls)
             .and_then(|client| secret.into_iter().try_fold(client, ClientOptions::token))

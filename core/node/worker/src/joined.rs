@@ -23,6 +23,20 @@ impl Joined {
         serde_json::from_slice(&disk::read(disk, &dir.join(FILE)).ok()?).ok()
     }
 
+    /// Refuses the directory of another node of this cluster: its certificate and its pods belong to that name.
+    pub(crate) fn check_name(&self, disk: &dyn Disk, dir: &Path) -> Result<(), String> {
+        match Self::read(disk, dir) {
+            Some(Self { name, authority }) if authority == self.authority && name != self.name => {
+                Err(format!(
+                    "{0} belongs to the node {name}: keep that name; or, for a new node or a cloned machine, run \
+                     `mini-kube stop-pods --data-dir {0}` and start with an empty directory",
+                    dir.display()
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// A full disk must not keep the node from starting, so a failure is only logged.
     pub(crate) fn save(disk: &dyn Disk, dir: &Path, name: &str, authority: Fingerprint) {
         let joined = Self::new(name, authority);

@@ -103,3 +103,19 @@ fn a_node_moves_to_another_directory_only_once_its_pods_are_stopped() {
     second.restart();
     second.ready();
 }
+
+#[test]
+fn the_directory_of_a_node_is_refused_under_another_name() {
+    let Some(world) = World::start(1, 0) else { return };
+    let token = std::fs::read_to_string(world.root.path().join("a/join-token")).unwrap();
+    let agent = |name| world.agent("node", &format!("{token} --name {name}"));
+    let mut first = agent("edge");
+    first.ready();
+    first.kill();
+
+    let mut renamed = agent("other");
+    assert!(!renamed.ended().success());
+    assert!(renamed.log().contains("belongs to the node edge"), "{}", renamed.log());
+    first.restart();
+    first.ready();
+}
