@@ -54,7 +54,10 @@ impl Report {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let width = self.rows.iter().map(|row| row.case.len()).max().unwrap_or(0);
-        for Row { case, outcome, took } in &self.rows {
+        // Failures come last, where the end of a log shows them.
+        let mut rows: Vec<_> = self.rows.iter().collect();
+        rows.sort_by_key(|row| matches!(row.outcome, Outcome::Failed(_)));
+        for Row { case, outcome, took } in rows {
             let millis = took.as_millis();
             match outcome {
                 Outcome::Passed => writeln!(f, "{case:width$}  ok        {millis:>6} ms")?,
