@@ -56,6 +56,10 @@ pub(crate) fn of(
         user: user(&spec.security),
         security: spec.security.clone(),
         seccomp: seccomp(spec)?,
+        seccomp_file: match &spec.security.seccomp {
+            Seccomp::Localhost(path) => std::path::absolute(path).ok(),
+            _ => None,
+        },
     })
 }
 

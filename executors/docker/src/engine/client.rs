@@ -85,7 +85,7 @@ impl Client {
     /// Negotiates the version of the API. The engine may have been replaced by another version
     /// since.
     async fn negotiate(&self) -> EngineResult<Known> {
-        let described = self.connect(API_DEFAULT_VERSION)?.version().await.map_err(fault)?;
+        let described = self.connect_unversioned()?.version().await.map_err(fault)?;
         let offered = described.api_version.as_deref().and_then(|text| {
             let (major, minor) = text.split_once('.')?;
             let (major_version, minor_version) = (major.parse().ok()?, minor.parse().ok()?);
@@ -109,10 +109,30 @@ impl Client {
         Ok(found.await?.log_path.and_then(|path| LogReader::open(path.into()).ok()))
     }
 
+    /// bollard drops the version from its requests, for which an engine answers with its newest API.
     fn connect(&self, version: &ClientVersion) -> EngineResult<Docker> {
-        let path = path_text(&self.socket)?;
-        Docker::connect_with_unix(path, RESPONSE_TIMEOUT_SECS, version).map_err(fault)
+        let prefix = format!("/v{}.{}", version.major_version, version.minor_version);
+        Ok(self.connect_unversioned()?.with_request_modifier(move |mut request| {
+            let mut parts = request.uri().clone().into_parts();
+            let versioned =
+                parts.path_and_query.map(|path| format!("{prefix}{}", unversioned(path.as_str())));
+            parts.path_and_query = versioned.and_then(|path| path.parse().ok());
+            if let Ok(uri) = parts.try_into() {
+                *request.uri_mut() = uri;
+            }
+            request
+        }))
     }
+
+    fn connect_unversioned(&self) -> EngineResult<Docker> {
+        let path = path_text(&self.socket)?;
+        Docker::connect_with_unix(path, RESPONSE_TIMEOUT_SECS, API_DEFAULT_VERSION).map_err(fault)
+    }
+}
+
+/// A request's path without the version that a later bollard may keep.
+fn unversioned(path: &str) -> &str {
+    path.strip_prefix("/v1.").map_or(path, |rest| rest.trim_start_matches(char::is_numeric))
 }
 
 fn path_text(path: &Path) -> Result<&str, EngineError> {

@@ -95,7 +95,10 @@ fn host_config(blueprint: &ContainerConfig, engine: &EngineInfo) -> EngineResult
     let security = &blueprint.security;
     let options = [
         security.no_new_privileges.then(|| "no-new-privileges".to_owned()),
-        blueprint.seccomp.as_ref().map(|profile| format!("seccomp={profile}")),
+        match &blueprint.seccomp_file {
+            Some(file) if engine.is_podman => Some(format!("seccomp={}", file.display())),
+            _ => blueprint.seccomp.as_ref().map(|profile| format!("seccomp={profile}")),
+        },
     ];
     let sysctls = blueprint.sysctls.iter().map(|it| (it.name.clone(), it.value.clone()));
     let (binds, mounts) = mounts(&blueprint.binds, engine)?;
@@ -152,7 +155,9 @@ fn mounts(all: &[Bind], engine: &EngineInfo) -> EngineResult<(Vec<String>, Vec<M
         // Podman joins the fields of the newer notation with commas and splits them again, so that
         // a path could name another source.
         let is_ambiguous = engine.is_podman && paths.contains([',', '"', '\n', '\r']);
-        if !relabel && !is_ambiguous {
+        // With a propagation in the newer notation, Podman leaves out the mounts below the source.
+        let loses_submounts = engine.is_podman && bind.propagation.is_some();
+        if !relabel && !is_ambiguous && !loses_submounts {
             mounts.push(mount(bind));
             continue;
         }

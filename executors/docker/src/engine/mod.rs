@@ -89,6 +89,8 @@ pub(crate) struct ContainerConfig {
     pub(crate) security: Security,
     /// The text of a seccomp profile, or the name of a built-in one.
     pub(crate) seccomp: Option<String>,
+    /// The file of that profile, which Podman takes in place of the text.
+    pub(crate) seccomp_file: Option<PathBuf>,
 }
 
 /// What a container may use of its machine.

@@ -12,3 +12,4 @@ mod podman;
 mod reach;
 mod registry;
 mod restarts;
+mod version;

@@ -9,12 +9,16 @@ use crate::{conformance, reach};
 use bollard::query_parameters::{ListContainersOptions, ListImagesOptions};
 use quorate_conformance::{Case, cases};
 use quorate_docker::{DockerExecutor, DockerOptions, diagnose, engine_name, uninstall};
-use quorate_executor::{Executor, Mount, Stop, TaskExtras, TaskId, TaskSpec};
+use quorate_executor::{
+    Executor, Mount, MountPropagation, Seccomp, Stop, TaskExtras, TaskId, TaskSpec,
+};
 use quorate_seams::Seams;
 use quorate_test_support::installed;
 use quorate_test_support::netns::{on_machine, until};
 use quorate_types::Uid;
+use serde_json::json;
 use std::fs::{self, File};
+use std::net::TcpListener;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
@@ -128,6 +132,36 @@ fn a_comma_in_a_mount_path_is_part_of_the_path() {
         spec.mounts = vec![Mount::new(&volume, target)];
         assert_eq!(reach::run_out(bench, &spec).await.code, Some(0));
         assert_eq!(fs::read_to_string(volume.join("made")).unwrap(), "here");
+    });
+}
+
+#[test]
+fn a_mount_with_propagation_includes_the_mounts_below_it() {
+    with_podman(async |bench, dir| {
+        let (mut spec, mut extras) = (task(bench, dir, "read=/proc/mounts"), TaskExtras::default());
+        spec.mounts = vec![Mount::new("/dev", "/host")];
+        extras.mount_propagation.insert("/host".into(), MountPropagation::HostToTask);
+        bench.executor.create_with(&spec, &extras).await.unwrap();
+        reach::run_out(bench, &spec).await;
+        let mounts = fs::read_to_string(&spec.log_path).unwrap();
+        assert!(mounts.contains(" /host/shm "), "{mounts}");
+    });
+}
+
+#[test]
+fn a_seccomp_profile_of_the_node_applies() {
+    with_podman(async |bench, dir| {
+        let profile = dir.join("profile.json");
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut spec = task(bench, dir, &format!("connect={}", listener.local_addr().unwrap()));
+        spec.security.seccomp = Seccomp::Localhost(profile.clone());
+        for (denied, connects) in [("reboot", true), ("connect", false)] {
+            let rule = json!({ "names": [denied], "action": "SCMP_ACT_ERRNO" });
+            let text = json!({ "defaultAction": "SCMP_ACT_ALLOW", "syscalls": [rule] }).to_string();
+            fs::write(&profile, text).unwrap();
+            spec.id.attempt += 1;
+            assert_eq!(reach::run_out(bench, &spec).await.code == Some(0), connects, "{denied}");
+        }
     });
 }
 
