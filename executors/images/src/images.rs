@@ -1,8 +1,11 @@
 //! Fetches programs by reference and stores them as files on this node.
 
+#[cfg(feature = "layers")]
+mod container;
+
 use crate::blobs::read_up_to;
 use crate::keep::ContentCache;
-use crate::registry::{MAX_MANIFEST_BYTES, Manifest, Part, Registries, RepositoryClient};
+use crate::registry::{MAX_MANIFEST_BYTES, Manifest, Part, Registries};
 use crate::{Blobs, Digest, Failure, Reference, Remote};
 use quorate_executor::{Pull, PullPolicy, is_plain_name};
 use quorate_seams::sync::Mutex;
@@ -94,6 +97,9 @@ pub struct Images {
     registries: Registries,
     /// Locks for the content that is being fetched, so that other callers wait for it.
     under_way: Mutex<HashMap<Digest, Weak<tokio::sync::Mutex<()>>>>,
+    /// By the manifest of a container image: the content that leads to its module, which comes last.
+    #[cfg(feature = "layers")]
+    modules: Mutex<HashMap<Digest, Vec<Digest>>>,
 }
 
 impl Images {
@@ -104,7 +110,14 @@ impl Images {
     pub fn open(options: ImageOptions, clock: SharedClock) -> io::Result<Self> {
         let keep = Arc::new(ContentCache::open(options.dir.clone(), options.cache_bytes)?);
         let registries = Registries::new(clock, options.authorities.clone());
-        Ok(Self { options, keep, registries, under_way: Mutex::default() })
+        Ok(Self {
+            options,
+            keep,
+            registries,
+            under_way: Mutex::default(),
+            #[cfg(feature = "layers")]
+            modules: Mutex::default(),
+        })
     }
 
     /// Returns the file that contains a program. Fetches it if necessary and if the pull policy
@@ -231,7 +244,20 @@ impl Images {
         let (what, mut digest) = (remote.to_string(), remote.digest);
         // First the index of all platforms, if there is one, then the manifest for ours.
         for _ in 0..2 {
-            match self.part(&what, &digest, pull, needed, &mut visit).await? {
+            let bytes = self.document(&digest, pull, needed, visit.manifest(&digest)).await?;
+            let manifest = Manifest::read(&what, &bytes)?;
+            #[cfg(feature = "layers")]
+            if self.options.platform == Platform::wasm() && manifest.is_container() {
+                return Box::pin(self.of_container(
+                    &what,
+                    (digest, &manifest),
+                    pull,
+                    needed,
+                    &mut visit,
+                ))
+                .await;
+            }
+            match manifest.part(&what, &self.options.platform)? {
                 Part::Manifest(next) => digest = next,
                 Part::Program(program) => {
                     let fetching = visit.blob(&program, self.options.max_bytes);
@@ -243,19 +269,17 @@ impl Images {
         Err(Failure::Unfit { what, reason })
     }
 
-    async fn part(
+    /// Reads a manifest or a configuration, as [`Self::content`] finds it.
+    async fn document(
         &self,
-        what: &str,
         digest: &Digest,
         pull: &Pull,
         needed: &mut Vec<Digest>,
-        visit: &mut RepositoryClient<'_>,
-    ) -> Result<Part, Failure> {
-        let path = self.content(digest, pull, needed, visit.manifest(digest)).await?;
+        fetching: impl Future<Output = Result<Vec<u8>, Failure>>,
+    ) -> Result<Vec<u8>, Failure> {
+        let path = self.content(digest, pull, needed, fetching).await?;
         let read = spawn_blocking(move || read_up_to(&path, MAX_MANIFEST_BYTES)).await;
-        let read = read.unwrap_or_else(|| Err(io::Error::other("reading it panicked")));
-        let bytes = read.map_err(Failure::io(format!("the manifest of {what}")))?;
-        Manifest::read(what, &bytes)?.part(what, &self.options.platform)
+        read.ok_or_else(panicked)?.map_err(Failure::io(format!("reading {digest}")))
     }
 }
 

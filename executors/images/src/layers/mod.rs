@@ -6,6 +6,7 @@
 
 mod archive;
 mod documents;
+pub(crate) mod module;
 mod name;
 mod source;
 mod store;

@@ -13,10 +13,19 @@ pub(super) const ACCEPTED: &str = "application/vnd.oci.image.manifest.v1+json, \
 /// A manifest of one artifact, or an index with one manifest per platform.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Manifest {
+    #[cfg(feature = "layers")]
+    config: Option<Config>,
     #[serde(default)]
     layers: Vec<Layer>,
     #[serde(default)]
     manifests: Vec<Entry>,
+}
+
+#[cfg(feature = "layers")]
+#[derive(Debug, Deserialize)]
+struct Config {
+    #[serde(default)]
+    digest: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -109,6 +118,23 @@ impl Manifest {
                 plain.len()
             ))),
         }
+    }
+}
+
+#[cfg(feature = "layers")]
+impl Manifest {
+    /// Whether it has layers, and all of them are archives.
+    pub(crate) fn is_container(&self) -> bool {
+        self.manifests.is_empty()
+            && !self.layers.is_empty()
+            && !self.layers.iter().any(Layer::is_file)
+    }
+
+    pub(crate) fn config_and_layers(&self) -> Result<(Digest, Vec<Digest>), String> {
+        let config = self.config.as_ref().ok_or("is a container image without a configuration")?;
+        let layers: Result<Vec<Digest>, String> =
+            self.layers.iter().map(|layer| layer.digest.parse()).collect();
+        Ok((config.digest.parse()?, layers?))
     }
 }
 

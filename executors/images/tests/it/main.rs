@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[cfg(feature = "layers")]
+mod containers;
 mod fake;
 mod registries;
 mod sources;

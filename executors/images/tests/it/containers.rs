@@ -1,0 +1,101 @@
+//! WebAssembly modules in the layers of container images.
+
+use crate::fake::Registry;
+use bytes::Bytes;
+use flate2::{Compression, write::GzEncoder};
+use quorate_executor::{Pull, PullPolicy};
+use quorate_images::{Digest, ImageOptions, Images, Platform, Reference};
+use quorate_seams::SystemClock;
+use serde_json::{Value, json};
+use std::path::Path;
+
+const LIMIT: u16 = 50_000;
+
+fn layer(files: &[(&str, &str)]) -> Bytes {
+    let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::fast()));
+    for (path, content) in files {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(content.len() as u64);
+        archive.append_data(&mut header, path, content.as_bytes()).unwrap();
+    }
+    archive.into_inner().unwrap().finish().unwrap().into()
+}
+
+async fn push(config: &Value, layers: &[Bytes]) -> (Registry, Reference) {
+    let config = json!({ "os": "linux", "architecture": "amd64", "config": config, "rootfs": { "diff_ids": [] } });
+    let config = Bytes::from(config.to_string());
+    let media_type = "application/vnd.docker.image.rootfs.diff.tar.gzip";
+    let link =
+        |blob: &Bytes| json!({ "mediaType": media_type, "digest": Digest::of(blob).to_string() });
+    let links: Vec<_> = layers.iter().map(link).collect();
+    let manifest = Bytes::from(json!({ "config": link(&config), "layers": links }).to_string());
+    let registry = Registry::of(&[&[manifest.clone(), config][..], layers].concat()).await;
+    let reference = registry.reference(&manifest);
+    (registry, reference)
+}
+
+fn open(dir: &Path) -> Images {
+    let options =
+        ImageOptions { max_bytes: LIMIT.into(), ..ImageOptions::new(dir, Platform::wasm()) };
+    Images::open(options, SystemClock::shared()).unwrap()
+}
+
+/// The module's content, or the failure.
+async fn fetch(config: &Value, layers: &[Bytes]) -> String {
+    let (dir, (_registry, reference)) = (tempfile::tempdir().unwrap(), push(config, layers).await);
+    match open(dir.path()).fetch(&reference, &Pull::default()).await {
+        Ok(path) => std::fs::read_to_string(path).unwrap(),
+        Err(failure) => failure.to_string(),
+    }
+}
+
+#[tokio::test]
+async fn the_module_is_the_entry_point() {
+    let layers = [layer(&[("a.wasm", "first module"), ("./app/a.wasm", "second module")])];
+    for (config, expected) in [
+        (
+            json!({ "Entrypoint": ["/a.wasm"], "Cmd": ["--help"], "WorkingDir": "/app" }),
+            "first module",
+        ),
+        (json!({ "Entrypoint": null, "Cmd": ["./a.wasm"], "WorkingDir": "/app" }), "second module"),
+        (json!({ "Entrypoint": ["../../a.wasm"] }), "first module"),
+        (json!({ "Entrypoint": ["b.wasm"] }), "no regular file at its entry point, /b.wasm"),
+        (json!({ "Entrypoint": ["nginx"] }), "a container image for amd64"),
+        (json!({}), "no ENTRYPOINT"),
+    ] {
+        let found = fetch(&config, &layers).await;
+        assert!(found.contains(expected), "{config}: {found}");
+    }
+}
+
+#[tokio::test]
+async fn upper_layers_replace_and_hide_the_module() {
+    let (config, lower) =
+        (json!({ "Entrypoint": ["/app/a.wasm"] }), layer(&[("app/a.wasm", "old module")]));
+    for (upper, expected) in [
+        (layer(&[("app/.wh.b.wasm", ""), ("etc/.wh..wh..opq", "")]), "old module"),
+        (layer(&[("app/a.wasm", "new module"), ("app/.wh..wh..opq", "")]), "new module"),
+        (layer(&[("app/.wh..wh..opq", "")]), "no regular file"),
+        (layer(&[(".wh.app", "")]), "no regular file"),
+        (layer(&[("app", "")]), "no regular file"),
+        (layer(&[("zeros", &"0".repeat(LIMIT.into()))]), "unpacks to 50000 bytes or more"),
+        (Bytes::from_static(b"no archive"), "cannot be read"),
+    ] {
+        let found = fetch(&config, &[lower.clone(), upper]).await;
+        assert!(found.contains(expected), "{expected}: {found}");
+    }
+}
+
+#[tokio::test]
+async fn a_pinned_image_needs_no_registry_after_a_restart() {
+    let (dir, layers) = (tempfile::tempdir().unwrap(), [layer(&[("a.wasm", "module")])]);
+    let (registry, reference) = push(&json!({ "Cmd": ["a.wasm"] }), &layers).await;
+    let images = open(dir.path());
+    images.fetch(&reference, &Pull::default()).await.unwrap();
+    images.pin("pod", &reference.to_string()).await;
+    images.remove_unused().await;
+    drop(registry);
+    let never = Pull { policy: PullPolicy::Never, ..Pull::default() };
+    let path = open(dir.path()).fetch(&reference, &never).await.unwrap();
+    assert_eq!(std::fs::read_to_string(path).unwrap(), "module");
+}
