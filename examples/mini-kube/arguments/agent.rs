@@ -57,6 +57,10 @@ pub(crate) struct Node {
     /// Directory of *.tar files from 'docker save' or in the OCI layout, searched before registries.
     #[arg(long, value_name = "DIR", requires = "oci")]
     image_archives: Option<PathBuf>,
+    /// Hosts to ask in place of registries, separated by commas.
+    #[arg(long, value_name = "REGISTRY=MIRROR", requires = "oci")]
+    #[arg(value_delimiter = ',', value_parser = values::mirror)]
+    registry_mirror: Vec<(String, String)>,
     /// Directories that pods may mount as hostPath volumes, separated by commas.
     #[arg(long = "host-path", value_name = "DIR")]
     host_paths: Vec<PathBuf>,
@@ -139,6 +143,7 @@ impl Node {
     pub(crate) fn oci(&self) -> Option<OciOptions> {
         let mut options = OciOptions::default();
         options.images.archives.clone_from(&self.image_archives);
+        options.images.mirrors.extend(self.registry_mirror.iter().cloned());
         self.oci.then_some(options)
     }
 

@@ -285,3 +285,14 @@ fn every_command_has_help() {
     let help = commands.map(|command| parse!(Help, "{command} --help")).concat();
     assert!(help.matches("[env: MINI_KUBE_").count() > 50, "{help}");
 }
+
+#[test]
+fn a_mirror_is_a_host_for_a_host() {
+    let line = "server --oci --registry-mirror";
+    let server = parse!(Server, "{line} A.test=https://m.test/,b.test=localhost:5000");
+    let mirrors = server.node.oci().unwrap().images.mirrors;
+    assert_eq!([&mirrors["a.test"], &mirrors["b.test"]], ["m.test", "localhost:5000"]);
+    for wrong in ["https://m.test", "a.test=", "a.test=http://m.test", "a.test=m.test/cache"] {
+        assert!(parse(&format!("{line} {wrong}")).is_err(), "{wrong}");
+    }
+}

@@ -18,15 +18,11 @@ const READ_ONLY: &str = "/proc/bus /proc/fs /proc/irq /proc/sys /proc/sysrq-trig
 const MAX_PIDS: u64 = 1 << 22;
 
 /// What a task asks for that this executor cannot do.
-pub(crate) fn unsupported(spec: &TaskSpec, extras: &TaskExtras) -> Option<&'static str> {
+pub(crate) fn unsupported(extras: &TaskExtras) -> Option<&'static str> {
     let both_ways = extras.mount_propagation.values().any(|it| *it != MountPropagation::HostToTask);
     let asked = [
         (extras.pid_namespace == NamespaceMode::Pod, "shareProcessNamespace"),
         (both_ways, "bidirectional mount propagation"),
-        (
-            matches!(spec.security.seccomp, Seccomp::Localhost(_)),
-            "seccomp profiles of the type Localhost",
-        ),
         (
             extras.target.is_some() && extras.pid_namespace == NamespaceMode::Task,
             "targetContainerName",
@@ -75,7 +71,7 @@ pub(crate) fn complete(
     spec.check()
 }
 
-/// The configuration of a completed task.
+/// The configuration of a completed task. Blocks.
 pub(crate) fn of(
     spec: &TaskSpec,
     extras: &TaskExtras,
@@ -100,8 +96,10 @@ pub(crate) fn of(
     } else {
         linux["maskedPaths"] = MASKED.split(' ').collect();
         linux["readonlyPaths"] = READ_ONLY.split(' ').collect();
-        if security.seccomp != Seccomp::Unconfined {
-            linux["seccomp"] = seccomp::default_profile(capabilities);
+        match &security.seccomp {
+            Seccomp::Unconfined => {}
+            Seccomp::Localhost(path) => linux["seccomp"] = seccomp::read(path).map_err(invalid)?,
+            _ => linux["seccomp"] = seccomp::default_profile(capabilities),
         }
     }
     Ok(json!({

@@ -115,7 +115,7 @@ impl Executor for OciExecutor {
 
     async fn create_with(&self, spec: &TaskSpec, extras: &TaskExtras) -> Result<(), Error> {
         spec.check()?;
-        if let Some(what) = config::unsupported(spec, extras) {
+        if let Some(what) = config::unsupported(extras) {
             return Err(Error::Unsupported { executor: self.handler, what: what.to_owned() });
         }
         let present = Pull { policy: PullPolicy::Never, logins: Vec::new() };
@@ -137,7 +137,10 @@ impl Executor for OciExecutor {
         let of_image = of_image.and_then(|name| name.parse().ok().or_else(|| signal_number(name)));
         extras.stop_signal = extras.stop_signal.or(of_image);
         config::complete(&mut spec, &extras, &defaults)?;
-        let config = config::of(&spec, &extras, &defaults, &layers)?;
+        let configure =
+            move || Ok((config::of(&spec, &extras, &defaults, &layers), spec, extras, layers));
+        let (config, spec, extras, layers) = blocking("configuring a container", configure).await?;
+        let config = config?;
         let pod_ipc = extras.ipc_namespace != NamespaceMode::Node;
         let container = Container { runtime: self.runtime.clone(), dir, layers, config, pod_ipc };
         self.shims.create_container(&spec, &extras, container).await

@@ -1,9 +1,10 @@
-//! The default seccomp profile: it refuses the calls that affect or observe the whole machine, unless
+//! Seccomp profiles. The default one refuses the calls that affect or observe the whole machine, unless
 //! the container has the capability that they belong to.
 
 use rustix::io::Errno;
 use rustix::thread::{CapabilitySet, UnshareFlags};
 use serde_json::{Value, json};
+use std::path::Path;
 
 const ALWAYS: &str = "add_key io_uring_enter io_uring_register io_uring_setup kexec_file_load \
                       kexec_load keyctl pivot_root request_key swapoff swapon userfaultfd";
@@ -27,6 +28,32 @@ const WITHOUT: [(CapabilitySet, &str); 9] = [
 
 /// Sockets of this family reach the hypervisor from any network namespace.
 const AF_VSOCK: u32 = 40;
+
+/// Reads a profile of the node, in the format of the OCI runtime specification.
+pub(crate) fn read(path: &Path) -> Result<Value, String> {
+    let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
+    text.and_then(|text| parse(&text))
+        .map_err(|why| format!("seccomp profile {}: {why}", path.display()))
+}
+
+fn parse(text: &str) -> Result<Value, String> {
+    let profile: Value = serde_json::from_str(text.trim_start_matches('\u{feff}'))
+        .map_err(|error| error.to_string())?;
+    // runc takes an empty profile for none.
+    if profile["defaultAction"].as_str().is_none_or(str::is_empty) {
+        return Err("it has no defaultAction".to_owned());
+    }
+    // A runtime would ignore the conditions, and allow more than was meant.
+    let rules = profile["syscalls"].as_array().into_iter().flatten();
+    let conditions = rules.flat_map(|rule| [&rule["includes"], &rule["excludes"]]);
+    if conditions.filter_map(Value::as_object).any(|it| !it.is_empty()) {
+        return Err(
+            "only Docker knows `includes` and `excludes`; remove those rules or their conditions"
+                .to_owned(),
+        );
+    }
+    Ok(profile)
+}
 
 pub(crate) fn default_profile(capabilities: CapabilitySet) -> Value {
     let refuse = |names: &str, errno: Errno| {

@@ -17,6 +17,19 @@ fn ip(text: &str) -> Result<IpAddr, Invalid> {
     Ok(text.trim().trim_matches(['[', ']']).parse()?)
 }
 
+/// The hosts of a registry and its mirror.
+pub(crate) fn mirror(text: &str) -> Result<(String, String), Invalid> {
+    let host = |text: &str| {
+        let host = text.trim().trim_start_matches("https://").trim_end_matches('/');
+        (!host.is_empty() && !host.contains(['/', '@', '='])).then(|| host.to_ascii_lowercase())
+    };
+    let hosts =
+        text.split_once('=').and_then(|(registry, mirror)| host(registry).zip(host(mirror)));
+    Ok(hosts.ok_or(
+        "expected REGISTRY=MIRROR, each as HOST[:PORT]; all but loopback addresses need TLS",
+    )?)
+}
+
 /// The address of a node.
 pub(crate) fn node_address(text: &str) -> Result<IpAddr, Invalid> {
     let address = Some(ip(text)?).filter(|ip| !ip.is_unspecified());

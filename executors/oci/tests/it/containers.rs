@@ -3,13 +3,14 @@
 use crate::support::{IMAGE, archives, configuration, dir, save, tar};
 use quorate_conformance::{Probe, Subject, cases, run_side_by_side};
 use quorate_executor::{
-    Error, NamespaceMode, Observed, SharedExecutor, TaskExtras, TaskId, TaskSpec,
+    Error, NamespaceMode, Observed, Seccomp, SharedExecutor, TaskExtras, TaskId, TaskSpec,
 };
 use quorate_oci::{OciExecutor, OciOptions};
-use quorate_seams::{Seams, SystemClock};
+use quorate_seams::{OsRandom, Random, Seams, SystemClock};
 use quorate_test_support::installed;
 use quorate_types::Uid;
-use serde_json::json;
+use serde_json::{Value, json};
+use std::net::TcpListener;
 use std::path::Path;
 use std::time::Duration;
 use tar::EntryType::Regular;
@@ -23,6 +24,16 @@ fn options(dir: &Path) -> Option<OciOptions> {
 
 fn open(dir: &Path, options: &OciOptions) -> Result<SharedExecutor, Error> {
     Ok(OciExecutor::new(dir.join("run"), options.clone(), Seams::system())?)
+}
+
+async fn exit_code(executor: &SharedExecutor, task: &TaskId) -> Option<i32> {
+    for _ in 0..3000 {
+        if let Observed::Exited(record) = executor.observe(task).await {
+            return record.code;
+        }
+        SystemClock::shared().sleep(Duration::from_millis(20)).await;
+    }
+    panic!("{task} does not end");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -94,9 +105,7 @@ async fn a_container_has_the_files_and_the_user_of_its_image_and_is_confined() {
         executor.create(&spec).await.unwrap();
         executor.remove_unused_images().await.unwrap();
         executor.start(&spec.id).await.unwrap();
-        while !matches!(executor.observe(&spec.id).await, Observed::Exited(_)) {
-            SystemClock::shared().sleep(Duration::from_millis(20)).await;
-        }
+        exit_code(&executor, &spec.id).await;
         let log = std::fs::read_to_string(&spec.log_path).unwrap();
         assert_eq!(log.matches("F refused\n").count(), 2, "{log}");
         for text in [
@@ -116,4 +125,35 @@ async fn a_container_has_the_files_and_the_user_of_its_image_and_is_confined() {
     for left in ["run/containers", "run/images/layers"] {
         assert_eq!(dir.join(left).read_dir().unwrap().count(), 0, "{left}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_seccomp_profile_of_the_node_applies_or_is_refused() {
+    let Some(dir) = dir() else { return };
+    let dir = dir.path();
+    let Some(options) = options(dir) else { return };
+    let layer = Probe::build(dir).unwrap().rootfs().unwrap();
+    save(dir, &configuration(&[&layer], &json!({ "Entrypoint": [Probe::IN_IMAGE] })), &[&layer]);
+    let (executor, pod) = (open(dir, &options).unwrap(), Uid::from_random(OsRandom.next_u128()));
+    let (file, listener) = (dir.join("profile.json"), TcpListener::bind("127.0.0.1:0").unwrap());
+    let mut spec = TaskSpec::new(TaskId { pod, name: "main".into(), attempt: 0 }, IMAGE, dir);
+    spec.args = vec![format!("connect={}", listener.local_addr().unwrap())];
+    spec.security.seccomp = Seccomp::Localhost(file.clone());
+    let profile = |rule: Value| json!({ "defaultAction": "SCMP_ACT_ALLOW", "syscalls": [rule] });
+    let conditional = profile(json!({ "includes": { "caps": ["CAP_SYS_ADMIN"] } }));
+    for (text, cause) in [(json!({}), "no defaultAction"), (conditional, "only Docker")] {
+        std::fs::write(&file, text.to_string()).unwrap();
+        let error = executor.create(&spec).await.unwrap_err().to_string();
+        assert!(error.contains(cause), "{error}");
+    }
+    for (denied, connects) in [("reboot", true), ("connect", false)] {
+        let text = profile(json!({ "names": [denied], "action": "SCMP_ACT_ERRNO" }));
+        std::fs::write(&file, format!("\u{feff}{text}\r\n")).unwrap();
+        spec.id.attempt += 1;
+        executor.create(&spec).await.unwrap();
+        executor.start(&spec.id).await.unwrap();
+        assert_eq!(exit_code(&executor, &spec.id).await == Some(0), connects, "{denied}");
+        executor.remove(&spec.id).await.unwrap();
+    }
+    executor.remove_pod(&spec.id.pod).await.unwrap();
 }
