@@ -25,7 +25,7 @@ pub(crate) use doctor::{Doctor, Role};
 pub(crate) use server::{Join, Server};
 pub(crate) use uninstall::Uninstall;
 
-use clap::builder::BoolishValueParser;
+use clap::builder::{BoolishValueParser, PathBufValueParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -95,6 +95,7 @@ Stop all servers, and restore on one of them, with the options that it is starte
 it, and let the others join it. Only fixed --peers each restore the same file.")]
     Restore {
         /// The backup: a scheduled one, or one from 'mini-kube store backup'. A file, or s3://BUCKET/KEY.
+        #[arg(value_parser = PathBufValueParser::new().try_map(common::values::file))]
         file: PathBuf,
         /// Replace the store in a data directory that has one. Its pods and volumes stay.
         #[arg(long, global = true)]

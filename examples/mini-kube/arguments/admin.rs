@@ -1,8 +1,9 @@
 //! Arguments of `mini-kube token`, `certificate`, `member` and `store`.
 
-use super::common::duration;
+use super::common::{duration, values};
 use super::server::peer;
 use super::{Invalid, precedence};
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{ArgMatches, Args, Subcommand};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -96,7 +97,7 @@ pub(crate) enum StoreCommand {
     Status,
     /// Write a backup of the whole store to a new file on this machine.
     Backup {
-        #[arg(value_name = "FILE")]
+        #[arg(value_name = "FILE", value_parser = PathBufValueParser::new().try_map(values::file))]
         path: PathBuf,
     },
     /// Discard old revisions now; interrupted watches must start again.

@@ -16,7 +16,7 @@ pub(crate) struct Backups {
     #[arg(long, value_name = "TIME", value_parser = duration)]
     backup_interval: Option<Duration>,
     /// How many backups this server keeps (default: 5).
-    #[arg(long, value_name = "NUMBER")]
+    #[arg(long, value_name = "NUMBER", value_parser = retention)]
     backup_retention: Option<NonZeroUsize>,
     /// Take no scheduled backups.
     #[arg(long)]
@@ -59,4 +59,8 @@ impl Backups {
         options = self.s3_ca.iter().fold(options, S3Options::ca_file);
         self.s3_timeout.into_iter().fold(options, S3Options::timeout)
     }
+}
+
+fn retention(text: &str) -> Result<NonZeroUsize, &'static str> {
+    text.parse().map_err(|_| "expected 1 or more; --disable-backups turns backups off")
 }

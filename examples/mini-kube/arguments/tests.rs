@@ -296,3 +296,11 @@ fn a_mirror_is_a_host_for_a_host() {
         assert!(parse(&format!("{line} {wrong}")).is_err(), "{wrong}");
     }
 }
+
+#[test]
+fn a_dash_is_not_taken_for_the_name_of_a_backup() {
+    for line in ["store backup - --kubeconfig k", "restore - server"] {
+        assert!(parse(line).unwrap_err().to_string().contains("name a file"), "{line}");
+    }
+    parse("restore ./- server").unwrap();
+}

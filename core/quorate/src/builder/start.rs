@@ -102,6 +102,7 @@ impl ClusterBuilder {
         let cluster = Cluster::form(parts).await?;
         #[cfg(feature = "server")]
         let cluster = server.serve(cluster).await?;
+        cluster.warn_of_abandoned_nodes();
         #[cfg(feature = "raft")]
         cluster.tasks.lock().extend(backups.map(|start| start(cluster.handle.0.store.clone())));
         Ok(cluster)

@@ -1,5 +1,6 @@
 //! Nodes in this process: each is an agent with its executors.
 
+mod abandoned;
 #[cfg(feature = "server")]
 pub(crate) mod address;
 #[cfg(feature = "server")]

@@ -17,6 +17,12 @@ fn ip(text: &str) -> Result<IpAddr, Invalid> {
     Ok(text.trim().trim_matches(['[', ']']).parse()?)
 }
 
+/// A file where other programs also take `-` for a pipe.
+pub(crate) fn file(path: PathBuf) -> Result<PathBuf, Invalid> {
+    let path = Some(path).filter(|path| path.as_os_str() != "-");
+    Ok(path.ok_or("does not stand for standard input or output here: name a file")?)
+}
+
 /// The hosts of a registry and its mirror.
 pub(crate) fn mirror(text: &str) -> Result<(String, String), Invalid> {
     let host = |text: &str| {

@@ -195,3 +195,19 @@ fn a_backup_replaces_a_fresh_cluster_that_had_other_ranges() {
     assert!(range.starts_with("172.28."), "{range}");
     network.shows("get node b -o jsonpath={.spec.podCIDR}", &range);
 }
+
+#[test]
+fn a_server_that_loses_its_agent_warns_of_the_pods_that_are_left() {
+    let Some(network) = Network::new() else { return };
+    let server = "server --name a --advertise 192.168.7.1";
+    let first = network.start(1, server);
+    let sleep = "run idle --image file:///bin/sleep -- 120";
+    until("the pod is created", || network.kubectl(sleep).status.success());
+    network.shows("get pod idle", "Running");
+    drop(first);
+    let logs =
+        ["", "--disable-agent"].map(|more| network.start(1, &format!("{server} {more}")).log());
+    let remedy = format!("stop-pods --data-dir {}/1", network.dir.path().display());
+    succeeded("stop-pods", &mini_kube(&remedy));
+    assert_eq!(logs.map(|log| log.contains(&remedy)), [false, true]);
+}
