@@ -160,7 +160,10 @@ fn a_seccomp_profile_of_the_node_applies() {
             let text = json!({ "defaultAction": "SCMP_ACT_ALLOW", "syscalls": [rule] }).to_string();
             fs::write(&profile, text).unwrap();
             spec.id.attempt += 1;
-            assert_eq!(reach::run_out(bench, &spec).await.code == Some(0), connects, "{denied}");
+            spec.log_path = dir.join(denied);
+            assert_eq!(reach::run_out(bench, &spec).await.code, Some(0));
+            let log = fs::read_to_string(&spec.log_path).unwrap();
+            assert_eq!(log.contains("F connected"), connects, "{denied}: {log}");
         }
     });
 }

@@ -150,9 +150,12 @@ async fn a_seccomp_profile_of_the_node_applies_or_is_refused() {
         let text = profile(json!({ "names": [denied], "action": "SCMP_ACT_ERRNO" }));
         std::fs::write(&file, format!("\u{feff}{text}\r\n")).unwrap();
         spec.id.attempt += 1;
+        spec.log_path = dir.join(denied);
         executor.create(&spec).await.unwrap();
         executor.start(&spec.id).await.unwrap();
-        assert_eq!(exit_code(&executor, &spec.id).await == Some(0), connects, "{denied}");
+        assert_eq!(exit_code(&executor, &spec.id).await, Some(0));
+        let log = std::fs::read_to_string(&spec.log_path).unwrap();
+        assert_eq!(log.contains("F connected"), connects, "{denied}: {log}");
         executor.remove(&spec.id).await.unwrap();
     }
     executor.remove_pod(&spec.id.pod).await.unwrap();
