@@ -49,6 +49,13 @@ pub struct DockerExecutor {
     sees_networks: bool,
 }
 
+/// A start may outlive the executor, and would copy the same output as its successor.
+impl Drop for DockerExecutor {
+    fn drop(&mut self) {
+        self.shared.outputs.close();
+    }
+}
+
 /// The state that background operations share with the executor.
 #[derive(Debug)]
 pub(crate) struct Shared {

@@ -11,7 +11,7 @@ use crate::stream::{Cursor, Reading};
 use futures::stream::StreamExt;
 use quorate_executor::{LogFile, TaskId};
 use quorate_seams::TaskSet;
-use quorate_seams::sync::Mutex;
+use quorate_seams::sync::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
@@ -34,6 +34,7 @@ struct Output {
     /// Opened on first use, and again after a failure.
     file: Mutex<Option<(Cursor, LogFile)>>,
     state: Mutex<Progress>,
+    is_closed: Arc<RwLock<bool>>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -49,11 +50,23 @@ pub(crate) struct Outputs {
     calls: Calls,
     tasks: Mutex<BTreeMap<TaskId, Arc<Output>>>,
     followers: TaskSet,
+    /// Read for as long as a file is in use.
+    is_closed: Arc<RwLock<bool>>,
 }
 
 impl Outputs {
     pub(crate) fn new(calls: Calls) -> Self {
-        Self { calls, tasks: Mutex::default(), followers: TaskSet::new() }
+        Self {
+            calls,
+            tasks: Mutex::default(),
+            followers: TaskSet::new(),
+            is_closed: Arc::new(RwLock::new(false)),
+        }
+    }
+
+    /// Ends all writing, so that another executor can take the files over.
+    pub(crate) fn close(&self) {
+        *self.is_closed.write() = true;
     }
 
     /// Follows the output of a running container, unless it is already being followed.
@@ -92,7 +105,12 @@ impl Outputs {
 
     fn output(&self, task: &TaskId, path: PathBuf) -> Arc<Output> {
         let mut tasks = self.tasks.lock();
-        let new = || Output { path, file: Mutex::default(), state: Mutex::default() };
+        let new = || Output {
+            path,
+            file: Mutex::default(),
+            state: Mutex::default(),
+            is_closed: Arc::clone(&self.is_closed),
+        };
         tasks.entry(task.clone()).or_insert_with(|| Arc::new(new())).clone()
     }
 }
@@ -163,6 +181,10 @@ impl Output {
         &self,
         act: impl FnOnce(&mut Cursor, &LogFile) -> io::Result<T>,
     ) -> io::Result<T> {
+        let is_closed = self.is_closed.read();
+        if *is_closed {
+            return Err(io::Error::other("its executor has ended"));
+        }
         let mut open = self.file.lock();
         let (mut cursor, file) = match open.take() {
             Some(known) => known,

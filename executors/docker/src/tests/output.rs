@@ -81,3 +81,16 @@ async fn a_follower_goes_on_once_its_file_can_be_written() {
     until("all is written", async || texts(&node).len() == 20).await;
     assert_eq!(texts(&node), expected(20));
 }
+
+#[tokio::test]
+async fn what_outlives_an_executor_writes_no_output() {
+    let mut node = Node::running().await;
+    let former = node.executor.shared.clone();
+    node.restart().await;
+    node.engine.world().messages.insert(node.name.clone(), messages(10));
+    node.engine.exit(&node.name, 0);
+    former.outputs.drain(&node.spec.id, node.spec.log_path.clone()).await.unwrap();
+    assert_eq!(texts(&node), expected(0));
+    node.until_exited().await;
+    assert_eq!(texts(&node), expected(10));
+}
