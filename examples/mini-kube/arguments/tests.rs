@@ -288,7 +288,7 @@ fn every_command_has_help() {
 
 #[test]
 fn a_mirror_is_a_host_for_a_host() {
-    let line = "server --oci --registry-mirror";
+    let line = "server --data-dir /d --oci --registry-mirror";
     let server = parse!(Server, "{line} A.test=https://m.test/,b.test=localhost:5000");
     let mirrors = server.node.oci().unwrap().images.mirrors;
     assert_eq!([&mirrors["a.test"], &mirrors["b.test"]], ["m.test", "localhost:5000"]);
@@ -299,8 +299,8 @@ fn a_mirror_is_a_host_for_a_host() {
 
 #[test]
 fn a_dash_is_not_taken_for_the_name_of_a_backup() {
-    for line in ["store backup - --kubeconfig k", "restore - server"] {
+    for line in ["store backup - --kubeconfig k", "restore - server --data-dir /d"] {
         assert!(parse(line).unwrap_err().to_string().contains("name a file"), "{line}");
     }
-    parse("restore ./- server").unwrap();
+    parse("restore ./- server --data-dir /d").unwrap();
 }

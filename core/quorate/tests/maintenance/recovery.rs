@@ -78,20 +78,20 @@ async fn a_backup_that_is_restored_on_each_server_gives_one_cluster() {
 async fn old_servers_that_return_with_a_majority_step_aside_and_join() {
     let (site, old) = Site::start().await;
     shut_down(old).await;
-    // They do not know this address.
-    let c = site.restore("c").await.start().await.unwrap();
-    let ends = async |name| match site.server(name).start().await {
-        Ok(old) => {
-            says(old.failed().await, c.api_url().unwrap());
-            eventually("a refused write", async || {
-                old.store().txn(Txn::put("key", "old")).await.is_err()
-            })
-            .await;
-            drop(old.shutdown().await);
-        }
-        Err(error) => says(error, c.api_url().unwrap()),
+    // They do not know this address, and can be called only once they serve. If one of them stepped aside before the
+    // other had started, that one would only find that it has no majority.
+    site.restore("c").await.start().await.unwrap().shutdown().await.unwrap();
+    let old = tokio::try_join!(site.server("a").start(), site.server("b").start()).unwrap();
+    let c = site.server("c").start().await.unwrap();
+    let ends = async |old: Cluster| {
+        says(old.failed().await, c.api_url().unwrap());
+        eventually("a refused write", async || {
+            old.store().txn(Txn::put("key", "old")).await.is_err()
+        })
+        .await;
+        drop(old.shutdown().await);
     };
-    tokio::join!(ends("a"), ends("b"));
+    tokio::join!(ends(old.0), ends(old.1));
     c.shutdown().await.unwrap();
     says(refusal(site.server("a")).await, "outdated");
 
