@@ -201,8 +201,9 @@ fn a_server_that_loses_its_agent_warns_of_the_pods_that_are_left() {
     let Some(network) = Network::new() else { return };
     let server = "server --name a --advertise 192.168.7.1";
     let first = network.start(1, server);
-    let sleep = "run idle --image file:///bin/sleep -- 120";
-    until("the pod is created", || network.kubectl(sleep).status.success());
+    let spec =
+        r#"{"spec":{"containers":[{"name":"main","image":"file:///bin/sleep","args":["120"]}]}}"#;
+    succeeded("run", &network.kubectl(&format!("run idle --image sleep --overrides {spec}")));
     network.shows("get pod idle", "Running");
     drop(first);
     let logs =
