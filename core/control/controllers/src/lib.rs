@@ -18,7 +18,6 @@
 //! ```
 
 mod admission;
-#[cfg(feature = "policies")]
 mod admissionpolicy;
 mod autoscaler;
 mod budget;
@@ -113,7 +112,6 @@ pub fn all(options: ControllerOptions) -> Vec<Arc<dyn Reconciler>> {
         Arc::new(definition::Definitions),
         Arc::new(serviceaccount::ServiceAccounts),
         Arc::new(clusterrole::ClusterRoles),
-        #[cfg(feature = "policies")]
         Arc::new(admissionpolicy::PolicyStatus),
         Arc::new(job::Jobs::default()),
         Arc::new(cronjob::CronJobs),

@@ -3,11 +3,14 @@
 //! Guarantees: `status.typeChecking` has a warning for each validation that does not fit the schema of a kind that the
 //! policy matches, as the schemas were when `status.observedGeneration` was written. Warnings have no effect on
 //! admission.
+//!
+//! Without the feature `policies` it writes nothing. It runs all the same, so that a seed of the simulation has the same
+//! tasks, and so the same outcome, in every build.
 
 use async_trait::async_trait;
 use quorate_kinds::ValidatingAdmissionPolicy;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
-use quorate_resources::{Kind, policy};
+use quorate_resources::{FieldError, Kind, Object, Registry};
 use quorate_types::ObjectKey;
 use serde_json::{Value, json};
 
@@ -35,8 +38,9 @@ impl Reconciler for PolicyStatus {
         if status["observedGeneration"] == generation {
             return Ok(Next::Done);
         }
-        let warnings =
-            policy::type_warnings(&object, cx.objects().registry(), &quorate_kinds::schemas());
+        let Some(warnings) = type_warnings(&object, cx.objects().registry()) else {
+            return Ok(Next::Done);
+        };
         let warnings: Vec<Value> = warnings
             .iter()
             .map(|it| json!({ "fieldRef": it.path, "warning": it.message }))
@@ -49,5 +53,19 @@ impl Reconciler for PolicyStatus {
     }
 }
 
+/// `None` if this build cannot check types.
+#[cfg_attr(not(feature = "policies"), allow(unused_variables, reason = "nothing can check it"))]
+fn type_warnings(policy: &Object, registry: &Registry) -> Option<Vec<FieldError>> {
+    #[cfg(feature = "policies")]
+    return Some(quorate_resources::policy::type_warnings(
+        policy,
+        registry,
+        &quorate_kinds::schemas(),
+    ));
+    #[cfg(not(feature = "policies"))]
+    None
+}
+
 #[cfg(test)]
+#[cfg(feature = "policies")]
 mod tests;
