@@ -7,7 +7,8 @@
 //! Invariants: a status is written only to the pod with the same uid or to its mirror pod.
 //! A terminal phase never changes. Conditions that others have set stay. A status that the API
 //! already shows is not written. A failed write is retried until a newer status replaces it or the
-//! pod is gone. A status that the API rejects does not hold up the others.
+//! pod is gone. A status that the API rejects does not hold up the others. The status of a
+//! terminating pod is dropped if a restore has undone the deletion: the pod is going to run again.
 
 use crate::machine::PodRecord;
 use crate::status::{is_terminal, merge_conditions};
@@ -38,6 +39,8 @@ const REFUSED: Backoff = Backoff { base: RETRY.base, limit: Duration::from_secs(
 struct Pending {
     key: ObjectKey,
     status: PodStatus,
+    /// Whether the pod was being deleted when the status was made.
+    is_terminating: bool,
     /// How often the status was rejected.
     refusals: u32,
     /// When to retry it.
@@ -54,10 +57,15 @@ pub(crate) struct StatusManager {
 
 impl StatusManager {
     /// Sets the status of a pod. It is written in the background.
-    pub(crate) fn set_pod_status(&self, record: &PodRecord, status: PodStatus) {
+    pub(crate) fn set_pod_status(
+        &self,
+        record: &PodRecord,
+        status: PodStatus,
+        is_terminating: bool,
+    ) {
         let key = ObjectKey::namespaced(&record.namespace, &record.name);
         let (refusals, not_before) = (0, Monotonic::default());
-        let pending = Pending { key, status, refusals, not_before };
+        let pending = Pending { key, status, is_terminating, refusals, not_before };
         self.pending().insert(record.uid.clone(), pending);
         self.wake.notify_one();
     }
@@ -173,7 +181,7 @@ impl StatusManager {
             let (uid, pending) = entry;
             let current = snapshot.as_ref().and_then(|all| all.object(&pod_kind(), &pending.key));
             if let Some(old) = current
-                && let Some(object) = with_status(&old, uid, &pending.status)
+                && let Some(object) = with_status(&old, uid, pending)
             {
                 changes.push(StatusChange { object, old });
                 together.push(entry);
@@ -208,7 +216,7 @@ impl StatusManager {
     ) -> Result<(), Error> {
         match objects.get(&pod_kind(), &pending.key).await {
             Ok(current) => {
-                if let Some(object) = with_status(&current, uid, &pending.status) {
+                if let Some(object) = with_status(&current, uid, pending) {
                     match objects.update_status(object).await {
                         Err(error) if !error.is_not_found() => return Err(error),
                         _ => {}
@@ -226,9 +234,13 @@ fn pod_kind() -> GroupKind {
     GroupKind::new("", "Pod")
 }
 
-/// The pod with its new status; `None` if this is another pod, if it already has that status, or if
-/// it has ended in another phase.
-fn with_status(current: &Object, uid: &Uid, status: &PodStatus) -> Option<Object> {
+/// The pod with its new status; `None` if this is another pod, if it already has that status, if it
+/// has ended in another phase, or if it is no longer being deleted.
+fn with_status(current: &Object, uid: &Uid, pending: &Pending) -> Option<Object> {
+    let Pending { status, is_terminating, .. } = pending;
+    if *is_terminating && !current.metadata.is_deleting() {
+        return None;
+    }
     let mirrors = || current.metadata.annotations.get(MIRROR).map(String::as_str);
     if current.metadata.uid.as_ref() != Some(uid) && mirrors() != Some(uid.as_str()) {
         return None;
@@ -248,4 +260,26 @@ fn with_status(current: &Object, uid: &Uid, status: &PodStatus) -> Option<Object
     let mut object = current.clone();
     object.body.insert("status".to_owned(), status);
     Some(object)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_pod_whose_deletion_was_undone_does_not_fail() {
+        let is_written = |is_terminating, deletion: Option<&str>| {
+            let metadata = json!({"name": "db-0", "uid": "a", "deletionTimestamp": deletion});
+            let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata});
+            let pod: Object = serde_json::from_value(pod).unwrap();
+            let status = PodStatus { phase: Some("Failed".to_owned()), ..PodStatus::default() };
+            let (key, not_before) = (pod.key(), Monotonic::default());
+            let pending = Pending { key, status, is_terminating, refusals: 0, not_before };
+            with_status(&pod, &Uid::from_stored("a"), &pending).is_some()
+        };
+        assert!(!is_written(true, None));
+        assert!(is_written(true, Some("2026-01-01T00:00:00Z")));
+        assert!(is_written(false, None));
+    }
 }

@@ -42,6 +42,16 @@ fn a_status_that_a_rollback_has_undone_is_written_again() {
 }
 
 #[test]
+fn a_pod_that_has_just_terminated_when_its_deletion_is_undone_runs_once() {
+    assert_eq!(CLUSTER.run(8974).violations, Vec::<String>::new());
+}
+
+#[test]
+fn a_restored_pod_that_is_deleted_before_its_agent_sees_it_leaves_nothing() {
+    assert_eq!(CLUSTER.run(5336).violations, Vec::<String>::new());
+}
+
+#[test]
 fn a_seed_does_the_same_in_another_process_and_after_another_seed() {
     let mut program = Command::new(env!("CARGO_BIN_EXE_quorate-cluster-sim"));
     program.args(["--seeds", "2", "--from", "7", "--jobs", "1", "--hashes", "1"]);

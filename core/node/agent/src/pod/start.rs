@@ -30,7 +30,7 @@ use crate::machine::{PULL_FAILED, StartFailure};
 use crate::network::dns;
 use crate::pod_spec::{host_name, on_host_network};
 use crate::probe::Subject;
-use crate::status::ContainerEvent;
+use crate::status::{ContainerEvent, is_terminal};
 use quorate_executor::{
     Console, Error, Pull, SharedExecutor, Started, Stop, TaskExtras, TaskId, TaskSpec,
     signal_number,
@@ -98,6 +98,7 @@ impl ContainerStart {
         self.pod_limits
             .as_ref()
             .map_err(|why| StartOutcome::failed("CreatePodSandboxError", why))?;
+        self.check_not_terminal()?;
         self.check_not_held()?;
         let TaskRequest { spec, mut extras, pull } =
             self.resolve().await.map_err(|error| match *self.cancel.borrow() {
@@ -128,6 +129,17 @@ impl ContainerStart {
         let started = started.ok_or(StartOutcome::Cancelled)?.map_err(failed)?;
         self.after_start().await?;
         Ok(StartOutcome::Started(started))
+    }
+
+    /// Controllers replace a pod in a terminal phase without waiting for its node.
+    fn check_not_terminal(&self) -> Result<(), StartOutcome> {
+        if self.pod.status.as_ref().is_some_and(is_terminal) {
+            return Err(StartOutcome::failed(
+                "PodTerminated",
+                "the pod is in a terminal phase".to_owned(),
+            ));
+        }
+        Ok(())
     }
 
     /// The start is tried again as soon as the pod's annotations change.

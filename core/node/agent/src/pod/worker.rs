@@ -438,7 +438,8 @@ impl PodWorker {
         };
         let status = self.reporter.next(&self.node, view, &self.desired.ephemeral, pod, complete);
         if let Some(status) = status {
-            self.managers.statuses.set_pod_status(&self.history.record, status);
+            let is_terminating = seen.deleting.is_some();
+            self.managers.statuses.set_pod_status(&self.history.record, status, is_terminating);
         }
         None
     }

@@ -130,6 +130,8 @@ fn pod(mut object: Object, node: &str) -> Result<(Uid, Arc<Object>), String> {
     let uid = identity(&format!("{node}\n{text}"));
     let spec = object.body.get_mut("spec").and_then(Value::as_object_mut).ok_or("has no spec")?;
     spec.insert("nodeName".to_owned(), node.into());
+    // A manifest that `kubectl get` has printed has the status of another pod.
+    object.body.remove("status");
     let metadata = &mut object.metadata;
     metadata.name = format!("{}-{node}", metadata.name);
     metadata.namespace.get_or_insert_with(|| "default".to_owned());
@@ -212,6 +214,8 @@ mod tests {
         assert_ne!(read("node-2").keys().next(), Some(uid));
         write("web.yaml", &pod.replace("name: a", "name: b"));
         assert_ne!(read("node-1").keys().next(), Some(uid));
+        write("web.yaml", &format!("{pod}status: {{phase: Failed}}\n"));
+        assert_eq!(read("node-1").values().next().unwrap().pointer("/status"), None);
         assert!(none.read_dir(&dir.path().join("none"), "node-1").pods().is_empty());
     }
 

@@ -37,6 +37,9 @@ const MESSAGES: usize = 16;
 const LISTEN_AGAIN: Backoff =
     Backoff { base: Duration::from_secs(1), limit: Duration::from_secs(60) };
 
+/// The wait before the store is asked again about pods that it has and the cache lacks.
+const ORPHAN_RECHECK: Duration = Duration::from_secs(10);
+
 /// Messages from the supervisor's helper tasks and from the agent.
 #[derive(Debug)]
 pub(crate) enum Message {
@@ -173,7 +176,11 @@ impl Supervisor {
                         self.silent.insert(kind, reason);
                         self.update_all();
                     }
-                    Message::Existing { kind, existing } => self.release_orphans(kind, &existing),
+                    Message::Existing { kind, existing } => {
+                        self.release_orphans(kind, &existing);
+                        // The others may be deleted before the cache has shown them.
+                        self.check_orphans(kind, Some(ORPHAN_RECHECK));
+                    }
                     // An error means that the Node has changed, and another attempt follows.
                     Message::Restored { pods, reply } => _ = reply.send(self.restored(&pods)),
                     Message::Ended(uid) => self.revive(&uid),
@@ -472,9 +479,17 @@ impl Supervisor {
             slot.1.push(task);
         }
         self.update_all();
+        self.check_orphans(kind, None);
+    }
+
+    /// Asks the store which pods exist, if any that the previous agent has left has no worker.
+    fn check_orphans(&self, kind: &'static str, delay: Option<Duration>) {
         if !self.orphans(kind).is_empty() {
             let (node, sender) = (self.node.clone(), self.sender.clone());
             self.helpers.spawn(async move {
+                if let Some(delay) = delay {
+                    node.seams.clock.sleep(delay).await;
+                }
                 // Until then, no server may be answering.
                 node.cache.wait_for_sync().await;
                 find_pods(node, kind, sender).await;

@@ -121,6 +121,20 @@ async fn a_terminal_phase_that_a_former_agent_reports_late_is_final() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pod_in_a_terminal_phase_does_not_start() {
+    let world = World::new().await;
+    world.simple_pod("web").await;
+    let mut pod = world.objects.get(&GroupKind::new("", "Pod"), &key("web")).await.unwrap();
+    pod.body.insert("status".to_owned(), json!({"phase": "Failed"}));
+    world.objects.update_status(pod).await.unwrap();
+    world.in_phase("web", "Failed").await;
+    let _agent = world.agent().await;
+    let message = world.passing(world.event("Failed")).await;
+    assert!(message.contains("terminal phase"), "{message}");
+    assert!(world.executor.state().starts.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tasks_of_pods_that_are_gone_are_stopped_and_removed() {
     let (world, agent) = World::with_agent().await;
     let (gone, kept) = (world.simple_pod("gone").await, world.simple_pod("kept").await);
