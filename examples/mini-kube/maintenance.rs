@@ -8,7 +8,17 @@ use std::fmt::Write;
 pub(crate) async fn member(options: &Admin<MemberCommand>) -> Result<String> {
     let admin = AdminClient::open(&options.kubeconfig)?;
     Ok(match &options.command {
-        MemberCommand::List => members(&admin.members().await?),
+        MemberCommand::List => {
+            let all = admin.members().await?;
+            // Scripts read the table.
+            for member in all.iter().filter(|member| member.reachable == Some(false)) {
+                eprintln!(
+                    "warning: member {:x} at {} does not answer",
+                    member.id.0, member.address
+                );
+            }
+            members(&all)
+        }
         MemberCommand::Add { member: (name, address) } => {
             admin.add_member(name, *address).await?;
             format!("member {name} added: start its server with --join\n")

@@ -33,6 +33,7 @@ pub(crate) async fn run(options: &Uninstall) -> Result<String> {
             let reason = "is not the data directory of a cluster or an agent";
             return Err(Error::other(format!("{} {reason}", dir.display())));
         }
+        check(dir, options.delete_data)?;
         let advice = majority::check(dir, options.force).await?;
         return Ok(advice + &remove(dir, options.docker.as_deref(), options.delete_data).await?);
     }
@@ -48,6 +49,7 @@ pub(crate) async fn run(options: &Uninstall) -> Result<String> {
         // A first start that has failed may have left no markers.
         let is_usual = dir == usual && !dir.is_symlink() && dir.try_exists().map_err(at(&dir))?;
         if is_usual || is_data_dir(&dir) {
+            check(&dir, options.delete_data)?;
             done += &majority::check(&dir, options.force).await?;
             found.push((dir, docker));
         }
@@ -92,7 +94,6 @@ fn disable(unit: &str) -> Result<String> {
 async fn remove(dir: &Path, docker: Option<&Path>, delete_data: bool) -> Result<String> {
     let real = dir.canonicalize().map_err(at(dir))?;
     let (nodes, name) = (nodes_in(dir), dir.display());
-    check(&real, &nodes, delete_data)?;
     let mut done = String::new();
     if !nodes.is_empty() {
         done = format!("{name}: {}", crate::stop_pods(dir, docker).await?);
@@ -121,8 +122,9 @@ async fn remove(dir: &Path, docker: Option<&Path>, delete_data: bool) -> Result<
     Ok(format!("{done}{name}: deleted the data\n"))
 }
 
-/// Refuses what would harm something else than the owner of this canonical directory.
-fn check(real: &Path, nodes: &[PathBuf], delete_data: bool) -> Result<()> {
+/// Refuses what would harm something else than the owner of this directory. Call it before anything is stopped.
+fn check(dir: &Path, delete_data: bool) -> Result<()> {
+    let real = dir.canonicalize().map_err(at(dir))?;
     // The lock that shows whether the node runs is that of its cluster.
     if let Some(cluster) = real.ancestors().nth(2)
         && is_data_dir(cluster)
@@ -133,7 +135,7 @@ fn check(real: &Path, nodes: &[PathBuf], delete_data: bool) -> Result<()> {
     }
     // Files of another user must not tell root what to unmount and remove.
     let owner = |path: &Path| fs::symlink_metadata(path).map(|it| it.uid()).map_err(at(path));
-    for node in nodes {
+    for node in nodes_in(dir) {
         let user = owner(&node.join("journal"))?;
         if user != owner(Path::new("/proc/self/status"))? {
             let node = node.display();

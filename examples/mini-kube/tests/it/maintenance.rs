@@ -127,7 +127,15 @@ fn force_new_cluster_recovers_from_quorum_loss() {
     // This server has all committed entries, because it responds to a consistent read.
     world.kubectl(0, "get configmap kept", "");
     let [a, b, c] = ["a", "b", "c"].map(|name| world.root.path().join(name));
-    world.servers.iter_mut().for_each(Program::kill);
+    world.servers[2].kill();
+    let (list, warning) = (
+        format!("member list --data-dir {}", a.display()),
+        format!("{} does not answer", world.peer(2)),
+    );
+    while !text(&mini_kube(&list).stderr).contains(&warning) {
+        pause();
+    }
+    world.servers[..2].iter_mut().for_each(Program::kill);
     let options = world.servers[0].arguments()[1..].join(" ");
     ok(&format!("force-new-cluster {options}"));
     world.servers[0].restart();

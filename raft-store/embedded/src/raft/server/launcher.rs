@@ -224,9 +224,9 @@ impl ServerLauncher {
             _ => "HOST",
         };
         let reason = format!(
-            "the server that has answered advertises {peer}, which this machine does not reach ({cause}). If that \
-             is another of its network cards, restart it with `--advertise {host}`; otherwise check that the name \
-             resolves, and that no firewall blocks the port. Then start this server again"
+            "the server that has answered advertises {peer}, which this machine does not reach ({cause}). Check \
+             that no firewall blocks the port, and that the name resolves. If that is another of its network cards, \
+             restart it with `--advertise {host}`. Then start this server again"
         );
         Err(Error::Join(reason.into()))
     }
