@@ -68,6 +68,8 @@ pub struct Capabilities {
     pub mount_propagation: bool,
     /// [`Executor::resize`] works.
     pub resize: bool,
+    /// [`TaskExtras::user_namespace`] is followed, or else the task fails.
+    pub user_namespaces: bool,
 }
 
 /// Whether an executor's backend can be used.

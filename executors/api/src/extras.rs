@@ -55,6 +55,9 @@ pub struct TaskExtras {
     /// user. The same for all tasks of a pod. An executor whose tasks otherwise share the node's
     /// processes keeps the pod apart, or refuses the task.
     pub isolated: bool,
+    /// The task's pod has users of its own, as with `hostUsers: false`; see
+    /// [`user_namespaces`](crate::Capabilities::user_namespaces).
+    pub user_namespace: bool,
 }
 
 impl TaskExtras {

@@ -33,6 +33,8 @@ mod lines;
 mod log;
 pub mod memory;
 mod observed;
+#[doc(hidden)]
+pub mod pause;
 mod pull;
 pub mod record;
 mod security;

@@ -6,7 +6,7 @@ use quorate_executor::{
 };
 use quorate_images::layers::ImageConfig;
 use serde_json::{Value, json};
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -19,16 +19,18 @@ const MAX_PIDS: u64 = 1 << 22;
 
 /// What a task asks for that this executor cannot do.
 pub(crate) fn unsupported(extras: &TaskExtras) -> Option<&'static str> {
-    let both_ways = extras.mount_propagation.values().any(|it| *it != MountPropagation::HostToTask);
-    let asked = [
-        (extras.pid_namespace == NamespaceMode::Pod, "shareProcessNamespace"),
-        (both_ways, "bidirectional mount propagation"),
-        (
-            extras.target.is_some() && extras.pid_namespace == NamespaceMode::Task,
-            "targetContainerName",
-        ),
-    ];
-    asked.into_iter().find_map(|(is_asked, what)| is_asked.then_some(what))
+    // The kernel lets only the owner of a PID namespace mount its `/proc`.
+    let shares = extras.pid_namespace != NamespaceMode::Task || !bidirectional(extras).is_empty();
+    (extras.user_namespace && shares)
+        .then_some("`hostUsers: false` together with shareProcessNamespace or Bidirectional mounts")
+}
+
+/// The paths of the mounts that propagate to the node.
+pub(crate) fn bidirectional(extras: &TaskExtras) -> BTreeSet<PathBuf> {
+    let all = extras.mount_propagation.iter();
+    all.filter(|(_, mode)| **mode == MountPropagation::Bidirectional)
+        .map(|(path, _)| path.clone())
+        .collect()
 }
 
 /// Adds what a task leaves to its image and its node. The command then includes the arguments.
@@ -87,7 +89,7 @@ pub(crate) fn of(
     let env: Vec<_> = spec.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
     let mut linux = json!({
         "namespaces": namespaces(extras, security.privileged),
-        "rootfsPropagation": "rslave",
+        "rootfsPropagation": if bidirectional(extras).is_empty() { "rslave" } else { "rshared" },
         // The runtime adds the harmless ones, such as `/dev/null`.
         "resources": { "devices": [{ "allow": security.privileged, "access": "rwm" }] },
     });
@@ -116,11 +118,13 @@ pub(crate) fn of(
     }))
 }
 
-/// The container's own namespaces. It inherits the others from the shim: its pod's or its node's.
+/// The namespaces that the runtime creates, or joins if the shim adds a path. The container inherits the others from the
+/// shim: its pod's or its node's.
 fn namespaces(extras: &TaskExtras, privileged: bool) -> Value {
     let kinds = [
         ("mount", true),
         ("pid", extras.pid_namespace != NamespaceMode::Node),
+        ("user", extras.user_namespace),
         ("uts", !extras.sandbox),
         ("cgroup", !privileged && Path::new("/sys/fs/cgroup/cgroup.controllers").exists()),
     ];

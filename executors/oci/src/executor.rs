@@ -13,7 +13,7 @@ use quorate_process::{Container, ProcessExecutor, ProcessOptions, ShimCommand};
 use quorate_seams::{OsDisk, Seams, spawn_blocking};
 use quorate_types::Uid;
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,8 +59,14 @@ impl OciExecutor {
                 "containers need root with CAP_SYS_ADMIN, and writable cgroups".to_owned(),
             ));
         }
-        // It also tells whoever stops the pods of a node that this executor has worked there.
+        // These also tell whoever stops the pods of a node that this executor has worked there, and with what.
         fs::create_dir_all(dir.join("containers")).map_err(failed)?;
+        let link = dir.join("runtime");
+        if !link.read_link().is_ok_and(|known| known == runtime) {
+            // If a link stays, the next call fails.
+            let _ = fs::remove_file(&link);
+            symlink(&runtime, link).map_err(failed)?;
+        }
         Ok(Arc::new(Self { handler, runtime, containers: dir.join("containers"), images, shims }))
     }
 
@@ -88,6 +94,7 @@ impl Executor for OciExecutor {
         let mut capabilities = self.shims.capabilities();
         // The first process of a PID namespace does not die of its own signals.
         capabilities.exit_signals = false;
+        capabilities.user_namespaces = true;
         capabilities
     }
 
@@ -140,9 +147,17 @@ impl Executor for OciExecutor {
         let configure =
             move || Ok((config::of(&spec, &extras, &defaults, &layers), spec, extras, layers));
         let (config, spec, extras, layers) = blocking("configuring a container", configure).await?;
-        let config = config?;
-        let pod_ipc = extras.ipc_namespace != NamespaceMode::Node;
-        let container = Container { runtime: self.runtime.clone(), dir, layers, config, pod_ipc };
+        let container = Container {
+            runtime: self.runtime.clone(),
+            dir,
+            layers,
+            config: config?,
+            pod_ipc: extras.ipc_namespace != NamespaceMode::Node,
+            pod_pids: extras.pid_namespace == NamespaceMode::Pod,
+            target: extras.target.clone().filter(|_| extras.pid_namespace == NamespaceMode::Task),
+            pod_users: extras.user_namespace,
+            bidirectional: config::bidirectional(&extras),
+        };
         self.shims.create_container(&spec, &extras, container).await
     }
 

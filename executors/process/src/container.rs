@@ -1,8 +1,10 @@
 //! What a shim needs to hold a container of an OCI runtime. This is the interface for `quorate-oci`.
 
+use quorate_executor::TaskId;
 use quorate_executor::cgroup::Cgroup;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// The container of a task. It inherits the namespaces of its pod that its configuration leaves out.
@@ -18,6 +20,18 @@ pub struct Container {
     pub config: Value,
     /// Whether it has the IPC namespace and the `/dev/shm` of its pod.
     pub pod_ipc: bool,
+    /// Whether the PID namespace in its configuration is that of its pod.
+    #[serde(default)]
+    pub pod_pids: bool,
+    /// The task whose PID namespace it is otherwise.
+    #[serde(default)]
+    pub target: Option<TaskId>,
+    /// Whether the user namespace in its configuration is that of its pod.
+    #[serde(default)]
+    pub pod_users: bool,
+    /// The paths in it of the mounts that propagate in both directions.
+    #[serde(default)]
+    pub bidirectional: BTreeSet<PathBuf>,
 }
 
 /// The mount points of all cgroup hierarchies.

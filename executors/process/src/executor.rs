@@ -121,8 +121,10 @@ impl ProcessExecutor {
         container: Container,
     ) -> Result<(), Error> {
         let spec = TaskSpec { env: Vec::new(), security: Default::default(), ..spec.clone() };
+        let mut extras = extras.clone();
+        extras.mount_propagation.retain(|path, _| !container.bidirectional.contains(path));
         let mut launch =
-            Launch::resolve(&spec, extras, Some(&container.runtime), &self.shared.features)?;
+            Launch::resolve(&spec, &extras, Some(&container.runtime), &self.shared.features)?;
         launch.container = Some(Box::new(container));
         let (shared, pod) = (self.shared.clone(), self.pod(&spec.id.pod));
         spawn_blocking(move || shared.restore_cgroups()).await.transpose()?;

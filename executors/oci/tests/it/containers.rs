@@ -2,9 +2,7 @@
 
 use crate::support::{IMAGE, archives, configuration, dir, save, tar};
 use quorate_conformance::{Probe, Subject, cases, run_side_by_side};
-use quorate_executor::{
-    Error, NamespaceMode, Observed, Seccomp, SharedExecutor, TaskExtras, TaskId, TaskSpec,
-};
+use quorate_executor::{Error, Observed, Seccomp, SharedExecutor, TaskId, TaskSpec};
 use quorate_oci::{OciExecutor, OciOptions};
 use quorate_seams::{OsRandom, Random, Seams, SystemClock};
 use quorate_test_support::installed;
@@ -16,17 +14,17 @@ use std::time::Duration;
 use tar::EntryType::Regular;
 
 /// The variable `RUNC` may name another runtime.
-fn options(dir: &Path) -> Option<OciOptions> {
+pub(crate) fn options(dir: &Path) -> Option<OciOptions> {
     let mut options = OciOptions::default();
     (options.images, options.runtime) = (archives(dir), Some(installed("runc")?));
     Some(options)
 }
 
-fn open(dir: &Path, options: &OciOptions) -> Result<SharedExecutor, Error> {
+pub(crate) fn open(dir: &Path, options: &OciOptions) -> Result<SharedExecutor, Error> {
     Ok(OciExecutor::new(dir.join("run"), options.clone(), Seams::system())?)
 }
 
-async fn exit_code(executor: &SharedExecutor, task: &TaskId) -> Option<i32> {
+pub(crate) async fn exit_code(executor: &SharedExecutor, task: &TaskId) -> Option<i32> {
     for _ in 0..3000 {
         if let Observed::Exited(record) = executor.observe(task).await {
             return record.code;
@@ -54,10 +52,7 @@ async fn the_oci_executor_holds_to_the_contract() {
         subject.missing_image = "localhost/missing:1".to_owned();
         subject
     });
-    let mut cases = cases();
-    // `shareProcessNamespace` is refused, as the next test shows.
-    cases.retain(|case| case.name != "namespaces.tasks_share_those_of_their_pod");
-    let report = run_side_by_side(&subjects, &cases).await;
+    let report = run_side_by_side(&subjects, &cases()).await;
     println!("{report}");
     assert!(report.failures().next().is_none() && report.passed() > 100);
 }
@@ -96,12 +91,6 @@ async fn a_container_has_the_files_and_the_user_of_its_image_and_is_confined() {
     for attempt in 0..2 {
         let spec =
             TaskSpec::new(TaskId { pod: pod.clone(), name: "main".into(), attempt }, IMAGE, dir);
-        let mut shared = TaskExtras::default();
-        shared.pid_namespace = NamespaceMode::Pod;
-        assert!(matches!(
-            executor.create_with(&spec, &shared).await,
-            Err(Error::Unsupported { .. })
-        ));
         executor.create(&spec).await.unwrap();
         executor.remove_unused_images().await.unwrap();
         executor.start(&spec.id).await.unwrap();

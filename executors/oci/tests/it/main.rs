@@ -4,5 +4,6 @@
 
 mod containers;
 mod layers;
+mod namespaces;
 mod registry;
 mod support;

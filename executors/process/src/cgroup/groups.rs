@@ -322,6 +322,12 @@ impl Group {
         OpenOptions::new().write(true).open(self.dir.join("cgroup.procs"))
     }
 
+    /// The IDs of the processes in the group.
+    pub(crate) fn processes(&self) -> Vec<i32> {
+        let procs = fs::read_to_string(self.dir.join("cgroup.procs")).unwrap_or_default();
+        procs.lines().filter_map(|pid| pid.parse().ok()).collect()
+    }
+
     /// The memory limit, if a process has been killed because of it.
     pub(crate) fn oom_kill_limit(&self) -> Option<u64> {
         let memory = self.memory.as_ref()?;

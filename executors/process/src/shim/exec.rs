@@ -110,10 +110,15 @@ pub(super) struct Streams {
 }
 
 impl Program {
-    /// Prepares a task's program, with its arguments and environment in the kernel's format.
-    pub(super) fn find(launch: &Launch, inherited: &Inherited) -> io::Result<Self> {
+    /// Prepares a task's program, with its arguments and environment in the kernel's format. A
+    /// container joins `pids`.
+    pub(super) fn find(
+        launch: &Launch,
+        inherited: &Inherited,
+        pids: Option<Sandbox>,
+    ) -> io::Result<Self> {
         let ipc = inherited.ipc.clone().filter(|_| launch.has_own_ipc());
-        let bundle = Bundle::of(launch, inherited.shm.as_ref());
+        let bundle = Bundle::of(launch, inherited, pids);
         let runtime = bundle.as_ref().map(Bundle::runtime);
         let launch = runtime.as_ref().unwrap_or(launch);
         let argv = launch.argv.iter().cloned().map(c_string).collect::<Result<_, _>>()?;

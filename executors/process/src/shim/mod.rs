@@ -10,7 +10,7 @@
 //! `file_mounts`, `userns`, `landlock_rules`, `confine`, `seccomp` and `syscalls` restrict what a
 //! task sees and does. `explain` describes why a program does not start, `sweep` replaces dead
 //! reapers, `watchdog` is the timer of a deadline, and `sys` contains the unsafe system calls.
-//! `bundle` hands a task to an OCI runtime.
+//! `bundle` hands a task to an OCI runtime; `pause` and `pod_users` hold namespaces that containers share.
 
 mod bundle;
 mod confine;
@@ -22,7 +22,9 @@ mod file_mounts;
 mod landlock_rules;
 mod mount_ns;
 mod mount_points;
+mod pause;
 mod pod_namespaces;
+mod pod_users;
 mod pump;
 mod reaper;
 mod sandbox;

@@ -142,7 +142,7 @@ impl<'p> Reaper<'p> {
         let begin = || {
             let node_pids = program.pid_namespace().map(|_| NodePids::open()).transpose()?;
             let files = program.enter_namespaces()?;
-            let starting = program.bundle.as_ref().map(Bundle::enter).transpose()?;
+            let starting = program.bundle.as_ref().map(|it| it.enter(&streams)).transpose()?;
             if watchdog.is_some_and(Watchdog::has_expired) {
                 return Err(io::Error::other("its deadline has passed"));
             }
@@ -202,7 +202,10 @@ impl<'p> Reaper<'p> {
             if !self.ending && !childless {
                 self.signal();
             } else if childless {
-                return self.end();
+                if !self.program.bundle.as_ref().is_some_and(Bundle::kill_orphans) {
+                    return self.end();
+                }
+                self.ending = true;
             } else {
                 kill_descendants(getpid().as_raw_nonzero().get(), &[]);
             }

@@ -9,9 +9,10 @@
 
 use super::sys;
 use rustix::thread::move_into_link_name_space;
+use std::fmt::Display;
 use std::fs::File;
 use std::io;
-use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::sync::Arc;
 
 /// Namespaces that are entered together, such as that of the network and the one with the host name.
@@ -57,7 +58,14 @@ impl Sandbox {
 
     /// The namespaces of the current process.
     fn present(kinds: &'static [&'static str]) -> io::Result<Self> {
-        let files = kinds.iter().map(|kind| File::open(format!("/proc/self/ns/{kind}")));
+        Self::of_process("self", kinds)
+    }
+
+    pub(super) fn of_process(
+        pid: impl Display,
+        kinds: &'static [&'static str],
+    ) -> io::Result<Self> {
+        let files = kinds.iter().map(|kind| File::open(format!("/proc/{pid}/ns/{kind}")));
         Ok(Self { kinds, files: files.collect::<io::Result<_>>()? })
     }
 
@@ -68,7 +76,12 @@ impl Sandbox {
 
     /// The network namespace, for the agent to connect it.
     pub(super) fn network(&self) -> io::Result<OwnedFd> {
-        self.files[0].as_fd().try_clone_to_owned()
+        self.first().try_clone_to_owned()
+    }
+
+    /// The first of the namespaces.
+    pub(super) fn first(&self) -> BorrowedFd<'_> {
+        self.files[0].as_fd()
     }
 
     /// The descriptors that are needed to enter the namespaces.

@@ -269,8 +269,8 @@ impl Server {
             }
             Some(Task::Created(launch)) => Launch::clone(launch),
         };
-        if let Err(error) = self.inherited.ensure_ipc(&launch) {
-            return Some(refused_io("creating the pod's IPC namespace".to_owned(), &error));
+        if let Err(error) = self.inherited.ensure_namespaces(&launch) {
+            return Some(refused_io("creating the pod's namespaces".to_owned(), &error));
         }
         if launch.isolation.is_some()
             && let Err(error) = PodNamespaces::ensure(&mut self.inherited.namespaces)
@@ -283,7 +283,8 @@ impl Server {
             return Some(refused_io(format!("recording the start of {id}"), &error));
         }
         let command = launch.program();
-        match Active::begin(launch, run, &self.inherited, deadline) {
+        let pids = self.pid_namespace(&launch);
+        match pids.and_then(|pids| Active::begin(launch, run, &self.inherited, pids, deadline)) {
             Ok(mut active) => {
                 active.waiting.push(conn);
                 self.tasks.insert(id.clone(), Task::Active(Box::new(active)));
@@ -295,6 +296,19 @@ impl Server {
                 Some(Reply::Refused(Refusal::Start { command, reason }))
             }
         }
+    }
+
+    /// The PID namespace that a container joins.
+    fn pid_namespace(&self, launch: &Launch) -> io::Result<Option<Sandbox>> {
+        let Some(container) = &launch.container else { return Ok(None) };
+        let Some(target) = &container.target else {
+            let pause = self.inherited.pause.as_ref().filter(|_| container.pod_pids);
+            return Ok(pause.map(|pause| pause.pids.clone()));
+        };
+        let found = self.tasks.get(target).and_then(Task::pid_namespace);
+        found
+            .map(Some)
+            .ok_or_else(|| io::Error::other(format!("its target {} does not run", target.name)))
     }
 
     fn resize(&mut self, id: &TaskId, groups: Vec<Group>) -> Reply {
@@ -512,6 +526,7 @@ impl Server {
     /// Takes over the work of reapers that have died.
     fn sweep(&mut self) {
         let init = self.inherited.namespaces.as_ref().map(|namespaces| namespaces.init);
+        let init = init.or(self.inherited.pause.as_ref().map(|pause| pause.pid));
         for id in sweep::ended(&mut self.tasks, init) {
             self.finish(&id);
         }

@@ -3,7 +3,9 @@
 //! The agent passes the listening socket as standard input, the pod's lock as standard output, and
 //! a file for error messages as standard error.
 
+use super::pause::Pause;
 use super::pod_namespaces::{PodNamespaces, make_shm};
+use super::pod_users::PodUsers;
 use super::sandbox::Sandbox;
 use super::server::Server;
 use super::{CGROUP_VARIABLE, OOM_SCORE, REFUSAL, USERNS_PROBE, mount_ns, sys};
@@ -40,16 +42,28 @@ pub(super) struct Inherited {
     pub(super) shm: Option<Sandbox>,
     /// The pod's further namespaces, once an isolated task has needed them.
     pub(super) namespaces: Option<PodNamespaces>,
+    /// The PID namespace of the pod's containers, once one has needed it.
+    pub(super) pause: Option<Pause>,
+    /// The same for their user namespace.
+    pub(super) users: Option<PodUsers>,
 }
 
 impl Inherited {
-    /// Creates what a task needs of the pod's IPC namespace and shared memory.
-    pub(super) fn ensure_ipc(&mut self, launch: &Launch) -> io::Result<()> {
+    /// Creates what a task needs of the pod's namespaces and shared memory, except its network.
+    pub(super) fn ensure_namespaces(&mut self, launch: &Launch) -> io::Result<()> {
         if launch.has_own_ipc() && self.ipc.is_none() {
             self.ipc = Some(Sandbox::make_ipc()?);
         }
-        if launch.has_own_ipc() && launch.container.is_some() && self.shm.is_none() {
+        let Some(container) = &launch.container else { return Ok(()) };
+        if container.pod_ipc && self.shm.is_none() {
             self.shm = Some(make_shm()?);
+        }
+        self.pause.take_if(|pause| !pause.lives());
+        if container.pod_pids && self.pause.is_none() {
+            self.pause = Some(Pause::start()?);
+        }
+        if container.pod_users && self.users.is_none() {
+            self.users = Some(PodUsers::make()?);
         }
         Ok(())
     }
@@ -151,6 +165,8 @@ fn serve(records: Records) -> io::Result<()> {
         ipc: None,
         shm: None,
         namespaces: None,
+        pause: None,
+        users: None,
     };
     Server::new(records, listener, inherited)?.run()
 }

@@ -84,6 +84,7 @@ pub(super) fn set_name(name: &str) -> io::Result<()> {
 }
 
 /// The kernel's `struct mount_attr`.
+#[derive(Clone, Copy)]
 #[repr(C)]
 struct MountAttributes {
     set: u64,
@@ -108,8 +109,17 @@ pub(super) fn forbid_devices(tree: &OwnedFd) -> io::Result<()> {
     change_attributes(tree, libc::MOUNT_ATTR_NODEV, 0)
 }
 
+/// Maps the owners of a detached mount's files as a user namespace maps IDs.
+pub(super) fn map_ids(tree: &OwnedFd, users: BorrowedFd<'_>) -> io::Result<()> {
+    let (set, user_namespace) = (libc::MOUNT_ATTR_IDMAP, users.as_raw_fd().cast_unsigned().into());
+    set_attributes(tree, MountAttributes { set, clear: 0, propagation: 0, user_namespace })
+}
+
 fn change_attributes(tree: &OwnedFd, set: u64, clear: u64) -> io::Result<()> {
-    let attributes = MountAttributes { set, clear, propagation: 0, user_namespace: 0 };
+    set_attributes(tree, MountAttributes { set, clear, propagation: 0, user_namespace: 0 })
+}
+
+fn set_attributes(tree: &OwnedFd, attributes: MountAttributes) -> io::Result<()> {
     let flags = libc::AT_EMPTY_PATH | libc::AT_RECURSIVE;
     // SAFETY: the path ends with a zero byte, and the size matches the structure.
     let done = unsafe {

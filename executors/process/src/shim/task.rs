@@ -5,6 +5,7 @@ use super::exec::{Program, Streams};
 use super::explain;
 use super::pump::{Chunk, Flow, Log, Pump};
 use super::reaper::{self, Report, Status};
+use super::sandbox::Sandbox;
 use super::setup::Inherited;
 use super::watchdog::Watchdog;
 use crate::cgroup::Group;
@@ -92,6 +93,14 @@ impl Task {
         matches!(self, Self::Created(launch) if !launch.has_values())
     }
 
+    /// The PID namespace of a running task.
+    pub(super) fn pid_namespace(&self) -> Option<Sandbox> {
+        let Self::Active(active) = self else { return None };
+        let (pid, ticks) = active.run.process?;
+        // The check comes last, because the ID may be reused at any time.
+        Sandbox::of_process(pid, &["pid"]).ok().filter(|_| Process::lives(pid, ticks))
+    }
+
     /// The state of a task that has been started; `None` for other tasks.
     pub(super) fn active(&mut self) -> Option<&mut Active> {
         if let Self::Active(active) = self { Some(active) } else { None }
@@ -104,13 +113,14 @@ impl Active {
         launch: Launch,
         run: Run,
         inherited: &Inherited,
+        pids: Option<Sandbox>,
         deadline: Option<Duration>,
     ) -> io::Result<Self> {
         let watchdog = deadline.map(Watchdog::new).transpose().context("setting its deadline")?;
         for group in &launch.groups {
             group.make().context("control group")?;
         }
-        let program = Program::find(&launch, inherited)?;
+        let program = Program::find(&launch, inherited, pids)?;
         let log = Log::open(&launch.log).context(format!("log file {}", launch.log.display()))?;
         let step = "creating its pipes and processes";
         let Ends { streams, pumps, input } = ends(launch.console).context(step)?;

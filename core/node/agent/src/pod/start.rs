@@ -116,6 +116,7 @@ impl ContainerStart {
         if let Some(pod) = &self.pod.spec {
             (extras.pid_namespace, extras.ipc_namespace) =
                 (pid_namespace(pod), ipc_namespace(pod, extras.sandbox));
+            extras.user_namespace = pod.host_users == Some(false);
         }
         if !extras.sandbox {
             warn_if_port_taken(&self.node, &spec);

@@ -50,6 +50,7 @@ pub(super) fn unsupported_sharing(
         ("hostPID", lacks(spec.host_pid)),
         ("hostIPC", lacks(spec.host_ipc)),
         ("shareProcessNamespace", lacks(spec.share_process_namespace)),
+        ("hostUsers: false", spec.host_users == Some(false) && !capabilities.user_namespaces),
         ("mountPropagation", propagates && !capabilities.mount_propagation),
     ];
     let names: Vec<&str> =
@@ -102,6 +103,12 @@ mod tests {
         );
         capabilities.namespaces = true;
         assert_eq!(unsupported_sharing(&spec, main, capabilities), None);
+        let own_users = PodSpec { host_users: Some(false), ..spec.clone() };
+        assert!(
+            unsupported_sharing(&own_users, main, capabilities)
+                .unwrap()
+                .ends_with("hostUsers: false")
+        );
         assert!(unforwarded_ports(&spec, main, false).unwrap().starts_with("hostPort 80 is not"));
         assert_eq!(unforwarded_ports(&spec, main, true), None);
     }

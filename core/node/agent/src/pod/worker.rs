@@ -278,13 +278,7 @@ impl PodWorker {
 
     fn update_object(&mut self, object: &Arc<Object>) {
         self.reporter.object_changed();
-        let own_users =
-            object.pointer("/spec/hostUsers").and_then(serde_json::Value::as_bool) == Some(false);
         let executor = match &self.executor {
-            // The other executors have always ignored the field.
-            Some(executor) if own_users && executor.kind() == "oci" => {
-                Err("hostUsers: executor oci cannot give a pod its own users".to_owned())
-            }
             Some(executor) => Ok(executor.capabilities()),
             None => Err(self.node.no_executor(&self.history.record.executor)),
         };

@@ -1,0 +1,199 @@
+//! What containers share with their pod and their node: processes, users and mounts.
+
+use crate::containers::{exit_code, open, options};
+use crate::support::{IMAGE, configuration, dir, save};
+use quorate_conformance::Probe;
+use quorate_executor::{
+    Error, Mount, MountPropagation, NamespaceMode, SharedExecutor, Stop, TaskExtras, TaskId,
+    TaskSpec,
+};
+use quorate_seams::{OsRandom, Random};
+use quorate_test_support::netns::{run, until};
+use quorate_types::Uid;
+use serde_json::json;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use tempfile::TempDir;
+
+struct Node {
+    dir: TempDir,
+    executor: SharedExecutor,
+}
+
+impl Node {
+    fn new() -> Option<Self> {
+        let dir = dir()?;
+        let (path, config) = (dir.path(), json!({ "Entrypoint": [Probe::IN_IMAGE] }));
+        let (options, layer) = (options(path)?, Probe::build(path).unwrap().rootfs().unwrap());
+        save(path, &configuration(&[&layer], &config), &[&layer]);
+        Some(Self { executor: open(path, &options).unwrap(), dir })
+    }
+
+    fn task(&self, pod: &Uid, name: &str, steps: &[&str]) -> TaskSpec {
+        let id = TaskId { pod: pod.clone(), name: name.to_owned(), attempt: 0 };
+        let mut spec = TaskSpec::new(id, IMAGE, self.dir.path());
+        spec.log_path = self.dir.path().join(name);
+        spec.args = steps.iter().chain(&["out=up", "hang"]).map(ToString::to_string).collect();
+        spec
+    }
+
+    /// Waits until the task has taken its steps. Returns its directory in the node's `/proc`.
+    async fn start(&self, spec: &TaskSpec, extras: &TaskExtras) -> PathBuf {
+        self.executor.create_with(spec, extras).await.unwrap();
+        let pid = self.executor.start(&spec.id).await.unwrap().pid.unwrap();
+        let process = Path::new("/proc").join(pid.to_string());
+        until("the task is up", || {
+            let log = read(&spec.log_path);
+            assert!(process.exists(), "{log}");
+            log.contains("F up")
+        });
+        process
+    }
+
+    async fn kill(&self, task: &TaskId) {
+        self.executor.stop(task, Stop::Kill).await.unwrap();
+        exit_code(&self.executor, task).await;
+        self.executor.remove(task).await.unwrap();
+    }
+
+    async fn clear(&self) {
+        let all = self.executor.adopt().await.unwrap();
+        for found in &all {
+            self.kill(&found.task).await;
+        }
+        for found in &all {
+            self.executor.remove_pod(&found.task.pod).await.unwrap();
+        }
+    }
+}
+
+fn pod() -> Uid {
+    Uid::from_random(OsRandom.next_u128())
+}
+
+fn read(path: impl AsRef<Path>) -> String {
+    fs::read_to_string(path).unwrap()
+}
+
+fn names(dir: PathBuf) -> Vec<String> {
+    dir.read_dir().unwrap().map(|it| it.unwrap().file_name().into_string().unwrap()).collect()
+}
+
+fn namespace(process: &Path, kind: &str) -> PathBuf {
+    process.join("ns").join(kind).read_link().unwrap()
+}
+
+/// How many processes a container sees, without zombies.
+fn visible(process: &Path) -> usize {
+    let proc = process.join("root/proc");
+    names(proc.clone())
+        .iter()
+        .filter(|it| it.parse::<u32>().is_ok() && proc.join(it).join("exe").exists())
+        .count()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shared_process_namespace_keeps_no_orphans_and_does_not_lead_to_the_node() {
+    let Some(node) = Node::new() else { return };
+    let (pod, mut extras) = (pod(), TaskExtras::default());
+    extras.pid_namespace = NamespaceMode::Pod;
+    let main = node.start(&node.task(&pod, "main", &[]), &extras).await;
+    let sidecar = node.task(&pod, "sidecar", &["daemon"]);
+    node.start(&sidecar, &extras).await;
+    assert_eq!(visible(&main), 4);
+    node.kill(&sidecar.id).await;
+    assert_eq!(visible(&main), 2);
+
+    let pause = main.join("root/proc/1");
+    assert_eq!(names(pause.join("root/..")), ["pause"]);
+    assert_eq!((names(pause.join("fd")).len(), read(pause.join("environ")).len()), (0, 0));
+    assert!(fs::write(pause.join("cwd/file"), "").is_err());
+    assert_ne!(namespace(&pause, "net"), namespace(Path::new("/proc/self"), "net"));
+    let status = read(pause.join("status"));
+    for line in ["Uid:\t65535", "CapPrm:\t0000000000000000", "NoNewPrivs:\t1", "Seccomp:\t2"] {
+        assert!(status.contains(line), "{line}: {status}");
+    }
+    let file = fs::File::open(pause.join("stat")).unwrap();
+    node.clear().await;
+    until("the pause process has ended", || {
+        let mut stat = [0; 11];
+        std::os::unix::fs::FileExt::read_at(&file, &mut stat, 0).is_err() || stat == *b"1 (pause) Z"
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_debugger_sees_the_processes_of_its_target_while_that_runs() {
+    let Some(node) = Node::new() else { return };
+    for user_namespace in [false, true] {
+        let (pod, mut extras) = (pod(), TaskExtras::default());
+        extras.user_namespace = user_namespace;
+        let task = |name, steps| node.task(&pod, &format!("{name}-{user_namespace}"), steps);
+        let (target, debugger, late) =
+            (task("main", &[]), task("debugger", &["daemon"]), task("late", &[]));
+        let main = node.start(&target, &extras).await;
+        extras.target = Some(target.id.clone());
+        assert_eq!(visible(&node.start(&debugger, &extras).await), 3);
+        node.kill(&debugger.id).await;
+        assert_eq!(visible(&main), 1);
+        node.kill(&target.id).await;
+        node.executor.create_with(&late, &extras).await.unwrap();
+        let error = node.executor.start(&late.id).await.unwrap_err().to_string();
+        assert!(error.contains("does not run"), "{error}");
+        node.executor.remove(&late.id).await.unwrap();
+        node.executor.remove_pod(&pod).await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pods_with_their_own_users_are_not_root_on_the_node_and_own_their_files() {
+    let Some(node) = Node::new() else { return };
+    let (volume, mut extras) = (node.dir.path().join("volume"), TaskExtras::default());
+    fs::create_dir(&volume).unwrap();
+    extras.user_namespace = true;
+    let (one, other, mut users) = (pod(), pod(), Vec::new());
+    for (pod, name) in [(&one, "a"), (&one, "b"), (&other, "c")] {
+        let mut spec = node.task(pod, name, &["user", "write=/own:x", "write=/data/file:x"]);
+        spec.mounts.push(Mount::new(&volume, "/data"));
+        let process = node.start(&spec, &extras).await;
+        let owner = |path: &str| process.join(path).metadata().unwrap().uid();
+        assert!(read(&spec.log_path).contains("F user 0"));
+        assert_eq!([owner(&format!("root{}", Probe::IN_IMAGE)), owner("fd/1")], [owner("."); 2]);
+        users.push(owner("."));
+    }
+    assert!(
+        users[0] == users[1] && users[0].abs_diff(users[2]) >= 1 << 16 && !users.contains(&0),
+        "{users:?}"
+    );
+    assert_eq!(volume.join("file").metadata().unwrap().uid(), 0);
+    extras.pid_namespace = NamespaceMode::Pod;
+    let refused = node.executor.create_with(&node.task(&one, "d", &[]), &extras).await;
+    assert!(matches!(refused, Err(Error::Unsupported { .. })), "{refused:?}");
+    node.clear().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_bidirectional_mount_is_a_peer_of_the_node_s() {
+    let Some(node) = Node::new() else { return };
+    let (volume, mut extras) = (node.dir.path().join("volume"), TaskExtras::default());
+    let source = volume.to_str().unwrap();
+    fs::create_dir(&volume).unwrap();
+    run(&format!("mount -t tmpfs --make-shared volume {source}"));
+    let mut spec = node.task(&pod(), "main", &[]);
+    spec.mounts = ["/both", "/down", "/private"].map(|path| Mount::new(&volume, path)).into();
+    extras.mount_propagation.insert("/both".into(), MountPropagation::Bidirectional);
+    extras.mount_propagation.insert("/down".into(), MountPropagation::HostToTask);
+    let inside = read(node.start(&spec, &extras).await.join("mountinfo"));
+    let outside = read("/proc/self/mountinfo");
+    node.clear().await;
+    run(&format!("umount {source}"));
+    let own: Vec<_> =
+        outside.lines().filter(|it| it.contains(node.dir.path().to_str().unwrap())).collect();
+    assert_eq!(own.len(), 1, "mounts of the container have reached the node: {own:?}");
+    let group = own[0].split(' ').find_map(|it| it.strip_prefix("shared:")).unwrap();
+    let with = |role: &str| -> Vec<_> {
+        let lines = inside.lines().filter(|it| it.contains(&format!(" {role}:{group} ")));
+        lines.map(|it| it.split(' ').nth(4).unwrap()).collect()
+    };
+    assert_eq!([with("shared"), with("master")], [["/both"], ["/down"]], "{inside}");
+}
