@@ -17,7 +17,7 @@ async fn join(options: &Agent) -> Result<Worker> {
     if let Some(socket) = &options.node.docker {
         worker = worker.docker(socket);
     }
-    if let Some(oci) = options.node.oci() {
+    for oci in options.node.oci() {
         worker = worker.oci(oci);
     }
     if let Some(dir) = &options.manifests {

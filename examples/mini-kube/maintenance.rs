@@ -12,10 +12,8 @@ pub(crate) async fn member(options: &Admin<MemberCommand>) -> Result<String> {
             let all = admin.members().await?;
             // Scripts read the table.
             for member in all.iter().filter(|member| member.reachable == Some(false)) {
-                eprintln!(
-                    "warning: member {:x} at {} does not answer",
-                    member.id.0, member.address
-                );
+                let (id, address) = (member.id.0, &member.address);
+                tracing::warn!(target: "quorate", "member {id:x} at {address} does not answer");
             }
             members(&all)
         }

@@ -104,8 +104,10 @@ async fn remove(dir: &Path, docker: Option<&Path>, delete_data: bool) -> Result<
     }
     for node in &nodes {
         quorate::agent::uninstall(node)?;
-        for shims in ["run/oci/shims", "run/process"] {
-            quorate::process::remove_cgroups(&node.join(shims)).map_err(at(node))?;
+        let executors = fs::read_dir(node.join("run")).into_iter().flatten().flatten();
+        let of_oci = executors.map(|it| it.path().join("shims")).filter(|it| it.is_dir());
+        for shims in of_oci.chain([node.join("run/process")]) {
+            quorate::process::remove_cgroups(&shims).map_err(at(node))?;
         }
         done += &format!("{}: removed mounts, network and cgroups\n", node.display());
     }

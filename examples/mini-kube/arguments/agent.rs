@@ -61,6 +61,10 @@ pub(crate) struct Node {
     #[arg(long, value_name = "REGISTRY=MIRROR", requires = "oci")]
     #[arg(value_delimiter = ',', value_parser = values::mirror)]
     registry_mirror: Vec<(String, String)>,
+    /// Programs with runc's command line, by the handler of their runtime class; separated by commas.
+    #[arg(long, value_name = "HANDLER=PATH", requires = "oci")]
+    #[arg(value_delimiter = ',', value_parser = values::runtime)]
+    oci_runtime: Vec<(&'static str, PathBuf)>,
     /// Directories that pods may mount as hostPath volumes, separated by commas.
     #[arg(long = "host-path", value_name = "DIR")]
     host_paths: Vec<PathBuf>,
@@ -140,11 +144,17 @@ impl Node {
         })
     }
 
-    pub(crate) fn oci(&self) -> Option<OciOptions> {
+    /// The OCI executors. A later one replaces an earlier one with its handler.
+    pub(crate) fn oci(&self) -> Vec<OciOptions> {
         let mut options = OciOptions::default();
         options.images.archives.clone_from(&self.image_archives);
         options.images.mirrors.extend(self.registry_mirror.iter().cloned());
-        self.oci.then_some(options)
+        let mut all = Vec::from_iter(self.oci.then(|| options.clone()));
+        for (handler, runtime) in &self.oci_runtime {
+            (options.handler, options.runtime) = (*handler, Some(runtime.clone()));
+            all.push(options.clone());
+        }
+        all
     }
 
     pub(crate) fn ports(&self) -> Ports {
@@ -160,7 +170,7 @@ impl Node {
         if let Some(socket) = &self.docker {
             builder = builder.docker(socket);
         }
-        if let Some(options) = self.oci() {
+        for options in self.oci() {
             builder = builder.oci(options);
         }
         let builder = self.host_paths().fold(builder, ClusterBuilder::host_path);

@@ -287,10 +287,21 @@ fn every_command_has_help() {
 }
 
 #[test]
+fn a_runtime_has_a_handler_of_its_own() {
+    let line = "server --data-dir /d --oci --oci-runtime";
+    let all = parse!(Server, "{line} runsc=/opt/runsc").node.oci();
+    let all: Vec<_> = all.into_iter().map(|it| (it.handler, it.runtime)).collect();
+    assert_eq!(all, [("oci", None), ("runsc", Some("/opt/runsc".into()))]);
+    for wrong in ["/opt/runsc", "runsc=", "=/a", "../a=/a", "gVisor=/a", "process=/a"] {
+        assert!(parse(&format!("{line} {wrong}")).is_err(), "{wrong}");
+    }
+}
+
+#[test]
 fn a_mirror_is_a_host_for_a_host() {
     let line = "server --data-dir /d --oci --registry-mirror";
     let server = parse!(Server, "{line} A.test=https://m.test/,b.test=localhost:5000");
-    let mirrors = server.node.oci().unwrap().images.mirrors;
+    let mirrors = server.node.oci().remove(0).images.mirrors;
     assert_eq!([&mirrors["a.test"], &mirrors["b.test"]], ["m.test", "localhost:5000"]);
     for wrong in ["https://m.test", "a.test=", "a.test=http://m.test", "a.test=m.test/cache"] {
         assert!(parse(&format!("{line} {wrong}")).is_err(), "{wrong}");

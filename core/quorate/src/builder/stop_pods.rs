@@ -44,8 +44,8 @@ impl ClusterBuilder {
         let nodes = nodes_in(&dir, &seams)?;
         let _lock = DirLock::take(&dir)?;
         #[cfg(feature = "oci")]
-        if nodes.iter().any(|(_, dir)| seams.disk.exists(&dir.join("run/oci/containers"))) {
-            self.node.oci.entry("oci").or_default();
+        for (_, dir) in &nodes {
+            self.node.add_former_oci(&dir.join("run"));
         }
         self.node.check().await?;
         let count = u8::try_from(nodes.len()).unwrap_or(u8::MAX);

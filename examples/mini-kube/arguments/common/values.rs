@@ -36,6 +36,26 @@ pub(crate) fn mirror(text: &str) -> Result<(String, String), Invalid> {
     )?)
 }
 
+/// The handler of a runtime class and its program.
+pub(crate) fn runtime(text: &str) -> Result<(&'static str, PathBuf), Invalid> {
+    let (handler, path) = text
+        .trim()
+        .split_once('=')
+        .filter(|(_, path)| !path.is_empty())
+        .ok_or("expected HANDLER=PATH")?;
+    let is_word = |word: &str| {
+        !word.is_empty() && word.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9'))
+    };
+    // It becomes part of the name of a node's label.
+    if handler.len() > 55 || !handler.split('-').all(is_word) {
+        return Err("a handler has up to 55 lower-case letters, digits and inner hyphens".into());
+    }
+    if ["docker", "process", "wasm"].contains(&handler) {
+        return Err("this handler belongs to another executor".into());
+    }
+    Ok((handler.to_owned().leak(), path.into()))
+}
+
 /// The address of a node.
 pub(crate) fn node_address(text: &str) -> Result<IpAddr, Invalid> {
     let address = Some(ip(text)?).filter(|ip| !ip.is_unspecified());

@@ -39,19 +39,39 @@ spec:
     readinessProbe: {exec: {command: [psql, -l]}, periodSeconds: 1, timeoutSeconds: 30}
 "#;
 
+const OWN_USERS: &str = "
+apiVersion: node.k8s.io/v1
+kind: RuntimeClass
+metadata: {name: tenants}
+handler: second
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: tenant}
+spec:
+  runtimeClassName: tenants
+  hostUsers: false
+  terminationGracePeriodSeconds: 1
+  containers: [{name: shell, image: 'localhost/debian:1', command: [sh], stdin: true}]
+";
+
 #[test]
 fn nginx_serves_and_postgresql_outlives_its_agent() {
-    let Some((kubectl, _)) = installed("kubectl").zip(installed("runc")) else { return };
+    let Some((kubectl, runc)) = installed("kubectl").zip(installed("runc")) else { return };
     let Some(()) = require(Need::Privilege("a network namespace"), own_network()) else { return };
     let dir = tempfile::tempdir().unwrap();
     let built = Command::new("sh").args(["-ec", BUILD]).current_dir(&dir).output().unwrap();
     succeeded("packing nginx and PostgreSQL", &built);
     let archives = dir.path().join("archives");
-    let options = ["--tls", "--oci", "--image-archives", archives.to_str().unwrap()];
+    let second = format!("--oci-runtime=second={}", runc.display());
+    let options = ["--tls", "--oci", &second, "--image-archives", archives.to_str().unwrap()];
     let cluster = MiniKube::start(dir.path(), &kubectl, &options);
     cluster.ok("run web --image localhost/debian:1 --port 80 --expose", "");
     cluster.ok("create -f -", DATABASE);
-    cluster.ok("wait --for condition=Ready --timeout 120s pod/web pod/db", "");
+    cluster.ok("create -f -", OWN_USERS);
+    cluster.ok("wait --for condition=Ready --timeout 120s pod/web pod/db pod/tenant", "");
+    let script = ": </var/run/secrets/kubernetes.io/serviceaccount/token; read _ _ ids </proc/self/uid_map; echo $ids";
+    assert_eq!(cluster.ok("exec -i tenant -- sh -e", script).trim(), "65536");
     let service = cluster.ok("get service web -o jsonpath={.spec.clusterIP}", "");
     until("nginx answers", || {
         http_get((service.trim(), 80), "/").is_ok_and(|it| it.ends_with("served"))
@@ -70,5 +90,5 @@ fn nginx_serves_and_postgresql_outlives_its_agent() {
     );
     cluster.stop();
     let line = format!("uninstall --delete-data --data-dir {}/data", dir.path().display());
-    assert!(succeeded("uninstall", &mini_kube(&line)).contains("stopped 2 pods"));
+    assert!(succeeded("uninstall", &mini_kube(&line)).contains("stopped 3 pods"));
 }
