@@ -143,12 +143,12 @@ async fn objects_with_warnings_are_accepted() {
     pod["metadata"]["name"] = json!("b");
     pod["spec"]["containers"][0]["env"] =
         json!([{ "name": "MODE", "value": "1" }, { "name": "MODE", "value": "2" }]);
-    pod["spec"]["hostnameOverride"] = json!("other");
+    pod["spec"]["securityContext"] = json!({ "fsGroupChangePolicy": "Always" });
     let (code, texts) = warned(&mut client, PODS, &pod).await;
     let [hides, ignored] = &texts[..] else { panic!("{texts:?}") };
     assert_eq!(code, 201);
     assert!(hides.contains("env[1]: hides previous definition of \\\"MODE\\\""), "{hides}");
-    assert!(ignored.contains("spec.hostnameOverride: accepted without effect"), "{ignored}");
+    assert!(ignored.contains("fsGroupChangePolicy: accepted without effect"), "{ignored}");
 }
 
 #[tokio::test]
@@ -159,7 +159,7 @@ async fn only_the_update_that_sets_a_field_without_effect_is_warned() {
     assert_eq!(warned(&mut client, DEPLOYMENTS, &deployment).await, (201, Vec::new()));
     let path = format!("{DEPLOYMENTS}/web");
     let headers = [("content-type", "application/merge-patch+json")];
-    let ignored = json!({ "template": { "spec": { "hostnameOverride": "other" } } });
+    let ignored = json!({ "template": { "spec": { "securityContext": { "fsGroupChangePolicy": "Always" } } } });
     for (spec, count) in [(ignored, 1), (json!({ "replicas": 7 }), 0)] {
         let patch = json!({ "spec": spec }).to_string();
         let response = client.send("PATCH", &path, &headers, patch).await;
