@@ -57,7 +57,10 @@ def _shim_and_reaper(agent: Daemon) -> list[int]:
 
 
 def _kill(agent: Daemon, count: int) -> None:
-    agent.machine.check_output("kill", "-KILL", *_shim_and_reaper(agent)[:count])
+    shim, *reaper = _shim_and_reaper(agent)[:count]
+    # Neither may react to the other's death: a reaper without its shim exits by itself.
+    agent.machine.check_output("kill", "-STOP", shim)
+    agent.machine.check_output("kill", "-KILL", *reaper, shim)
 
 
 @contextmanager
