@@ -132,9 +132,9 @@ fn force_new_cluster_recovers_from_quorum_loss() {
         format!("member list --data-dir {}", a.display()),
         format!("{} does not answer", world.peer(2)),
     );
-    while !text(&mini_kube(&list).stderr).contains(&warning) {
-        pause();
-    }
+    quorate_test_support::netns::until("the list warns of the lost server", || {
+        text(&mini_kube(&list).stderr).contains(&warning)
+    });
     world.servers[..2].iter_mut().for_each(Program::kill);
     let options = world.servers[0].arguments()[1..].join(" ");
     ok(&format!("force-new-cluster {options}"));
