@@ -5,7 +5,7 @@ export CARGO_TARGET_DIR ?= $(HOME)/.cache/quorate/target
 CARGO ?= .ci/cargo
 KEEP ?= 0
 
-.PHONY: demo showcase test doc release-check install dist vm-test lint bench bench-api bench-peers bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults many-nodes conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
+.PHONY: demo showcase test doc release-check install dist vm-test lint bench bench-api bench-executors bench-peers bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults many-nodes conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
 
 SEEDS ?= 200
 FROM ?= 1
@@ -40,6 +40,7 @@ help:
 	@echo "make e2e          etcd's own end-to-end tests against quorate-etcd: TESTS picks some by name"
 	@echo "make bench        the figures of the control plane and the executors, measured here"
 	@echo "make bench-peers  compared with the newest Kubernetes and etcd (as root): PEERS='requests rest --ours-only' for some of it"
+	@echo "make bench-executors  pods compared with docker run, crun and wasmtime (as root)"
 	@echo "make bench-api    the API server of mini-kube: latency, lists, watches; API='greedy --minutes 60' for clients that misbehave"
 	@echo "make bench-showcase the movie recommender under 2,000 requests a second"
 	@echo "make bench-scale  thousands of simulated nodes: SCALE='small idle' for some of it"
@@ -177,6 +178,10 @@ bench: prepare
 bench-peers: prepare
 	$(CARGO) build --release --package mini-kube --package quorate-process --package quorate-etcd --features mini-kube/wasm --bins
 	@BIN=$(CARGO_TARGET_DIR)/release benches/peers/run $(PEERS)
+
+bench-executors: prepare
+	$(CARGO) build --release --package mini-kube --package quorate-process --features mini-kube/wasm --bins
+	@BIN=$(CARGO_TARGET_DIR)/release benches/peers/run-executors $(EXECUTORS)
 
 bench-api: prepare
 	$(CARGO) build --release --package quorate-benches --package mini-kube --no-default-features --features quorate-benches/api --bins

@@ -10,12 +10,12 @@ from pathlib import Path
 @dataclass(frozen=True)
 class Options:
     work: Path
-    ours_only: bool
     rounds: int
     seconds: int
-    keys: int
-    nodes: int
-    rate: int
+    ours_only: bool = False
+    keys: int = 0
+    nodes: int = 0
+    rate: int = 0
 
     def folder(self) -> Path:
         """An empty folder, which is removed at the end of the scenario."""

@@ -111,16 +111,16 @@ class ControlPlane(Processes):
         await self.until("controllers run", lambda: self.api.get(account))
 
 
-def start_quorate(plane: ControlPlane, agents: int) -> None:
-    options = f"dev --tls --port {plane.port} --agents {agents} --data-dir"
+def start_quorate(plane: ControlPlane, agents: int, more: str = "") -> None:
+    options = f"dev --tls --port {plane.port} --agents {agents} {more} --data-dir"
     plane.start(OURS / "mini-kube", *options.split(), plane.folder / "data")
 
 
 @contextlib.asynccontextmanager
-async def quorate(folder: Path, agents: int = 0) -> AsyncIterator[ControlPlane]:
+async def quorate(folder: Path, agents: int = 0, more: str = "") -> AsyncIterator[ControlPlane]:
     plane = ControlPlane(folder, 8001, folder / "data/pki")
     try:
-        start_quorate(plane, agents)
+        start_quorate(plane, agents, more)
         await plane.connect()
         await plane.takes_pods()
         yield plane

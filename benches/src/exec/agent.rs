@@ -68,7 +68,7 @@ async fn measure(objects: &Objects, cache: &Cache, seams: &Seams) -> Outcome<(f6
     Ok((share, resident_mib(&[std::process::id()])?))
 }
 
-pub(super) async fn create(objects: &Objects, object: Value) -> Outcome<()> {
+async fn create(objects: &Objects, object: Value) -> Outcome<()> {
     objects.create(serde_json::from_value(object)?).await?;
     Ok(())
 }

@@ -1,12 +1,11 @@
 //! Benches of single executors and of the agent without a cluster: `quorate-bench exec process`,
-//! `wasm`, `wasm-pods`, `docker` and `agent`.
+//! `wasm`, `docker` and `agent`.
 
 mod agent;
 mod docker;
 mod process;
 mod task;
 mod wasm;
-mod wasm_pods;
 
 use crate::Outcome;
 
@@ -15,7 +14,6 @@ pub(crate) enum Subject {
     Process,
     Docker,
     Wasm,
-    WasmPods,
     Agent,
 }
 
@@ -24,7 +22,6 @@ pub(crate) async fn run(subject: Subject) -> Outcome<()> {
         Subject::Process => process::run().await,
         Subject::Docker => docker::run().await,
         Subject::Wasm => wasm::run().await,
-        Subject::WasmPods => wasm_pods::run().await,
         Subject::Agent => agent::run().await,
     }
 }

@@ -17,7 +17,7 @@ use tokio::time::sleep;
 
 /// A component that sleeps, one that answers HTTP requests, and a module that computes.
 const IDLE: &str = include_str!("../../../executors/wasm/tests/it/idle.wat");
-pub(super) const SERVICE: &str = include_str!("../../../executors/wasm/tests/it/service.wat");
+const SERVICE: &str = include_str!("../../../executors/wasm/tests/it/service.wat");
 const BUSY: &str = r#"(module (func (export "_start") (loop (br 0))))"#;
 
 const INSTANCES: usize = 2000;
@@ -135,7 +135,7 @@ impl Fixture {
 }
 
 /// How many requests a server answers per second, over `CONNECTIONS` connections.
-pub(super) async fn requests_per_second(address: SocketAddr) -> Outcome<f64> {
+async fn requests_per_second(address: SocketAddr) -> Outcome<f64> {
     let begin = Instant::now();
     let clients = (0..CONNECTIONS).map(|_| client(address, begin + MEASURED));
     let answered: u32 = futures::future::try_join_all(clients).await?.iter().sum();

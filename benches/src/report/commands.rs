@@ -3,7 +3,7 @@
 use super::figures::Figures;
 
 /// The start of each `quorate-bench` command, its parts, and the command that runs all of them.
-const ALL: [(&str, &[&str], &str); 12] = [
+const ALL: [(&str, &[&str], &str); 11] = [
     ("", &[], "make bench"),
     (
         "api",
@@ -15,7 +15,6 @@ const ALL: [(&str, &[&str], &str); 12] = [
     ("exec docker", &[], "quorate-bench exec docker"),
     ("exec process", &[], "quorate-bench exec process"),
     ("exec wasm", &[], "quorate-bench exec wasm"),
-    ("exec wasm-pods", &[], "quorate-bench exec wasm-pods"),
     ("net", &["services", "many", "change", "dns", "ingress", "idle"], "quorate-bench net all"),
     (
         "scale",

@@ -1,0 +1,91 @@
+"""Pods that answer requests as WebAssembly, beside `wasmtime compile` and `wasmtime serve`."""
+
+import asyncio
+import importlib
+import re
+import subprocess
+import urllib.request
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from figures import Options, report
+from http2 import Json
+from servers import Processes, quorate
+from starts import Cost, Pods, spec
+
+TESTS = Path(__file__).resolve().parents[2] / "executors/wasm/tests"
+PORT, FURTHER_PODS = 8080, 50
+# Requests for each instance.
+INSTANCES = {"new": 1, "reused": 1000}
+
+
+def smallest(folder: Path) -> Path:
+    binary = importlib.import_module("wasmtime").wat2wasm((TESTS / "it/service.wat").read_text())
+    (folder / "smallest").write_bytes(binary)
+    return folder / "smallest"
+
+
+def guest(file: Path, requests: int = 1) -> Json:
+    env = [{"name": "QUORATE_REQUESTS_PER_INSTANCE", "value": str(requests)}]
+    return spec("wasm", f"file://{file}", ports=[{"containerPort": PORT}], env=env)
+
+
+@dataclass
+class Load:
+    """Requests a second, and the server's microseconds of CPU for each, in each round."""
+
+    rate: list[float] = field(default_factory=list)
+    cpu: list[float] = field(default_factory=list)
+
+    async def round(self, server: Processes, host: str, seconds: int) -> None:
+        url = f"http://{host}:{PORT}/"
+        await server.until("it answers", lambda: asyncio.to_thread(urllib.request.urlopen, url))
+        before = server.cpu()
+        said = subprocess.check_output(["wrk", "-t1", "-c16", f"-d{seconds}", url], text=True)
+        if "Non-2xx" in said or "errors" in said:
+            raise SystemExit(said)
+        self.cpu.append(1e6 * (server.cpu() - before) / int(re.findall(r"(\d+) requests", said)[0]))
+        self.rate.append(float(re.findall(r"Requests/sec: *(\S+)", said)[0]))
+
+
+def serve(folder: Path, compiled: str, requests: int) -> Processes:
+    server = Processes(folder)
+    options = f"-Scli --allow-precompiled --addr=127.0.0.1:{PORT} --max-instance-reuse-count"
+    server.start("wasmtime", "serve", *options.split(), requests, compiled)
+    return server
+
+
+async def measure(options: Options, file: Path) -> None:
+    first, compiling, further, memory = Cost(), Cost(), Cost(), []
+    loads, compiled = {kind: (Load(), Load()) for kind in INSTANCES}, f"{file}.cwasm"
+    for _ in range(options.rounds):
+        async with compiling.round(1):
+            subprocess.run(["wasmtime", "compile", file, "-o", compiled], check=True)
+        async with quorate(options.folder(), 1) as plane:
+            pods = Pods(plane.api)
+            async with first.round(1):
+                await pods.start(guest(file))
+            for kind, (ours, peer) in loads.items():
+                address = await pods.start(guest(file, INSTANCES[kind]))
+                await ours.round(plane, address, options.seconds)
+                with serve(options.work, compiled, INSTANCES[kind]) as server:
+                    await peer.round(server, "127.0.0.1", options.seconds)
+            # Last, because the allocator takes a while to give back what the compiler has freed.
+            held = plane.memory()
+            async with further.round(FURTHER_PODS):
+                await asyncio.gather(*(pods.start(guest(file)) for _ in range(FURTHER_PODS)))
+            memory.append((plane.memory() - held) / FURTHER_PODS)
+    print(f" {file.name}, {file.stat().st_size:,} bytes")
+    report("first pod, beside its compilation: ms", first.time, compiling.time)
+    report(f"{FURTHER_PODS} further pods at once, each: ms of CPU", further.cpu)
+    report(f"{FURTHER_PODS} further pods at once, each: MiB", memory)
+    for kind, (ours, peer) in loads.items():
+        report(f"{kind} instances: requests a second", ours.rate, peer.rate)
+        report(f"{kind} instances: µs of CPU for a request", ours.cpu, peer.cpu)
+
+
+async def wasm(options: Options) -> None:
+    files = [smallest(options.work), options.work / "python"]
+    subprocess.run([TESTS / "guests/build", "hello.py", files[1]], check=True)
+    for file in files:
+        await measure(options, file)
