@@ -122,6 +122,12 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
         self.prepare(image).await
     }
 
+    /// Waits until this image is being compiled. The agent calls this beside [`Executor::pull`], and
+    /// reports it as the pod's event `Compiling`. By default, this never returns.
+    async fn compiling(&self, _image: &str) {
+        std::future::pending::<()>().await;
+    }
+
     /// Limits a pod as a whole: the tasks and the sandbox that are created from now on, and the
     /// memory that they leave behind, until [`Executor::remove_pod`]. Unless the pod has neither
     /// requests nor limits, the agent calls this before it creates each task, and to resize the pod.

@@ -255,6 +255,10 @@ impl Executor for WasmExecutor {
         }
     }
 
+    async fn compiling(&self, image: &str) {
+        self.shared.programs.compilations.wait_for(image).await;
+    }
+
     async fn create(&self, spec: &TaskSpec) -> Result<(), Error> {
         self.create_with(spec, &TaskExtras::default()).await
     }

@@ -61,13 +61,13 @@ impl Shared {
     ) -> Result<Arc<Program>, Failure> {
         let path = image::file(&self.images, image, pull).await?;
         let is_local = image::is_file(image) && self.fetched.as_deref() != Some(image);
-        let (this, reader) = (Arc::clone(self), reader.clone());
+        let (this, reader, reference) = (Arc::clone(self), reader.clone(), image.to_owned());
         let made = spawn_blocking(move || {
             let image = match is_local {
                 true => Image::local(&path, &reader, this.seams.clock.wall().as_millis())?,
                 false => Image::fetched(path)?,
             };
-            this.programs.of(image, this.options.max_module_bytes)
+            this.programs.of(&reference, image, this.options.max_module_bytes)
         })
         .await;
         made.unwrap_or_else(|| Err(Failure::Compile("the compiler panicked".to_owned())))

@@ -54,6 +54,7 @@
 
 mod aot;
 mod bind;
+mod compilations;
 mod control;
 mod engine;
 mod executor;

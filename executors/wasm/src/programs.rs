@@ -5,6 +5,7 @@
 //! threads and memory. Loading a compiled program does not wait for it.
 
 use crate::aot::{Cache, Name};
+use crate::compilations::Compilations;
 use crate::engine::Host;
 use crate::failure::Failure;
 use crate::image::{Image, Version};
@@ -31,13 +32,14 @@ pub(crate) struct Programs {
     by_digest: Slots<Digest>,
     recent: Mutex<VecDeque<Arc<Program>>>,
     compiling: Mutex<()>,
+    pub(crate) compilations: Compilations,
 }
 
 impl Programs {
     pub(crate) fn new(pool: u32, cache: Cache) -> Self {
-        let (host, recent, compiling) = Default::default();
+        let (host, recent, compiling, compilations) = Default::default();
         let (by_version, by_digest) = (Slots(Mutex::default()), Slots(Mutex::default()));
-        Self { pool, host, cache, by_version, by_digest, recent, compiling }
+        Self { pool, host, cache, by_version, by_digest, recent, compiling, compilations }
     }
 
     /// The engine. The first call creates it, and reserves the address space of its pool.
@@ -51,19 +53,24 @@ impl Programs {
 
     /// The program of a module of at most `limit` bytes, which is read only if it is not known.
     /// Blocks while it is compiled.
-    pub(crate) fn of(&self, image: Image, limit: u64) -> Result<Arc<Program>, Failure> {
+    pub(crate) fn of(
+        &self,
+        reference: &str,
+        image: Image,
+        limit: u64,
+    ) -> Result<Arc<Program>, Failure> {
         let version = image.version.clone();
-        let read = || self.of_bytes(&image.read(limit)?);
+        let read = || self.of_bytes(reference, &image.read(limit)?);
         match version {
             Some(version) => self.by_version.get_or_make(version, read),
             None => read(),
         }
     }
 
-    fn of_bytes(&self, bytes: &[u8]) -> Result<Arc<Program>, Failure> {
+    fn of_bytes(&self, reference: &str, bytes: &[u8]) -> Result<Arc<Program>, Failure> {
         let (kind, digest) = (Kind::of(bytes)?, Digest::of(bytes));
         self.by_digest.get_or_make(digest, || {
-            let program = Arc::new(self.make(kind, &digest, bytes)?);
+            let program = Arc::new(self.make(reference, kind, &digest, bytes)?);
             let mut recent = self.recent.lock();
             recent.truncate(MAX_IDLE_PROGRAMS - 1);
             recent.push_front(Arc::clone(&program));
@@ -72,7 +79,13 @@ impl Programs {
     }
 
     #[allow(unsafe_code, reason = "see the page of `aot`")]
-    fn make(&self, kind: Kind, digest: &Digest, bytes: &[u8]) -> Result<Program, Failure> {
+    fn make(
+        &self,
+        reference: &str,
+        kind: Kind,
+        digest: &Digest,
+        bytes: &[u8],
+    ) -> Result<Program, Failure> {
         let host = self.host().map_err(Failure::Engine)?;
         let name = Name { kind, digest: digest.hex(), fingerprint: host.fingerprint() };
         if let Some(code) = self.cache.load(&name) {
@@ -83,6 +96,7 @@ impl Programs {
             }
         }
         let code = {
+            let _shown = self.compilations.begin(reference);
             let _one = self.compiling.lock();
             compile(&host, kind, bytes)?
         };

@@ -176,6 +176,10 @@ impl Executor for WasmWorkers {
         self.compiler.pull(image, how).await
     }
 
+    async fn compiling(&self, image: &str) {
+        self.compiler.compiling(image).await;
+    }
+
     async fn create(&self, spec: &TaskSpec) -> Result<(), Error> {
         self.create_with(spec, &TaskExtras::default()).await
     }

@@ -10,7 +10,7 @@ use quorate_executor::{
 };
 use quorate_types::Uid;
 use std::collections::BTreeMap;
-use std::future::ready;
+use std::future::{pending, ready};
 use std::os::fd::OwnedFd;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
@@ -77,6 +77,13 @@ impl Executor for Guarded {
 
     async fn pull(&self, image: &str, how: &Pull) -> Result<(), Error> {
         self.ask("pull", self.executor.pull(image, how)).await
+    }
+
+    async fn compiling(&self, image: &str) {
+        let begun = self.panics.during(self.kind, "compiling", self.executor.compiling(image));
+        if begun.await.is_err() {
+            pending::<()>().await;
+        }
     }
 
     async fn limit_pod(&self, pod: &Uid, resources: PodResources) -> Result<(), Error> {

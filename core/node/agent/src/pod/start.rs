@@ -105,12 +105,7 @@ impl ContainerStart {
                 true => StartOutcome::Cancelled,
                 false => StartOutcome::failed("CreateContainerConfigError", error),
             })?;
-        let pulled = self.executor.pull(&spec.image, &pull).instrument(span::pull(&spec.image));
-        tokio::select! {
-            biased;
-            () = cancelled(&mut self.cancel) => return Err(StartOutcome::Cancelled),
-            prepared = pulled => prepared.map_err(not_pulled)?,
-        }
+        self.pull(&spec, &pull).await?;
         remove_former_run(&self.node, &self.task).await;
         extras.sandbox = self.connect(extras.host_name.as_deref()).await?;
         if let Some(pod) = &self.pod.spec {
@@ -130,6 +125,23 @@ impl ContainerStart {
         let started = started.ok_or(StartOutcome::Cancelled)?.map_err(failed)?;
         self.after_start().await?;
         Ok(StartOutcome::Started(started))
+    }
+
+    async fn pull(&self, task: &TaskSpec, how: &Pull) -> Result<(), StartOutcome> {
+        let (image, mut cancel) = (&task.image, self.cancel.clone());
+        let report = async {
+            self.executor.compiling(image).await;
+            let message = format!("Compiling image {image:?}");
+            self.record(task, ContainerEvent::normal(&task.id.name, "Compiling", message));
+            std::future::pending().await
+        };
+        let pulled = self.executor.pull(image, how).instrument(span::pull(image));
+        tokio::select! {
+            biased;
+            () = cancelled(&mut cancel) => Err(StartOutcome::Cancelled),
+            never = report => never,
+            pulled = pulled => pulled.map_err(not_pulled),
+        }
     }
 
     /// Controllers replace a pod in a terminal phase without waiting for its node.
@@ -251,7 +263,10 @@ impl ContainerStart {
     }
 
     fn warn_without_effect(&self, task: &TaskSpec, message: String) {
-        let event = ContainerEvent::warning(&task.id.name, "FieldsWithoutEffect", message);
+        self.record(task, ContainerEvent::warning(&task.id.name, "FieldsWithoutEffect", message));
+    }
+
+    fn record(&self, task: &TaskSpec, event: ContainerEvent) {
         let pod = ObjectKey::namespaced(&task.namespace, &task.pod_name);
         self.node.events.record_of(&pod, &task.id.pod, event);
     }

@@ -15,6 +15,10 @@ pub(crate) struct ContainerEvent {
 }
 
 impl ContainerEvent {
+    pub(crate) fn normal(container: &str, reason: &'static str, message: String) -> Self {
+        Self { kind: EventType::Normal, ..Self::warning(container, reason, message) }
+    }
+
     pub(crate) fn warning(
         container: &str,
         reason: impl Into<Cow<'static, str>>,

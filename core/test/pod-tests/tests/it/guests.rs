@@ -3,7 +3,8 @@
 use crate::{CLUSTER_LOCK, TIMEOUT, key, low_ports};
 use quorate::Cluster;
 use quorate::agent::LogOptions;
-use quorate::kinds::{Pod, Service};
+use quorate::kinds::{Event, Pod, Service};
+use quorate::resources::{Kind, PageRequest, decode_stored};
 use quorate_test_support::built;
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -70,5 +71,18 @@ async fn a_guest_finds_a_service_by_its_name() {
     let said = cluster.logs(&key("guest"), "main", &LogOptions::default()).await.unwrap();
     let found = format!("{:08x}\n", u32::from(address));
     assert_eq!(said, found.repeat(3));
+    let clock = cluster.objects().seams().clock.clone();
+    for attempt in 0.. {
+        let events = cluster
+            .objects()
+            .stored_page(PageRequest::new(Event::group_kind(), None))
+            .await
+            .unwrap();
+        if events.items.iter().any(|it| decode_stored(it).unwrap().body["reason"] == "Compiling") {
+            break;
+        }
+        assert!(attempt < 3000, "the pod has no event about its compilation");
+        clock.sleep(Duration::from_millis(10)).await;
+    }
     cluster.shutdown().await.unwrap();
 }
