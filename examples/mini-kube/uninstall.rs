@@ -104,9 +104,8 @@ async fn remove(dir: &Path, docker: Option<&Path>, delete_data: bool) -> Result<
     }
     for node in &nodes {
         quorate::agent::uninstall(node)?;
-        let executors = fs::read_dir(node.join("run")).into_iter().flatten().flatten();
-        let of_oci = executors.map(|it| it.path().join("shims")).filter(|it| it.is_dir());
-        for shims in of_oci.chain([node.join("run/process")]) {
+        let of_oci = quorate::oci::Former::find(&node.join("run")).map_err(at(node))?;
+        for shims in of_oci.into_iter().map(|it| it.shims).chain([node.join("run/process")]) {
             quorate::process::remove_cgroups(&shims).map_err(at(node))?;
         }
         done += &format!("{}: removed mounts, network and cgroups\n", node.display());

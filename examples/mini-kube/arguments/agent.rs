@@ -51,18 +51,21 @@ pub(crate) struct Node {
     /// Docker Engine for container images, such as /var/run/docker.sock.
     #[arg(long, value_name = "SOCKET", value_parser = PathBufValueParser::new().try_map(values::socket))]
     pub(crate) docker: Option<PathBuf>,
-    /// Run container images without an engine, by crun or runc; needs root.
+    /// Run container images by crun or runc, or fail (default: without --docker, if the machine can).
     #[arg(long)]
     oci: bool,
+    /// Run no container images by crun or runc.
+    #[arg(long)]
+    pub(super) disable_oci: bool,
     /// Directory of *.tar files from 'docker save' or in the OCI layout, searched before registries.
-    #[arg(long, value_name = "DIR", requires = "oci")]
+    #[arg(long, value_name = "DIR")]
     image_archives: Option<PathBuf>,
     /// Hosts to ask in place of registries, separated by commas.
-    #[arg(long, value_name = "REGISTRY=MIRROR", requires = "oci")]
+    #[arg(long, value_name = "REGISTRY=MIRROR")]
     #[arg(value_delimiter = ',', value_parser = values::mirror)]
     registry_mirror: Vec<(String, String)>,
     /// Programs with runc's command line, by the handler of their runtime class; separated by commas.
-    #[arg(long, value_name = "HANDLER=PATH", requires = "oci")]
+    #[arg(long, value_name = "HANDLER=PATH")]
     #[arg(value_delimiter = ',', value_parser = values::runtime)]
     oci_runtime: Vec<(&'static str, PathBuf)>,
     /// Directories that pods may mount as hostPath volumes, separated by commas.
@@ -144,12 +147,22 @@ impl Node {
         })
     }
 
+    pub(super) fn asks_for_oci(&self) -> bool {
+        let has_lists = !(self.registry_mirror.is_empty() && self.oci_runtime.is_empty());
+        self.oci || self.image_archives.is_some() || has_lists
+    }
+
     /// The OCI executors. A later one replaces an earlier one with its handler.
     pub(crate) fn oci(&self) -> Vec<OciOptions> {
+        if self.disable_oci {
+            return Vec::new();
+        }
         let mut options = OciOptions::default();
         options.images.archives.clone_from(&self.image_archives);
         options.images.mirrors.extend(self.registry_mirror.iter().cloned());
-        let mut all = Vec::from_iter(self.oci.then(|| options.clone()));
+        let is_wanted = self.asks_for_oci() || self.docker.is_none();
+        options.optional = !self.asks_for_oci();
+        let mut all = Vec::from_iter(is_wanted.then(|| options.clone()));
         for (handler, runtime) in &self.oci_runtime {
             (options.handler, options.runtime) = (*handler, Some(runtime.clone()));
             all.push(options.clone());

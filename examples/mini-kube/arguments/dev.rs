@@ -47,6 +47,8 @@ impl Dev {
     }
 
     pub(super) fn resolve(&mut self, matches: &ArgMatches) -> Result<(), String> {
+        // With `oci` as the default class, no pod would fit a simulated node.
+        self.node.disable_oci |= self.simulated_nodes.is_some() && !self.node.asks_for_oci();
         // The last port counts, whether it is in --port or in --listen.
         self.listen.set_port(self.port);
         let indices = matches.indices_of("addresses").into_iter().flatten();

@@ -287,6 +287,22 @@ fn every_command_has_help() {
 }
 
 #[test]
+fn oci_is_tried_without_an_engine_and_required_by_its_options() {
+    for (options, optional) in [
+        ("", Some(true)),
+        ("--images /i", Some(true)),
+        ("--docker /s", None),
+        ("--disable-oci", None),
+        ("--agents 1 --simulated-nodes 9", None),
+        ("--docker /s --oci", Some(false)),
+        ("--image-archives /a", Some(false)),
+    ] {
+        let all = parse!(Dev, "dev --data-dir /d {options}").node.oci();
+        assert_eq!(all.first().map(|it| it.optional), optional, "{options}");
+    }
+}
+
+#[test]
 fn a_runtime_has_a_handler_of_its_own() {
     let line = "server --data-dir /d --oci --oci-runtime";
     let all = parse!(Server, "{line} runsc=/opt/runsc").node.oci();

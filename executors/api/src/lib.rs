@@ -37,6 +37,7 @@ mod observed;
 pub mod pause;
 mod pull;
 pub mod record;
+mod rootless;
 mod security;
 mod signal;
 mod task;
@@ -56,6 +57,8 @@ pub use lines::{CriLines, MAX_LINE, rfc3339};
 pub use log::LogFile;
 pub use observed::{Event, Found, Observed, Started, Usage};
 pub use pull::{Login, Pull, PullPolicy};
+#[doc(hidden)]
+pub use rootless::in_user_namespace;
 pub use security::{Seccomp, Security};
 pub use signal::signal_number;
 pub use task::{Console, Mount, PodResources, Resources, Stop, TaskId, TaskSpec};

@@ -2,7 +2,7 @@
 
 use crate::{privileges, seccomp, user};
 use quorate_executor::{
-    Error, Mount, MountPropagation, NamespaceMode, Seccomp, TaskExtras, TaskSpec,
+    Error, Mount, MountPropagation, NamespaceMode, Seccomp, TaskExtras, TaskSpec, in_user_namespace,
 };
 use quorate_images::layers::ImageConfig;
 use serde_json::{Value, json};
@@ -21,6 +21,11 @@ const MAX_PIDS: u64 = 1 << 22;
 pub(crate) fn unsupported(extras: &TaskExtras) -> Option<&'static str> {
     // The kernel lets only the owner of a PID namespace mount its `/proc`.
     let shares = extras.pid_namespace != NamespaceMode::Task || !bidirectional(extras).is_empty();
+    if in_user_namespace() && (shares || extras.user_namespace || extras.target.is_some()) {
+        return Some(
+            "shared processes, Bidirectional mounts or `hostUsers: false` on a node without root",
+        );
+    }
     (extras.user_namespace && shares)
         .then_some("`hostUsers: false` together with shareProcessNamespace or Bidirectional mounts")
 }
@@ -90,9 +95,13 @@ pub(crate) fn of(
     let mut linux = json!({
         "namespaces": namespaces(extras, security.privileged),
         "rootfsPropagation": if bidirectional(extras).is_empty() { "rslave" } else { "rshared" },
-        // The runtime adds the harmless ones, such as `/dev/null`.
-        "resources": { "devices": [{ "allow": security.privileged, "access": "rwm" }] },
     });
+    // In a user namespace nobody can create devices, nor rules for them.
+    if !in_user_namespace() {
+        // The runtime adds the harmless ones, such as `/dev/null`.
+        linux["resources"] =
+            json!({ "devices": [{ "allow": security.privileged, "access": "rwm" }] });
+    }
     if security.privileged {
         linux["devices"] = privileges::devices(Path::new("/dev")).into();
     } else {
@@ -113,7 +122,7 @@ pub(crate) fn of(
             "capabilities": { "bounding": names, "effective": held, "permitted": held },
             "noNewPrivileges": security.no_new_privileges,
         },
-        "mounts": kernel_mounts(security.privileged),
+        "mounts": kernel_mounts(security.privileged, extras.sandbox),
         "linux": linux,
     }))
 }
@@ -131,7 +140,7 @@ fn namespaces(extras: &TaskExtras, privileged: bool) -> Value {
     kinds.iter().filter(|(_, is_own)| *is_own).map(|(kind, _)| json!({ "type": kind })).collect()
 }
 
-fn kernel_mounts(privileged: bool) -> Value {
+fn kernel_mounts(privileged: bool, has_own_network: bool) -> Value {
     let system = if privileged { "nosuid noexec nodev rw" } else { "nosuid noexec nodev ro" };
     let mounts = [
         ("/proc", "proc", "nosuid noexec nodev"),
@@ -145,5 +154,13 @@ fn kernel_mounts(privileged: bool) -> Value {
         let options: Value = options.split(' ').collect();
         json!({ "destination": path, "type": kind, "source": kind, "options": options })
     };
+    if in_user_namespace() && !has_own_network {
+        // Only the owner of a network may mount its sysfs.
+        let options = ["rbind", "nosuid", "noexec", "nodev", "ro", "rro"];
+        let bound =
+            json!({ "destination": "/sys", "type": "bind", "source": "/sys", "options": options });
+        let others = mounts.into_iter().filter(|(path, ..)| !path.starts_with("/sys"));
+        return others.map(mount).chain([bound]).collect();
+    }
     mounts.into_iter().map(mount).collect()
 }

@@ -1,6 +1,6 @@
 //! The executor: it keeps images and writable layers, and leaves tasks to the shims.
 
-use crate::{OciOptions, config};
+use crate::{OciOptions, config, requirements};
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use quorate_executor::{
@@ -43,9 +43,11 @@ impl OciExecutor {
     ) -> Result<Arc<Self>, Error> {
         let (dir, handler) = (dir.as_ref(), options.handler);
         let unfit = |reason| Error::Unreachable { executor: handler, reason };
+        requirements::check_user().map_err(unfit)?;
         let runtime = options.find_runtime().map_err(unfit)?;
         let failed = |error| Error::io(format!("opening {}", dir.display()), error);
         let dir = OsDisk::private_dir(dir).map_err(failed)?;
+        requirements::check_directory(&dir).map_err(unfit)?;
         let images = LayerStore::open(&dir.join("images"), options.images, seams.clock.clone());
         let images = Arc::new(images.map_err(failed)?);
         let shim = options.shim.map_or_else(ShimCommand::beside, ShimCommand::Program);
@@ -53,12 +55,7 @@ impl OciExecutor {
             ProcessOptions { shim, ..ProcessOptions::new(dir.join("shims")) },
             seams,
         )?;
-        let can = shims.capabilities();
-        if !(rustix::process::geteuid().is_root() && can.file_mounts && can.limits_pids) {
-            return Err(unfit(
-                "containers need root with CAP_SYS_ADMIN, and writable cgroups".to_owned(),
-            ));
-        }
+        requirements::check_shims(shims.capabilities()).map_err(unfit)?;
         // These also tell whoever stops the pods of a node that this executor has worked there, and with what.
         fs::create_dir_all(dir.join("containers")).map_err(failed)?;
         let link = dir.join("runtime");

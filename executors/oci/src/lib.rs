@@ -1,4 +1,5 @@
-//! Pods as containers of stock images, without a daemon. It requires Linux 5.12 and root.
+//! Pods as containers of stock images, without a daemon. It requires Linux 5.12 and root, if only
+//! of a user namespace.
 //!
 //! `quorate-images` unpacks the layers, an OCI runtime such as crun or runc isolates the container,
 //! and the shim of `quorate-process` holds it. So records, logs, limits and deadlines are those of
@@ -14,11 +15,15 @@
 
 mod config;
 mod executor;
+mod former;
 mod options;
 mod privileges;
+mod requirements;
 mod seccomp;
 mod user;
 
 pub use executor::OciExecutor;
+#[doc(hidden)]
+pub use former::Former;
 pub use options::OciOptions;
 pub use quorate_images::layers::ImageSources;

@@ -1,5 +1,6 @@
 //! Settings of an executor, and the search for its runtime.
 
+use quorate_executor::in_user_namespace;
 use quorate_images::layers::ImageSources;
 use std::path::{Path, PathBuf, absolute};
 use std::{env, fs};
@@ -17,11 +18,19 @@ pub struct OciOptions {
     pub images: ImageSources,
     /// The shim program, if it is not the default one of processes.
     pub shim: Option<PathBuf>,
+    /// Whether a node starts without this executor, and logs why, on a machine that cannot run it.
+    pub optional: bool,
 }
 
 impl Default for OciOptions {
     fn default() -> Self {
-        Self { handler: "oci", runtime: None, images: ImageSources::default(), shim: None }
+        Self {
+            handler: "oci",
+            runtime: None,
+            images: ImageSources::default(),
+            shim: None,
+            optional: false,
+        }
     }
 }
 
@@ -31,10 +40,11 @@ impl OciOptions {
             let found = absolute(named).ok().filter(|path| path.is_file());
             return found.ok_or_else(|| format!("the runtime {} does not exist", named.display()));
         }
-        // crun refuses machines that have controllers in both versions of cgroups.
+        // crun refuses controllers in both versions of cgroups. Only the machine's root can hide one from it.
         let hybrid =
             fs::read_to_string("/sys/fs/cgroup/unified/cgroup.controllers").unwrap_or_default();
-        let names: &[&str] = if hybrid.trim().is_empty() { &["crun", "runc"] } else { &["runc"] };
+        let suits_crun = hybrid.trim().is_empty() || !in_user_namespace();
+        let names: &[&str] = if suits_crun { &["crun", "runc"] } else { &["runc"] };
         let beside = env::current_exe().ok().and_then(|own| own.parent().map(Path::to_owned));
         let path: Vec<_> = env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect();
         let find = |dirs: &[PathBuf]| {

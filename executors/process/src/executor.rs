@@ -122,6 +122,7 @@ impl ProcessExecutor {
     ) -> Result<(), Error> {
         let spec = TaskSpec { env: Vec::new(), security: Default::default(), ..spec.clone() };
         let mut extras = extras.clone();
+        extras.isolated = false;
         extras.mount_propagation.retain(|path, _| !container.bidirectional.contains(path));
         let mut launch =
             Launch::resolve(&spec, &extras, Some(&container.runtime), &self.shared.features)?;

@@ -7,6 +7,8 @@ use quorate_resources::{GroupKind, Kind, Object, ObjectKey};
 pub const PROCESS: &str = "process";
 /// The executor of containers.
 pub const DOCKER: &str = "docker";
+/// The executor of containers without an engine. Where there is none, it takes the place of [`DOCKER`] as a handler.
+pub const OCI: &str = "oci";
 /// These names always stand for the built-in executors, with or without a RuntimeClass object.
 pub const BUILT_IN: [&str; 3] = [DOCKER, PROCESS, "wasm"];
 

@@ -45,7 +45,7 @@ impl ClusterBuilder {
         let _lock = DirLock::take(&dir)?;
         #[cfg(feature = "oci")]
         for (_, dir) in &nodes {
-            self.node.add_former_oci(&dir.join("run"));
+            self.node.add_former_oci(&dir.join("run"))?;
         }
         self.node.check().await?;
         let count = u8::try_from(nodes.len()).unwrap_or(u8::MAX);

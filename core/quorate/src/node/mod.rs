@@ -78,12 +78,6 @@ impl NodeLauncher {
         }
         if let Some(source) = self.options.image_source() {
             quorate_controllers::expect_node(&objects, source).await?;
-            #[cfg(feature = "oci")]
-            if source == quorate_kinds::runtime_class::ImageSource::None
-                && self.options.oci.contains_key("oci")
-            {
-                quorate_controllers::expect_oci_node(&objects).await?;
-            }
         }
         let dir = self.dir.join(&name);
         let seams = objects.seams().clone();
@@ -98,6 +92,12 @@ impl NodeLauncher {
             seams: seams.clone(),
         };
         let mut options = self.options.agent(context, &dir, &self.executors).await?;
+        #[cfg(feature = "oci")]
+        if self.options.image_source() == Some(quorate_kinds::runtime_class::ImageSource::None)
+            && options.executors.iter().any(|it| it.kind() == quorate_kinds::runtime_class::OCI)
+        {
+            quorate_controllers::expect_oci_node(&objects).await?;
+        }
         options.pod_addresses = pods;
         let mut agent = Agent::builder(control_plane(objects), cache, options);
         agent = agent.service_proxy(self.has_proxy);

@@ -1,36 +1,49 @@
 //! Pods as containers of an OCI runtime.
 
-use super::context::{ExecutorFactory, executor_factory};
+use super::NodeContext;
 use super::options::NodeOptions;
 use crate::Error;
-use quorate_oci::{OciExecutor, OciOptions};
-use std::path::{Path, PathBuf};
-
-/// The factory of each node's executor for one runtime.
-pub(super) fn factory(mut options: OciOptions, shim: Option<PathBuf>) -> ExecutorFactory {
-    options.shim = options.shim.or(shim);
-    executor_factory(move |node| {
-        let executor =
-            OciExecutor::new(node.dir.join(options.handler), options.clone(), node.seams.clone());
-        Ok(executor.map_err(|error| Error::node(&node.name, &error))?)
-    })
-}
+use quorate_executor::SharedExecutor;
+use quorate_oci::{Former, OciExecutor};
+use std::path::Path;
 
 impl NodeOptions {
-    /// Adds the executors that have worked in this directory of a node and are not configured.
-    pub(crate) fn add_former_oci(&mut self, dir: &Path) {
-        for entry in dir.read_dir().into_iter().flatten().flatten() {
-            if let Ok(handler) = entry.file_name().into_string()
-                && !self.oci.contains_key(handler.as_str())
-                && entry.path().join("containers").exists()
-                && entry.path().join("shims").exists()
-            {
-                let mut options = OciOptions::default();
-                // The link is missing or broken if the runtime has moved.
-                options.runtime = entry.path().join("runtime").canonicalize().ok();
-                options.handler = handler.leak();
-                self.oci.insert(options.handler, options);
+    /// A node's executors: those that are configured, and former ones that still have pods.
+    pub(super) fn oci_executors(&self, node: &NodeContext) -> Result<Vec<SharedExecutor>, Error> {
+        let mut wanted = self.oci.clone();
+        for Former { options, .. } in former(&node.dir)?.into_iter().filter(|it| it.has_pods) {
+            wanted.entry(options.handler).or_insert_with(|| {
+                tracing::warn!(
+                    "the executor {} is not configured, but has pods: it stays, and pulls nothing",
+                    options.handler
+                );
+                options
+            });
+        }
+        let mut executors = Vec::<SharedExecutor>::new();
+        for (handler, mut options) in wanted {
+            options.shim = options.shim.or_else(|| self.shim.clone());
+            let optional = options.optional;
+            match OciExecutor::new(node.dir.join(handler), options, node.seams.clone()) {
+                Ok(executor) => executors.push(executor),
+                Err(error) if optional => {
+                    tracing::info!(node = node.name, %error, "pods cannot run as containers");
+                }
+                Err(error) => return Err(Error::node(&node.name, &error)),
             }
         }
+        Ok(executors)
     }
+
+    /// Adds the executors that have worked in this directory of a node and are not configured.
+    pub(crate) fn add_former_oci(&mut self, dir: &Path) -> Result<(), Error> {
+        for Former { options, .. } in former(dir)? {
+            self.oci.entry(options.handler).or_insert(options);
+        }
+        Ok(())
+    }
+}
+
+fn former(dir: &Path) -> Result<Vec<Former>, Error> {
+    Former::find(dir).map_err(|source| Error::Io { path: dir.to_owned(), source })
 }

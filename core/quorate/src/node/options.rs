@@ -215,11 +215,7 @@ impl NodeOptions {
             #[cfg(feature = "docker")]
             super::docker::factory(self.docker.as_deref(), dir),
         ];
-        let built_in = built_in.into_iter().flatten();
-        #[cfg(feature = "oci")]
-        let built_in = built_in
-            .chain(self.oci.values().map(|it| super::oci::factory(it.clone(), self.shim.clone())));
-        built_in.chain(self.executors.iter().cloned()).collect()
+        built_in.into_iter().flatten().chain(self.executors.iter().cloned()).collect()
     }
 
     /// The settings of a node's agent, which keeps its files in `dir`. The caller still has to set the pod addresses.
@@ -237,6 +233,8 @@ impl NodeOptions {
         (options.heartbeat, options.lease_duration) = (self.timing.heartbeat, self.timing.lease);
         options.executors =
             try_join_all(factories.iter().map(|make| make(context.clone()))).await?;
+        #[cfg(feature = "oci")]
+        options.executors.extend(self.oci_executors(&context)?);
         let source = self.image_source().map(|it| (IMAGE_SOURCE.into(), it.as_str().into()));
         options.labels.extend(source);
         Ok(options)

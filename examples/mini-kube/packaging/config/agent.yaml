@@ -10,6 +10,6 @@
 #address: 192.0.2.11
 
 #docker: /var/run/docker.sock
-# Or without an engine, by crun or runc.
-#oci: true
+# Without an engine, crun or runc runs them, unless that is turned off.
+#disable-oci: true
 #data-dir: /var/lib/mini-kube/agent

@@ -9,8 +9,8 @@
 #token: TOKEN
 
 #docker: /var/run/docker.sock
-# Or without an engine, by crun or runc.
-#oci: true
+# Without an engine, crun or runc runs them, unless that is turned off.
+#disable-oci: true
 #data-dir: /var/lib/mini-kube/server
 
 # Backups go to the data directory unless this names another, best one on another machine.

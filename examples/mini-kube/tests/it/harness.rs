@@ -67,6 +67,9 @@ impl MiniKube {
         let images = dir.join("images");
         if images.is_dir() {
             command.arg("--images").arg(images);
+        } else {
+            // The names of images must not be looked up in registries.
+            command.arg("--disable-oci");
         }
         Self::spawn(change(&mut command), dir, kubectl)
     }
@@ -74,7 +77,7 @@ impl MiniKube {
     /// Starts `mini-kube server` with the data directory `data` in `dir`.
     pub(crate) fn server(dir: &Path, kubectl: &Path, data: &str, options: &str) -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
-        command.args(["server", "--data-dir"]).arg(dir.join(data));
+        command.args(["server", "--disable-oci", "--data-dir"]).arg(dir.join(data));
         Self::spawn(command.args(options.split_whitespace()), dir, kubectl)
     }
 

@@ -1,8 +1,9 @@
 //! Containers without an engine: Debian's nginx and PostgreSQL, packed into an image.
 
-use super::harness::{MiniKube, http_get, mini_kube, own_network, succeeded};
+use super::harness::{MiniKube, http_get, own_network, succeeded};
 use quorate_test_support::netns::until;
 use quorate_test_support::{Need, installed, require};
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const BUILD: &str = r#"
@@ -13,7 +14,7 @@ cp -rL --parents $programs $(ldd $programs | grep -o '/[^ ]* (' | tr -d '(' | so
 cp -L --parents /usr/share/zoneinfo/UTC root
 printf 'root:x:0:0::/:\nnobody:x:99:99::/:\n' >root/etc/passwd
 echo 'nogroup:x:99:' >root/etc/group
-echo 'daemon off; pid /tmp/pid; events {} http { access_log /dev/stdout; server { return 200 served; } }' >root/etc/web
+echo 'daemon off; pid /tmp/pid; events {} http { access_log /dev/stdout; server { listen 8080; return 200 served; } }' >root/etc/web
 chmod -R a+rX root; chmod 1777 root/tmp
 tar -C root -cf layer .
 printf '{"os": "linux", "architecture": "%s", "rootfs": {"diff_ids": ["sha256:%.64s"]},
@@ -55,40 +56,123 @@ spec:
   containers: [{name: shell, image: 'localhost/debian:1', command: [sh], stdin: true}]
 ";
 
+/// Runs its arguments as the manual does without root, for a user who has subordinate IDs.
+const WITHOUT_ROOT: &str = r#"
+echo nobody:200000:65536 >subids
+mount --bind subids /etc/subuid; mount --bind subids /etc/subgid
+chown nobody:nogroup . "$QUORATE_MEMORY_DIR"
+exec setpriv --reuid nobody --regid nogroup --clear-groups unshare --map-auto --map-root-user --mount --ipc "$@"
+"#;
+
+const SQL: &str = "exec -i db -- psql -At postgres";
+
+/// A directory with the image and an installed program.
+struct Machine {
+    dir: tempfile::TempDir,
+    memory: tempfile::TempDir,
+    kubectl: PathBuf,
+    is_root: bool,
+}
+
+impl Machine {
+    /// The variable `QUORATE_OCI_FROM` may name another build of `mini-kube` to begin with.
+    fn new(is_root: bool) -> Option<Self> {
+        let kubectl = installed("runc").and(installed("kubectl"))?;
+        require(Need::Privilege("a network namespace"), own_network())?;
+        let (dir, memory) =
+            (tempfile::tempdir().unwrap(), tempfile::tempdir_in("/dev/shm").unwrap());
+        let built = Command::new("sh").args(["-ec", BUILD]).current_dir(&dir).output().unwrap();
+        succeeded("packing nginx and PostgreSQL", &built);
+        let machine = Self { dir, memory, kubectl, is_root };
+        machine.install(std::env::var_os("QUORATE_OCI_FROM").as_ref().map(Path::new));
+        Some(machine)
+    }
+
+    /// Replaces the program's file, as a package does.
+    fn install(&self, other: Option<&Path>) {
+        let program = other.unwrap_or(Path::new(env!("CARGO_BIN_EXE_mini-kube")));
+        let copied =
+            Command::new("install").arg(program).arg(self.dir.path().join("mini-kube")).output();
+        succeeded("install", &copied.unwrap());
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new("env");
+        if !self.is_root {
+            command.args(["unshare", "--mount", "sh", "-ec", WITHOUT_ROOT, "sh"]);
+        }
+        command.arg("./mini-kube").args(line.split_whitespace());
+        command.arg("--data-dir").arg(self.dir.path().join("data"));
+        command
+            .current_dir(&self.dir)
+            .env("QUORATE_MEMORY_DIR", self.memory.path())
+            .env("HOME", self.dir.path());
+        command
+    }
+
+    fn start(&self, options: &str) -> MiniKube {
+        let mut command = self.command(&format!("dev --port 0 --tls {options}"));
+        MiniKube::spawn(&mut command, self.dir.path(), &self.kubectl)
+    }
+
+    /// Starts a cluster with both servers, and writes to the database.
+    fn deploy(&self, options: &str) -> MiniKube {
+        let cluster = self.start(&format!("--oci --image-archives archives {options}"));
+        cluster.ok("run web --image localhost/debian:1 --port 8080", "");
+        cluster.ok("expose pod web --port 8081 --target-port 8080", "");
+        cluster.ok("create -f -", DATABASE);
+        cluster.ok("wait --for condition=Ready --timeout 120s pod/web pod/db", "");
+        let address = cluster.ok("get service web -o jsonpath={.spec.clusterIP}", "");
+        until("nginx answers", || {
+            http_get((address.trim(), 8081), "/").is_ok_and(|it| it.ends_with("served"))
+        });
+        until("nginx logs", || cluster.ok("logs web", "").contains("GET /"));
+        cluster.ok(SQL, "create table starts as select pg_postmaster_start_time() as first;");
+        cluster
+    }
+
+    /// Starts the cluster again, and expects the same database process with the same data.
+    fn restart(&self, options: &str) -> MiniKube {
+        let cluster = self.start(options);
+        until("the agent has adopted it", || cluster.run(SQL, "").status.success());
+        let same = cluster.ok(SQL, "select first = pg_postmaster_start_time() from starts;");
+        assert_eq!(same.trim(), "t");
+        cluster
+    }
+
+    fn uninstall(&self) -> String {
+        succeeded("uninstall", &self.command("uninstall --delete-data").output().unwrap())
+    }
+}
+
 #[test]
 fn nginx_serves_and_postgresql_outlives_its_agent() {
-    let Some((kubectl, runc)) = installed("kubectl").zip(installed("runc")) else { return };
-    let Some(()) = require(Need::Privilege("a network namespace"), own_network()) else { return };
-    let dir = tempfile::tempdir().unwrap();
-    let built = Command::new("sh").args(["-ec", BUILD]).current_dir(&dir).output().unwrap();
-    succeeded("packing nginx and PostgreSQL", &built);
-    let archives = dir.path().join("archives");
-    let second = format!("--oci-runtime=second={}", runc.display());
-    let options = ["--tls", "--oci", &second, "--image-archives", archives.to_str().unwrap()];
-    let cluster = MiniKube::start(dir.path(), &kubectl, &options);
-    cluster.ok("run web --image localhost/debian:1 --port 80 --expose", "");
-    cluster.ok("create -f -", DATABASE);
+    let Some((machine, runc)) = Machine::new(true).zip(installed("runc")) else { return };
+    let cluster = machine.deploy(&format!("--oci-runtime=second={}", runc.display()));
     cluster.ok("create -f -", OWN_USERS);
-    cluster.ok("wait --for condition=Ready --timeout 120s pod/web pod/db pod/tenant", "");
+    cluster.ok("wait --for condition=Ready --timeout 120s pod/tenant", "");
     let script = ": </var/run/secrets/kubernetes.io/serviceaccount/token; read _ _ ids </proc/self/uid_map; echo $ids";
     assert_eq!(cluster.ok("exec -i tenant -- sh -e", script).trim(), "65536");
-    let service = cluster.ok("get service web -o jsonpath={.spec.clusterIP}", "");
-    until("nginx answers", || {
-        http_get((service.trim(), 80), "/").is_ok_and(|it| it.ends_with("served"))
-    });
-    until("nginx logs", || cluster.ok("logs web", "").contains("GET /"));
-    let sql = "exec -i db -- psql -At postgres";
-    cluster.ok(sql, "create table starts as select pg_postmaster_start_time() as first;");
 
     // This sends SIGKILL.
     drop(cluster);
-    let cluster = MiniKube::start(dir.path(), &kubectl, &options);
-    until("the agent has adopted it", || cluster.run(sql, "").status.success());
-    assert_eq!(
-        cluster.ok(sql, "select first = pg_postmaster_start_time() from starts;").trim(),
-        "t"
-    );
+    machine.restart("--oci").stop();
+    machine.install(None);
+    let cluster = machine.restart("");
+    cluster.ok("create -f -", &OWN_USERS.replace("second", "runc").replace("tenant", "usual"));
+    cluster.ok("wait --for condition=Ready --timeout 120s pod/usual", "");
     cluster.stop();
-    let line = format!("uninstall --delete-data --data-dir {}/data", dir.path().display());
-    assert!(succeeded("uninstall", &mini_kube(&line)).contains("stopped 3 pods"));
+    machine.restart("--disable-oci").stop();
+    assert!(machine.uninstall().contains("stopped 4 pods"));
+}
+
+#[test]
+fn both_run_without_root() {
+    let Some(machine) = installed("newuidmap").and_then(|_| Machine::new(false)) else { return };
+    let cluster = machine.deploy("");
+    let script = "read _ outside _ </proc/self/uid_map; echo $outside";
+    assert_ne!(cluster.ok("exec -i web -- sh -e", script).trim(), "0");
+    drop(cluster);
+    machine.restart("").stop();
+    assert!(machine.uninstall().contains("stopped 2 pods"));
 }

@@ -6,7 +6,7 @@
 use super::documents::{unfit, verify};
 use super::stream::{Metered, decompress};
 use crate::{Digest, Failure};
-use quorate_executor::{Descriptor, remove_tree};
+use quorate_executor::{Descriptor, in_user_namespace, remove_tree};
 use rustix::fs::{
     self as sys, AtFlags, FileType, Gid, Mode, OFlags, Timespec, Timestamps, Uid, XattrFlags,
 };
@@ -180,7 +180,8 @@ fn white_out(dir: &Descriptor, name: &OsStr) -> io::Result<()> {
 }
 
 fn make_opaque(dir: &Descriptor) -> io::Result<()> {
-    Ok(sys::setxattr(dir.proc_path(), "trusted.overlay.opaque", b"y", XattrFlags::empty())?)
+    let name = if in_user_namespace() { "user.overlay.opaque" } else { "trusted.overlay.opaque" };
+    Ok(sys::setxattr(dir.proc_path(), name, b"y", XattrFlags::empty())?)
 }
 
 /// Sets owner, mode, file capabilities and time. Other attributes could instruct overlayfs.
@@ -188,7 +189,14 @@ fn describe(entry: &mut Entry<'_, impl Read>, dir: &Descriptor, name: &OsStr) ->
     let header = entry.header().clone();
     let id = |id: u64| u32::try_from(id).ok().filter(|id| *id != u32::MAX).ok_or(Errno::INVAL);
     let (user, group) = (Uid::from_raw(id(header.uid()?)?), Gid::from_raw(id(header.gid()?)?));
-    sys::chownat(dir, name, Some(user), Some(group), AtFlags::SYMLINK_NOFOLLOW)?;
+    let owned = sys::chownat(dir, name, Some(user), Some(group), AtFlags::SYMLINK_NOFOLLOW);
+    if owned == Err(Errno::INVAL) {
+        let (user, group) = (user.as_raw(), group.as_raw());
+        return Err(io::Error::other(format!(
+            "the node's user namespace lacks its owner {user}:{group}; see /etc/subuid and /etc/subgid"
+        )));
+    }
+    owned?;
     if !header.entry_type().is_symlink() {
         sys::chmodat(dir, name, Mode::from_raw_mode(header.mode()? & 0o7777), AtFlags::empty())?;
         for extension in entry.pax_extensions()?.into_iter().flatten().flatten() {

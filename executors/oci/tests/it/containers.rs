@@ -35,9 +35,19 @@ pub(crate) async fn exit_code(executor: &SharedExecutor, task: &TaskId) -> Optio
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_oci_executor_holds_to_the_contract() {
-    let Some(dir) = dir() else { return };
-    let Some(options) = options(dir.path()) else { return };
+async fn with_runc_it_holds_to_the_contract() {
+    run_suite("runc").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_crun_it_holds_to_the_contract() {
+    run_suite("crun").await;
+}
+
+async fn run_suite(runtime: &str) {
+    let Some((dir, runtime)) = dir().zip(installed(runtime)) else { return };
+    let mut options = OciOptions::default();
+    (options.images, options.runtime) = (archives(dir.path()), Some(runtime));
     let layer = Probe::build(dir.path()).unwrap().rootfs().unwrap();
     save(
         dir.path(),
@@ -53,8 +63,7 @@ async fn the_oci_executor_holds_to_the_contract() {
         subject
     });
     let report = run_side_by_side(&subjects, &cases()).await;
-    println!("{report}");
-    assert!(report.failures().next().is_none() && report.passed() > 100);
+    assert!(report.failures().next().is_none() && report.passed() > 100, "{report}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,13 +4,12 @@
 //! container's variables reach no disk, and its mounts and the runtime's state end with the reaper.
 //! The runtime detaches, which makes the container's first process a child of the reaper.
 
+mod mounts;
+
 use super::exec::Streams;
-use super::mount_points::{clone, is_directory, place, tmpfs};
-use super::pod_namespaces::shared_memory_of;
 use super::pod_users::{self, PodUsers};
 use super::sandbox::Sandbox;
 use super::setup::Inherited;
-use super::sys;
 use crate::container::{Container, cgroup_path};
 use crate::context::Context;
 use crate::environment::DEFAULT_PATH;
@@ -18,12 +17,10 @@ use crate::exec_request::ExecRequest;
 use crate::launch::Launch;
 use crate::procfs::Process;
 use crate::scm_rights;
-use quorate_executor::{Console, Descriptor, Mount, memory};
-use rustix::fs::{MemfdFlags, Mode, OFlags, memfd_create, mkdir, open, symlink};
-use rustix::mount::{MountFlags, MountPropagationFlags, mount, mount_change};
-use rustix::process::{Pid, Signal, fchdir};
+use quorate_executor::{Console, Descriptor, in_user_namespace};
+use rustix::fs::{MemfdFlags, Mode, OFlags, memfd_create, open};
+use rustix::process::{Pid, Signal};
 use serde_json::{Value, json};
-use std::ffi::CString;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
@@ -120,25 +117,9 @@ impl Bundle {
 
     /// Builds the bundle and makes it the working directory.
     pub(super) fn enter(&self, streams: &Streams) -> io::Result<Starting> {
-        let trees = self.unshare_mounts()?;
-        let own = tmpfs(0o711)?;
-        place(&own, Descriptor::open(&self.dir)?)?;
-        fchdir(&own)?;
-        self.mount_root().context("mounting its layers with overlayfs")?;
         let mut config = self.container.config.clone();
-        let mounts = config["mounts"].as_array_mut().ok_or(io::ErrorKind::InvalidInput)?;
-        for (at, (path, tree, read_only)) in trees.iter().enumerate() {
-            let source = self.dir.join(format!("mount-{at}"));
-            match is_directory(tree) {
-                true => mkdir(&source, Mode::RWXU)?,
-                false => drop(create(&source)?),
-            }
-            place(tree, Descriptor::open(&source)?)?;
-            let options = ["rbind", self.propagation(path), if *read_only { "ro" } else { "rw" }];
-            mounts.push(json!({ "destination": path, "type": "bind", "source": source, "options": options }));
-        }
+        self.mount(config["mounts"].as_array_mut().ok_or(io::ErrorKind::InvalidInput)?)?;
         if let Some(users) = &self.users {
-            self.mount_for_pod_users(mounts)?;
             join(&mut config, "user", &users.namespace);
             config["linux"]["uidMappings"] = users.mappings();
             config["linux"]["gidMappings"] = users.mappings();
@@ -149,106 +130,15 @@ impl Bundle {
         if let Some(pids) = &self.pids {
             join(&mut config, "pid", pids);
         }
-        let group = self.task.groups.first().and_then(|group| cgroup_path(group.dir()));
-        let group = group.ok_or_else(|| io::Error::other("it has no control group"))?;
-        config["linux"]["cgroupsPath"] = json!(Path::new("/").join(group));
+        match self.task.groups.first().and_then(|group| cgroup_path(group.dir())) {
+            Some(group) => config["linux"]["cgroupsPath"] = json!(Path::new("/").join(group)),
+            None if in_user_namespace() => {}
+            None => return Err(io::Error::other("it has no control group")),
+        }
         config["root"]["path"] = json!(self.dir.join("rootfs"));
         create(Path::new("config.json"))?.write_all(config.to_string().as_bytes())?;
         let console = self.task.console.tty.then(|| UnixListener::bind("console")).transpose()?;
         Ok(Starting { console })
-    }
-
-    /// Enters a mount namespace that does not propagate to the node's. Returns the container's mounts, outer ones first:
-    /// their paths, detached copies, and whether they are read-only.
-    fn unshare_mounts(&self) -> io::Result<Vec<(&Path, OwnedFd, bool)>> {
-        let shm =
-            self.shm.as_ref().map(shared_memory_of).transpose().context("mounting /dev/shm")?;
-        let mut trees = Vec::from_iter(shm.map(|tree| (Path::new("/dev/shm"), tree, false)));
-        let mut copy = |bidirectional: bool| {
-            let is_meant =
-                |it: &&Mount| self.container.bidirectional.contains(&it.task_path) == bidirectional;
-            for mount in self.task.mounts.iter().filter(is_meant) {
-                let tree =
-                    self.copy(mount).context(format!("mount {}", mount.host_path.display()))?;
-                trees.push((mount.task_path.as_path(), tree, mount.read_only));
-            }
-            io::Result::Ok(())
-        };
-        sys::unshare_mounts().context("creating a mount namespace")?;
-        // What is copied now stays a peer of the node's mount.
-        copy(true)?;
-        mount_change("/", MountPropagationFlags::DOWNSTREAM | MountPropagationFlags::REC)?;
-        copy(false)?;
-        trees.sort_by_key(|(path, ..)| path.components().count());
-        Ok(trees)
-    }
-
-    fn propagation(&self, path: &Path) -> &'static str {
-        match (self.container.bidirectional.contains(path), self.task.downstream.contains(path)) {
-            (true, _) => "rshared",
-            (false, true) => "rslave",
-            (false, false) => "rprivate",
-        }
-    }
-
-    /// The pod's users do not own its network and IPC namespaces, so the runtime can only bind their file systems.
-    fn mount_for_pod_users(&self, mounts: &mut [Value]) -> io::Result<()> {
-        for (kind, access, flags) in
-            [("sysfs", "ro", MountFlags::RDONLY), ("mqueue", "rw", MountFlags::empty())]
-        {
-            let Some(entry) = mounts.iter_mut().find(|it| it["type"] == kind) else { continue };
-            mkdir(kind, Mode::RWXU)?;
-            let flags = flags | MountFlags::NOSUID | MountFlags::NOEXEC | MountFlags::NODEV;
-            mount(kind, kind, kind, flags, c"").context(format!("mounting {kind}"))?;
-            (entry["type"], entry["source"]) = (json!("bind"), json!(self.dir.join(kind)));
-            entry["options"] = json!(["bind", access, "nosuid", "noexec", "nodev"]);
-        }
-        Ok(())
-    }
-
-    fn copy(&self, mount: &Mount) -> io::Result<OwnedFd> {
-        let source = match self.task.exact.contains(&mount.task_path) {
-            true => Descriptor::open_exact(&mount.host_path)?,
-            false => Descriptor::open(&mount.host_path)?,
-        };
-        let tree = clone(source, "", mount.read_only)?;
-        if memory::roots().iter().any(|root| mount.host_path.starts_with(root)) {
-            sys::allow_execution(&tree)?;
-        }
-        if let Some(users) = &self.users {
-            users.map(&tree)?;
-        }
-        Ok(tree)
-    }
-
-    fn mount_root(&self) -> io::Result<()> {
-        // The options have to fit into one page, so each layer gets a short link.
-        let links: Vec<_> = (0..self.container.layers.len()).map(|at| at.to_string()).collect();
-        for (layer, link) in self.container.layers.iter().zip(&links) {
-            if let Some(users) = &self.users {
-                let tree = clone(Descriptor::open(layer)?, "", true)?;
-                users.map(&tree)?;
-                mkdir(link.as_str(), Mode::RWXU)?;
-                place(&tree, Descriptor::open(link)?)?;
-            } else {
-                symlink(layer, link.as_str())?;
-            }
-        }
-        symlink(&self.container.dir, "own")?;
-        if let Some(users) = &self.users {
-            users.give_dir(Path::new("own/upper"))?;
-        }
-        // No writable layer is ever mounted twice. Without `volatile`, each exit would sync the whole disk.
-        let options =
-            format!("lowerdir={},upperdir=own/upper,workdir=own/work,volatile", links.join(":"));
-        mkdir("rootfs", Mode::RWXU)?;
-        Ok(mount(
-            "overlay",
-            "rootfs",
-            "overlay",
-            MountFlags::NODEV,
-            CString::new(options)?.as_c_str(),
-        )?)
     }
 }
 

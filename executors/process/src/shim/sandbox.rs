@@ -90,8 +90,13 @@ impl Sandbox {
     }
 }
 
-/// Whether this process may create the namespaces. This is tried in a thread, with which they
+/// Whether this process may create the namespaces and leave them again, which the root of a user
+/// namespace may not if it uses the machine's network. This is tried in a thread, with which they
 /// disappear.
 pub(crate) fn is_possible() -> bool {
-    std::thread::spawn(|| sys::unshare_host().is_ok()).join().unwrap_or(false)
+    let attempt = || {
+        let outside = Sandbox::of_process("thread-self", &["net", "uts"])?;
+        sys::unshare_host().and_then(|()| outside.enter())
+    };
+    std::thread::spawn(move || attempt().is_ok()).join().unwrap_or(false)
 }

@@ -16,7 +16,7 @@ use crate::limits::amounts::containers;
 use crate::objects::separate_commits::commit_separately;
 use crate::objects::{edit, pods};
 use async_trait::async_trait;
-use quorate_kinds::runtime_class::{self, DOCKER, IS_DEFAULT, ImageSource, PROCESS};
+use quorate_kinds::runtime_class::{self, DOCKER, IS_DEFAULT, ImageSource, OCI, PROCESS};
 use quorate_kinds::{Node, Pod, RuntimeClass};
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Change, Error as ObjectError, Kind, Object, Objects, PageRequest};
@@ -26,8 +26,7 @@ use std::sync::Arc;
 
 /// The value of [`IS_DEFAULT`] that this controller sets.
 const AUTO: &str = "auto";
-/// The executor of containers without an engine, and the label of its nodes.
-const OCI: &str = "oci";
+/// The label of nodes with the executor `oci`.
 const HAS_OCI: &str = "quorate.dev/runtime-oci";
 /// The two keys of this controller.
 const NODES: &str = "nodes";

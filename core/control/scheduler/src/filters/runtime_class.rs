@@ -42,6 +42,13 @@ impl PodInfo {
                 .objects(&Node::group_kind())
                 .any(|node| node.metadata.labels.contains_key(&label))
         };
+        let lacks_engine =
+            name != executor && executor == runtime_class::DOCKER && !is_offered(&executor);
+        let executor = if lacks_engine && is_offered(&runtime_class::OCI) {
+            runtime_class::OCI
+        } else {
+            executor
+        };
         let is_known = name == executor || runtime_class::BUILT_IN.contains(&executor);
         let needed =
             if is_known { Some(executor) } else { [name, executor].into_iter().find(is_offered) };

@@ -404,7 +404,10 @@ impl Supervisor {
             return Some(name.to_owned());
         };
         let class = snapshot.has_synced(&kind, &key).then(|| snapshot.object(&kind, &key))?;
-        Some(class.as_deref().map_or(name, runtime_class::executor).to_owned())
+        let executor = class.as_deref().map_or(name, runtime_class::executor);
+        let has = |kind| self.node.executor(kind).is_some();
+        let is_oci = executor == runtime_class::DOCKER && !has(executor) && has(runtime_class::OCI);
+        Some(if is_oci { runtime_class::OCI } else { executor }.to_owned())
     }
 
     /// Creates a record for a pod that is missing in the journal, from its object.

@@ -1,0 +1,14 @@
+//! Recognizes a node whose root is not the machine's.
+
+use std::sync::LazyLock;
+
+/// Whether this process is in another user namespace than the initial one. The first call decides.
+#[must_use]
+pub fn in_user_namespace() -> bool {
+    static INSIDE: LazyLock<bool> = LazyLock::new(|| {
+        // A kernel without user namespaces lacks the file.
+        let map = std::fs::read_to_string("/proc/self/uid_map");
+        map.is_ok_and(|map| map.split_whitespace().ne(["0", "0", "4294967295"]))
+    });
+    *INSIDE
+}
