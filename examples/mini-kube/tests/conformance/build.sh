@@ -40,7 +40,8 @@ unpack tools busybox-static bash curl netcat-openbsd bind9-dnsutils iproute2 lib
 unpack etcd libc6
 root="$cache/root"
 (cd apt && get download etcd-server && dpkg -x etcd-server_*.deb "$root/etcd" && rm etcd-server_*.deb)
-install "$root/client/usr/bin/kubectl" bin/
+(cd apt && get download docker-registry && dpkg -x docker-registry_*.deb "$root/client" && rm docker-registry_*.deb)
+install "$root"/client/usr/bin/{docker-registry,kubectl} bin/
 
 mkdir -p go/src/k8s.io/kubernetes
 cd go/src/k8s.io/kubernetes
@@ -48,7 +49,7 @@ tar xzf "$cache"/kubernetes_*.orig.tar.gz --strip-components=1
 # The vendored reflect2 crashes since Go 1.18.
 rm vendor/github.com/modern-go/reflect2/*.{go,s}
 cp /usr/share/gocode/src/github.com/modern-go/reflect2/*.{go,s} vendor/github.com/modern-go/reflect2/
-# Every image comes from a registry on the loopback address, where nothing listens. See also harness/images.py.
+# Every image comes from a registry on the loopback address. See also harness/images.py.
 registry=127.0.0.1:5000
 sed -i -E "s#(Registry|Gluster):( +)\"[^\"]+\",#\1:\2\"$registry\",#" test/utils/image/manifest.go
 sed -i -E "s#\"(foo:non-existent|webserver:404)\"#\"$registry/\1\"#; s#[a-z.]+/google_samples#$registry#" test/e2e/apps/*.go

@@ -7,6 +7,7 @@ Usage: BIN=DIRECTORY run.py [--resume] [REGEX]    runs the tests whose names mat
 
   --resume         keep the results of the last run, and run only what has not passed in it
   BIN              the directory that contains mini-kube
+  EXECUTOR         what runs the pods: `oci` or `docker` [oci]
   JOBS             how many tests run at once at most; fewer do while the CPUs are busy [24]
   SERIAL_CLUSTERS  how many further clusters run the tests that need one to themselves [3]
   OUT              the directory of results and logs [`run` in the cache]
@@ -22,11 +23,11 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from harness import catalogue, results, suite
-from harness.cluster import Cluster, isolated
+from harness.cluster import EXECUTOR, Cluster, isolated
 from harness.paths import OUT, mini_kube
 from harness.scheduling import Queue
 
-PROGRAMS = ("docker", "dockerd", "ip", "mount", "openssl", "tar", "timeout", "unshare")
+PROGRAMS = ("ip", "mount", "openssl", "tar", "timeout", "unshare")
 PARALLEL = "parallel"
 
 
@@ -64,6 +65,11 @@ def run(pattern: str, resume: bool) -> bool:
 
 def missing_prerequisites() -> list[str]:
     missing = [program for program in PROGRAMS if not shutil.which(program)]
+    runtimes = ("dockerd",) if EXECUTOR == "docker" else ("crun", "runc")
+    if not any(map(shutil.which, runtimes)):
+        missing.append(" or ".join(runtimes))
+    if EXECUTOR not in ("oci", "docker"):
+        missing.append("EXECUTOR to be oci or docker")
     if not mini_kube().is_file():
         missing.append(str(mini_kube()))
     if os.geteuid() != 0:

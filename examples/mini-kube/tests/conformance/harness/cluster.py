@@ -1,7 +1,4 @@
-"""A cluster of two nodes with a Docker Engine of its own, in namespaces without a way out.
-
-The machine's engine would give the machine's network to pods with `hostNetwork`.
-"""
+"""A cluster of two nodes with a registry of its own, in namespaces without a way out."""
 
 import base64
 import os
@@ -20,7 +17,7 @@ from harness.paths import mini_kube
 from harness.waiting import check, eventually, expect
 
 CGROUPS = Path("/sys/fs/cgroup")
-SOCKET = "/var/run/docker.sock"
+EXECUTOR = os.environ.get("EXECUTOR") or "oci"
 
 
 @contextmanager
@@ -54,7 +51,9 @@ class Cluster:
         self.directory = directory
         self.kubeconfig = directory / "data/kubeconfig"
         self.prepare_namespaces()
-        self.start_engine()
+        self.start_registry()
+        if EXECUTOR == "docker":
+            self.start_engine()
         self.start_mini_kube()
         self.tls = self.administrator()
         self.webhooks = webhooks.Server(directory)
@@ -79,7 +78,13 @@ class Cluster:
         ):
             subprocess.run(command, check=True)
 
+    def start_registry(self) -> None:
+        log = self.spawn("registry", *images.registry(self.directory))
+        eventually(lambda: check("listening on" in log.read_text(), f"a registry, see {log}"), 120)
+        images.push()
+
     def start_engine(self) -> None:
+        """The machine's engine would give the machine's network to pods with `hostNetwork`."""
         (self.directory / "docker.json").write_text("{}")
         options = (
             "--config-file docker.json --data-root /run/engine --storage-driver overlay2"
@@ -92,13 +97,11 @@ class Cluster:
             check(status.returncode == 0, f"the Docker Engine to start, see {log}")
 
         eventually(answers, 120)
-        images.load()
 
     def start_mini_kube(self) -> None:
-        options = (
-            "dev --data-dir data --tls --agents 2 --pod-networks"
-            f" --docker {SOCKET} --host-path /etc/hosts"
-        )
+        options = "dev --data-dir data --tls --agents 2 --pod-networks --host-path /etc/hosts"
+        if EXECUTOR == "docker":
+            options += " --docker /var/run/docker.sock"
         log = self.spawn("mini-kube", mini_kube(), *options.split())
         expectation = f"mini-kube to start, see {log}"
         eventually(lambda: check("export KUBECONFIG" in log.read_text(), expectation), 120)
@@ -131,7 +134,7 @@ class Cluster:
             def is_in_effect() -> None:
                 created = client.call("POST", "/api/v1/namespaces/default/pods?dryRun=All", pod)
                 # The class is the default from when a node has registered.
-                spec = {"runtimeClassName": "docker", "containers": [{"image": images.PAUSE}]}
+                spec = {"runtimeClassName": EXECUTOR, "containers": [{"image": images.PAUSE}]}
                 expect(created["spec"], spec)
 
             eventually(is_in_effect, 60)

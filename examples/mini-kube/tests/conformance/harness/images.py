@@ -1,54 +1,91 @@
 """Stand-ins for the suite's images, made of the directories that `build.sh` leaves in the cache."""
 
+import hashlib
+import json
 import subprocess
+import urllib.request
+from pathlib import Path
 
 from harness.paths import CACHE
 
-# Nothing listens there, and the engine's network has no way out. See also build.sh.
+# Each cluster has its own, in a network without a way out. See also build.sh.
 REGISTRY = "127.0.0.1:5000/"
 PAUSE = f"{REGISTRY}pause:3.2"
 BUSYBOX = f"{REGISTRY}busybox:1.29"
 AGNHOST = f"{REGISTRY}agnhost:2.21"
 ETCD = f"{REGISTRY}etcd:3.4.13-0"
 
-WEB_SERVER = 'CMD trap "exit 0" TERM; httpd -f -h /usr/local/apache2/htdocs & wait'
+HTTPD = 'trap "exit 0" TERM; httpd -f -h /usr/local/apache2/htdocs & wait'
+WEB_SERVER = {"Cmd": ["/bin/sh", "-c", HTTPD]}
 # The image of the suite has version 1.17, which does not watch the beta API of this feature yet.
-SAMPLE_SERVER = 'ENTRYPOINT ["/sample-apiserver", "--feature-gates=APIPriorityAndFairness=false"]'
+SAMPLE_SERVER = ["/sample-apiserver", "--feature-gates=APIPriorityAndFairness=false"]
 
-# For each root directory, its images with their lines of a Dockerfile.
+# For each root directory, its images with their configurations.
 IMAGES = {
-    "pause": {"pause:3.2": 'ENTRYPOINT ["/pause"]'},
+    "pause": {"pause:3.2": {"Entrypoint": ["/pause"]}},
     "busybox": {
-        "busybox:1.29": 'CMD ["sh"]',
+        "busybox:1.29": {"Cmd": ["sh"]},
         "httpd:2.4.38-alpine": WEB_SERVER,
         "httpd:2.4.39-alpine": WEB_SERVER,
         "nginx:1.14-alpine": WEB_SERVER,
         "nginx:1.15-alpine": WEB_SERVER,
     },
     "tools": {
-        "jessie-dnsutils:1.0": 'CMD ["bash"]',
-        "agnhost:2.21": 'ENTRYPOINT ["/agnhost"]\nCMD ["pause"]',
-        "nautilus:1.0": 'ENTRYPOINT ["/agnhost"]\nCMD ["test-webserver"]',
-        "nonewprivs:1.0": 'CMD ["/usr/local/bin/nnp"]',
+        "jessie-dnsutils:1.0": {"Cmd": ["bash"]},
+        "agnhost:2.21": {"Entrypoint": ["/agnhost"], "Cmd": ["pause"]},
+        "nautilus:1.0": {"Entrypoint": ["/agnhost"], "Cmd": ["test-webserver"]},
+        "nonewprivs:1.0": {"Cmd": ["/usr/local/bin/nnp"]},
     },
-    "etcd": {"etcd:3.4.13-0": 'CMD ["/usr/local/bin/etcd"]'},
-    "sample-apiserver": {"sample-apiserver:1.17": SAMPLE_SERVER},
+    "etcd": {"etcd:3.4.13-0": {"Cmd": ["/usr/local/bin/etcd"]}},
+    "sample-apiserver": {"sample-apiserver:1.17": {"Entrypoint": SAMPLE_SERVER}},
 }
+MEDIA_TYPE = "application/vnd.oci.image."
 
 
 def local(image: str) -> str:
     return REGISTRY + image.split("/")[-1]
 
 
-def load() -> None:
-    """Imports each directory once, and derives its other images from the first."""
+def registry(directory: Path) -> list[str | Path]:
+    """Configures Debian's registry, and returns its command. `/run` is the cluster's own."""
+    storage = {"filesystem": {"rootdirectory": "/run/registry"}}
+    config = {"version": "0.1", "storage": storage, "http": {"addr": REGISTRY.rstrip("/")}}
+    (directory / "registry.json").write_text(json.dumps(config))
+    return [CACHE / "bin/docker-registry", "serve", directory / "registry.json"]
+
+
+def send(method: str, url: str, body: bytes = b"", kind: str = "application/octet-stream") -> str:
+    """Returns the location in the response."""
+    request = urllib.request.Request(url, body, {"Content-Type": kind}, method=method)
+    with urllib.request.urlopen(request, timeout=120) as response:
+        return str(response.headers["Location"])
+
+
+def upload(repository: str, kind: str, blob: bytes) -> dict[str, str | int]:
+    """Returns the descriptor of the blob."""
+    digest = f"sha256:{hashlib.sha256(blob).hexdigest()}"
+    location = send("POST", f"http://{REGISTRY}v2/{repository}/blobs/uploads/")
+    send("PUT", f"{location}&digest={digest}", blob)
+    return {"mediaType": MEDIA_TYPE + kind, "digest": digest, "size": len(blob)}
+
+
+def push() -> None:
+    """Uploads each directory once, as the layer of all its images."""
+    architecture = subprocess.check_output(["dpkg", "--print-architecture"], text=True).strip()
     for root, images in IMAGES.items():
-        (first, line), *others = images.items()
-        command = ["tar", "--create", "--directory", str(CACHE / "root" / root), "."]
-        with subprocess.Popen(command, stdout=subprocess.PIPE) as tar:
-            command = ["docker", "import", "--change", line, "-", local(first)]
-            subprocess.run(command, stdin=tar.stdout, stdout=subprocess.DEVNULL, check=True)
-        for name, lines in others:
-            command = ["docker", "build", "--quiet", "--tag", local(name), "-"]
-            dockerfile = f"FROM {local(first)}\n{lines}\n"
-            subprocess.run(command, input=dockerfile.encode(), capture_output=True, check=True)
+        tar = subprocess.check_output(["tar", "--create", "."], cwd=CACHE / "root" / root)
+        layer = upload(root, "layer.v1.tar", tar)
+        rootfs = {"type": "layers", "diff_ids": [layer["digest"]]}
+        for image, config in images.items():
+            name, tag = image.split(":")
+            url, kind = f"http://{REGISTRY}v2/{name}", f"{MEDIA_TYPE}manifest.v1+json"
+            send("POST", f"{url}/blobs/uploads/?mount={layer['digest']}&from={root}")
+            whole = {
+                "os": "linux",
+                "architecture": architecture,
+                "config": config,
+                "rootfs": rootfs,
+            }
+            stored = upload(name, "config.v1+json", json.dumps(whole).encode())
+            manifest = {"schemaVersion": 2, "mediaType": kind, "config": stored, "layers": [layer]}
+            send("PUT", f"{url}/manifests/{tag}", json.dumps(manifest).encode(), kind)
