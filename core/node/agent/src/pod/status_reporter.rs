@@ -13,12 +13,17 @@ use std::time::Duration;
 /// How long the first report waits for containers that are being started. If they are running by
 /// then, the pod is reported only once, as running.
 const FIRST_REPORT: Duration = Duration::from_millis(100);
+/// How long reports wait after a change of an image. A container is replaced within milliseconds, and
+/// clients that are used to a kubelet write the pod again without expecting a conflict.
+const AFTER_NEW_IMAGE: Duration = Duration::from_millis(250);
 
 /// Finds the statuses of a pod that the node's status manager has to write, and records the events that follow
 /// from them.
 #[derive(Debug)]
 pub(super) struct StatusReporter {
     hold_until: Monotonic,
+    /// Set from a change of an image until the next report.
+    replacing_until: Option<Monotonic>,
     /// The last reported status.
     reported: Option<PodStatus>,
     /// The pod's object has changed, so its status has to be compared again.
@@ -27,7 +32,12 @@ pub(super) struct StatusReporter {
 
 impl StatusReporter {
     pub(super) fn new(now: Monotonic) -> Self {
-        Self { hold_until: now + FIRST_REPORT, reported: None, object_changed: false }
+        Self {
+            hold_until: now + FIRST_REPORT,
+            replacing_until: None,
+            reported: None,
+            object_changed: false,
+        }
     }
 
     /// Records that the pod's object, and perhaps its status, has changed.
@@ -35,9 +45,21 @@ impl StatusReporter {
         self.object_changed = true;
     }
 
-    /// Until when to hold back the first report of a pod whose containers are being started.
-    pub(super) fn held_until(&self, now: Monotonic) -> Option<Monotonic> {
-        (self.reported.is_none() && now < self.hold_until).then_some(self.hold_until)
+    /// Holds reports back if an image has changed, unless the pod is being deleted.
+    pub(super) fn compare(&mut self, former: &Pod, pod: &Pod, now: Monotonic) {
+        let [old, new] = [former, pod]
+            .map(|pod| pod.spec.iter().flat_map(|it| &it.containers).map(|it| &it.image));
+        if pod.metadata.deletion_timestamp.is_some() {
+            self.replacing_until = None;
+        } else if old.ne(new) {
+            self.replacing_until.get_or_insert(now + AFTER_NEW_IMAGE);
+        }
+    }
+
+    /// Until when to hold back the next report.
+    pub(super) fn held_until(&self, is_starting: bool, now: Monotonic) -> Option<Monotonic> {
+        let first = (is_starting && self.reported.is_none()).then_some(self.hold_until);
+        first.or(self.replacing_until).filter(|until| now < *until)
     }
 
     /// The pod's status if it differs from the last report or from what the API shows. `complete`
@@ -50,6 +72,7 @@ impl StatusReporter {
         pod: &Pod,
         complete: impl FnOnce(&mut PodStatus, &PodStatus),
     ) -> Option<PodStatus> {
+        self.replacing_until = None;
         let (shown, empty) = (pod.status.as_ref(), PodStatus::default());
         let before = self.reported.as_ref().or(shown).unwrap_or(&empty);
         let record = &view.history.record;
@@ -82,6 +105,21 @@ fn shows(shown: &PodStatus, status: &PodStatus) -> bool {
 mod tests {
     use super::*;
     use quorate_kinds::k8s_openapi::api::core::v1::PodCondition;
+
+    #[test]
+    fn a_new_image_holds_reports_back_and_a_further_one_no_longer() {
+        let [a, b] = ["a", "b"].map(|image| {
+            let spec = serde_json::json!({ "containers": [{ "name": "main", "image": image }] });
+            Pod { spec: serde_json::from_value(spec).unwrap(), ..Pod::default() }
+        });
+        let now = Monotonic::default();
+        let (mut reporter, end) = (StatusReporter::new(now), now + AFTER_NEW_IMAGE);
+        reporter.compare(&a, &a, now);
+        assert_eq!(reporter.held_until(false, now), None);
+        reporter.compare(&a, &b, now);
+        reporter.compare(&b, &a, end);
+        assert_eq!([now, end].map(|at| reporter.held_until(false, at)), [Some(end), None]);
+    }
 
     #[test]
     fn a_condition_of_others_is_no_reason_to_write_the_status_again() {

@@ -284,6 +284,9 @@ impl PodWorker {
         };
         let former = self.desired.pod.clone();
         let Some(pod) = self.desired.update(object, executor) else { return };
+        if let Some(former) = &former {
+            self.reporter.compare(former, &pod, self.now());
+        }
         self.history.restarts = read_restarts(&pod);
         self.resize.object_changed(object);
         self.guard.note_retry(object.metadata.annotations.get(RETRY).map_or("", String::as_str));
@@ -406,8 +409,8 @@ impl PodWorker {
     /// Reports the pod's status if it has changed. If the report is held back, returns until when.
     fn report(&mut self) -> Option<Monotonic> {
         let pod = self.desired.pod.as_ref()?;
-        if !self.statuses.starting().is_empty()
-            && let Some(until) = self.reporter.held_until(self.now())
+        if let Some(until) =
+            self.reporter.held_until(!self.statuses.starting().is_empty(), self.now())
         {
             return Some(until);
         }
