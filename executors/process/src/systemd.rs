@@ -38,6 +38,11 @@ pub(crate) fn is_init() -> bool {
     Path::new("/run/systemd/system").exists() && is_first()
 }
 
+/// Whether systemd runs outside this process's user namespace, whose root is an ordinary user to it.
+pub(crate) fn has_another_root() -> bool {
+    rustix::fs::stat("/run/systemd/system").is_ok_and(|found| found.st_uid != 0)
+}
+
 /// The service or scope to which a process belongs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Unit {

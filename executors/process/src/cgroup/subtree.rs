@@ -120,7 +120,7 @@ impl Host {
             unified: unified(&mounts),
             own: groups.lines().find_map(|it| it.strip_prefix("0::/")).unwrap_or_default().into(),
             unit: Unit::of(&groups).filter(|_| systemd::is_init()),
-            is_root: rustix::process::geteuid().is_root(),
+            is_root: rustix::process::geteuid().is_root() && !systemd::has_another_root(),
             in_container: ["/.dockerenv", "/run/.containerenv"]
                 .iter()
                 .any(|it| Path::new(it).exists()),

@@ -3,10 +3,6 @@
 # shellcheck disable=SC2154 # `out` comes from lib.sh
 apart=(--quiet --collect --property PrivateNetwork=yes --property PrivateTmp=yes)
 dev=(/usr/bin/mini-kube dev --port 8001 --data-dir)
-as_user() { setpriv --reuid nobody --regid nogroup --clear-groups env XDG_RUNTIME_DIR=/run/user/65534 "$@"; }
-main_of() { systemctl show --property MainPID --value "$1"; }
-# ask UNIT PATH [OPTION OF CURL...]: the API in the network of a unit.
-ask() { nsenter --target "$(main_of "$1")" --net curl -fsS "http://127.0.0.1:8001/api/v1/namespaces/default/$2" "${@:3}"; }
 # run UNIT NAME SCRIPT
 run() {
   echo "$3" >"$out/$2.sh"
@@ -24,13 +20,7 @@ check_limit() {
 advises() { systemd-run --quiet --collect --pipe --uid nobody mini-kube doctor agent --data-dir /tmp/data | grep "$1"; }
 check "without delegation, the doctor says what to set" advises 'Delegate=yes'
 
-# Nobody logs in here, so the user's systemd starts without PAM.
-install -d -o nobody -m 700 /run/user/65534
-mkdir -p /run/systemd/system/user@65534.service.d
-printf '[Service]\nPAMName=\nEnvironment=XDG_RUNTIME_DIR=/run/user/65534\nPrivateNetwork=yes\nPrivateTmp=yes\n' \
-  >/run/systemd/system/user@65534.service.d/test.conf
-systemctl daemon-reload
-check "a user's systemd starts" systemctl start user@65534
+check "a user's systemd starts" start_user_manager
 
 systemd-run "${apart[@]}" --unit delegated --uid nobody --property Delegate=yes --property KillMode=mixed "${dev[@]}" /tmp/data
 # As with an engine, only the container's own processes are in its group, which they see as the root.
