@@ -16,6 +16,7 @@ const MASKED: &str = "/proc/acpi /proc/asound /proc/interrupts /proc/kcore /proc
 const READ_ONLY: &str = "/proc/bus /proc/fs /proc/irq /proc/sys /proc/sysrq-trigger";
 /// The most that the kernel allows. With a limit, each container has a cgroup.
 const MAX_PIDS: u64 = 1 << 22;
+const MAX_VOLUMES: usize = 64;
 
 /// What a task asks for that this executor cannot do.
 pub(crate) fn unsupported(extras: &TaskExtras) -> Option<&'static str> {
@@ -43,6 +44,7 @@ pub(crate) fn complete(
     spec: &mut TaskSpec,
     extras: &TaskExtras,
     image: &ImageConfig,
+    host_name_file: &Path,
 ) -> Result<(), Error> {
     if spec.command.is_empty() {
         spec.command = image.entrypoint.clone().filter(|it| *it != [""]).unwrap_or_default();
@@ -67,15 +69,33 @@ pub(crate) fn complete(
     spec.env.reverse();
     spec.resources.pids = spec.resources.effective().pids.or(Some(MAX_PIDS));
     let shm = (extras.ipc_namespace == NamespaceMode::Node).then_some(("/dev/shm", false));
-    for (path, read_only) in
-        [("/etc/hosts", true), ("/etc/resolv.conf", true)].into_iter().chain(shm)
+    let of_node = [("/etc/hosts", true), ("/etc/resolv.conf", true)].into_iter().chain(shm);
+    let of_node = of_node.map(|(path, read_only)| Mount { read_only, ..Mount::new(path, path) });
+    for mount in
+        of_node.chain([Mount { read_only: true, ..Mount::new(host_name_file, "/etc/hostname") }])
     {
-        let path = Path::new(path);
-        if path.exists() && !spec.mounts.iter().any(|it| path.starts_with(&it.task_path)) {
-            spec.mounts.push(Mount { read_only, ..Mount::new(path, path) });
+        if mount.host_path.exists() && !is_mounted(spec, &mount.task_path) {
+            spec.mounts.push(mount);
         }
     }
     spec.check()
+}
+
+fn is_mounted(spec: &TaskSpec, path: &Path) -> bool {
+    spec.mounts.iter().any(|it| path.starts_with(&it.task_path))
+}
+
+/// The image's `VOLUME`s, except those that the task or the kernel's file systems cover.
+pub(crate) fn volumes(spec: &TaskSpec, image: &ImageConfig) -> Result<Vec<PathBuf>, Error> {
+    let all = image.volumes.iter().flatten().map(|(path, _)| Path::new("/").join(path));
+    if all.clone().count() > MAX_VOLUMES {
+        return Err(spec.invalid("image", format!("declares more than {MAX_VOLUMES} volumes")));
+    }
+    let is_of_kernel =
+        |path: &Path| ["/dev", "/proc", "/sys"].iter().any(|it| path.starts_with(it));
+    Ok(all
+        .filter(|it| it.file_name().is_some() && !is_of_kernel(it) && !is_mounted(spec, it))
+        .collect())
 }
 
 /// The configuration of a completed task. Blocks.
@@ -86,12 +106,14 @@ pub(crate) fn of(
     layers: &[PathBuf],
 ) -> Result<Value, Error> {
     let (security, invalid) = (&spec.security, |reason: String| spec.invalid("security", reason));
-    let user =
+    let (user, home) =
         user::resolve(security, image.user.as_deref().unwrap_or(""), layers).map_err(invalid)?;
     let capabilities = privileges::capabilities(security).map_err(invalid)?;
     let names: Vec<_> = capabilities.iter_names().map(|(name, _)| format!("CAP_{name}")).collect();
     let held = if user["uid"] == 0 { &names[..] } else { &[] };
-    let env: Vec<_> = spec.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    let home = spec.env.iter().all(|(name, _)| name != "HOME").then(|| format!("HOME={home}"));
+    let env: Vec<_> =
+        spec.env.iter().map(|(name, value)| format!("{name}={value}")).chain(home).collect();
     let mut linux = json!({
         "namespaces": namespaces(extras, security.privileged),
         "rootfsPropagation": if bidirectional(extras).is_empty() { "rslave" } else { "rshared" },

@@ -19,6 +19,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
+/// The `/etc/hostname` of a container, in its directory.
+const HOST_NAME: &str = "hostname";
+
 /// Runs tasks as containers. See the [crate's documentation](crate).
 #[derive(Debug)]
 pub struct OciExecutor {
@@ -71,6 +74,15 @@ impl OciExecutor {
         let name = format!("{}/{}.{}", task.pod, task.name, task.attempt);
         task.is_possible().then(|| self.containers.join(name))
     }
+}
+
+/// Creates the directory of a container.
+fn create_dir(dir: &Path, host_name: Option<String>) -> io::Result<()> {
+    ["upper", "work", "bundle"].iter().try_for_each(|it| fs::create_dir_all(dir.join(it)))?;
+    let of_node = || fs::read_to_string("/proc/sys/kernel/hostname");
+    fs::write(dir.join(HOST_NAME), host_name.map_or_else(of_node, |name| Ok(name + "\n"))?)?;
+    fs::set_permissions(dir.join(HOST_NAME), PermissionsExt::from_mode(0o644))?;
+    fs::set_permissions(dir.join("upper"), PermissionsExt::from_mode(0o755))
 }
 
 async fn blocking<T: Send + 'static>(
@@ -128,19 +140,16 @@ impl Executor for OciExecutor {
         let (layers, defaults) = (self.images.layers(&image), image.config.clone());
         let dir = self.dir(&spec.id).ok_or_else(|| Error::Absent(spec.id.clone()))?;
         let (images, pod, own) = (self.images.clone(), spec.id.pod.clone(), dir.clone());
-        let provide = move || {
-            images.pin(pod.as_str(), &image)?;
-            ["upper", "work", "bundle"]
-                .iter()
-                .try_for_each(|it| fs::create_dir_all(own.join(it)))?;
-            fs::set_permissions(own.join("upper"), PermissionsExt::from_mode(0o755))
-        };
+        let host_name = extras.host_name.clone();
+        let provide =
+            move || images.pin(pod.as_str(), &image).and_then(|()| create_dir(&own, host_name));
         blocking("preparing a container's layers", provide).await?;
         let (mut spec, mut extras) = (spec.clone(), extras.clone());
         let of_image = defaults.stop_signal.as_deref();
         let of_image = of_image.and_then(|name| name.parse().ok().or_else(|| signal_number(name)));
         extras.stop_signal = extras.stop_signal.or(of_image);
-        config::complete(&mut spec, &extras, &defaults)?;
+        config::complete(&mut spec, &extras, &defaults, &dir.join(HOST_NAME))?;
+        let volumes = config::volumes(&spec, &defaults)?;
         let configure =
             move || Ok((config::of(&spec, &extras, &defaults, &layers), spec, extras, layers));
         let (config, spec, extras, layers) = blocking("configuring a container", configure).await?;
@@ -149,6 +158,7 @@ impl Executor for OciExecutor {
             dir,
             layers,
             config: config?,
+            volumes,
             pod_ipc: extras.ipc_namespace != NamespaceMode::Node,
             pod_pids: extras.pid_namespace == NamespaceMode::Pod,
             target: extras.target.clone().filter(|_| extras.pid_namespace == NamespaceMode::Task),

@@ -1,18 +1,19 @@
 //! The user and groups of a container, from its security context and its image.
 
-use quorate_executor::{Descriptor, Security};
+use quorate_executor::Security;
+use quorate_images::layers::open_in_image;
 use serde_json::{Value, json};
 use std::io::{self, Read};
 use std::path::PathBuf;
 
 const MAX_TABLE_BYTES: u64 = 1 << 20;
 
-/// The `user` of the runtime's configuration. `named` is the image's `user[:group]`.
+/// The `user` of the runtime's configuration, and its home. `named` is the image's `user[:group]`.
 pub(crate) fn resolve(
     security: &Security,
     named: &str,
     layers: &[PathBuf],
-) -> Result<Value, String> {
+) -> Result<(Value, String), String> {
     let [users, groups] =
         ["etc/passwd", "etc/group"].map(|path| read(layers, path).unwrap_or_default());
     let (users, groups) = (rows(&users), rows(&groups));
@@ -40,7 +41,8 @@ pub(crate) fn resolve(
     if security.non_root && uid == 0 {
         return Err("runAsNonRoot is set, but it would run as root; set runAsUser".to_owned());
     }
-    Ok(json!({ "uid": uid, "gid": gid, "additionalGids": all }))
+    let home = row.and_then(|row| row.get(5)).filter(|home| !home.is_empty()).unwrap_or(&"/");
+    Ok((json!({ "uid": uid, "gid": gid, "additionalGids": all }), (*home).to_owned()))
 }
 
 fn rows(table: &str) -> Vec<Vec<&str>> {
@@ -59,13 +61,8 @@ fn id(rows: &[Vec<&str>], name: &str) -> Result<u32, String> {
         .ok_or_else(|| format!("the image has no user or group {name:?}"))
 }
 
-/// A regular file of the topmost layer that has this path. Links are not followed.
 fn read(layers: &[PathBuf], path: &str) -> io::Result<String> {
-    for layer in layers {
-        match Descriptor::open(layer)?.exact(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            found => return io::read_to_string(found?.reader()?.take(MAX_TABLE_BYTES)),
-        }
-    }
-    Ok(String::new())
+    let mut bytes = Vec::new();
+    open_in_image(layers, path.as_ref())?.take(MAX_TABLE_BYTES).read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }

@@ -18,6 +18,9 @@ pub struct Container {
     pub layers: Vec<PathBuf>,
     /// Its `config.json`. The shim adds the root, the cgroup and the task's mounts.
     pub config: Value,
+    /// Directories of its root file system that exist and are writable in any case.
+    #[serde(default)]
+    pub volumes: Vec<PathBuf>,
     /// Whether it has the IPC namespace and the `/dev/shm` of its pod.
     pub pod_ipc: bool,
     /// Whether the PID namespace in its configuration is that of its pod.

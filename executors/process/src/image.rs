@@ -116,8 +116,8 @@ pub(crate) fn keep_visible(launch: &mut Launch, program: &Path) {
 }
 
 /// What to do if a plain name is that of a container image.
-const AS_CONTAINER: &str = ". To run a container image, give a node a Docker Engine with --docker (mini-kube) or docker() \
-    (in a program), and create the pod again: with runtimeClassName docker, unless that is the default";
+const AS_CONTAINER: &str = ". To run a container image, start a node with --oci or --docker (mini-kube), or with oci() \
+    or docker() (in a program), and create the pod again: with runtimeClassName docker or oci, unless that is the default";
 
 fn local(image: &str, images: Option<&Path>) -> Result<PathBuf, Error> {
     let Some(images) = images else {

@@ -1,6 +1,6 @@
 //! Containers without an engine: Debian's nginx and PostgreSQL, packed into an image.
 
-use super::harness::{MiniKube, http_get, own_network, succeeded};
+use super::harness::{MiniKube, finish, http_get, own_network, succeeded};
 use quorate_test_support::netns::until;
 use quorate_test_support::{Need, installed, require};
 use std::path::{Path, PathBuf};
@@ -153,6 +153,16 @@ fn nginx_serves_and_postgresql_outlives_its_agent() {
     cluster.ok("wait --for condition=Ready --timeout 120s pod/tenant", "");
     let script = ": </var/run/secrets/kubernetes.io/serviceaccount/token; read _ _ ids </proc/self/uid_map; echo $ids";
     assert_eq!(cluster.ok("exec -i tenant -- sh -e", script).trim(), "65536");
+    let in_terminal = |program: &str, typed: &str| {
+        let line = format!("{} exec -it web -- {program}", machine.kubectl.display());
+        finish(
+            cluster.command(Path::new("script")).args(["-qec", &line, "/dev/null"]),
+            typed.as_bytes(),
+        )
+    };
+    assert_eq!(in_terminal("sh", "test -t 0 && exit 7\n").status.code(), Some(7));
+    let missing = in_terminal("bash", "");
+    assert!(String::from_utf8_lossy(&missing.stdout).contains("not found"), "{missing:?}");
 
     // This sends SIGKILL.
     drop(cluster);

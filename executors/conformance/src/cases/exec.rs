@@ -114,9 +114,7 @@ async fn terminal(b: &Bench<'_>) -> Verdict {
     let spec = b.running(&["out=up", "hang"]).await?;
     let exec = ExecSpec { tty: true, ..command(b, &spec, &["out=one", "err=two", "exit=3"]) };
     let mut session = open(b, &spec, &exec).await?;
-    let mut said = listen(b, &mut session).await?;
-    // If a runtime relays between two terminals, as runc does, both may add a carriage return.
-    said.stdout.dedup_by(|next, last| (*last, *next) == (b'\r', b'\r'));
+    let said = listen(b, &mut session).await?;
     let stdout = b"one\r\ntwo\r\n".to_vec();
     same("what it said", ExecOutput { stdout, code: Some(3), ..ExecOutput::default() }, said)
 }

@@ -22,6 +22,8 @@ pub struct ImageConfig {
     pub working_dir: Option<String>,
     /// The signal that asks it to stop.
     pub stop_signal: Option<String>,
+    /// The directories to which it writes. The values mean nothing.
+    pub volumes: Option<BTreeMap<String, serde_json::Value>>,
 }
 
 #[derive(Deserialize)]

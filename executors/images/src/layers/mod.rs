@@ -1,11 +1,13 @@
 //! Container images, unpacked for overlayfs. This needs the feature `layers`, and root.
 //!
 //! Invariants: a directory in `layers/` is verified, complete and durable before it gets its name,
-//! the digest of its uncompressed archive, and loses that name before it is deleted. All unfinished
+//! the chain ID of the image specification, and loses that name before it is deleted. All unfinished
 //! work lies in `tmp/`, which is emptied at each start.
 
 mod archive;
 mod documents;
+mod headers;
+mod merged;
 pub(crate) mod module;
 mod name;
 mod source;
@@ -14,4 +16,5 @@ mod stream;
 mod unpack;
 
 pub use documents::ImageConfig;
+pub use merged::open_in_image;
 pub use store::{Image, ImageSources, LayerStore};

@@ -127,13 +127,14 @@ impl LayerStore {
                 format!("must have 1 to {MAX_LAYERS} layers, each with a diff ID"),
             ));
         }
-        let (config, layers) =
-            (found.config.unwrap_or_default(), ids.iter().map(Digest::hex).collect());
+        let (config, layers) = (found.config.unwrap_or_default(), chain_ids(&ids));
         let image = Arc::new(Image { config, name: name.to_string(), layers });
         self.unfinished.lock().retain(|image| image.strong_count() > 0);
         self.unfinished.lock().push(Arc::downgrade(&image));
-        for (link, id) in links.iter().zip(ids) {
-            self.add_layer(&mut source, link, id).await?;
+        let mut stack = Vec::new();
+        for ((link, id), name) in links.iter().zip(ids).zip(&image.layers) {
+            stack.insert(0, self.dir.join("layers").join(name));
+            self.add_layer(&mut source, link, id, stack.clone()).await?;
         }
         let (path, failed) = (self.record(name), || Failure::io("recording the image"));
         let bytes = record::encode(&*image).map_err(failed())?;
@@ -141,13 +142,15 @@ impl LayerStore {
         Ok(Image::clone(&image))
     }
 
+    /// `stack` has its place, and then the layers below it.
     async fn add_layer(
         &self,
         source: &mut Source<'_>,
         link: &Link,
         id: Digest,
+        mut stack: Vec<PathBuf>,
     ) -> Result<(), Failure> {
-        let (place, scratch) = (self.dir.join("layers").join(id.hex()), self.dir.join("tmp"));
+        let (place, scratch) = (stack.remove(0), self.dir.join("tmp"));
         if place.exists() {
             return Ok(());
         }
@@ -155,7 +158,7 @@ impl LayerStore {
         let (digest, failed) = (link.digest.parse().ok(), || Failure::io("storing a layer"));
         blocking(move || {
             let dir = tempfile::tempdir_in(scratch).map_err(failed())?.keep();
-            let done = unpack(blob, digest, id, &dir)
+            let done = unpack(blob, digest, id, &dir, stack)
                 .and_then(|()| publish(&dir, &place).map_err(failed()));
             // Otherwise the next start removes it.
             let _ = remove_tree(&dir);
@@ -245,6 +248,15 @@ impl LayerStore {
         *known = Arc::downgrade(&turn);
         turn
     }
+}
+
+/// The names of layers with these diff IDs. What a layer unpacks to depends on those below it.
+fn chain_ids(ids: &[Digest]) -> Vec<String> {
+    let chain = |below: &mut Option<Digest>, id: &Digest| {
+        let own = below.map_or(*id, |below| Digest::of(format!("{below} {id}").as_bytes()));
+        Some(below.insert(own).hex())
+    };
+    ids.iter().scan(None, chain).collect()
 }
 
 /// Makes a layer durable and gives it its name, unless another pull was quicker.

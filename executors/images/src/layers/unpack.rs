@@ -4,14 +4,16 @@
 //! link. Nobody else can enter the layer meanwhile.
 
 use super::documents::{unfit, verify};
+use super::headers::{Recorder, capabilities};
+use super::merged::{Merged, opaque_attribute, type_of};
 use super::stream::{Metered, decompress};
 use crate::{Digest, Failure};
-use quorate_executor::{Descriptor, in_user_namespace, remove_tree};
+use quorate_executor::{Descriptor, remove_tree};
 use rustix::fs::{
     self as sys, AtFlags, FileType, Gid, Mode, OFlags, Timespec, Timestamps, Uid, XattrFlags,
 };
 use rustix::io::Errno;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Take};
@@ -33,6 +35,7 @@ pub(super) fn unpack(
     digest: Option<Digest>,
     diff_id: Digest,
     dir: &Path,
+    lower: Vec<PathBuf>,
 ) -> Result<(), Failure> {
     let (what, size) = (format!("layer {}", digest.unwrap_or(diff_id)), blob.limit());
     let failed = |source| Failure::Io { what: format!("unpacking {what}"), source };
@@ -44,7 +47,7 @@ pub(super) fn unpack(
     }
     let root = Descriptor::open(dir).map_err(failed)?;
     let room = size.saturating_mul(MAX_RATIO).max(MIN_ROOM);
-    let mut layer = Layer { root, room, path: PathBuf::new() };
+    let mut layer = Layer { root, lower, room, path: PathBuf::new() };
     match layer.fill(blob) {
         Ok(found) => verify(diff_id, found),
         Err(error) => Err(match Errno::from_io_error(&error) {
@@ -61,6 +64,8 @@ pub(super) fn unpack(
 
 struct Layer {
     root: Descriptor,
+    /// The layers below it, the topmost first.
+    lower: Vec<PathBuf>,
     room: u64,
     /// Of the present entry.
     path: PathBuf,
@@ -69,17 +74,20 @@ struct Layer {
 impl Layer {
     fn fill(&mut self, blob: impl Read) -> io::Result<Digest> {
         let budget = Cell::new(MAX_HEADER_BYTES);
-        let mut tar = tar::Archive::new(Metered::new(decompress(blob)?, &budget));
+        let recorded = RefCell::new(Some(Vec::new()));
+        let mut tar =
+            tar::Archive::new(Recorder::new(Metered::new(decompress(blob)?, &budget), &recorded));
         for entry in tar.entries()? {
             let mut entry = entry?;
             self.path = entry.path()?.into_owned();
             let headers = (MAX_HEADER_BYTES - budget.replace(entry.size())).max(ENTRY_BYTES);
             self.charge(entry.size().saturating_add(headers))?;
-            self.add(&mut entry)?;
+            self.add(&mut entry, &recorded.take().unwrap_or_default())?;
             io::copy(&mut entry, &mut io::sink())?;
             budget.set(MAX_HEADER_BYTES);
+            recorded.replace(Some(Vec::new()));
         }
-        tar.into_inner().finish()
+        tar.into_inner().inner.finish()
     }
 
     fn charge(&mut self, bytes: u64) -> io::Result<()> {
@@ -89,17 +97,23 @@ impl Layer {
         Ok(())
     }
 
-    /// Finds a directory, and creates what the archive has left out of its path.
+    /// Finds a directory, and creates what the archive has left out of its path: as the lower layers have it.
     fn directory(&mut self, path: &Path) -> io::Result<Descriptor> {
         match self.root.exact(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             found => return found,
         }
-        let (mut dir, mode) = (self.root.exact("")?, Mode::from_raw_mode(0o755));
+        let (mut dir, mut lower) = (self.root.exact("")?, Merged::root(&self.lower)?);
         for name in path {
+            lower = lower.enter(name)?;
             if !matches!(type_of(&dir, name), Some(FileType::Directory | FileType::Symlink)) {
                 self.charge(ENTRY_BYTES)?;
-                sys::mkdirat(&dir, name, mode)?;
+                sys::mkdirat(&dir, name, Mode::RWXU)?;
+                let model = lower.0.first().map(sys::fstat).transpose()?;
+                let (user, group) =
+                    model.map(|it| (Uid::from_raw(it.st_uid), Gid::from_raw(it.st_gid))).unzip();
+                sys::chownat(&dir, name, user, group, AtFlags::empty())?;
+                let mode = Mode::from_raw_mode(model.map_or(0o755, |it| it.st_mode));
                 sys::chmodat(&dir, name, mode, AtFlags::empty())?;
             }
             dir = dir.exact(name)?;
@@ -107,7 +121,21 @@ impl Layer {
         Ok(dir)
     }
 
-    fn add(&mut self, entry: &mut Entry<'_, impl Read>) -> io::Result<()> {
+    /// Creates a hard link to a file of this layer, or else of a lower one.
+    fn link(&self, target: &Path, dir: &Descriptor, name: &OsStr) -> io::Result<()> {
+        let (from, file) = target.parent().zip(target.file_name()).ok_or(Errno::INVAL)?;
+        let link =
+            |holder: &Descriptor| Ok(sys::linkat(holder, file, dir, name, AtFlags::empty())?);
+        match self.root.exact(from).and_then(|own| link(&own)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            done => return done,
+        }
+        let lower = from.iter().try_fold(Merged::root(&self.lower)?, Merged::enter)?;
+        let missing = |_| io::Error::other("it is a hard link to a file that no layer has");
+        link(lower.entry(file).map_err(missing)?.0)
+    }
+
+    fn add(&mut self, entry: &mut Entry<'_, impl Read>, headers: &[u8]) -> io::Result<()> {
         let (path, kind) = (relative(&self.path)?, entry.header().entry_type());
         let Some((parent, name)) = path.parent().zip(path.file_name()) else { return Ok(()) };
         let is_device = matches!(kind, EntryType::Char | EntryType::Block);
@@ -121,7 +149,9 @@ impl Layer {
         }
         let former = type_of(&dir, name);
         match former {
-            Some(FileType::Directory) if kind.is_dir() => return describe(entry, &dir, name),
+            Some(FileType::Directory) if kind.is_dir() => {
+                return describe(entry, headers, &dir, name);
+            }
             Some(FileType::Directory) => remove_tree(&dir.proc_path().join(name))?,
             Some(_) => sys::unlinkat(&dir, name, AtFlags::empty())?,
             None => {}
@@ -140,21 +170,11 @@ impl Layer {
             }
             EntryType::Symlink => sys::symlinkat(&target, &dir, name)?,
             EntryType::Fifo => sys::mknodat(&dir, name, FileType::Fifo, Mode::RUSR, 0)?,
-            EntryType::Link => {
-                let target = relative(&target)?;
-                let (from, file) = target.parent().zip(target.file_name()).ok_or(Errno::INVAL)?;
-                return Ok(sys::linkat(
-                    self.root.exact(from)?,
-                    file,
-                    &dir,
-                    name,
-                    AtFlags::empty(),
-                )?);
-            }
+            EntryType::Link => return self.link(&relative(&target)?, &dir, name),
             _ if is_device => return Err(io::Error::other("it is a device file outside /dev")),
             _ => return Err(io::Error::other(format!("its type {kind:?} is not supported"))),
         }
-        describe(entry, &dir, name)
+        describe(entry, headers, &dir, name)
     }
 }
 
@@ -163,10 +183,6 @@ fn relative(path: &Path) -> io::Result<PathBuf> {
         return Err(io::Error::other("the path contains \"..\""));
     }
     Ok(path.components().filter(|part| matches!(part, Component::Normal(_))).collect())
-}
-
-fn type_of(dir: &Descriptor, name: &OsStr) -> Option<FileType> {
-    Some(FileType::from_raw_mode(sys::statat(dir, name, AtFlags::SYMLINK_NOFOLLOW).ok()?.st_mode))
 }
 
 /// Hides a name of the lower layers, but nothing of this one.
@@ -180,12 +196,16 @@ fn white_out(dir: &Descriptor, name: &OsStr) -> io::Result<()> {
 }
 
 fn make_opaque(dir: &Descriptor) -> io::Result<()> {
-    let name = if in_user_namespace() { "user.overlay.opaque" } else { "trusted.overlay.opaque" };
-    Ok(sys::setxattr(dir.proc_path(), name, b"y", XattrFlags::empty())?)
+    Ok(sys::setxattr(dir.proc_path(), opaque_attribute(), b"y", XattrFlags::empty())?)
 }
 
 /// Sets owner, mode, file capabilities and time. Other attributes could instruct overlayfs.
-fn describe(entry: &mut Entry<'_, impl Read>, dir: &Descriptor, name: &OsStr) -> io::Result<()> {
+fn describe(
+    entry: &mut Entry<'_, impl Read>,
+    headers: &[u8],
+    dir: &Descriptor,
+    name: &OsStr,
+) -> io::Result<()> {
     let header = entry.header().clone();
     let id = |id: u64| u32::try_from(id).ok().filter(|id| *id != u32::MAX).ok_or(Errno::INVAL);
     let (user, group) = (Uid::from_raw(id(header.uid()?)?), Gid::from_raw(id(header.gid()?)?));
@@ -199,11 +219,9 @@ fn describe(entry: &mut Entry<'_, impl Read>, dir: &Descriptor, name: &OsStr) ->
     owned?;
     if !header.entry_type().is_symlink() {
         sys::chmodat(dir, name, Mode::from_raw_mode(header.mode()? & 0o7777), AtFlags::empty())?;
-        for extension in entry.pax_extensions()?.into_iter().flatten().flatten() {
-            if extension.key_bytes() == b"SCHILY.xattr.security.capability" {
-                let (file, value) = (dir.exact(name)?, extension.value_bytes());
-                sys::setxattr(file.proc_path(), "security.capability", value, XattrFlags::empty())?;
-            }
+        if let Some(value) = entry.pax_extensions()?.and_then(|_| capabilities(headers)) {
+            let file = dir.exact(name)?;
+            sys::setxattr(file.proc_path(), "security.capability", &value, XattrFlags::empty())?;
         }
     }
     let time = Timespec { tv_sec: header.mtime()?.try_into().unwrap_or(0), tv_nsec: 0 };

@@ -2,7 +2,7 @@
 
 use crate::support::{IMAGE, archives, configuration, dir, save, tar};
 use quorate_conformance::{Probe, Subject, cases, run_side_by_side};
-use quorate_executor::{Error, Observed, Seccomp, SharedExecutor, TaskId, TaskSpec};
+use quorate_executor::{Error, Observed, Seccomp, SharedExecutor, TaskExtras, TaskId, TaskSpec};
 use quorate_oci::{OciExecutor, OciOptions};
 use quorate_seams::{OsRandom, Random, Seams, SystemClock};
 use quorate_test_support::installed;
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use std::net::TcpListener;
 use std::path::Path;
 use std::time::Duration;
-use tar::EntryType::Regular;
+use tar::EntryType::{Regular, Symlink};
 
 /// The variable `RUNC` may name another runtime.
 pub(crate) fn options(dir: &Path) -> Option<OciOptions> {
@@ -157,4 +157,48 @@ async fn a_seccomp_profile_of_the_node_applies_or_is_refused() {
         executor.remove(&spec.id).await.unwrap();
     }
     executor.remove_pod(&spec.id.pod).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn volumes_of_the_image_are_writable_and_the_host_name_is_the_pod_s() {
+    let Some(dir) = dir() else { return };
+    let dir = dir.path();
+    let Some(options) = options(dir) else { return };
+    let probe = Probe::build(dir).unwrap().rootfs().unwrap();
+    let files = tar(&[
+        ("etc/hostname", Regular, b"builder"),
+        ("srv/old", Regular, b"kept"),
+        ("data", Symlink, b"/srv"),
+    ]);
+    let steps = [
+        "refused=/file",
+        "write=/data/a:1",
+        "write=/new/dir/a:1",
+        "read=/data/old",
+        "read=/etc/hostname",
+    ];
+    let config = json!({ "Entrypoint": [Probe::IN_IMAGE], "Cmd": steps, "Volumes": { "/data": {}, "new/dir": {} } });
+    save(dir, &configuration(&[&probe, &files], &config), &[&probe, &files]);
+    let executor = open(dir, &options).unwrap();
+    for user_namespace in [false, true] {
+        let pod = Uid::from_random(OsRandom.next_u64().into());
+        let mut spec = TaskSpec::new(
+            TaskId { pod, name: "main".into(), attempt: user_namespace.into() },
+            IMAGE,
+            dir,
+        );
+        let mut extras = TaskExtras::default();
+        spec.security.read_only_root = true;
+        (extras.host_name, extras.user_namespace) = (Some("web-0".to_owned()), user_namespace);
+        executor.create_with(&spec, &extras).await.unwrap();
+        executor.start(&spec.id).await.unwrap();
+        let code = exit_code(&executor, &spec.id).await;
+        let log = std::fs::read_to_string(&spec.log_path).unwrap();
+        assert!(
+            code == Some(0)
+                && ["F refused\n", "read kept", "read web-0"].iter().all(|it| log.contains(it)),
+            "{log}"
+        );
+        executor.remove_pod(&spec.id.pod).await.unwrap();
+    }
 }

@@ -1,14 +1,15 @@
 //! Unpacking and collecting layers, and what is refused.
 
 use crate::support::{IMAGE, archives, configuration, dir, gzip, save, store, stored, tar};
-use quorate_executor::Pull;
+use quorate_executor::{Pull, PullPolicy};
+use quorate_images::layers::open_in_image;
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use tar::EntryType::{Block, GNULongName, Link, Regular, Symlink};
+use tar::EntryType::{Block, Directory, GNULongName, Link, Regular, Symlink, XHeader};
 
 async fn refused(dir: &Path, configuration: &Value, blob: &[u8], why: &str) {
     save(dir, configuration, &[blob]);
@@ -29,6 +30,8 @@ async fn a_bad_image_says_why_and_leaves_nothing() {
         (tar(&[out, ("out/file", Regular, b"x")]), "symbolic link"),
         (tar(&[out, ("out/.wh.file", Regular, b"")]), "symbolic link"),
         (tar(&[out, ("hard", Link, b"out/file")]), "symbolic link"),
+        (tar(&[("hard", Link, b"none")]), "no layer has"),
+        (tar(&[("cut", Regular, b"xy")])[..513].to_vec(), "ends within"),
         (tar(&[("disk", Block, b"")]), "device file"),
         (tar(&[("zeros", Regular, &vec![0; 65 << 20])]), "100 times"),
         (tar(&[("name", GNULongName, &vec![b'a'; 2 << 20])]), "too long"),
@@ -67,4 +70,57 @@ async fn a_layer_keeps_its_owners_and_stays_while_it_is_pinned() {
     open().unpin("pod").unwrap();
     open().remove_unused().unwrap();
     assert_eq!(stored(dir), 0);
+}
+
+async fn unpacked(dir: &Path, layers: &[&[u8]]) -> Vec<std::path::PathBuf> {
+    save(dir, &configuration(layers, &json!({})), layers);
+    let (store, always) =
+        (store(dir, archives(dir)), Pull { policy: PullPolicy::Always, logins: Vec::new() });
+    store.layers(&store.pull(IMAGE, &always).await.unwrap())
+}
+
+#[tokio::test]
+async fn a_layer_takes_implied_directories_and_linked_files_from_those_below() {
+    let Some(dir) = dir() else { return };
+    let upper = tar(&[("home/link", Link, b"home/file")]);
+    let (home, file) = (("home", Directory, &b""[..]), ("home/file", Regular, &b"text"[..]));
+    for (base, owner) in [(tar(&[home, file]), 7), (tar(&[file]), 0)] {
+        let top = unpacked(dir.path(), &[&base, &upper]).await.remove(0);
+        assert_eq!(top.join("home").metadata().unwrap().uid(), owner);
+        assert_eq!(fs::read_to_string(top.join("home/link")).unwrap(), "text");
+    }
+}
+
+#[tokio::test]
+async fn capabilities_may_contain_a_newline_and_the_end_needs_no_padding() {
+    let Some(dir) = dir() else { return };
+    let value = [0x0200_0001_u32, 0x40a, 0, 0, 0].map(u32::to_le_bytes).concat();
+    let record = [&b"6 a=b\n57 SCHILY.xattr.security.capability="[..], &value, b"\n"].concat();
+    let layer =
+        tar(&[("first", Regular, b"x"), ("pax", XHeader, &record), ("ping", Regular, b"xy")]);
+    let file = unpacked(dir.path(), &[&layer[..5 * 512 + 2]]).await[0].join("ping");
+    let mut found = [0_u8; 20];
+    rustix::fs::getxattr(&file, "security.capability", &mut found).unwrap();
+    assert_eq!((found.to_vec(), fs::read(file).unwrap()), (value, b"xy".to_vec()));
+}
+
+#[tokio::test]
+async fn files_are_found_through_links_and_not_through_whiteouts() {
+    let Some(dir) = dir() else { return };
+    let lower =
+        tar(&["nix/users", "gone/file", "opaque/file"].map(|path| (path, Regular, &b"text"[..])));
+    let upper = tar(&[
+        ("etc/passwd", Symlink, b"../../static/users"),
+        ("static", Symlink, b"/nix"),
+        ("node", Symlink, b"/proc/version"),
+        ("loop", Symlink, b"loop"),
+        (".wh.gone", Regular, b""),
+        ("opaque/.wh..wh..opq", Regular, b""),
+    ]);
+    let layers = unpacked(dir.path(), &[&lower, &upper]).await;
+    let read = |path: &str| open_in_image(&layers, path.as_ref()).and_then(std::io::read_to_string);
+    assert_eq!(read("etc/passwd").unwrap(), "text");
+    for path in ["node", "loop", "gone/file", "opaque/file", "nix"] {
+        assert!(read(path).is_err(), "{path}");
+    }
 }

@@ -4,7 +4,10 @@
 //! container's variables reach no disk, and its mounts and the runtime's state end with the reaper.
 //! The runtime detaches, which makes the container's first process a child of the reaper.
 
+mod console;
 mod mounts;
+
+pub(super) use console::exec_with_terminal;
 
 use super::exec::Streams;
 use super::pod_users::{self, PodUsers};
@@ -98,7 +101,7 @@ impl Bundle {
     }
 
     /// Turns a command into a call of the runtime, which needs the file until it has ended.
-    pub(super) fn wrap(&self, request: &mut ExecRequest) -> io::Result<File> {
+    pub(super) fn wrap(&self, request: &mut ExecRequest, stdin: &OwnedFd) -> io::Result<File> {
         let mut process = self.container.config["process"].clone();
         (process["args"], process["terminal"]) = (json!(request.argv), json!(request.tty));
         if let Some(env) = process["env"].as_array_mut().filter(|_| request.tty)
@@ -106,11 +109,24 @@ impl Bundle {
         {
             env.push(json!("TERM=xterm"));
         }
+        if let Ok(size) = rustix::termios::tcgetwinsize(stdin) {
+            process["consoleSize"] = json!({ "height": size.ws_row, "width": size.ws_col });
+        }
         let mut file = File::from(memfd_create("process", MemfdFlags::CLOEXEC)?);
         file.write_all(process.to_string().as_bytes())?;
         let path = path_of(&file);
         let mut args = vec!["exec", "--process", &path];
-        args.extend(request.tty.then_some("--tty"));
+        let [socket, pid_file] = console::file_names(&file);
+        if std::mem::take(&mut request.tty) {
+            args.extend([
+                "--tty",
+                "--detach",
+                "--console-socket",
+                &socket,
+                "--pid-file",
+                &pid_file,
+            ]);
+        }
         request.argv = self.command(&args);
         Ok(file)
     }
@@ -158,14 +174,22 @@ impl Starting {
                 last["msg"].as_str().unwrap_or("the runtime has failed; see the container's log");
             return Err(io::Error::other(format!("{said:.2000}")));
         }
-        let pid = read("pid")?.trim().parse().ok().and_then(Pid::from_raw);
-        let pid = pid.ok_or_else(|| io::Error::other("the runtime has named no process"))?;
-        let Some(console) = self.console else { return Ok((pid, None)) };
-        console.set_nonblocking(true)?;
-        let (stream, _) = console.accept().context("receiving its terminal")?;
-        stream.set_nonblocking(true)?;
-        Ok((pid, scm_rights::receive(&stream, &mut [0; 256])?.1.pop()))
+        Ok((read_pid("pid")?, self.console.as_ref().map(receive_terminal).transpose()?))
     }
+}
+
+fn read_pid(file: &str) -> io::Result<Pid> {
+    let pid = read(file)?.trim().parse().ok().and_then(Pid::from_raw);
+    pid.ok_or_else(|| io::Error::other("the runtime has named no process"))
+}
+
+/// What a runtime that has exited has sent to its console socket.
+fn receive_terminal(console: &UnixListener) -> io::Result<OwnedFd> {
+    console.set_nonblocking(true)?;
+    let (stream, _) = console.accept().context("receiving its terminal")?;
+    stream.set_nonblocking(true)?;
+    let terminal = scm_rights::receive(&stream, &mut [0; 256])?.1.pop();
+    terminal.ok_or_else(|| io::Error::other("the runtime has sent no terminal"))
 }
 
 /// Makes a namespace of the configuration an existing one.

@@ -7,7 +7,7 @@
 //! shim dies, its socket closes, and the reaper kills everything as well, as it does at the task's
 //! deadline.
 
-use super::bundle::{Bundle, Starting};
+use super::bundle::{Bundle, Starting, exec_with_terminal};
 use super::exec::{Program, Streams};
 use super::file_mounts::FileMounts;
 use super::pod_namespaces::NodePids;
@@ -295,7 +295,8 @@ impl<'p> Reaper<'p> {
         if self.ending {
             return;
         }
-        let file = self.program.bundle.as_ref().map(|it| it.wrap(&mut request)).transpose();
+        let tty = request.tty;
+        let file = self.program.bundle.as_ref().map(|it| it.wrap(&mut request, &stdin)).transpose();
         let (file, program) = match file.and_then(|file| Ok((file, self.program.beside(request)?)))
         {
             Ok(both) => both,
@@ -306,7 +307,12 @@ impl<'p> Reaper<'p> {
             Ok(Some(pid)) => self.execs.push((pid, report, file)),
             Ok(None) => {
                 let streams = Streams { stdin: stdin.into(), stdout, stderr };
-                ExecStatus::Failed(program.execute(&streams, parent, &report)).tell(&report);
+                let status = match &file {
+                    Some(file) if tty => exec_with_terminal(&program, file, &streams, &report)
+                        .unwrap_or_else(|error| ExecStatus::Failed(error.to_string())),
+                    _ => ExecStatus::Failed(program.execute(&streams, parent, &report)),
+                };
+                status.tell(&report);
                 sys::exit_now(127)
             }
             Err(error) => ExecStatus::Failed(error.to_string()).tell(&report),

@@ -1,12 +1,13 @@
 //! The mounts of a bundle: its own directory, the root file system and the volumes.
 
-use super::{Bundle, create};
+use super::{Bundle, create, path_of};
 use crate::context::Context;
 use crate::shim::mount_points::{clone, is_directory, place, tmpfs};
 use crate::shim::pod_namespaces::shared_memory_of;
 use crate::shim::sys;
 use quorate_executor::{Descriptor, Mount, in_user_namespace, memory};
-use rustix::fs::{Mode, mkdir, symlink};
+use rustix::fs::{AtFlags, Mode, OFlags, ResolveFlags, chmodat, mkdir, mkdirat, openat2, symlink};
+use rustix::io::Errno;
 use rustix::mount::{
     MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_change, unmount,
 };
@@ -15,7 +16,7 @@ use serde_json::{Value, json};
 use std::ffi::CString;
 use std::io;
 use std::os::fd::OwnedFd;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Where a machine with cgroups of version 1 also mounts version 2.
 const HYBRID_CGROUPS: &str = "/sys/fs/cgroup/unified";
@@ -28,7 +29,16 @@ impl Bundle {
         place(&own, Descriptor::open(&self.dir)?)?;
         fchdir(&own)?;
         self.mount_root().context("mounting its layers with overlayfs")?;
-        for (at, (path, tree, read_only)) in trees.iter().enumerate() {
+        let mut of_image = Vec::new();
+        for path in &self.container.volumes {
+            let dir = self
+                .create_in_root(path)
+                .context(format!("the image's volume {}", path.display()))?;
+            if self.container.config["root"]["readonly"] == true {
+                of_image.push((path.as_path(), clone(dir, "", false)?, false));
+            }
+        }
+        for (at, (path, tree, read_only)) in of_image.iter().chain(&trees).enumerate() {
             let source = self.dir.join(format!("mount-{at}"));
             match is_directory(tree) {
                 true => mkdir(&source, Mode::RWXU)?,
@@ -71,6 +81,34 @@ impl Bundle {
         copy(false)?;
         trees.sort_by_key(|(path, ..)| path.components().count());
         Ok(trees)
+    }
+
+    /// Finds or creates a directory of the root file system, within which its links stay.
+    fn create_in_root(&self, path: &Path) -> io::Result<OwnedFd> {
+        let root = Descriptor::open("rootfs")?;
+        let open = |path: &Path| {
+            let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
+            let attempt = || openat2(&root, path, flags, Mode::empty(), ResolveFlags::IN_ROOT);
+            // With `..` in a link, any rename on the machine makes the kernel give up.
+            (0..100)
+                .map(|_| attempt())
+                .find(|it| !matches!(it, Err(Errno::AGAIN)))
+                .unwrap_or(Err(Errno::AGAIN))
+        };
+        let mut walked = PathBuf::from("/");
+        for name in path.iter().skip(1) {
+            let (parent, mode) = (open(&walked)?, Mode::from_raw_mode(0o755));
+            walked.push(name);
+            match mkdirat(&parent, name, mode) {
+                Err(Errno::EXIST) => continue,
+                made => made?,
+            }
+            chmodat(&parent, name, mode, AtFlags::empty())?;
+            if let Some(users) = &self.users {
+                users.give_dir(&Path::new(&path_of(&parent)).join(name))?;
+            }
+        }
+        Ok(open(&walked)?)
     }
 
     fn propagation(&self, path: &Path) -> &'static str {

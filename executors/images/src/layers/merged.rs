@@ -1,0 +1,86 @@
+//! Finds files in a stack of layers as overlayfs would, without mounting it.
+
+use quorate_executor::{Descriptor, in_user_namespace};
+use rustix::fs::{AtFlags, FileType, getxattr, statat};
+use rustix::io::Errno;
+use std::ffi::OsStr;
+use std::fs::File;
+use std::io;
+use std::path::{Component, Path, PathBuf};
+
+/// As in the kernel.
+const MAX_LINKS: usize = 40;
+
+/// The attribute of a directory that hides those of lower layers.
+pub(super) fn opaque_attribute() -> &'static str {
+    if in_user_namespace() { "user.overlay.opaque" } else { "trusted.overlay.opaque" }
+}
+
+pub(super) fn type_of(dir: &Descriptor, name: &OsStr) -> Option<FileType> {
+    Some(FileType::from_raw_mode(statat(dir, name, AtFlags::SYMLINK_NOFOLLOW).ok()?.st_mode))
+}
+
+/// A directory in each layer that contributes to it, the topmost first. Empty if it does not exist.
+pub(super) struct Merged(pub(super) Vec<Descriptor>);
+
+impl Merged {
+    pub(super) fn root(layers: &[PathBuf]) -> io::Result<Self> {
+        layers.iter().map(Descriptor::open).collect::<Result<_, _>>().map(Self)
+    }
+
+    /// A subdirectory. A link is none.
+    pub(super) fn enter(self, name: &OsStr) -> io::Result<Self> {
+        let mut found = Vec::new();
+        for dir in self.0 {
+            let inner = match type_of(&dir, name) {
+                Some(FileType::Directory) => dir.exact(name)?,
+                Some(_) => break,
+                None => continue,
+            };
+            let is_opaque = getxattr(inner.proc_path(), opaque_attribute(), &mut [0_u8; 1]).is_ok();
+            found.push(inner);
+            if is_opaque {
+                break;
+            }
+        }
+        Ok(Self(found))
+    }
+
+    /// The directory that holds an entry, and its type.
+    pub(super) fn entry(&self, name: &OsStr) -> io::Result<(&Descriptor, FileType)> {
+        let topmost = self.0.iter().find_map(|dir| Some((dir, type_of(dir, name)?)));
+        // The only devices are whiteouts.
+        Ok(topmost.filter(|(_, kind)| *kind != FileType::CharacterDevice).ok_or(Errno::NOENT)?)
+    }
+}
+
+/// Opens a regular file of an image whose topmost layer comes first. Links stay within the image. Blocks.
+///
+/// # Errors
+/// The image has no such file.
+pub fn open_in_image(layers: &[PathBuf], path: &Path) -> io::Result<File> {
+    let mut path = path.to_owned();
+    for _ in 0..MAX_LINKS {
+        let (mut dir, mut walked, mut rest) =
+            (Merged::root(layers)?, PathBuf::new(), path.components());
+        let start = loop {
+            let name = match rest.next().ok_or(Errno::ISDIR)? {
+                Component::Normal(name) => name,
+                Component::ParentDir => break walked.parent().unwrap_or(&walked).to_owned(),
+                _ => continue,
+            };
+            match dir.entry(name)? {
+                (holder, FileType::Symlink) => {
+                    break walked.join(holder.proc_path().join(name).read_link()?);
+                }
+                (holder, _) if rest.clone().next().is_none() => {
+                    return holder.exact(name)?.reader();
+                }
+                _ => walked.push(name),
+            }
+            dir = dir.enter(name)?;
+        };
+        path = start.join(rest);
+    }
+    Err(Errno::LOOP.into())
+}
