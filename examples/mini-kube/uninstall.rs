@@ -120,6 +120,10 @@ async fn remove(dir: &Path, docker: Option<&Path>, delete_data: bool) -> Result<
         Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {}
         deleted => deleted.map_err(at(dir))?,
     }
+    // Without a trailing slash, which would follow a link.
+    if dir.components().as_path().is_symlink() {
+        fs::create_dir_all(&real).map_err(at(dir))?;
+    }
     Ok(format!("{done}{name}: deleted the data\n"))
 }
 

@@ -1,6 +1,6 @@
 //! Secrets do not appear in plain text on the disk or in logs.
 
-use super::harness::{MiniKube, below, image, mini_kube, succeeded, text};
+use super::harness::{MiniKube, below, image, mini_kube, own_network, succeeded, text};
 use super::processes::{kill_all, pause};
 use quorate_test_support::installed;
 use std::fs::{self, File};
@@ -205,4 +205,24 @@ fn trace_logs_contain_no_secret() {
         let told = log.lines().find(|line| line.contains(secret));
         assert_eq!(told, None);
     }
+}
+
+#[test]
+fn a_server_with_keys_cannot_join_a_cluster_without() {
+    let Some(kubectl) = installed("kubectl") else { return };
+    own_network();
+    let (dir, hosts) = (tempfile::tempdir().unwrap(), quorate_seams::unused_loopback(6).unwrap());
+    let options = |host| format!("--disable-agent --advertise {host}");
+    let first = MiniKube::server(dir.path(), &kubectl, "a", &options(hosts[0]));
+    let (at, keys) = (dir.path().display(), configure(dir.path(), &[("one", 'A')]));
+    let join = format!(
+        "{} --name b --join https://{} --token-file {at}/a/server-token",
+        options(hosts[3]),
+        hosts[0]
+    );
+    let refused =
+        mini_kube(&format!("server --data-dir {at}/b {join} --encryption-provider-config {keys}"));
+    assert!(text(&refused.stderr).contains("does not encrypt"), "{refused:?}");
+    first.ok("create secret generic s --from-literal a=b", "");
+    MiniKube::server(dir.path(), &kubectl, "b", &join).ok("get secret s", "");
 }

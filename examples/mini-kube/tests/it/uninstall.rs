@@ -129,3 +129,14 @@ fn uninstall_deletes_no_directory_of_anything_else() {
     assert!(refused.contains("the current directory"), "{refused}");
     assert!(dir.path().join("cluster.json").exists());
 }
+
+#[test]
+fn a_linked_data_directory_is_left_empty() {
+    let dir = tempfile::tempdir().unwrap();
+    let [disk, link] = ["disk", "data"].map(|name| dir.path().join(name));
+    fs::create_dir_all(disk.join("members")).unwrap();
+    fs::write(disk.join("cluster.json"), "{}").unwrap();
+    std::os::unix::fs::symlink(disk, &link).unwrap();
+    succeeded("uninstall", &uninstall(&link.join(""), "--delete-data"));
+    assert_eq!(link.read_dir().unwrap().count(), 0);
+}

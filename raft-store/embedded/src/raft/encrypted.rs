@@ -7,7 +7,7 @@ use crate::{Error, MemberLauncher, RunningMember};
 use async_trait::async_trait;
 use quorate_encryption::{EncryptedStore, Encryption, Marker};
 use quorate_machine::Proposer;
-use quorate_member::Member;
+use quorate_member::{Member, Role};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Seams, Task, timeout};
 use quorate_store::SharedStore;
@@ -131,6 +131,11 @@ impl EncryptedMember {
             && let Some(member) = self.member.durable()
             && Marker::read(&store).await?.is_none()
         {
+            if member.members().iter().any(|it| it.id == member.id() && it.role == Role::Learner) {
+                let reason = "the cluster does not encrypt, so its servers could not read what this one writes: \
+                              join without --encryption-provider-config, then turn encryption on for all";
+                return Err(Error::Setting { field: "encryption_config", reason: reason.into() });
+            }
             let version = || member.core().cluster_version();
             all_can_read(version, &*self.seams.clock, limit).await?;
         }

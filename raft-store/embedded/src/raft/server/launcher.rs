@@ -133,7 +133,7 @@ impl ServerLauncher {
                 }
             } else if self.own.name.as_ref().is_some_and(|name| *name != identity.name) {
                 return self.unusable(format!(
-                    "belongs to the server {:?}: keep that name",
+                    "belongs to the server {:?}: keep that name, or join as a new server with an empty directory",
                     identity.name
                 ));
             } else if identity.formed && owner.is_none() {
