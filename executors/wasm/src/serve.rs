@@ -240,7 +240,7 @@ impl Service {
     /// Lets a guest run to its end after its response has begun.
     fn finish(self: &Arc<Self>, run: Task<wasmtime::Result<()>>, asked: String) {
         let log = Arc::clone(&self.context.log);
-        self.spawn(async move {
+        let mut rest = Box::pin(async move {
             if let Some(Err(error)) = run.join().await {
                 log.note(&format!(
                     "{asked}: failed while sending the response: {}",
@@ -248,6 +248,10 @@ impl Service {
                 ));
             }
         });
+        // Most guests have ended by now.
+        if rest.as_mut().now_or_never().is_none() {
+            self.spawn(rest);
+        }
     }
 }
 
