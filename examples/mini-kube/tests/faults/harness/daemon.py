@@ -6,7 +6,7 @@ import shutil
 import signal
 import subprocess
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -76,7 +76,12 @@ class Daemon:
 
     def usage(self) -> Usage:
         kib = re.findall(r"RssAnon:\s*(\d+)", Path(f"/proc/{self.pid}/status").read_text())
-        return Usage(int(kib[0]) // 1024, len(self.open_files()))
+        files = 0
+        for file in self.open_files():
+            # One flush of RocksDB adds twenty tables. Those that it has deleted still count.
+            with suppress(FileNotFoundError):
+                files += file.readlink().suffix != ".sst"
+        return Usage(int(kib[0]) // 1024, files)
 
     @contextmanager
     def killed(self, how: signal.Signals = signal.SIGKILL) -> Iterator[None]:
