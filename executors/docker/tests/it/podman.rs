@@ -36,6 +36,8 @@ echo '{"default": [{"type": "insecureAcceptAnything"}]}' >policy.json
 printf '[[registry]]\nlocation = "127.0.0.1:5000"\ninsecure = true\n' >registries.conf
 printf '[storage]\ndriver = "overlay"\ngraphroot = "%s"\nrunroot = "/run/storage"\n' "$1/storage" >storage.conf
 printf '[containers]\ndefault_ulimits = []\n[engine]\ncgroup_manager = "cgroupfs"\nevents_logger = "file"\n' >containers.conf
+# crun refuses controllers in both versions of cgroups.
+[ ! -d /sys/fs/cgroup/unified ] || echo 'runtime = "runc"' >>containers.conf
 cd "$1"
 exec "$0" system service --time 60 "unix://$1/podman.sock""#;
 
