@@ -2,7 +2,7 @@
 
 use crate::announce;
 use crate::arguments::Agent;
-use quorate::{Result, Worker};
+use quorate::{Result, Worker, WorkerBuilder};
 
 pub(crate) async fn run(options: &Agent) -> Result<()> {
     let text = format!("mini-kube runs pods as node {}\n", options.name);
@@ -32,6 +32,8 @@ async fn join(options: &Agent) -> Result<Worker> {
     if let Some(range) = options.pod_addresses {
         worker = worker.pod_addresses(range);
     }
+    worker = options.node.kubelet_dir().into_iter().fold(worker, WorkerBuilder::kubelet_dir);
+    worker = options.node.pod_logs_dir().into_iter().fold(worker, WorkerBuilder::pod_logs_dir);
     worker = worker.allowed_unsafe_sysctls(&options.node.allowed_unsafe_sysctls);
     worker =
         worker.network_backend(options.node.network_backend.clone()).ports(options.node.ports());

@@ -33,7 +33,7 @@ async fn start(dev: &Dev) -> Result<Cluster> {
 }
 
 pub(crate) fn builder(dev: &Dev) -> Result<ClusterBuilder> {
-    let mut api = dev.common.api(dev.listen);
+    let mut api = dev.common.api(dev.listen)?;
     if dev.tls {
         api = api.tls();
     }

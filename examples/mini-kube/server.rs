@@ -36,7 +36,7 @@ pub(crate) fn builder(options: &Server) -> Result<ClusterBuilder> {
     builder = options.backups.schedule().into_iter().fold(builder, ClusterBuilder::backups);
     builder = builder.s3(options.backups.s3());
     let listen = options.listen();
-    let mut api = options.common.api(listen);
+    let mut api = options.common.api(listen)?;
     if !options.is_joinable() {
         // Agents run the pods and the service proxy.
         return Ok(builder.peers(peers(options)).proxy(None).serve(api.tls()));

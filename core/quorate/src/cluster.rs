@@ -263,6 +263,10 @@ impl Cluster {
         let number = (0..self.parts.agents).find(|number| self.parts.nodes.name(*number) == name);
         let node = number.and_then(|number| nodes.remove(&number));
         let node = node.ok_or_else(|| no_node(name, "is not running in this process"))?;
+        #[cfg(feature = "server")]
+        if let Some((ports, number)) = self.parts.nodes.kubelet_ports.as_ref().zip(number) {
+            ports.close(number).await;
+        }
         drop(nodes);
         node.kill();
         node.kill_workloads().await.map(drop).map_err(|error| Error::node(name, &error))

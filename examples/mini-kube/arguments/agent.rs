@@ -85,9 +85,15 @@ pub(crate) struct Node {
     /// Port of the network backend (default: 51820/udp for wireguard, 10270/tcp for tls).
     #[arg(long, value_name = "PORT")]
     backend_port: Option<u16>,
-    /// Port at which servers ask for logs, exec and port-forward (default: 10250).
+    /// Port for metrics, and at which servers ask for logs, exec and port-forward (default: 10250).
     #[arg(long, value_name = "PORT")]
     kubelet_port: Option<u16>,
+    /// Directory in which CSI drivers and device plugins register, or 'none' (default: /var/lib/kubelet).
+    #[arg(long, value_name = "DIR")]
+    kubelet_dir: Option<PathBuf>,
+    /// Directory of the logs of pods, or 'none' for the data directory (default: /var/log/pods).
+    #[arg(long, value_name = "DIR")]
+    pod_logs_dir: Option<PathBuf>,
 }
 
 impl Agent {
@@ -170,6 +176,14 @@ impl Node {
         all
     }
 
+    pub(crate) fn kubelet_dir(&self) -> Option<&Path> {
+        standard_dir(self.kubelet_dir.as_deref(), "/var/lib/kubelet")
+    }
+
+    pub(crate) fn pod_logs_dir(&self) -> Option<&Path> {
+        standard_dir(self.pod_logs_dir.as_deref(), "/var/log/pods")
+    }
+
     pub(crate) fn ports(&self) -> Ports {
         let ports = self.kubelet_port.into_iter().fold(Ports::default(), Ports::kubelet);
         self.backend_port.into_iter().fold(ports, Ports::backend)
@@ -186,8 +200,16 @@ impl Node {
         for options in self.oci() {
             builder = builder.oci(options);
         }
+        builder = self.kubelet_dir().into_iter().fold(builder, ClusterBuilder::kubelet_dir);
+        builder = self.pod_logs_dir().into_iter().fold(builder, ClusterBuilder::pod_logs_dir);
         let builder = self.host_paths().fold(builder, ClusterBuilder::host_path);
         let builder = builder.allowed_unsafe_sysctls(&self.allowed_unsafe_sysctls);
         builder.network_backend(self.network_backend.clone())
     }
+}
+
+/// A directory that kubelets have, too. One that is installed keeps its own: it would delete what it does not know.
+fn standard_dir<'a>(given: Option<&'a Path>, default: &'a str) -> Option<&'a Path> {
+    let has_kubelet = Path::new("/var/lib/kubelet/cpu_manager_state").exists();
+    given.or((!has_kubelet).then_some(Path::new(default))).filter(|dir| dir.as_os_str() != "none")
 }

@@ -1,6 +1,7 @@
 //! Arguments that `mini-kube dev` and `mini-kube server` share: for the store, the controllers and
 //! the API.
 
+mod oidc;
 pub(super) mod values;
 
 use super::Invalid;
@@ -47,6 +48,12 @@ pub(crate) struct Common {
     /// Prefix length of each node's subnet in a new cluster (default: 24).
     #[arg(long, value_name = "BITS", help_heading = "Pod network")]
     node_cidr_mask_size: Option<u8>,
+    /// Leave Services of type LoadBalancer to another controller; the same on all servers.
+    #[arg(long, help_heading = "Pod network")]
+    disable_service_lb: bool,
+    /// Leave Ingresses to another controller; the same on all servers.
+    #[arg(long, help_heading = "Pod network")]
+    disable_ingress: bool,
     /// Names or addresses of the API for clients, separated by commas; the kubeconfig has the first.
     #[arg(long = "host", value_name = "NAME", help_heading = "API")]
     #[arg(value_delimiter = ',', value_parser = values::host)]
@@ -75,6 +82,8 @@ pub(crate) struct Common {
     encryption: Option<PathBuf>,
     #[command(flatten, next_help_heading = "Audit log")]
     audit: Audit,
+    #[command(flatten, next_help_heading = "Login by OpenID Connect")]
+    oidc: oidc::Oidc,
 }
 
 /// The options of the audit log, with the names that they have in Kubernetes.
@@ -155,18 +164,21 @@ impl Common {
     }
 
     /// The options for serving the API at this address.
-    pub(crate) fn api(&self, listen: SocketAddr) -> ServeOptions {
+    pub(crate) fn api(&self, listen: SocketAddr) -> Result<ServeOptions> {
         let mut api =
             ServeOptions::from(listen).cluster_name("mini-kube").kubeconfig(self.kubeconfig());
         if let Some((policy, log)) = self.audit.policy.as_ref().zip(self.audit.log()) {
             api = api.audit(policy, log);
         }
-        self.hosts.iter().filter(|host| !host.is_empty()).fold(api, ServeOptions::host)
+        api = self.oidc.options()?.into_iter().fold(api, ServeOptions::oidc);
+        Ok(self.hosts.iter().filter(|host| !host.is_empty()).fold(api, ServeOptions::host))
     }
 
     pub(crate) fn builder(&self) -> Result<ClusterBuilder> {
         let mut builder = Cluster::builder().data_dir(&self.data_dir).cidrs(self.cidrs());
-        builder = builder.ingress(Some(IngressOptions::default()));
+        builder = builder
+            .ingress((!self.disable_ingress).then(IngressOptions::default))
+            .service_lb(!self.disable_service_lb);
         builder = match self.pod_networks || self.shared_network {
             true => builder.pod_networks(self.pod_networks),
             false => builder.pod_networks_if_possible(),

@@ -70,6 +70,8 @@ pub struct Capabilities {
     pub resize: bool,
     /// [`TaskExtras::user_namespace`] is followed, or else the task fails.
     pub user_namespaces: bool,
+    /// Tasks get their [`TaskExtras::devices`]. Without this, the agent passes them as mounts.
+    pub devices: bool,
 }
 
 /// Whether an executor's backend can be used.
@@ -120,6 +122,14 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
     /// [`Error::Artifact`] if there is no such image, or if this pod may not use it.
     async fn pull(&self, image: &str, _how: &Pull) -> Result<(), Error> {
         self.prepare(image).await
+    }
+
+    /// The digest of an image, for the `imageID` of containers; `None` if it is not on this node. Optional.
+    ///
+    /// # Errors
+    /// [`Error::Unsupported`], the default; or the backend cannot be used.
+    async fn image_id(&self, image: &str) -> Result<Option<String>, Error> {
+        Err(Error::Unsupported { executor: self.kind(), what: format!("the digest of {image}") })
     }
 
     /// Waits until this image is being compiled. The agent calls this beside [`Executor::pull`], and

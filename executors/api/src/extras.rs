@@ -1,6 +1,6 @@
 //! Properties of a task for which [`TaskSpec`](crate::TaskSpec) has no field.
 
-use crate::{MountPropagation, NamespaceMode, Sysctl, TaskId};
+use crate::{DeviceNode, MountPropagation, NamespaceMode, OciHook, Sysctl, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
@@ -58,6 +58,10 @@ pub struct TaskExtras {
     /// The task's pod has users of its own, as with `hostUsers: false`; see
     /// [`user_namespaces`](crate::Capabilities::user_namespaces).
     pub user_namespace: bool,
+    /// The devices that are assigned to the task; see [`devices`](crate::Capabilities::devices).
+    pub devices: Vec<DeviceNode>,
+    /// The hooks that these devices need. An executor that cannot run them refuses the task.
+    pub hooks: Vec<OciHook>,
 }
 
 impl TaskExtras {

@@ -20,6 +20,7 @@
 pub mod cgroup;
 mod check;
 mod descriptor;
+mod device;
 mod disk;
 mod error;
 mod exec;
@@ -44,6 +45,7 @@ mod task;
 
 pub use check::is_plain_name;
 pub use descriptor::Descriptor;
+pub use device::{DeviceNode, OciHook};
 pub use disk::{disk_usage, inode_usage, remove_tree, share_tree};
 pub use error::Error;
 pub use exec::{ExecEvent, ExecInput, ExecResize, ExecSession, ExecSpec, TerminalSize};

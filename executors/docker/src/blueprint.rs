@@ -20,6 +20,12 @@ pub(crate) fn of(
 ) -> Result<ContainerConfig, Error> {
     spec.check()?;
     check_mounts(spec)?;
+    if !extras.hooks.is_empty() {
+        return Err(spec.invalid(
+            "devices",
+            "their CDI spec has hooks, which only the runtime class oci runs",
+        ));
+    }
     let sandbox = || format!("container:{}", names::sandbox(&spec.id.pod));
     let network = if extras.sandbox { sandbox() } else { options.network.clone() };
     spec.check_sysctls(&extras.sysctls, |namespace| match namespace {
@@ -42,6 +48,7 @@ pub(crate) fn of(
         labels: names::labels(spec, &options.node),
         binds: spec.mounts.iter().map(|mount| bind(mount, extras)).collect(),
         console: spec.console,
+        devices: extras.devices.clone(),
         resources: resources(spec.resources, extras, options),
         cgroup_parent: None,
         stop_signal: extras.stop_signal,

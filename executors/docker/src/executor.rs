@@ -259,6 +259,7 @@ impl Executor for DockerExecutor {
         capabilities.usage = true;
         capabilities.namespaces = true;
         capabilities.sysctls = true;
+        capabilities.devices = true;
         capabilities.mount_propagation = true;
         capabilities.resize = self.info.lock().resizes();
         capabilities.sandboxes = self.sees_networks;
@@ -382,6 +383,11 @@ impl Executor for DockerExecutor {
         let looks = listed.into_iter().map(async |name| shared.take_up(&name).await);
         let found: Vec<_> = iter(looks).buffered(INSPECT_CONCURRENCY).collect().await;
         found.into_iter().filter_map(Result::transpose).collect()
+    }
+
+    async fn image_id(&self, image: &str) -> Result<Option<String>, Error> {
+        let found = self.shared.calls.ask(self.shared.calls.engine.image(image)).await;
+        Ok(found.map_err(|fault| unreachable("inspecting an image", &fault))?.map(|it| it.id))
     }
 
     async fn images(&self) -> Result<BTreeMap<String, u64>, Error> {

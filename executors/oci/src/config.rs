@@ -135,6 +135,13 @@ pub(crate) fn of(
             _ => linux["seccomp"] = seccomp::default_profile(capabilities),
         }
     }
+    for device in &extras.devices {
+        privileges::assign(&mut linux, device).map_err(|why| spec.invalid("devices", why))?;
+    }
+    let mut hooks = json!({});
+    for hook in &extras.hooks {
+        privileges::push(&mut hooks[&hook.hook_name], json!(hook));
+    }
     Ok(json!({
         "ociVersion": "1.0.2",
         "root": { "readonly": security.read_only_root },
@@ -146,6 +153,7 @@ pub(crate) fn of(
         },
         "mounts": kernel_mounts(security.privileged, extras.sandbox),
         "linux": linux,
+        "hooks": hooks,
     }))
 }
 

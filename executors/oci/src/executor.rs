@@ -6,7 +6,7 @@ use futures::stream::BoxStream;
 use quorate_executor::{
     Capabilities, Error, Event, ExecSession, ExecSpec, Executor, Found, Health, NamespaceMode,
     Observed, PodResources, Pull, PullPolicy, Resources, Started, Stop, TaskExtras, TaskId,
-    TaskSpec, Usage, disk_usage, is_plain_name, remove_tree, signal_number,
+    TaskSpec, Usage, disk_usage, in_user_namespace, is_plain_name, remove_tree, signal_number,
 };
 use quorate_images::layers::LayerStore;
 use quorate_process::{Container, ProcessExecutor, ProcessOptions, ShimCommand};
@@ -104,6 +104,8 @@ impl Executor for OciExecutor {
         // The first process of a PID namespace does not die of its own signals.
         capabilities.exit_signals = false;
         capabilities.user_namespaces = true;
+        // There nobody can create device files.
+        capabilities.devices = !in_user_namespace();
         capabilities
     }
 
@@ -123,6 +125,10 @@ impl Executor for OciExecutor {
 
     async fn pull(&self, image: &str, how: &Pull) -> Result<(), Error> {
         self.images.pull(image, how).await.map(drop).map_err(|failure| failure.of_image(image))
+    }
+
+    async fn image_id(&self, image: &str) -> Result<Option<String>, Error> {
+        Ok(self.images.get(image).map(|it| it.id))
     }
 
     async fn create(&self, spec: &TaskSpec) -> Result<(), Error> {

@@ -31,8 +31,11 @@ impl Former {
                 && shims.try_exists()?
                 && containers.try_exists()?
             {
-                // The link is missing or broken if the runtime has moved.
-                let runtime = dir.join("runtime").canonicalize().ok();
+                // If the runtime has moved, another one may stand in only for the default: this one may be a sandbox.
+                let link = dir.join("runtime");
+                let named = link.read_link().unwrap_or(link);
+                let is_default = named.ends_with("crun") || named.ends_with("runc");
+                let runtime = Some(named).filter(|it| it.exists() || !is_default);
                 let mut options = OciOptions {
                     handler: handler.leak(),
                     runtime,

@@ -1,9 +1,10 @@
 //! The capabilities and devices of a container.
 
-use quorate_executor::Security;
+use quorate_executor::{DeviceNode, Security};
 use rustix::fs::{major, minor};
 use rustix::thread::{CapabilitySet, capability_is_in_bounding_set};
 use serde_json::{Value, json};
+use std::fs::Metadata;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::Path;
 
@@ -49,12 +50,42 @@ pub(crate) fn devices(dir: &Path) -> Vec<Value> {
         if kind.is_dir() {
             found.extend(devices(&path));
         } else if kind.is_char_device() || kind.is_block_device() {
-            found.push(json!({
-                "path": path.to_string_lossy(), "type": if kind.is_char_device() { "c" } else { "b" },
-                "major": major(meta.rdev()), "minor": minor(meta.rdev()),
-                "fileMode": meta.mode() & 0o777, "uid": meta.uid(), "gid": meta.gid(),
-            }));
+            found.push(device(&path, &meta));
         }
     }
     found
+}
+
+fn device(path: &Path, meta: &Metadata) -> Value {
+    json!({
+        "path": path.to_string_lossy(), "type": if meta.file_type().is_char_device() { "c" } else { "b" },
+        "major": major(meta.rdev()), "minor": minor(meta.rdev()),
+        "fileMode": meta.mode() & 0o777, "uid": meta.uid(), "gid": meta.gid(),
+    })
+}
+
+/// Adds an assigned device to the section `linux` of a configuration: its file, and the rule that allows it.
+pub(crate) fn assign(linux: &mut Value, node: &DeviceNode) -> Result<(), String> {
+    let path = node.host_path.display();
+    let meta = node.host_path.metadata().map_err(|error| format!("{path}: {error}"))?;
+    if !meta.file_type().is_char_device() && !meta.file_type().is_block_device() {
+        return Err(format!("{path} is not a device"));
+    }
+    let file = device(&node.task_path, &meta);
+    let rule = json!({ "allow": true, "access": node.permissions,
+        "type": file["type"], "major": file["major"], "minor": file["minor"] });
+    push(&mut linux["resources"]["devices"], rule);
+    if let Some(all) = linux["devices"].as_array_mut() {
+        all.retain(|other| other["path"] != file["path"]);
+    }
+    push(&mut linux["devices"], file);
+    Ok(())
+}
+
+/// Appends to a list that may be missing.
+pub(crate) fn push(list: &mut Value, item: Value) {
+    match list {
+        Value::Array(items) => items.push(item),
+        _ => *list = json!([item]),
+    }
 }

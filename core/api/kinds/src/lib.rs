@@ -26,6 +26,8 @@ mod amounts;
 mod app_armor;
 mod column;
 pub mod cron;
+#[doc(hidden)]
+pub mod csi;
 mod default;
 mod defined;
 mod equivalent;

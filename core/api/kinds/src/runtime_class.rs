@@ -20,6 +20,9 @@ pub const NAMESPACE_DEFAULT: &str = "quorate.dev/default-runtime-class";
 /// The annotation that makes a RuntimeClass the default of the cluster: `"true"`, or `"auto"` if it follows from the nodes.
 pub const IS_DEFAULT: &str = "quorate.dev/is-default-class";
 
+/// The label of nodes that find a pod's class in its annotation, too. Those of earlier releases would run it as a process.
+pub const READS_ANNOTATION: &str = "quorate.dev/reads-class-annotation";
+
 /// The label with which a node says where it finds an image with a plain name, such as `nginx:1.27`.
 pub const IMAGE_SOURCE: &str = "quorate.dev/image-source";
 
@@ -65,10 +68,10 @@ impl ImageSource {
     }
 }
 
-/// The runtime class that a pod names.
+/// The runtime class that a pod names, or has got by default.
 #[must_use]
 pub fn of(pod: &Object) -> Option<&str> {
-    pod.body.get("spec")?.get("runtimeClassName")?.as_str().filter(|name| !name.is_empty())
+    quorate_resources::pod::runtime_class(pod)
 }
 
 /// The RuntimeClass object that says which executor a pod has, unless its class is built in.

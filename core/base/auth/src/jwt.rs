@@ -115,6 +115,22 @@ impl Jwt {
         Ok(Self { algorithm, key: Key::read(algorithm, files)?, ttl, key_id: None })
     }
 
+    /// Verifies with a public JSON Web Key; `None` if that is not one for signatures with this method.
+    #[must_use]
+    pub fn of_jwk(algorithm: Algorithm, jwk: &Value) -> Option<Self> {
+        let allows = |name: &str, value: &str| jwk.get(name).is_none_or(|it| it == value);
+        let key = Key::of_jwk(algorithm, jwk)
+            .filter(|_| allows("use", "sig") && allows("alg", algorithm.name()))?;
+        Some(Self { algorithm, key, ttl: Duration::ZERO, key_id: None })
+    }
+
+    /// The issuer that a token claims to have. Nothing is verified.
+    #[must_use]
+    pub fn claimed_issuer(token: &str) -> Option<String> {
+        let claims = token.split('.').nth(1).filter(|_| token.len() <= MAX_BYTES)?;
+        Some(object(claims)?.get("iss")?.as_str()?.to_owned())
+    }
+
     /// The public key as a JSON Web Key, for others to verify tokens with; `None` unless the method is ES256 or ES384.
     /// Its `kid` is its thumbprint according to RFC 7638.
     #[must_use]

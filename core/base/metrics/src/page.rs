@@ -58,6 +58,29 @@ impl Page {
         self.push(format_args!("{close} {value}\n"));
     }
 
+    /// Formats labels once, for all [`Page::sample`]s that have them.
+    #[must_use]
+    pub fn format_labels(labels: Labels<'_>) -> String {
+        let mut text = String::new();
+        for (label, value) in labels {
+            text.extend([
+                if text.is_empty() { "" } else { "," },
+                label,
+                "=\"",
+                &escape(value),
+                "\"",
+            ]);
+        }
+        text
+    }
+
+    /// Like [`Page::value`], with formatted labels and the time of the measurement in milliseconds since the Unix epoch.
+    pub fn sample(&mut self, name: &str, labels: &str, value: impl fmt::Display, at_ms: i64) {
+        let (open, close) = if labels.is_empty() { ("", " ") } else { ("{", "} ") };
+        self.text.extend([name, open, labels, close]);
+        self.push(format_args!("{value} {at_ms}\n"));
+    }
+
     /// Adds a histogram without labels.
     pub fn histogram(&mut self, name: &str, help: &str, buckets: &Buckets) {
         self.head(name, Type::Histogram, help);

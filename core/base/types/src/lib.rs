@@ -21,6 +21,8 @@ mod key;
 pub mod limits;
 pub mod name;
 mod quantity;
+#[doc(hidden)]
+pub mod re2;
 mod selector;
 mod terminal;
 

@@ -120,6 +120,7 @@ pub fn all(options: ControllerOptions) -> Vec<Arc<dyn Reconciler>> {
         Arc::new(restore::HeldPods),
         Arc::new(budget::Budgets::default()),
         Arc::new(volume::Volumes),
+        Arc::new(volume::AttachDetach),
         Arc::new(volume::Protection),
         Arc::new(volume::EphemeralVolumes),
         Arc::new(volume::LocalProvisioner),

@@ -3,6 +3,7 @@
 use crate::Amounts;
 use crate::amounts::narrow;
 use crate::placement::Placement;
+use quorate_kinds::runtime_class::READS_ANNOTATION;
 use quorate_kinds::{Pod, PodSpec, Toleration};
 use quorate_resources::{Object, Typed, pod};
 use quorate_types::{ObjectKey, Uid};
@@ -63,6 +64,7 @@ impl PodInfo {
         let (known, new) = (&self.object.metadata, &object.metadata);
         let is_like = known.namespace == new.namespace
             && known.labels == new.labels
+&& pod::runtime_class(&self.object) == pod::runtime_class(object)
             && demands(&self.object).eq(demands(object))
             // The names of such claims depend on that of the pod.
             && pod::ephemeral_claims(object).next().is_none()
@@ -76,14 +78,19 @@ impl PodInfo {
     }
 
     fn of(object: &Arc<Object>, spec: &PodSpec) -> Self {
+        let runtime_class = pod::runtime_class(object).map(str::to_owned);
+        let mut node_selector = spec.node_selector.clone().unwrap_or_default();
+        if runtime_class.is_some() && runtime_class != spec.runtime_class_name {
+            node_selector.insert(READS_ANNOTATION.to_owned(), "true".to_owned());
+        }
         let metadata = &object.metadata;
         Self {
             object: Arc::clone(object),
             key: metadata.key(),
             requests: requests(object),
-            node_selector: spec.node_selector.clone().unwrap_or_default().into_iter().collect(),
+            node_selector: node_selector.into_iter().collect(),
             tolerations: spec.tolerations.clone().unwrap_or_default(),
-            runtime_class: spec.runtime_class_name.clone(),
+            runtime_class,
             controller: metadata.controller().map(|owner| owner.uid.clone()),
             priority: spec.priority.unwrap_or(0),
             preempts: spec.preemption_policy.as_deref() != Some("Never"),

@@ -12,11 +12,11 @@ use crate::{
 use quorate_api_client::Fingerprint;
 use quorate_control_plane::MetricsServer;
 use quorate_seams::Seams;
-use quorate_server::access::{Access, Rbac};
+use quorate_server::access::{Access, Authenticator, Oidc, Rbac};
 use quorate_server::audit::Audit;
 use quorate_server::{Aggregator, Api, Kubeconfig, KubeconfigUser, Server, ServerOptions};
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -36,6 +36,8 @@ pub struct BoundServer {
     /// `None` unless servers join with a token.
     servers: Option<Servers>,
     node: Option<NodeAddress>,
+    gateway: Option<IpAddr>,
+    oidc: Option<Arc<dyn Authenticator>>,
     aggregator: Aggregator,
 }
 
@@ -49,13 +51,18 @@ impl BoundServer {
     /// Binds the address, and reads or creates certificates in the data directory. `shared`: other processes serve the
     /// API as well.
     pub async fn bind(
-        options: ServeOptions,
+        mut options: ServeOptions,
         dir: Option<PathBuf>,
         shared: bool,
         seams: &Seams,
     ) -> Result<Self, Error> {
         // Users see the path of the kubeconfig, and may have another working directory.
         let dir = dir.map(|dir| std::path::absolute(&dir).unwrap_or(dir));
+        let oidc = options.oidc.take().map(|it| Oidc::new(it, seams.clock.clone())).transpose();
+        let oidc =
+            oidc.map_err(|error| Error::Setting { field: "serve", reason: error.to_string() })?;
+        let oidc = oidc.map(|it| Arc::new(it) as Arc<dyn Authenticator>);
+        options.authenticators.extend(oidc.clone());
         let tls = options.tls.is_some();
         if !tls && !options.authenticators.is_empty() {
             let reason = "without TLS, clients are not authenticated and the authenticator is never used: \
@@ -85,6 +92,8 @@ impl BoundServer {
             keys,
             servers: None,
             node: None,
+            gateway: None,
+            oidc,
             aggregator,
         })
     }
@@ -105,6 +114,12 @@ impl BoundServer {
     #[must_use]
     pub fn with_node_address(self, address: NodeAddress) -> Self {
         Self { node: Some(address), ..self }
+    }
+
+    /// Lets pods that have a loopback of their own reach a server on the machine's, at this address of their bridge.
+    #[must_use]
+    pub fn with_pod_gateway(self, gateway: Option<IpAddr>) -> Self {
+        Self { gateway, ..self }
     }
 
     /// The fingerprint by which others will recognize a server whose keys are in the store.
@@ -150,7 +165,8 @@ impl BoundServer {
         let url = self.options.url("http", at);
         let kubeconfig = Kubeconfig::new(&self.options.cluster_name, &url);
         let api = api(nodes.as_ref())?;
-        let pods = PodApi::open(storage, api.clone(), beside(at), None, None).await?;
+        let pods =
+            PodApi::open(storage, api.clone(), beside(at, self.gateway), None, None, None).await?;
         // Without this check, any web page in a browser on this machine could send requests.
         let access = Access::open().only_hosts(self.options.certified_hosts(at));
         let listener = self.socket.listen()?;
@@ -181,8 +197,15 @@ impl BoundServer {
         Rbac::new(reserve).bootstrap().await?;
         let access = access::access(objects, &keys, &options.authenticators)?;
         let api = api(Some(&keys.nodes))?;
-        let pods =
-            PodApi::open(storage, api.clone(), beside(at), Some(&keys.pki), self.node).await?;
+        let pods = PodApi::open(
+            storage,
+            api.clone(),
+            beside(at, self.gateway),
+            Some(&keys.pki),
+            self.node,
+            self.oidc,
+        )
+        .await?;
         let service = ApiService::new(api.clone(), storage.clone(), options.authenticators.clone());
         let listed = self.servers.iter().map(|servers| Arc::new(servers.clone()) as _);
         let api = self.servers.iter().map(|it| it.incarnation).fold(api, Api::with_incarnation);
@@ -229,7 +252,6 @@ impl BoundServer {
 
 /// The address from which the port of the pods' API follows: the next port, so that firewalls can be configured for it.
 /// On a loopback address that port may belong to another server, so any free port is used.
-fn beside(server: SocketAddr) -> SocketAddr {
-    let port = if server.ip().is_loopback() { 0 } else { server.port() };
-    SocketAddr::new(server.ip(), port)
+fn beside(server: SocketAddr, gateway: Option<IpAddr>) -> SocketAddr {
+    if server.ip().is_loopback() { (gateway.unwrap_or(server.ip()), 0).into() } else { server }
 }

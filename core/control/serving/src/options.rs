@@ -2,7 +2,7 @@
 
 use crate::machine::{AdvertiseAddress, Machine};
 use quorate_server::ServerOptions;
-use quorate_server::access::Authenticator;
+use quorate_server::access::{Authenticator, OidcOptions};
 use quorate_server::audit::AuditLog;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -25,6 +25,7 @@ pub struct ServeOptions {
     pub(crate) cluster_name: String,
     pub(crate) kubeconfig: Option<PathBuf>,
     pub(crate) authenticators: Vec<Arc<dyn Authenticator>>,
+    pub(crate) oidc: Option<OidcOptions>,
     /// The file of the audit policy, and the destination of the events.
     pub(crate) audit: Option<(PathBuf, Arc<AuditLog>)>,
     bytes_per_second: Option<u64>,
@@ -82,6 +83,7 @@ impl ServeOptions {
             cluster_name: "quorate".to_owned(),
             kubeconfig: None,
             authenticators: Vec::new(),
+            oidc: None,
             audit: None,
             bytes_per_second: None,
         }
@@ -135,6 +137,12 @@ impl ServeOptions {
     pub fn authenticator(mut self, authenticator: Arc<dyn Authenticator>) -> Self {
         self.authenticators.push(authenticator);
         self
+    }
+
+    /// Lets users log in with the ID tokens of an OpenID Connect provider, also through programs in pods. Needs TLS.
+    #[must_use]
+    pub fn oidc(self, options: OidcOptions) -> Self {
+        Self { oidc: Some(options), ..self }
     }
 
     /// Logs requests according to an audit policy: the file is a Kubernetes `Policy` of `audit.k8s.io/v1`. The contents

@@ -20,7 +20,7 @@ use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
 use quorate_reconcile::{Changes, Snapshot};
 use quorate_resources::{Error as ObjectError, Kind, Objects};
 use quorate_seams::{SharedClock, Task, spawn, timeout};
-use quorate_server::access::{Access, AccountTokens, Rbac, TokenError};
+use quorate_server::access::{Access, AccountTokens, Authenticator, Rbac, TokenError};
 use quorate_server::pki::{Authority, Pki};
 use quorate_server::{Api, Server, ServerOptions, ServerTls};
 use quorate_types::{GroupKind, ObjectKey};
@@ -70,6 +70,7 @@ impl PodApi {
         beside: SocketAddr,
         pki: Option<&Pki>,
         node: Option<NodeAddress>,
+        oidc: Option<Arc<dyn Authenticator>>,
     ) -> Result<Self, Cause> {
         let (objects, cache) = (storage.objects.clone(), &storage.cache);
         let listener = listen(beside).await?;
@@ -90,6 +91,7 @@ impl PodApi {
         // Nodes do not authenticate here, and nobody can gain their permissions by impersonating one.
         let rbac = Arc::new(Rbac::new(objects.clone()).without_node_roles());
         let access = Access::new().with_accounts(Arc::clone(&accounts)).with_anonymous();
+        let access = oidc.into_iter().fold(access, Access::with_authenticator);
         let api = api.with_access(access.with_rbac(rbac));
         let (front_proxy_authority, front_renewal) =
             front_proxy::certify(api.aggregator().clone(), &reserve).await?;
@@ -168,7 +170,8 @@ fn tls(
 /// Serves the API to pods only, on this machine.
 pub async fn serve_pods(storage: &Storage) -> Result<PodApi, Error> {
     let api = Api::new(storage.objects.clone()).with_cache(Arc::clone(&storage.cache));
-    let opened = PodApi::open(storage, api, (Ipv4Addr::LOCALHOST, 0).into(), None, None).await;
+    let opened =
+        PodApi::open(storage, api, (Ipv4Addr::LOCALHOST, 0).into(), None, None, None).await;
     opened.map_err(|source| Error::Serve { address: "the Service kubernetes".to_owned(), source })
 }
 

@@ -28,13 +28,19 @@ struct Inner {
     storage: Storage,
     authenticators: Vec<Arc<dyn Authenticator>>,
     /// The API with its access rules. They need the store, so the first request makes them.
-    secured: OnceCell<Api>,
+    secured: OnceCell<(Api, Access)>,
 }
 
 impl ApiService {
     #[doc(hidden)]
     pub fn new(api: Api, storage: Storage, authenticators: Vec<Arc<dyn Authenticator>>) -> Self {
         Self(Arc::new(Inner { api, storage, authenticators, secured: OnceCell::new() }))
+    }
+
+    /// Its authenticators and roles.
+    #[doc(hidden)]
+    pub async fn access(&self) -> Result<&Access, Cause> {
+        Ok(&self.0.secured.get_or_try_init(|| self.0.secure()).await?.1)
     }
 
     /// Adds an authenticator. The users that it accepts may do what their roles say.
@@ -47,10 +53,10 @@ impl ApiService {
 }
 
 impl Inner {
-    async fn secure(&self) -> Result<Api, Cause> {
+    async fn secure(&self) -> Result<(Api, Access), Cause> {
         let access = account_access(&self.storage).await?;
         let access = self.authenticators.iter().cloned().fold(access, Access::with_authenticator);
-        Ok(self.api.clone().with_access(access))
+        Ok((self.api.clone().with_access(access.clone()), access))
     }
 }
 
@@ -71,7 +77,7 @@ where
         let inner = Arc::clone(&self.0);
         Box::pin(async move {
             Ok(match inner.secured.get_or_try_init(|| inner.secure()).await {
-                Ok(api) => api.handle(request).await,
+                Ok((api, _)) => api.handle(request).await,
                 Err(error) => PathReply::refused(503, error.to_string()).into(),
             })
         })

@@ -5,9 +5,9 @@
 //! for certain if this machine also has the gateway of the subnet that servers have given to that node. While there is
 //! such a node, no other counts.
 
-use crate::DeclaredCidrs;
 use crate::policy::PolicyTable;
 use crate::reserved::ReservedPorts;
+use crate::{DeclaredCidrs, load_balancer};
 use quorate_kinds::gate::{Gate, Refusal, Tenant};
 use quorate_kinds::{Namespace, Node, Service};
 use quorate_pod_network::{ClusterCidrs, Subnet};
@@ -83,6 +83,7 @@ pub struct ProxyGate {
     confined: BTreeSet<String>,
     pub(crate) reserved: ReservedPorts,
     pub(crate) nodes: LocalNodes,
+    pub(crate) is_service_lb_off: bool,
 }
 
 impl ProxyGate {
@@ -100,8 +101,14 @@ impl ProxyGate {
         Tenants { confined, reserved, .. }: Tenants,
         candidates: &LocalNodes,
     ) -> Self {
-        let mut this =
-            Self { gate: Gate::default(), cidrs, confined, reserved, nodes: candidates.clone() };
+        let mut this = Self {
+            gate: Gate::default(),
+            cidrs,
+            confined,
+            reserved,
+            nodes: candidates.clone(),
+            is_service_lb_off: load_balancer::is_off(snapshot),
+        };
         if candidates.values().any(|node| this.network_of(node).is_some()) {
             let certain = candidates.iter().filter(|(_, node)| this.network_of(node).is_some());
             this.nodes = certain.map(|(name, node)| (name.clone(), *node)).collect();

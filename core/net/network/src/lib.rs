@@ -70,7 +70,7 @@ pub use gate::ProxyGate;
 pub use held_range::HeldRange;
 pub use keep_alive::keep_alive;
 pub use listen::bind_when_free;
-pub use load_balancer::LoadBalancers;
+pub use load_balancer::{ExternalLoadBalancers, LoadBalancers};
 pub use machine::is_local;
 #[doc(hidden)]
 pub use machine_ports::MachinePorts;

@@ -116,6 +116,9 @@ pub(crate) async fn listen<S: Socket>(
     let is_taken =
         || is_taken_everywhere(S::PROTOCOL, address.port(), shared.seams.random.next_u64());
     let refused = |error: io::Error| {
+        if port == Port::External && error.kind() == ErrorKind::AddrNotAvailable {
+            return tracing::debug!(%address, "this machine does not have the address of a load balancer");
+        }
         tracing::warn!(%address, %error, "cannot listen on the address of a Service, retrying");
         match (port, error.kind()) {
             (Port::Own | Port::External, ErrorKind::PermissionDenied) => {

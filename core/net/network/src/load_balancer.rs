@@ -2,18 +2,80 @@
 //! nodes, whose proxies serve these Services. With `externalTrafficPolicy: Local` only nodes with a
 //! ready pod are listed, because the others would refuse connections.
 
+use crate::gate::{api, internal_ip};
 use crate::table::{SERVICE_LABEL, SIMULATED_LABEL};
 use async_trait::async_trait;
+use quorate_kinds::gate::Gate;
 use quorate_kinds::{EndpointSlice, Node, Service};
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Change, Kind, Object, Typed};
 use quorate_types::{GroupKind, ObjectKey, Selector};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// Label of nodes that do not serve load balancers.
 const EXCLUDED: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
+
+/// The annotation of the Service `kubernetes` by which all proxies know that other controllers have all load balancers.
+const OFF: &str = "quorate.dev/service-lb-disabled";
+
+/// Runs in place of [`LoadBalancers`], and leaves the Services without a class to another controller, too.
+#[derive(Clone, Copy, Debug)]
+pub struct ExternalLoadBalancers;
+
+#[async_trait]
+impl Reconciler for ExternalLoadBalancers {
+    fn name(&self) -> &'static str {
+        "service-lb"
+    }
+
+    fn watches(&self) -> Vec<Watch> {
+        vec![Watch::own(Service::group_kind())]
+    }
+
+    async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
+        let snapshot = cx.snapshot();
+        if *key != api() || is_off(snapshot) {
+            return Ok(Next::Done);
+        }
+        // The other controller would take the addresses of the nodes for its own.
+        let nodes: BTreeSet<IpAddr> =
+            snapshot.objects(&Node::group_kind()).filter_map(|it| internal_ip(&it)).collect();
+        let is_ours =
+            |it: &Typed<Service>| balanced(it) && published(it).any(|ip| nodes.contains(&ip));
+        for service in snapshot.list::<Service>().filter(is_ours).collect::<Vec<_>>() {
+            publish(cx, &service, json!({})).await?;
+        }
+        set_off(cx, true).await
+    }
+}
+
+pub(crate) fn is_off(snapshot: &Snapshot) -> bool {
+    snapshot
+        .object(&Service::group_kind(), &api())
+        .is_some_and(|it| it.metadata.annotations.contains_key(OFF))
+}
+
+async fn set_off(cx: &Context, is_off: bool) -> Result<Next, Error> {
+    let Some(old) = cx.snapshot().object(&Service::group_kind(), &api()) else {
+        return Ok(Next::Done);
+    };
+    let mut object = Object::clone(&old);
+    object.metadata.annotations.remove(OFF);
+    object.metadata.annotations.extend(is_off.then(|| (OFF.to_owned(), "true".to_owned())));
+    cx.commit(vec![Change::Update { object, old: Some(old) }]).await?;
+    Ok(Next::Done)
+}
+
+/// The addresses in the status of a Service that packets still have when they arrive at a node.
+pub(crate) fn published(service: &Service) -> impl Iterator<Item = IpAddr> {
+    let all =
+        service.status.iter().flat_map(|it| &it.load_balancer).flat_map(|it| &it.ingress).flatten();
+    let direct = all.filter(|it| it.ip_mode.as_deref() != Some("Proxy"));
+    direct.filter_map(|it| Some(Gate::parse(it.ip.as_deref()?)?.to_canonical()))
+}
 
 /// The controller. It ignores Services with a `loadBalancerClass`, which belong to other
 /// controllers.
@@ -34,6 +96,9 @@ impl Reconciler for LoadBalancers {
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
         let snapshot = cx.snapshot();
+        if *key == api() && is_off(snapshot) {
+            return set_off(cx, false).await;
+        }
         let Some(service) = snapshot.get::<Service>(key) else { return Ok(Next::Done) };
         let known = service.object.pointer("/status/loadBalancer").cloned().unwrap_or(json!({}));
         let wanted = match balanced(&service) {
@@ -45,17 +110,21 @@ impl Reconciler for LoadBalancers {
         if known == wanted || (known == json!({}) && wanted["ingress"] == json!([])) {
             return Ok(Next::Done);
         }
-        let mut object = Object::clone(&service.object);
-        let status = object.body.entry("status").or_insert_with(|| json!({}));
-        if let Value::Object(status) = status {
-            status.insert("loadBalancer".to_owned(), wanted);
-        }
-        cx.commit(vec![Change::UpdateStatus { object, old: Some(service.object.clone()) }]).await?;
-        Ok(Next::Done)
+        publish(cx, &service, wanted).await
     }
 }
 
-fn is_balancer(service: &Service) -> bool {
+async fn publish(cx: &Context, service: &Typed<Service>, wanted: Value) -> Result<Next, Error> {
+    let mut object = Object::clone(&service.object);
+    let status = object.body.entry("status").or_insert_with(|| json!({}));
+    if let Value::Object(status) = status {
+        status.insert("loadBalancer".to_owned(), wanted);
+    }
+    cx.commit(vec![Change::UpdateStatus { object, old: Some(service.object.clone()) }]).await?;
+    Ok(Next::Done)
+}
+
+pub(crate) fn is_balancer(service: &Service) -> bool {
     service.spec.as_ref().and_then(|spec| spec.type_.as_deref()) == Some("LoadBalancer")
 }
 

@@ -14,6 +14,7 @@ pub use pods::ServicePods;
 
 use crate::gate::{Here, ProxyGate, api, gateway, is_localhost};
 use crate::host_ports::{HostPort, HostPorts};
+use crate::load_balancer::{is_balancer, published};
 use crate::policy::Ranges;
 use quorate_kinds::gate::Refusal;
 use quorate_kinds::idling::Idling;
@@ -47,7 +48,7 @@ pub(crate) const MAX_ENTRIES: usize = 1 << 18;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Omission {
-    /// One of its `externalIPs`.
+    /// One of its `externalIPs`, or of the addresses in its status.
     #[error("The external IP {0} is not served: it {1}")]
     Address(IpAddr, Refusal),
     /// One of its endpoints.
@@ -208,7 +209,7 @@ fn of_service(
 ) -> (Vec<Wanted>, Option<Omission>) {
     let (key, mut all) = (service.object.key(), Vec::new());
     let Some(spec) = &service.spec else { return (all, None) };
-    let (addresses, mut refused) = Addresses::of(spec, gate, here);
+    let (addresses, mut refused) = Addresses::of(service, spec, gate, here);
     let mut endpoints = slices.endpoints(service, gate, here);
     let is_confined = gate.is_confined(key.namespace.as_deref().unwrap_or_default());
     let (sources, affinity, is_api) = (sources(service), affinity(spec), key == api());
@@ -246,7 +247,7 @@ pub(crate) fn service_at(snapshot: &Snapshot, address: SocketAddr) -> Option<Typ
     let gate = ProxyGate::read(snapshot, &here);
     let rank = |service: &Typed<Service>| {
         let spec = service.spec.as_ref()?;
-        let (addresses, _) = Addresses::of(spec, &gate, &here);
+        let (addresses, _) = Addresses::of(service, spec, &gate, &here);
         let mut all = spec.ports.iter().flatten().flat_map(|port| addresses.frontends(spec, port));
         all.find(|served| served.frontend.address == address).map(|served| served.rank)
     };
@@ -294,11 +295,18 @@ struct Addresses {
     own: BTreeSet<IpAddr>,
     external: BTreeSet<IpAddr>,
     nodes: BTreeSet<IpAddr>,
+    /// Those of a load balancer: of the nodes, or what another controller has published.
+    balanced: BTreeSet<IpAddr>,
 }
 
 impl Addresses {
     /// Also returns the first external IP that may not be claimed.
-    fn of(spec: &ServiceSpec, gate: &ProxyGate, here: Here<'_>) -> (Self, Option<Omission>) {
+    fn of(
+        service: &Service,
+        spec: &ServiceSpec,
+        gate: &ProxyGate,
+        here: Here<'_>,
+    ) -> (Self, Option<Omission>) {
         let (mut all, mut refused) = (Self::default(), None);
         if spec.type_.as_deref() == Some("ExternalName") {
             return (all, None);
@@ -309,6 +317,20 @@ impl Addresses {
         for ip in external.map(|ip: IpAddr| ip.to_canonical()).collect::<BTreeSet<_>>() {
             match gate.claim(ip) {
                 Ok(()) => all.external.extend(here(ip).then_some(ip)),
+                Err(refusal) => refused = refused.or(Some(Omission::Address(ip, refusal))),
+            }
+        }
+        if !is_balancer(service) {
+            return (all, refused);
+        }
+        if spec.load_balancer_class.is_none() && !gate.is_service_lb_off {
+            all.balanced.clone_from(&all.nodes);
+            return (all, refused);
+        }
+        // The machine need not have such an address: the controller may only attract its packets.
+        for ip in published(service) {
+            match gate.claim(ip) {
+                Ok(()) => drop(all.balanced.insert(ip)),
                 Err(refusal) => refused = refused.or(Some(Omission::Address(ip, refusal))),
             }
         }
@@ -324,14 +346,12 @@ impl Addresses {
         let is_local = |policy: &Option<String>| policy.as_deref() == Some("Local");
         let (inner, outer) =
             (is_local(&spec.internal_traffic_policy), is_local(&spec.external_traffic_policy));
-        // Services with a class belong to other controllers.
-        let balances = kind == "LoadBalancer" && spec.load_balancer_class.is_none();
         let opened = port.node_port.filter(|_| matches!(kind, "NodePort" | "LoadBalancer"));
         let protocol = Protocol::of(port.protocol.as_deref());
         let all = [
             (&self.own, Some(port.port), Rank::ClusterIp, inner, false),
             (&self.external, Some(port.port), Rank::Chosen, outer, false),
-            (&self.nodes, balances.then_some(port.port), Rank::Chosen, outer, true),
+            (&self.balanced, Some(port.port), Rank::Chosen, outer, true),
             (&self.nodes, opened, Rank::NodePort, outer, false),
         ];
         all.into_iter().flat_map(move |(addresses, number, rank, local, balanced)| {

@@ -222,6 +222,12 @@ impl PodNetwork {
         release().map_err(Error::doing(format!("releasing the address {address}")))
     }
 
+    /// The name of the machine's interface that leads to the pod with this address.
+    #[must_use]
+    pub fn interface_to(address: Ipv4Addr) -> String {
+        port(address)
+    }
+
     fn of(pods: Subnet, bridge: String, cidrs: ClusterCidrs) -> Self {
         let (guards_sources, missing, upkeep, turn) = Default::default();
         let cidrs = Mutex::new(cidrs);

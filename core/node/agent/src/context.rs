@@ -1,10 +1,11 @@
 //! What every part of the agent needs: the options, the API, the clock, and where to report.
 
 use crate::capacity::{Amounts, disk_bytes};
+use crate::counters::Counters;
 use crate::env::Facts;
 use crate::events::EventQueue;
 use crate::guard::Panics;
-use crate::{AgentOptions, AgentStatus, ControlPlane, NodeResources};
+use crate::{AgentOptions, AgentStatus, ControlPlane, NodeResources, pod_logs};
 use quorate_executor::{SharedExecutor, TaskId};
 use quorate_reconcile::SyncingCache;
 use quorate_seams::Seams;
@@ -26,12 +27,15 @@ pub(crate) struct NodeContext {
     pub(crate) events: EventQueue,
     /// Panics of executors, volume drivers and network backends.
     pub(crate) panics: Panics,
+    pub(crate) counters: Arc<Counters>,
     pub(crate) status: watch::Sender<AgentStatus>,
     /// Conditions for tasks that the node performs besides running pods: the reason why such a task
     /// fails, or `None`.
     pub(crate) conditions: Mutex<BTreeMap<&'static str, Option<String>>>,
     pub(crate) capacity: Amounts,
     pub(crate) allocatable: Amounts,
+    /// For the resource of each device plugin, the number of all devices and that of the healthy ones.
+    pub(crate) devices: Mutex<BTreeMap<String, [u32; 2]>>,
 }
 
 impl NodeContext {
@@ -43,13 +47,17 @@ impl NodeContext {
         events: EventQueue,
     ) -> Arc<Self> {
         let panics = Panics::default();
-        let executors = options.executors.iter().map(|executor| panics.guard(executor)).collect();
+        let counters = Arc::new(Counters::new(objects.seams().clock.clone()));
+        let executors =
+            options.executors.iter().map(|executor| panics.guard(executor, &counters)).collect();
         let (capacity, allocatable) = amounts(&options, resources);
         Arc::new(Self {
             options: AgentOptions { executors, ..options },
             seams: objects.seams().clone(),
             status: watch::Sender::default(),
             conditions: Mutex::default(),
+            devices: Mutex::default(),
+            counters,
             objects,
             cache,
             events,
@@ -109,8 +117,7 @@ impl NodeContext {
 
     /// The log file of one run.
     pub(crate) fn log_path(&self, task: &TaskId) -> PathBuf {
-        let name = format!("{}-{}.log", task.name, task.attempt);
-        self.pod_dir(&task.pod).join("logs").join(name)
+        pod_logs::file(&self.pod_dir(&task.pod), task)
     }
 }
 

@@ -109,6 +109,8 @@ pub struct NodeStageVolumeRequest {
     pub secrets: BTreeMap<String, String>,
     /// `csi.volumeAttributes`.
     pub volume_context: BTreeMap<String, String>,
+    /// What the driver's attacher has reported; empty for a driver in this process, which has none.
+    pub publish_context: BTreeMap<String, String>,
 }
 
 /// The request of [`VolumeDriver::node_publish_volume`].
@@ -117,7 +119,7 @@ pub struct NodeStageVolumeRequest {
 pub struct NodePublishVolumeRequest {
     /// `csi.volumeHandle`.
     pub volume_id: String,
-    /// Where the volume is staged.
+    /// Where the volume is staged; empty for an inline volume.
     pub staging_target_path: PathBuf,
     /// Where the pod finds the volume. The parent directory exists.
     pub target_path: PathBuf,
@@ -129,6 +131,8 @@ pub struct NodePublishVolumeRequest {
     pub secrets: BTreeMap<String, String>,
     /// `csi.volumeAttributes`.
     pub volume_context: BTreeMap<String, String>,
+    /// What the driver's attacher has reported; empty for a driver in this process, which has none.
+    pub publish_context: BTreeMap<String, String>,
 }
 
 /// The request of [`VolumeDriver::node_unpublish_volume`].

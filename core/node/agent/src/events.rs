@@ -16,7 +16,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 /// Number of events that can wait to be written.
-const CAPACITY: usize = 256;
+const CAPACITY: usize = 1024;
 /// The source component of the events, the same as in Kubernetes.
 const COMPONENT: &str = "kubelet";
 

@@ -16,10 +16,10 @@
 //!
 //! | layer | modules |
 //! |---|---|
-//! | values and traits | `error`, `message`, `time`, `state`, `address`, `capacity`, `pod_spec`, `mount_table`, `control_plane`, `csi`, `backend`, `guard` |
+//! | values and traits | `error`, `message`, `time`, `state`, `address`, `capacity`, `pod_spec`, `mount_table`, `pod_logs`, `grpc`, `counters`, `control_plane`, `csi`, `backend`, `guard` |
 //! | one pod | `crash_guard`, `gate`, `env`, `probe`, `hooks`, `machine`, `journal`, `status`, `status_manager` |
 //! | shared by all parts | `options`, `events`, `context`, `pod_manager` |
-//! | parts of the node | `admission`, `logs`, `usage`, `images`, `volumes`, `network`, `node_status`, `eviction` |
+//! | parts of the node | `admission`, `logs`, `usage`, `images`, `volumes`, `devices`, `plugins`, `stats`, `network`, `node_status`, `eviction` |
 //! | running pods | `pod`, `supervise`, `streams`, `workloads` |
 //! | entry points | `stop_pods`, `uninstall`, `agent`, `init` |
 //!
@@ -51,8 +51,10 @@ pub mod backend;
 mod capacity;
 mod context;
 mod control_plane;
+mod counters;
 mod crash_guard;
 pub mod csi;
+pub mod devices;
 pub mod env;
 mod error;
 mod events;
@@ -60,6 +62,7 @@ mod eviction;
 #[cfg(test)]
 mod fuzz;
 mod gate;
+mod grpc;
 mod guard;
 pub mod hooks;
 mod images;
@@ -73,7 +76,10 @@ mod mount_table;
 mod network;
 mod node_status;
 mod options;
+#[cfg(feature = "plugins")]
+mod plugins;
 mod pod;
+mod pod_logs;
 mod pod_manager;
 #[doc(hidden)]
 pub mod pod_range;
@@ -82,6 +88,7 @@ mod pod_spec;
 mod ports;
 pub mod probe;
 mod state;
+mod stats;
 pub mod status;
 mod status_manager;
 mod stop_pods;
@@ -106,6 +113,7 @@ pub use options::{AgentOptions, MemoryPressure};
 pub use pod::fuzz::tasks as fuzz_tasks;
 pub use ports::Ports;
 pub use state::{AgentStatus, LeaseState};
+pub use stats::NodePage;
 pub use stop_pods::stop_pods;
 pub use uninstall::{check_unmounted, uninstall};
 pub use with_tokens::{CreateToken, WithTokens};

@@ -14,6 +14,7 @@ use quorate_kinds::{ContainerUsage, NodeUsage, PodUsage};
 use quorate_reconcile::Backoff;
 use quorate_resources::{Error, Object};
 use quorate_seams::Monotonic;
+use quorate_seams::sync::Mutex;
 use quorate_types::ObjectKey;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,11 +29,23 @@ const REPEAT: u32 = 4;
 /// most.
 const SKIPPED_ROUNDS: (u32, u32) = (2, 40);
 
+/// The last measurement of a task.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sample {
+    pub(crate) at_ms: i64,
+    pub(crate) usage: Usage,
+    /// Its CPU usage since the measurement before.
+    pub(crate) nano_cores: Option<u64>,
+}
+
+pub(crate) type Samples = Arc<Mutex<BTreeMap<TaskId, Sample>>>;
+
 /// Measures the tasks of the node periodically.
 #[derive(Debug)]
 pub(crate) struct UsageReporter {
     node: Arc<NodeContext>,
     pods: Arc<PodManager>,
+    pub(crate) samples: Samples,
     /// The time of the last measurement, and the CPU time of each task at that time.
     last: Option<(Monotonic, BTreeMap<TaskId, u64>)>,
     /// Tasks whose executor does not respond: the number of consecutive failures, and the time of
@@ -43,7 +56,14 @@ pub(crate) struct UsageReporter {
 
 impl UsageReporter {
     pub(crate) fn new(node: Arc<NodeContext>, pods: Arc<PodManager>) -> Self {
-        Self { node, pods, last: None, silent: BTreeMap::new(), reported: None }
+        Self {
+            node,
+            pods,
+            samples: Samples::default(),
+            last: None,
+            silent: BTreeMap::new(),
+            reported: None,
+        }
     }
 
     /// Measures until the future is dropped.
@@ -94,8 +114,20 @@ impl UsageReporter {
                 Err(_) => {}
             }
         }
+        self.publish(&used, now);
         let (then, before) = self.last.replace((now, spent))?;
         Some((now - then, usages(&used, &before, now - then)))
+    }
+
+    fn publish(&self, used: &[(ObjectKey, TaskId, Usage)], now: Monotonic) {
+        let at_ms = self.node.seams.clock.wall().as_millis();
+        let samples = used.iter().map(|(_, task, usage)| {
+            let nano_cores = self.last.as_ref().and_then(|(then, before)| {
+                Some(nano_cores(usage.cpu_us.saturating_sub(*before.get(task)?), now - *then))
+            });
+            (task.clone(), Sample { at_ms, usage: *usage, nano_cores })
+        });
+        *self.samples.lock() = samples.collect();
     }
 
     fn note_silence(
@@ -145,6 +177,12 @@ impl UsageReporter {
         self.reported = Some((now, pods));
         Ok(())
     }
+}
+
+/// The average number of cores in use, in billionths.
+pub(crate) fn nano_cores(cpu_us: u64, window: Duration) -> u64 {
+    u64::try_from(u128::from(cpu_us) * 1_000_000_000 / window.as_micros().max(1))
+        .unwrap_or(u64::MAX)
 }
 
 /// The executor's response about a task's usage; `None` if it does not measure any.

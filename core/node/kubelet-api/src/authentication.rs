@@ -1,5 +1,6 @@
 //! Authenticates the servers that send requests to a node.
 
+use crate::review::{Reviews, TokenReviewer};
 use hyper::HeaderMap;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use rustls::pki_types::CertificateDer;
@@ -22,13 +23,30 @@ pub trait ClusterTrust: Send + Sync + 'static {
 pub struct Authenticator {
     pub(crate) trust: Box<dyn ClusterTrust>,
     /// The expected `Authorization` header, which contains the secret.
-    authorization: String,
+    authorization: Option<String>,
+    pub(crate) reviews: Option<Reviews>,
 }
 
 impl Authenticator {
     /// `secret` is that of the node's join token.
     pub fn new(trust: impl ClusterTrust, secret: &str) -> Self {
-        Self { trust: Box::new(trust), authorization: format!("Bearer {secret}") }
+        Self {
+            trust: Box::new(trust),
+            authorization: Some(format!("Bearer {secret}")),
+            reviews: None,
+        }
+    }
+
+    /// For a node in the process of its only server, which does not call it over the network.
+    #[must_use]
+    pub fn without_servers() -> Self {
+        Self { trust: Box::new(NoServers), authorization: None, reviews: None }
+    }
+
+    /// Lets monitoring read the node's pages with bearer tokens.
+    #[must_use]
+    pub fn with_tokens(self, reviewer: impl TokenReviewer) -> Self {
+        Self { reviews: Some(Reviews::new(reviewer)), ..self }
     }
 
     /// The TLS settings for a connection. The server is asked for a certificate if the node can verify one.
@@ -48,7 +66,21 @@ impl Authenticator {
     pub(crate) fn has_secret(&self, headers: &HeaderMap) -> bool {
         let shown = headers.get(AUTHORIZATION).map(HeaderValue::as_bytes);
         self.trust.verifier().is_none()
-            && shown.is_some_and(|shown| is_same(shown, self.authorization.as_bytes()))
+            && shown
+                .zip(self.authorization.as_ref())
+                .is_some_and(|(shown, own)| is_same(shown, own.as_bytes()))
+    }
+}
+
+struct NoServers;
+
+impl ClusterTrust for NoServers {
+    fn verifier(&self) -> Option<Arc<dyn ClientCertVerifier>> {
+        None
+    }
+
+    fn is_api_server(&self, _: &CertificateDer<'_>) -> bool {
+        false
     }
 }
 

@@ -77,20 +77,43 @@ impl NodeClient {
     ) -> Result<Bytes, NodeError> {
         let node = self.node_of(pod)?;
         let request = Request::Logs(pod.clone(), container.to_owned(), options.clone());
-        let (channel, call) = (self.channel(&node)?, request.call().with(NODE, &node));
+        match self.download(&node, request.call()).await? {
+            (status, body) if status.is_success() => Ok(body),
+            (_, reason) => {
+                Err(NodeError::new(&node, String::from_utf8_lossy(&reason).into_owned()))
+            }
+        }
+    }
+
+    /// Reads a page such as `metrics`; `None` if the node serves none, like simulated ones and those of earlier releases.
+    #[cfg(feature = "server")]
+    pub(crate) async fn page(&self, node: &str, path: &str) -> Result<Option<Bytes>, NodeError> {
+        let object = self.cache.snapshot().get::<quorate_kinds::Node>(&ObjectKey::cluster(node));
+        if !object.is_some_and(|it| it.metadata().annotations.contains_key(crate::CERTIFICATE)) {
+            return Ok(None);
+        }
+        match self.download(node, Call::get(format!("/{path}"))).await? {
+            (StatusCode::OK, body) => Ok(Some(body)),
+            (StatusCode::NOT_FOUND, _) => Ok(None),
+            (_, reason) => Err(NodeError::new(node, String::from_utf8_lossy(&reason).into_owned())),
+        }
+    }
+
+    async fn download(&self, node: &str, call: Call) -> Result<(StatusCode, Bytes), NodeError> {
+        let (channel, call) = (self.channel(node)?, call.with(NODE, node));
         let mut answer =
-            channel.download(&call).await.map_err(|lost| NodeError::new(&node, lost))?;
+            channel.download(&call).await.map_err(|lost| NodeError::new(node, lost))?;
         let mut body = Vec::new();
-        while let Some(piece) = answer.next().await.map_err(|lost| NodeError::new(&node, lost))? {
+        while let Some(piece) = answer.next().await.map_err(|lost| NodeError::new(node, lost))? {
             if body.len() + piece.len() > MAX_LOG_BYTES {
-                let reason =
-                    format!("the log has more than {MAX_LOG_BYTES} bytes: ask for fewer lines");
-                return Err(NodeError::new(&node, reason));
+                let reason = format!(
+                    "the response has more than {MAX_LOG_BYTES} bytes: ask for fewer lines"
+                );
+                return Err(NodeError::new(node, reason));
             }
             body.extend_from_slice(&piece);
         }
-        let refused = || NodeError::new(&node, String::from_utf8_lossy(&body).into_owned());
-        if answer.status().is_success() { Ok(body.into()) } else { Err(refused()) }
+        Ok((answer.status(), body.into()))
     }
 
     /// Streams the log; `None` if the node runs an earlier release, which can only return all of it at once.

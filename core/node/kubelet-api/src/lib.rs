@@ -1,4 +1,5 @@
 //! The requests that API servers send to nodes about their pods, as to a kubelet: logs, exec, attach and port-forward.
+//! Monitoring reads metrics from the same port.
 //!
 //! Place: on top of `quorate-agent`. A node with a process of its own runs a [`NodeServer`], and API servers call it with
 //! a [`NodeClient`].
@@ -12,6 +13,7 @@ mod limits;
 #[cfg(feature = "server")]
 mod pods;
 mod request;
+mod review;
 mod server;
 mod session;
 
@@ -20,6 +22,7 @@ pub use client::NodeClient;
 pub use error::NodeError;
 #[cfg(feature = "server")]
 pub use pods::{Pods, RemoteNodes};
+pub use review::TokenReviewer;
 pub use server::NodeServer;
 
 /// The annotation of a node that contains the fingerprint of its serving certificate.

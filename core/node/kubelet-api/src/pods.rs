@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{SinkExt, StreamExt};
-use quorate_agent::{Agent, LogOptions};
+use quorate_agent::{Agent, LogOptions, NodePage};
 use quorate_executor::{ExecEvent, ExecSession, ExecSpec};
 use quorate_kinds::Pod;
 use quorate_reconcile::Cache;
@@ -58,9 +58,12 @@ impl RemoteNodes {
 
     /// The client for the node that runs a pod.
     pub async fn client_of(&self, pod: &ObjectKey) -> Result<&NodeClient, NodeError> {
-        let node = self.certified.node_of(pod)?;
-        let shares_secret = self.tokens.are_shared_by(&node).await;
-        let shares_secret = shares_secret.map_err(|error| NodeError::new(&node, error))?;
+        self.client(&self.certified.node_of(pod)?).await
+    }
+
+    async fn client(&self, node: &str) -> Result<&NodeClient, NodeError> {
+        let shares_secret = self.tokens.are_shared_by(node).await;
+        let shares_secret = shares_secret.map_err(|error| NodeError::new(node, error))?;
         Ok(if shares_secret { &self.others } else { &self.certified })
     }
 }
@@ -189,6 +192,20 @@ impl PodStreams for Pods {
                 Box::new(node.connect(pod, port).await.map_err(PodStreamError::of)?)
             }
         })
+    }
+
+    async fn node_page(&self, node: &str, path: &str) -> Result<Option<Bytes>, PodStreamError> {
+        let local = self.local.upgrade().unwrap_or_default();
+        let agent = local.lock().await.values().find(|it| it.node_name() == node).cloned();
+        match (NodePage::at(path), agent, &self.remote) {
+            (Some(page), Some(agent), _) => Ok(Some(agent.page(page).await.into())),
+            (Some(_), None, Some(remote)) => {
+                async { remote.client(node).await?.page(node, path).await }
+                    .await
+                    .map_err(PodStreamError::of)
+            }
+            _ => Ok(None),
+        }
     }
 
     async fn connect_to_extension(

@@ -1,7 +1,8 @@
 //! The node's server, which answers requests of the cluster's API servers about its pods, like a kubelet.
 //!
 //! The node generates a certificate at every start, and publishes its fingerprint in the node's object; servers
-//! recognize the node by it. The node in turn only answers servers of its cluster: see [`Authenticator`].
+//! recognize the node by it. The node in turn answers servers of its cluster, and shows its metrics to those whom
+//! they permit it: see [`Authenticator`].
 //!
 //! Invariant: a connection carries one request, and everything that belongs to that ends with the connection.
 
@@ -14,13 +15,13 @@ use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use http_body_util::Full;
 use hyper::body::Incoming;
-use hyper::header::{CONNECTION, HeaderValue, UPGRADE};
+use hyper::header::{AUTHORIZATION, CONNECTION, CONTENT_TYPE, HeaderValue, UPGRADE};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::upgrade::OnUpgrade;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use quorate_agent::Agent;
+use quorate_agent::{Agent, NodePage};
 use quorate_api_client::Fingerprint;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, Task, TaskSet, spawn, timeout};
@@ -158,6 +159,12 @@ impl Handler {
         let service = service_fn(|mut request: Request<Incoming>| {
             let admitted = &admitted;
             async move {
+                if let Some(page) =
+                    NodePage::at(request.uri().path()).filter(|_| request.method() == Method::GET)
+                {
+                    let page = self.page(&request, page, is_server).await;
+                    return Ok(page.unwrap_or_else(|(status, text)| reply(status, text)));
+                }
                 let (wanted, permit) = match self.admit(&request, is_server, arrival) {
                     Ok(found) => found,
                     Err((status, text)) => return Ok::<_, Infallible>(reply(status, text)),
@@ -189,6 +196,41 @@ impl Handler {
         Ok(())
     }
 
+    /// Another node may have published the address and the fingerprint of this one.
+    fn check_node(&self, query: &str) -> Result<(), (StatusCode, String)> {
+        match parameter(query, NODE).is_some_and(|node| node != self.agent.node_name()) {
+            true => Err((
+                StatusCode::MISDIRECTED_REQUEST,
+                "its address is that of another node".to_owned(),
+            )),
+            false => Ok(()),
+        }
+    }
+
+    async fn page(
+        &self,
+        request: &Request<Incoming>,
+        page: NodePage,
+        is_server: bool,
+    ) -> Result<Reply, (StatusCode, String)> {
+        if !is_server && !self.authenticator.has_secret(request.headers()) {
+            let header = request
+                .headers()
+                .get(AUTHORIZATION)
+                .and_then(|it| it.to_str().ok()?.trim().split_once(' '));
+            let bearer = header.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+            let Some(((_, token), reviews)) = bearer.zip(self.authenticator.reviews.as_ref())
+            else {
+                return Err((StatusCode::UNAUTHORIZED, "a bearer token is required".to_owned()));
+            };
+            reviews.check(token.trim(), self.agent.node_name(), page, &*self.clock).await?;
+        }
+        self.check_node(request.uri().query().unwrap_or_default())?;
+        let mut reply = reply(StatusCode::OK, self.agent.page(page).await);
+        reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(page.media_type()));
+        Ok(reply)
+    }
+
     /// Authenticates and parses a request, and finds room for it.
     fn admit(
         &self,
@@ -203,11 +245,7 @@ impl Handler {
         let (path, query) = (request.uri().path(), request.uri().query().unwrap_or_default());
         let wanted = PodRequest::parse(path, query).filter(|_| request.method() == Method::GET);
         let wanted = wanted.ok_or_else(|| (StatusCode::NOT_FOUND, "unknown path".to_owned()))?;
-        // Another node may have published the address and the fingerprint of this one.
-        if parameter(query, NODE).is_some_and(|node| node != self.agent.node_name()) {
-            let text = "its address is that of another node";
-            return Err((StatusCode::MISDIRECTED_REQUEST, text.to_owned()));
-        }
+        self.check_node(query)?;
         let is_extension = parameter(query, EXTENSION) == Some("true");
         let streams = if is_extension { &self.limits.extensions } else { &self.limits.users };
         let permit = streams.acquire(wanted.namespace());

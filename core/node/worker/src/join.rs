@@ -4,6 +4,7 @@ use crate::error::{Error, failed};
 use crate::identity::Identity;
 use crate::joined::Joined;
 use crate::remote::Remote;
+use crate::review::Reviewer;
 use crate::{cidrs, duplicate, follow, network, nodes, pod_cidr, predecessor, range, servers};
 use quorate_agent::{Agent, AgentBuilder, AgentOptions, PodAddresses, Ports};
 use quorate_api_client::{Client, ClientOptions, JoinToken, Trust};
@@ -168,7 +169,8 @@ impl Registration {
         tasks.spawn(identity.clone().keep(client.clone()));
         tasks.spawn(servers::follow(client.clone(), dir.clone(), seams.clone()));
         // Without a token the node has a certificate, and then accepts no secret.
-        let authenticator = Authenticator::new(identity.clone(), secret.unwrap_or_default());
+        let authenticator = Authenticator::new(identity.clone(), secret.unwrap_or_default())
+            .with_tokens(Reviewer(client.clone()));
         Ok(Self {
             options,
             registry,
@@ -292,7 +294,7 @@ async fn run_proxy(
 
 /// The address of a node for which none was configured: the first one of its pod range if this machine has it or may
 /// add it, and otherwise the corresponding loopback address.
-async fn own_address(pods: PodAddresses, cidrs: &DeclaredCidrs, chosen: bool) -> Ipv4Addr {
+pub async fn own_address(pods: PodAddresses, cidrs: &DeclaredCidrs, chosen: bool) -> Ipv4Addr {
     if pods.is_loopback() || chosen {
         return pods.host();
     }

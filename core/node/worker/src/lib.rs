@@ -25,10 +25,13 @@ mod range;
 mod reflect;
 mod remote;
 mod retry_log;
+mod review;
 mod servers;
 mod sources;
 
 pub use adopt::adopt_node;
 pub use error::Error;
+#[doc(hidden)]
+pub use join::own_address;
 pub use join::{JoinOptions, Registration, RunningNode};
 pub use joined::joined_name;

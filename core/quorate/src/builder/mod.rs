@@ -61,6 +61,7 @@ pub struct ClusterBuilder {
     scheduler: Option<SchedulerOptions>,
     plugins: Plugins,
     proxy: Option<ProxyOptions>,
+    service_lb: bool,
     ingress: Option<Arc<dyn Addon>>,
     seams: Option<Seams>,
     peer_launcher: Option<LauncherFactory>,
@@ -111,6 +112,7 @@ impl Default for ClusterBuilder {
             scheduler: Some(SchedulerOptions::default()),
             plugins: Plugins::default(),
             proxy: Some(ProxyOptions::default()),
+            service_lb: true,
             ingress: None,
             seams: None,
             peer_launcher: None,
@@ -238,6 +240,14 @@ impl ClusterBuilder {
     #[must_use]
     pub fn proxy(mut self, options: Option<ProxyOptions>) -> Self {
         self.proxy = options;
+        self
+    }
+
+    /// Whether nodes serve LoadBalancer Services without a class at their own addresses, as they do by default. If not,
+    /// another controller gives these their addresses. It has to be the same on all servers.
+    #[must_use]
+    pub fn service_lb(mut self, enabled: bool) -> Self {
+        self.service_lb = enabled;
         self
     }
 

@@ -94,6 +94,8 @@ impl ClusterBuilder {
                 has_proxy: self.proxy.is_some(),
                 #[cfg(feature = "server")]
                 clients: None,
+                #[cfg(feature = "server")]
+                kubelet_ports: server.bound.is_some().then(Arc::default),
             },
             agents: self.agents,
             // As an etcd client does: five seconds and two elections.
@@ -167,12 +169,17 @@ impl ClusterBuilder {
         if let Some(metrics) = &self.metrics {
             options = options.metrics(metrics.clone());
         }
-        let built_in = self.controllers.clone();
+        let (built_in, service_lb) = (self.controllers.clone(), self.service_lb);
         let (serves, timing) = (self.proxy.is_some(), self.node.timing);
         Arc::new(move || {
             let mut all = built_in.make(options.clone());
+            if serves || !service_lb {
+                all.push(match service_lb {
+                    true => Arc::new(quorate_network::LoadBalancers),
+                    false => Arc::new(quorate_network::ExternalLoadBalancers),
+                });
+            }
             if serves {
-                all.push(Arc::new(quorate_network::LoadBalancers));
                 all.push(Arc::new(quorate_network::policy::PolicyReporter));
             }
             all.extend(addons.iter().flat_map(|addon| addon.reconcilers(timing)));

@@ -8,6 +8,8 @@ pub(crate) mod clients;
 mod context;
 #[cfg(feature = "docker")]
 mod docker;
+#[cfg(feature = "server")]
+mod monitoring;
 #[cfg(feature = "oci")]
 mod oci;
 mod options;
@@ -16,7 +18,7 @@ mod process;
 #[cfg(all(feature = "raft", feature = "server"))]
 mod restored;
 #[cfg(feature = "server")]
-mod role;
+pub(crate) mod role;
 #[cfg(feature = "wasm")]
 mod wasm;
 
@@ -47,6 +49,9 @@ pub(crate) struct NodeLauncher {
     /// Set if the nodes are clients of the API.
     #[cfg(feature = "server")]
     pub(crate) clients: Option<clients::Clients>,
+    /// Set if the cluster serves its API.
+    #[cfg(feature = "server")]
+    pub(crate) kubelet_ports: Option<Arc<monitoring::KubeletPorts>>,
 }
 
 /// The nodes that run in this process, by number.
@@ -76,6 +81,10 @@ impl NodeLauncher {
         if let Some(clients) = &self.clients {
             return Box::pin(clients.start(self, name, number, objects)).await;
         }
+        #[cfg(feature = "server")]
+        if let Some(ports) = &self.kubelet_ports {
+            ports.close(number).await;
+        }
         if let Some(source) = self.options.image_source() {
             quorate_controllers::expect_node(&objects, source).await?;
         }
@@ -99,6 +108,11 @@ impl NodeLauncher {
             quorate_controllers::expect_oci_node(&objects).await?;
         }
         options.pod_addresses = pods;
+        #[cfg(feature = "server")]
+        let server = self
+            .listen(number, &options, &seams.clock)
+            .await
+            .inspect(|it| options.port = Some(it.port()));
         let mut agent = Agent::builder(control_plane(objects), cache, options);
         agent = agent.service_proxy(self.has_proxy);
         agent =
@@ -109,7 +123,12 @@ impl NodeLauncher {
                 _ => agent.pod_networks(),
             };
         let agent = self.options.configure(&seams, number)?(agent).start().await;
-        agent.map(Arc::new).map_err(|error| Error::node(&name, &error))
+        let agent = Arc::new(agent.map_err(|error| Error::node(&name, &error))?);
+        #[cfg(feature = "server")]
+        if let Some((ports, server)) = self.kubelet_ports.as_ref().zip(server) {
+            ports.serve(number, server, agent.clone(), seams.clock);
+        }
+        Ok(agent)
     }
 }
 

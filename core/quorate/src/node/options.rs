@@ -7,6 +7,7 @@ use crate::paths::warn_of_missing;
 use futures::future::{join_all, try_join_all};
 use quorate_agent::backend::Backend;
 use quorate_agent::csi::VolumeDriver;
+use quorate_agent::devices::DevicePlugin;
 use quorate_agent::pod_range::{AddressUsers, PodNetworks, PodRange};
 use quorate_agent::{AgentBuilder, AgentOptions, Capacity, NodeResources};
 use quorate_embedded::Members;
@@ -44,6 +45,10 @@ pub(crate) struct NodeOptions {
     pub(crate) labels: BTreeMap<String, String>,
     pub(crate) executors: Vec<ExecutorFactory>,
     pub(crate) drivers: Vec<Arc<dyn VolumeDriver>>,
+    pub(crate) device_plugins: Vec<Arc<dyn DevicePlugin>>,
+    pub(crate) pod_logs_dir: Option<PathBuf>,
+    #[cfg(feature = "plugins")]
+    pub(crate) kubelet_dir: Option<PathBuf>,
     pub(crate) backend: Backend,
     pub(crate) ports: quorate_agent::Ports,
     /// Whether pods get network namespaces of their own.
@@ -120,6 +125,31 @@ macro_rules! node_settings {
                 driver: impl quorate_agent::csi::VolumeDriver,
             ) -> Self {
                 self.node.drivers.push(std::sync::Arc::new(driver));
+                self
+            }
+
+            /// Adds a device plugin to the first node that this builder creates: a device belongs to one node. See
+            /// [`devices`](quorate_agent::devices).
+            #[must_use]
+            pub fn device_plugin(mut self, plugin: impl quorate_agent::devices::DevicePlugin) -> Self {
+                self.node.device_plugins.push(std::sync::Arc::new(plugin));
+                self
+            }
+
+            /// Lets stock CSI drivers and device plugins register with the first node that this builder creates. Their
+            /// manifests expect the directory `/var/lib/kubelet`.
+            #[cfg(feature = "plugins")]
+            #[must_use]
+            pub fn kubelet_dir(mut self, dir: impl Into<std::path::PathBuf>) -> Self {
+                self.node.kubelet_dir = Some(crate::paths::absolute(dir));
+                self
+            }
+
+            /// Keeps the logs of new pods where log collectors look: usually `/var/log/pods`, with links in `containers`
+            /// beside it. By default, and if that cannot be written, they are in the data directory.
+            #[must_use]
+            pub fn pod_logs_dir(mut self, dir: impl Into<std::path::PathBuf>) -> Self {
+                self.node.pod_logs_dir = Some(crate::paths::absolute(dir));
                 self
             }
 
@@ -247,7 +277,7 @@ impl NodeOptions {
         (has_process || self.docker.is_some() || self.executors.is_empty()).then_some(source)
     }
 
-    /// Returns what adds the resources, the network backends and the volume drivers to an agent.
+    /// Returns what adds the resources, the network backends and the plugins to an agent.
     pub(crate) fn configure(
         &self,
         seams: &Seams,
@@ -259,9 +289,16 @@ impl NodeOptions {
             reason: format!("cannot create a certificate: {error}"),
         })?;
         let (resources, drivers) = (self.resources.clone(), self.drivers.clone());
-        let sysctls = self.unsafe_sysctls.clone();
+        let (sysctls, logs) = (self.unsafe_sysctls.clone(), self.pod_logs_dir.clone());
+        let devices = if number == 0 { self.device_plugins.clone() } else { Vec::new() };
+        #[cfg(feature = "plugins")]
+        let kubelet_dir = self.kubelet_dir.clone().filter(|_| number == 0);
         Ok(move |agent: AgentBuilder| {
             let agent = agent.allowed_unsafe_sysctls(sysctls);
+            let agent = logs.into_iter().fold(agent, AgentBuilder::pod_logs_dir);
+            let agent = devices.into_iter().fold(agent, AgentBuilder::device_plugin);
+            #[cfg(feature = "plugins")]
+            let agent = kubelet_dir.into_iter().fold(agent, AgentBuilder::kubelet_dir);
             let agent = backends.into_iter().fold(agent, AgentBuilder::network_backend);
             drivers.into_iter().fold(agent, AgentBuilder::volume_driver).resources(resources)
         })

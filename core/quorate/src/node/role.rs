@@ -12,7 +12,7 @@ const WAIT: Duration = Duration::from_secs(3600);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Adds the label once the node has registered. A value that it has already stays.
-pub(super) async fn label(name: String, objects: Objects, cache: Arc<Cache>) {
+pub(crate) async fn label(name: String, objects: Objects, cache: Arc<Cache>) {
     let (key, clock) = (ObjectKey::cluster(name.as_str()), &objects.seams().clock);
     loop {
         let registered = |all: &Snapshot| all.object(&Node::group_kind(), &key);

@@ -8,6 +8,7 @@ mod metrics;
 
 use crate::members::StoreHandle;
 use crate::node::address::NodeAddress;
+use crate::node::role;
 use crate::{Cluster, Error};
 use async_trait::async_trait;
 use metrics::ClusterMetrics;
@@ -69,6 +70,9 @@ impl PendingServer {
         }
         let address = NodeAddress::choose(cluster).await;
         let bound = bound.with_node_address(address.current.subscribe());
+        let has_own_nodes = !cluster.nodes.lock().await.is_empty();
+        let bound =
+            bound.with_pod_gateway(cluster.parts.nodes.pod_gateway().filter(|_| has_own_nodes));
         let storage = cluster.storage();
         let api = |keys: Option<&NodeKeys>| {
             keys.map(|keys| cluster.reach_nodes(keys)).transpose()?;
@@ -76,6 +80,15 @@ impl PendingServer {
             Ok(cluster.api(&self.reach).with_paths(Arc::new(network)))
         };
         cluster.server = Some(bound.serve(&storage, api).await?);
+        if let Some(ports) = cluster.parts.nodes.kubelet_ports.as_ref().filter(|_| has_own_nodes) {
+            ports.api.get_or_init(|| cluster.api_service());
+            let label = role::label(
+                cluster.parts.nodes.name(0),
+                cluster.objects().clone(),
+                cluster.cache().clone(),
+            );
+            cluster.tasks.lock().push(quorate_seams::spawn(label));
+        }
         #[cfg(feature = "raft")]
         cluster.check_same_cluster(self.joined.as_ref())?;
         cluster.start_client_nodes(address).await?;

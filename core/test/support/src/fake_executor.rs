@@ -136,6 +136,7 @@ impl Executor for FakeExecutor {
         capabilities.exec = true;
         capabilities.usage = true;
         capabilities.sysctls = true;
+        capabilities.devices = true;
         capabilities.resize = !self.state().cannot_resize;
         capabilities.deadlines = self.state().has_deadlines;
         capabilities

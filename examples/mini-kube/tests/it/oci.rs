@@ -186,3 +186,22 @@ fn both_run_without_root() {
     machine.restart("").stop();
     assert!(machine.uninstall().contains("stopped 2 pods"));
 }
+
+#[test]
+fn a_node_answers_its_clients_as_a_kubelet_does() {
+    let python = std::env::var("PYTHON").unwrap_or_else(|_| "python3".to_owned());
+    let known = Command::new(&python).args(["-c", "import kubernetes"]).output();
+    let known = known.is_ok_and(|output| output.status.success());
+    let Some(()) = require(Need::Peer("PYTHON with the package kubernetes"), known) else { return };
+    let Some(machine) = Machine::new(true) else { return };
+    let dir = machine.dir.path().display();
+    let cluster = machine.start(&format!(
+        "--oci --image-archives archives --agents 1 --pod-networks --pod-logs-dir {dir}/log/pods --kubelet-dir none"
+    ));
+    let checks = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/node_clients.py");
+    let output =
+        finish(cluster.command(Path::new(&python)).arg(checks).current_dir(&machine.dir), b"");
+    cluster.stop();
+    machine.uninstall();
+    succeeded("node_clients.py", &output);
+}

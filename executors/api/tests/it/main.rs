@@ -27,8 +27,14 @@ const GUARDED: [&str; 16] = [
 ];
 
 /// These only keep the directories around volumes, which no pod sees.
-const EXEMPT: [&str; 4] =
-    ["volumes/drivers.rs", "volumes/local.rs", "volumes/memory.rs", "tests.rs"];
+const EXEMPT: [&str; 6] = [
+    "volumes/drivers/nfs.rs",
+    "volumes/drivers/publish.rs",
+    "volumes/drivers/records.rs",
+    "volumes/local.rs",
+    "volumes/memory.rs",
+    "tests.rs",
+];
 
 /// The comment for a line whose path no pod can change.
 const OWN: &str = "// The agent's own path.";

@@ -124,6 +124,7 @@ fn host_config(blueprint: &ContainerConfig, engine: &EngineInfo) -> EngineResult
         auto_remove: Some(false),
         binds: Some(binds),
         mounts: Some(mounts),
+        devices: Some(blueprint.devices.iter().map(device).collect()),
         privileged: Some(security.privileged),
         readonly_rootfs: Some(security.read_only_root),
         group_add: Some(security.groups.iter().map(ToString::to_string).collect()),
@@ -132,6 +133,14 @@ fn host_config(blueprint: &ContainerConfig, engine: &EngineInfo) -> EngineResult
         security_opt: Some(options.into_iter().flatten().collect()),
         ..HostConfig::default()
     })
+}
+
+fn device(node: &quorate_executor::DeviceNode) -> bollard::models::DeviceMapping {
+    bollard::models::DeviceMapping {
+        path_on_host: Some(node.host_path.to_string_lossy().into_owned()),
+        path_in_container: Some(node.task_path.to_string_lossy().into_owned()),
+        cgroup_permissions: Some(node.permissions.clone()),
+    }
 }
 
 pub(super) fn update(resources: &Resources) -> ContainerUpdateBody {

@@ -20,7 +20,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use quorate_executor::{
-    Console, ExecInput, Login, MountPropagation, Security, Sysctl, TerminalSize, Usage,
+    Console, DeviceNode, ExecInput, Login, MountPropagation, Security, Sysctl, TerminalSize, Usage,
 };
 use std::collections::BTreeMap;
 use std::fmt;
@@ -67,6 +67,7 @@ pub(crate) struct ContainerConfig {
     pub(crate) working_dir: Option<String>,
     pub(crate) labels: BTreeMap<String, String>,
     pub(crate) binds: Vec<Bind>,
+    pub(crate) devices: Vec<DeviceNode>,
     pub(crate) console: Console,
     pub(crate) resources: Resources,
     /// The control group of its pod; `None` for the engine's default.

@@ -28,6 +28,8 @@ pub struct ImageConfig {
 
 #[derive(Deserialize)]
 pub(super) struct Configuration {
+    #[serde(skip)]
+    pub(super) digest: String,
     pub(super) os: String,
     pub(super) architecture: String,
     pub(super) config: Option<ImageConfig>,

@@ -29,7 +29,9 @@ impl Source<'_> {
                 (saved.config, saved.layers.into_iter().map(link).collect())
             }
         };
-        Ok((parse("its configuration", &self.document("blobs", &config).await?)?, layers))
+        let bytes = self.document("blobs", &config).await?;
+        let digest = Digest::of(&bytes).to_string();
+        Ok((Configuration { digest, ..parse("its configuration", &bytes)? }, layers))
     }
 
     async fn manifest(&mut self, mut reference: String) -> Result<(String, Vec<Link>), Failure> {

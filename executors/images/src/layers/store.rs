@@ -40,6 +40,9 @@ pub struct ImageSources {
 pub struct Image {
     /// How it wants to be run.
     pub config: ImageConfig,
+    /// The digest of its configuration.
+    #[serde(default)]
+    pub id: String,
     name: String,
     layers: Vec<String>,
 }
@@ -128,7 +131,7 @@ impl LayerStore {
             ));
         }
         let (config, layers) = (found.config.unwrap_or_default(), chain_ids(&ids));
-        let image = Arc::new(Image { config, name: name.to_string(), layers });
+        let image = Arc::new(Image { config, id: found.digest, name: name.to_string(), layers });
         self.unfinished.lock().retain(|image| image.strong_count() > 0);
         self.unfinished.lock().push(Arc::downgrade(&image));
         let mut stack = Vec::new();
@@ -165,6 +168,12 @@ impl LayerStore {
             done
         })
         .await
+    }
+
+    /// An image, if it is on this node.
+    #[must_use]
+    pub fn get(&self, image: &str) -> Option<Image> {
+        self.find(&Name::parse(image).ok()?)
     }
 
     /// The directories of an image's layers, the topmost first, and each only once.

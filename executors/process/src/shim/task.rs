@@ -170,8 +170,10 @@ impl Active {
     pub(super) fn has_started(&mut self, pid: i32, now_ms: i64) -> Started {
         let process = Process::read(pid).map(|process| (pid, process.ticks));
         self.run = Run { started_ms: now_ms, process };
-        let scheme = if self.launch.container.is_some() { "oci" } else { "process" };
-        let external_id = format!("{scheme}://{pid}");
+        let external_id = match self.launch.container {
+            Some(_) => format!("oci://{}", self.launch.id.to_hex()),
+            None => format!("process://{pid}"),
+        };
         let started = Started { started_ms: now_ms, pid: u32::try_from(pid).ok(), external_id };
         self.started = Some(started.clone());
         started

@@ -68,13 +68,16 @@ fn told(kind: &str, version: &str, spec: Value) -> Vec<String> {
 #[test]
 fn unsupported_fields_cause_warnings_at_any_depth() {
     let pod = json!({ "containers": [{ "name": "a", "securityContext": { "seLinuxOptions": { "type": "t" } } }],
-        "volumes": [{ "name": "v", "nfs": { "server": "s" } }] });
+        "volumes": [{ "name": "v", "cinder": { "volumeID": "a" } }] });
     let deployment = json!({ "template": { "spec": pod } });
     let found = told("Deployment", "apps/v1", deployment);
-    let [selinux, nfs] = &found[..] else { panic!("{found:?}") };
+    let [selinux, cinder] = &found[..] else { panic!("{found:?}") };
     let containers = "spec.template.spec.containers[0].securityContext.seLinuxOptions: accepted without effect: ";
     assert!(selinux.starts_with(containers), "{selinux}");
-    assert!(nfs.starts_with("spec.template.spec.volumes[0].nfs: not supported: use"), "{nfs}");
+    assert!(
+        cinder.starts_with("spec.template.spec.volumes[0].cinder: not supported: use"),
+        "{cinder}"
+    );
     let resource = json!({ "defaultBackend": { "resource": { "kind": "Bucket", "name": "a" } } });
     let ingress = told("Ingress", "networking.k8s.io/v1", resource);
     assert_eq!(ingress.len(), 1, "{ingress:?}");

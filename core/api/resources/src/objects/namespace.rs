@@ -7,6 +7,7 @@
 use super::Objects;
 use super::plan::PlannedChange;
 use super::refusal::Refused;
+use crate::pod::runtime_class;
 use crate::pod::security::{Level, PodView, Policy, Standard};
 use crate::{Error, Excerpt, GroupKind, Object, ObjectKey, Operation, Revision, decode_excerpt};
 use quorate_seams::sync::RwLock;
@@ -188,6 +189,7 @@ fn changes_what_runs(change: &PlannedChange<'_>) -> bool {
     let Some(old) = change.old.as_ref().filter(|_| is_pod) else { return false };
     let differs = |list: &str| !images(old, list).eq(images(&change.next, list));
     old.pointer(DEBUG) != change.next.pointer(DEBUG)
+        || runtime_class(old) != runtime_class(&change.next)
         || differs("/spec/containers")
         || differs("/spec/initContainers")
 }

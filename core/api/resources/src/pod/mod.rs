@@ -9,9 +9,11 @@ mod amounts;
 mod claims;
 mod references;
 mod resize;
+mod runtime_class;
 pub mod security;
 
 pub use amounts::{Amounts, is_extended_resource, limits, requests};
 pub use claims::{claims, ephemeral_claim, ephemeral_claims};
 pub use references::references;
 pub use resize::{PendingResize, allocated_spec, is_resized, pending_resize, reserved};
+pub use runtime_class::{RUNTIME_CLASS_ANNOTATION, runtime_class};

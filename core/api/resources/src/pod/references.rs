@@ -29,7 +29,9 @@ fn collect<'s>(value: &'s Value, names: &mut BTreeSet<(&'static str, &'s str)>) 
             for (field, inner) in fields {
                 let kind = match field.as_str() {
                     "configMap" | "configMapRef" | "configMapKeyRef" => Some("ConfigMap"),
-                    "secret" | "secretRef" | "secretKeyRef" => Some("Secret"),
+                    "secret" | "secretRef" | "secretKeyRef" | "nodePublishSecretRef" => {
+                        Some("Secret")
+                    }
                     "persistentVolumeClaim" => Some("PersistentVolumeClaim"),
                     _ => None,
                 };

@@ -46,6 +46,7 @@ mod local_read;
 mod node;
 mod notes;
 mod notifier;
+mod oidc;
 mod pod_security;
 mod rbac;
 mod request;
@@ -66,6 +67,7 @@ pub use certificates::{CertificateError, Certificates};
 pub use credentials::Credentials;
 pub use field_selector::FieldSelector;
 pub use node::{JoinTokenInfo, JoinTokens, NewJoinToken, NodeAuthorizer, NodeSigner, release_node};
+pub use oidc::{Oidc, OidcError, OidcOptions};
 pub use rbac::{Policy, Rbac};
 pub use revocation::{Revocation, RevokedCertificate};
 pub use rule::Rule;
@@ -276,6 +278,18 @@ impl Access {
                 let (kind, key) = (GroupKind::new("", "Node"), ObjectKey::cluster(name));
                 Err(Error::Rejected { kind, key, code: 401, message }.into())
             }
+        }
+    }
+
+    /// Whether the user of a bearer token may perform an action; `None` if the token is not valid.
+    #[doc(hidden)]
+    pub async fn review(&self, token: &str, action: &Action) -> Result<Option<bool>, Error> {
+        match self.known(&Credentials::token(token)).await {
+            Ok(Some((known, _))) => {
+                Ok(Some(matches!(self.judge(&known.user, action).await?, Verdict::Allow(_))))
+            }
+            Err(AuthenticateError::Objects(error)) => Err(error),
+            _ => Ok(None),
         }
     }
 

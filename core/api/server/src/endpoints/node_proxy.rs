@@ -1,9 +1,10 @@
 //! The subresource `proxy` of nodes: the part of the kubelet's HTTP API that is supported here.
 //!
-//! Nodes have no HTTP server. These responses are derived from the pods in the store and from what agents have
-//! measured.
+//! Metrics come from the node. The other responses are derived from the store, and so is the summary of a node that
+//! serves none.
 
 use crate::admission::admit_proxy;
+use crate::outbound::gate::node_page;
 use crate::request::Call;
 use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
@@ -28,16 +29,25 @@ pub(crate) async fn answer(
         return Err(Failure::NoSuchVerb);
     }
     let objects = served.objects(false);
-    let node = ObjectKey::cluster(target.name.as_str());
+    // Clients may add the kubelet's scheme and port.
+    let name = target.name.strip_prefix("https:").unwrap_or(&target.name);
+    let node = ObjectKey::cluster(name.split(':').next().unwrap_or(name));
     objects.get(&Node::group_kind(), &node).await?;
     admit_proxy(served, call, "Node", &node, &format!("/{}", target.path)).await?;
     let found = match target.path.as_str() {
         "healthz" => return Ok(reply::text(200, "ok")),
         "pods" | "runningpods" => {
-            let pods = pods(objects, &target.name).await?;
+            let pods = pods(objects, &node.name).await?;
             json!({ "kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": pods })
         }
-        "stats/summary" => summary(objects, &node).await?,
+        path @ "stats/summary" => match node_page(call, &node, path).await? {
+            Some(page) => return Ok(reply::bytes("application/json", page)),
+            None => summary(objects, &node).await?,
+        },
+        path @ ("metrics" | "metrics/cadvisor" | "metrics/probes" | "metrics/resource") => {
+            let page = node_page(call, &node, path).await?.ok_or(Failure::NoSuchPath)?;
+            return Ok(reply::bytes(quorate_metrics::FORMAT, page));
+        }
         _ => return Err(Failure::NoSuchPath),
     };
     Ok(reply::value(200, &found, call.accepted.encoding))

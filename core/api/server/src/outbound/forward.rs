@@ -56,6 +56,8 @@ pub(crate) struct Forwarded {
     pub(crate) method: Method,
     pub(crate) query: Option<String>,
     pub(crate) headers: HeaderMap,
+    /// They are not among the headers, and only pods get them.
+    pub(super) cookies: Option<HeaderValue>,
     body: Bytes,
     upgrade: Option<Upgrade>,
 }
@@ -75,6 +77,11 @@ impl Forwarded {
         let (method, query) = (parts.method.clone(), parts.uri.query().map(str::to_owned));
         let mut headers = parts.headers.clone();
         let protocol = headers.get(UPGRADE).cloned();
+        // A client of HTTP/2 may send each in a line of its own.
+        let cookies: Vec<&[u8]> =
+            headers.get_all(COOKIE).iter().map(HeaderValue::as_bytes).collect();
+        let cookies =
+            HeaderValue::try_from(cookies.join(&b"; "[..])).ok().filter(|all| !all.is_empty());
         // A token may be among the subprotocols of a WebSocket.
         read_token(&mut headers);
         let mut headers = end_to_end(&headers, |name| {
@@ -84,7 +91,7 @@ impl Forwarded {
         if let Some(protocol) = protocol.filter(|_| upgrade.is_some()) {
             switch(&mut headers, protocol);
         }
-        Ok(Self { method, query, headers, body, upgrade })
+        Ok(Self { method, query, headers, cookies, body, upgrade })
     }
 
     /// A request of this server itself, without a body.
@@ -104,7 +111,7 @@ impl Forwarded {
         host: &str,
         path: &str,
     ) -> io::Result<Upstream> {
-        let Self { method, query, mut headers, body, upgrade } = self;
+        let Self { method, query, mut headers, body, upgrade, .. } = self;
         let (stream, permit) = outbound.into_parts();
         let mut connection = Connection::open(stream, tls.map(|tls| (tls, host))).await?;
         let target = query.map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));

@@ -13,8 +13,9 @@ use crate::flow_control::{StreamKey, StreamPermit, StreamShare};
 use crate::request::Call;
 use crate::response::Failure;
 use crate::{PodCommand, PodConnection, PodSession, PodStreamError, PodStreams};
-use quorate_kinds::Pod;
+use bytes::Bytes;
 use quorate_kinds::gate::{Gate, Tenant};
+use quorate_kinds::{Node, Pod};
 use quorate_resources::{Error, Kind, Object, ObjectKey, Objects};
 use serde_json::Value;
 use std::fmt;
@@ -91,6 +92,21 @@ pub(crate) fn to_pod(call: &Call, pod: &Object) -> Result<PodAccess, Failure> {
     })?;
     let has_ended = matches!(text("/status/phase"), "Succeeded" | "Failed");
     Ok(PodAccess { key, has_ended, reach: call.reach.clone(), permit })
+}
+
+/// Reads a page of a node for the user of an authorized request; `None` if the node has no such page.
+pub(crate) async fn node_page(
+    call: &Call,
+    node: &ObjectKey,
+    path: &str,
+) -> Result<Option<Bytes>, Error> {
+    let Ok(nodes) = call.reach.get() else { return Ok(None) };
+    nodes.node_page(&node.name, path).await.map_err(|PodStreamError(message)| Error::Rejected {
+        kind: Node::group_kind(),
+        key: node.clone(),
+        code: 503,
+        message,
+    })
 }
 
 /// A user's access to one pod, for one stream. It counts until it is dropped.
@@ -176,8 +192,8 @@ fn has_address(pod: &Object, address: &str) -> bool {
     all.map(|one| &one["ip"]).chain(pod.pointer("/status/podIP")).any(|own| own == address)
 }
 
-/// Connects to the host in the URL of a webhook.
-pub(super) async fn to_url(host: &str, port: u16) -> io::Result<Outbound> {
+/// Connects to the host in the URL of a webhook or an OpenID provider.
+pub(crate) async fn to_url(host: &str, port: u16) -> io::Result<Outbound> {
     Ok(Outbound { stream: Box::new(TcpStream::connect((host, port)).await?), permit: None })
 }
 

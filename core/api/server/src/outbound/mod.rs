@@ -5,6 +5,7 @@
 //! accessible from this process.
 
 mod client;
+mod cookie;
 mod forward;
 pub(crate) mod gate;
 mod links;

@@ -2,13 +2,13 @@
 //! responses. A redirect that would leave the proxy is refused.
 
 use super::links::{Links, Page};
-use super::{Forwarded, PodAccess, Upstream, gate, redirect};
+use super::{Forwarded, PodAccess, Upstream, cookie, gate, redirect};
 use crate::admission::admit_proxy;
 use crate::request::Call;
 use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use hyper::Method;
-use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderValue, LOCATION};
+use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, COOKIE, HeaderValue, LOCATION, SET_COOKIE};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use quorate_kinds::Pod;
 use quorate_resources::{Error, GroupKind, Kind, Object, ObjectKey, Objects};
@@ -20,8 +20,8 @@ use std::time::Duration;
 
 /// How long it may take until the response begins.
 const LIMIT: Duration = Duration::from_secs(60);
-/// Characters of a path that would end an attribute of HTML.
-const MARKUP: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'\'').add(b'<').add(b'>');
+/// Characters of a path that would end an attribute of HTML or of a cookie.
+const MARKUP: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'\'').add(b'<').add(b'>').add(b';');
 
 /// A port of a pod or a Service, with the requested path.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,7 +91,8 @@ impl ProxyTarget {
         Failure::Objects(Error::Rejected { kind, key: self.key.clone(), code, message })
     }
 
-    async fn ask(&self, pod: PodAccess, port: u16, request: Forwarded) -> io::Result<Upstream> {
+    async fn ask(&self, pod: PodAccess, port: u16, mut request: Forwarded) -> io::Result<Upstream> {
+        request.headers.extend(request.cookies.take().map(|all| (COOKIE, all)));
         let outbound = pod.connect(port).await.map_err(io::Error::other)?;
         // As in Kubernetes, the certificates of pods are not verified: whoever may use the proxy chooses the destination.
         let tls = self.secure.then(|| client_config(Arc::new(AnyServer::default()), &[]));
@@ -140,10 +141,16 @@ pub(crate) async fn forward(
     let media_type = headers.get(CONTENT_TYPE).map(|it| it.as_bytes().to_ascii_lowercase());
     let is_page = media_type.is_some_and(|it| it.starts_with(b"text/html"));
     let mut page = (is_page && !headers.contains_key(CONTENT_ENCODING)).then(|| Page::new(links));
-    Ok(upstream.into_reply(move |piece| match &mut page {
+    let cookies =
+        headers.get_all(SET_COOKIE).iter().map(|it| cookie::confine(&target.prefix, it.as_bytes()));
+    let cookies: Vec<_> =
+        cookies.flat_map(HeaderValue::try_from).map(|it| (SET_COOKIE, it)).collect();
+    let mut reply = upstream.into_reply(move |piece| match &mut page {
         Some(page) => page.rewrite(&piece).into(),
         None => piece,
-    }))
+    });
+    reply.headers_mut().extend(cookies);
+    Ok(reply)
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 /// A TLS client configuration that accepts servers whose certificate is in the bundle (in PEM format), or was signed
 /// by one in it. An empty bundle stands for the system's authorities.
-pub(super) fn config(bundle: &[u8]) -> Result<Arc<ClientConfig>, String> {
+pub(crate) fn config(bundle: &[u8]) -> Result<Arc<ClientConfig>, String> {
     client_config(verifier(bundle)?, &[HTTP1]).map(Arc::new).map_err(|error| error.to_string())
 }
 

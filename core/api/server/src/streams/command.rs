@@ -3,6 +3,7 @@
 //! Invariants: all buffers are bounded, so that a slow reader slows down the writer; the exit status is sent
 //! after all output.
 
+use super::upgrade::LINGER;
 use super::websocket::pieces;
 use super::{
     PodCommand, PodInput, PodOutput, PodResize, PodSession, PodStreamError, TerminalSize, status,
@@ -105,7 +106,7 @@ impl Command {
                 let PodSession { input: to, resize, output } = session;
                 tokio::select! {
                     status = forward_output(&self.wanted, output, &messages) => status,
-                    never = forward_input(input, to) => match never {},
+                    () = self.forward_input(input, to, &messages) => return,
                     never = forward_size(size, resize) => match never {},
                 }
             }
@@ -117,6 +118,34 @@ impl Command {
         };
         // An error means that the client has disconnected.
         let _ = messages.send(ClientMessage::Status(status)).await;
+    }
+
+    /// Sends the input to the command. Returns if the client has left, and nothing of it waits to be read.
+    async fn forward_input(
+        &self,
+        mut input: mpsc::Receiver<Bytes>,
+        mut to: PodInput,
+        client: &mpsc::Sender<ClientMessage>,
+    ) {
+        let mut has_sent = false;
+        while let Some(bytes) = input.recv().await {
+            has_sent = to.send(bytes).await.is_ok();
+            if !has_sent {
+                // The command reads no more input, so the rest is dropped.
+                while input.recv().await.is_some() {}
+            }
+        }
+        let is_interactive = self.wanted.tty || self.wanted.command.is_none();
+        if !(is_interactive && client.is_closed()) {
+            // If the command has closed its input, there is nothing left to close.
+            let _ = to.close().await;
+        }
+        client.closed().await;
+        match (has_sent, is_interactive) {
+            (false, _) => {}
+            (true, true) => self.clock.sleep(LINGER).await,
+            (true, false) => pending().await,
+        }
     }
 
     async fn open(
@@ -147,7 +176,7 @@ async fn forward_output(
     mut output: BoxStream<'static, Result<PodOutput, PodStreamError>>,
     messages: &mpsc::Sender<ClientMessage>,
 ) -> Value {
-    'output: while let Some(piece) = output.next().await {
+    while let Some(piece) = output.next().await {
         let (message, bytes): (fn(Bytes) -> ClientMessage, _) = match piece {
             Ok(PodOutput::Stdout(bytes)) if wanted.stdout => (ClientMessage::Stdout, bytes),
             Ok(PodOutput::Stderr(bytes)) if wanted.stderr => (ClientMessage::Stderr, bytes),
@@ -156,28 +185,14 @@ async fn forward_output(
             Err(error) => return status::failed(&error.to_string()),
         };
         for piece in pieces(bytes) {
-            if messages.send(message(piece)).await.is_err() {
-                break 'output;
-            }
+            // Without a client, the output is discarded, so that the command can go on reading.
+            let _ = messages.send(message(piece)).await;
         }
     }
     match wanted.command {
         Some(_) => status::failed("the command's output ended without an exit code"),
         None => status::success(),
     }
-}
-
-/// Sends the input to the command. The command may end before the input does.
-async fn forward_input(mut input: mpsc::Receiver<Bytes>, mut to: PodInput) -> Infallible {
-    while let Some(bytes) = input.recv().await {
-        if to.send(bytes).await.is_err() {
-            // The command reads no more input, so the rest is dropped.
-            while input.recv().await.is_some() {}
-        }
-    }
-    // If the command has closed its input, there is nothing left to close.
-    let _ = to.close().await;
-    pending().await
 }
 
 /// Sends terminal sizes to the command until it ends.

@@ -5,9 +5,9 @@
 //! data, independently of the client's protocol: channels in WebSocket messages (`websocket`), or SPDY
 //! streams (`spdy`), either plain or within such messages (`link`).
 //!
-//! Invariants: all buffers are bounded, so that a slow reader slows down the writer; when one side
-//! disconnects, everything that belongs to the request ends; the exit status of a command is sent after all
-//! output.
+//! Invariants: all buffers are bounded, so that a slow reader slows down the writer; what a client has sent
+//! before it disconnects is delivered, and then everything that belongs to the request ends; the exit status of a
+//! command is sent after all output.
 
 mod admission;
 mod command;
@@ -96,7 +96,7 @@ impl Streams {
         let clock = api.objects(false).seams().clock.clone();
         if target.subresource.as_deref() == Some("portforward") {
             let upgrade = Upgrade::of(head, &self.tasks)?;
-            return forward(Ports { pod }, call, upgrade, clock);
+            return forward(Ports { pod, clock: clock.clone() }, call, upgrade, clock);
         }
         let wanted = wanted(call, target, &key, &object)?;
         let upgrade = Upgrade::of(head, &self.tasks)?;
@@ -136,11 +136,11 @@ fn wanted(
 fn converse(command: Command, upgrade: Upgrade) -> Result<Reply, Failure> {
     let clock = command.clock.clone();
     if upgrade.protocol == Protocol::Spdy {
-        let reply = spdy_reply(&upgrade, spdy_client::NAME)?;
+        let (reply, protocol) = spdy_reply(&upgrade, &spdy_client::NAMES)?;
         upgrade.then(move |io| {
             async move {
                 let (connection, halves) = spdy::connect(Link::plain(io), clock.clone());
-                let work = spdy_client::serve(connection, command, clock.clone());
+                let work = spdy_client::serve(connection, protocol, command, clock.clone());
                 together(clock, halves, work).await;
             }
             .boxed()
@@ -168,15 +168,20 @@ fn forward(
     clock: SharedClock,
 ) -> Result<Reply, Failure> {
     let (reply, protocol) = match upgrade.protocol {
-        Protocol::Spdy => (spdy_reply(&upgrade, STREAMS)?, STREAMS),
-        Protocol::WebSocket => websocket::accept(&upgrade.headers, &[TUNNELLED, CHANNELS])?,
+        Protocol::Spdy => spdy_reply(&upgrade, &[STREAMS])?,
+        Protocol::WebSocket => {
+            websocket::accept(&upgrade.headers, &[CHANNELS[0], CHANNELS[1], TUNNELLED])?
+        }
     };
     let share = Some(ports.pod.share().clone());
-    if protocol == CHANNELS {
+    if CHANNELS.contains(&protocol) {
         let numbers = channels::named(&call.query)?;
         upgrade.then(move |io| {
-            async move { channels::serve(ports, numbers, websocket::open(io, share).await, clock).await }
-                .boxed()
+            async move {
+                let socket = websocket::open(io, share).await;
+                channels::serve(ports, numbers, Dialect::of(protocol), socket).await;
+            }
+            .boxed()
         });
         return Ok(reply);
     }
@@ -195,9 +200,9 @@ fn forward(
 }
 
 /// The response to a client that uses SPDY, with the protocol of its streams.
-fn spdy_reply(upgrade: &Upgrade, protocol: &'static str) -> Result<Reply, Failure> {
-    let chosen = choose(&listed(&upgrade.headers, &STREAM_PROTOCOL), &[protocol])?;
+fn spdy_reply(upgrade: &Upgrade, ours: &[&'static str]) -> Result<(Reply, &'static str), Failure> {
+    let chosen = choose(&listed(&upgrade.headers, &STREAM_PROTOCOL), ours)?;
     let mut reply = switched("SPDY/3.1");
     reply.headers_mut().insert(STREAM_PROTOCOL, HeaderValue::from_static(chosen));
-    Ok(reply)
+    Ok((reply, chosen))
 }

@@ -6,13 +6,15 @@
 pub(super) mod channels;
 
 use super::spdy::{Connection, Output, Stream};
+use super::upgrade::{CLOSE_TIMEOUT, LINGER};
+use super::websocket::Dialect;
 use super::{PodConnection, PodStreamError};
 use crate::outbound::PodAccess;
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
+use quorate_seams::{SharedClock, timeout};
 use std::collections::BTreeMap;
-use std::convert::Infallible;
-use std::future::pending;
+use std::pin::pin;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::mpsc;
 use tokio_tungstenite::tungstenite::Message;
@@ -21,8 +23,8 @@ use tokio_tungstenite::tungstenite::Message;
 pub(super) const STREAMS: &str = "portforward.k8s.io";
 /// The protocol with streams within WebSocket messages.
 pub(super) const TUNNELLED: &str = "SPDY/3.1+portforward.k8s.io";
-/// The protocol with channels.
-pub(super) const CHANNELS: &str = "v4.channel.k8s.io";
+/// The protocols with channels. The first is for clients that offer none.
+pub(super) const CHANNELS: [&str; 2] = ["v4.channel.k8s.io", "v4.base64.channel.k8s.io"];
 
 /// The most bytes that are read from a pod at once.
 const READ_BYTES: usize = 32 * 1024;
@@ -35,23 +37,39 @@ const MAX_ID_BYTES: usize = 64;
 #[derive(Debug)]
 pub(super) struct Ports {
     pub(super) pod: PodAccess,
+    pub(super) clock: SharedClock,
 }
 
 /// Where data from the pod is sent.
 enum Listener {
-    Stream(Output),
-    Channel(u8, mpsc::Sender<Message>),
+    Streams { data: Output, error: Output },
+    Channel(u8, Dialect, mpsc::Sender<Message>),
 }
 
 impl Listener {
-    /// Sends data; returns whether the receiver still exists.
-    async fn send(&self, bytes: Bytes) -> bool {
+    /// Sends data; it is discarded if the client has left.
+    async fn send(&self, bytes: Bytes) {
         match self {
-            Self::Stream(output) => output.send(bytes).await,
-            Self::Channel(channel, messages) => {
-                let message = super::websocket::channelled(*channel, &bytes);
-                messages.send(message).await.is_ok()
+            Self::Streams { data, .. } => drop(data.send(bytes).await),
+            Self::Channel(channel, dialect, messages) => {
+                drop(messages.send(dialect.write(*channel, &bytes)).await);
             }
+        }
+    }
+
+    /// Tells the client that no more data follows. Returns whether the protocol can do that.
+    async fn finish(&self) -> bool {
+        let Self::Streams { data, error } = self else { return false };
+        data.finish().await;
+        error.finish().await;
+        true
+    }
+
+    /// Waits until the client has left.
+    async fn closed(&self) {
+        match self {
+            Self::Streams { data, .. } => data.closed().await,
+            Self::Channel(.., messages) => messages.closed().await,
         }
     }
 }
@@ -63,7 +81,7 @@ impl Ports {
         loop {
             tokio::select! {
                 stream = connection.opened.recv() => {
-                    let Some(stream) = stream else { return };
+                    let Some(stream) = stream else { return running.collect().await };
                     if let Some(pair) = halves.join(stream, &self.pod) {
                         running.push(self.pair(pair));
                     }
@@ -75,21 +93,20 @@ impl Ports {
 
     /// Serves one connection.
     async fn pair(&self, (data, error): (Data, Output)) {
-        let listener = Listener::Stream(data.output.clone());
-        if let Err(reason) = self.forward(data.pod, data.port, data.input, listener).await {
+        let listener = Listener::Streams { data: data.output, error: error.clone() };
+        if let Err(reason) = self.forward(data.pod, data.port, data.input, &listener).await {
             error.send(reason.into()).await;
+            listener.finish().await;
         }
-        data.output.finish().await;
-        error.finish().await;
     }
 
-    /// Connects to a port, and transfers data until the pod closes the connection.
+    /// Connects to a port, and transfers data until both sides have ended.
     async fn forward(
         &self,
         pod: Result<PodAccess, PodStreamError>,
         port: u16,
         input: mpsc::Receiver<Bytes>,
-        listener: Listener,
+        listener: &Listener,
     ) -> Result<(), String> {
         let connected = async { pod?.connect(port).await }.await;
         let outbound = connected.map_err(|error| {
@@ -97,14 +114,33 @@ impl Ports {
         })?;
         let (connection, _permit) = outbound.into_parts();
         let (from, to) = tokio::io::split(connection);
+        let (mut output, mut input) =
+            (pin!(forward_output(from, listener)), pin!(forward_input(input, to)));
+        let has_sent = tokio::select! {
+            has_sent = &mut input => has_sent,
+            () = &mut output => {
+                // The pod may still read.
+                if listener.finish().await {
+                    timeout(&*self.clock, CLOSE_TIMEOUT, input).await;
+                }
+                return Ok(());
+            }
+        };
+        let abandoned = async {
+            listener.closed().await;
+            if has_sent {
+                self.clock.sleep(LINGER).await;
+            }
+        };
         tokio::select! {
-            () = forward_output(from, listener) => Ok(()),
-            never = forward_input(input, to) => match never {},
+            () = output => drop(listener.finish().await),
+            () = abandoned => {}
         }
+        Ok(())
     }
 }
 
-async fn forward_output(mut from: ReadHalf<PodConnection>, listener: Listener) {
+async fn forward_output(mut from: ReadHalf<PodConnection>, listener: &Listener) {
     loop {
         let mut buffer = vec![0; READ_BYTES];
         match from.read(&mut buffer).await {
@@ -112,27 +148,20 @@ async fn forward_output(mut from: ReadHalf<PodConnection>, listener: Listener) {
             // A broken connection counts as closed.
             _ => return,
         }
-        if !listener.send(buffer.into()).await {
-            return;
-        }
+        listener.send(buffer.into()).await;
     }
 }
 
-/// Sends data from the client to the pod. The pod may respond after that, so the connection stays open.
-async fn forward_input(
-    mut input: mpsc::Receiver<Bytes>,
-    mut to: WriteHalf<PodConnection>,
-) -> Infallible {
+/// Sends data from the client to the pod, and closes that direction. Returns whether some may still be on its way.
+async fn forward_input(mut input: mpsc::Receiver<Bytes>, mut to: WriteHalf<PodConnection>) -> bool {
+    let mut has_sent = false;
     while let Some(bytes) = input.recv().await {
-        if to.write_all(&bytes).await.is_err() {
-            // The pod accepts no more data. The client must not be blocked by what it still sends.
-            drop(input);
-            return pending().await;
+        if to.write_all(&bytes).await.is_err() || to.flush().await.is_err() {
+            return false;
         }
+        has_sent = true;
     }
-    // An error means that the connection is closed.
-    let _ = to.shutdown().await;
-    pending().await
+    to.shutdown().await.is_ok() && has_sent
 }
 
 /// The data stream of a connection. It counts as a stream of the user from its start, because it holds input.

@@ -110,6 +110,14 @@ pub trait PodStreams: Send + Sync + fmt::Debug + 'static {
     /// The port does not accept connections.
     async fn connect(&self, pod: &ObjectKey, port: u16) -> Result<PodConnection, PodStreamError>;
 
+    /// A page of a node's kubelet API, such as `metrics/cadvisor`; `None`, the default, if the node has no such page.
+    ///
+    /// # Errors
+    /// The node does not answer.
+    async fn node_page(&self, _node: &str, _path: &str) -> Result<Option<Bytes>, PodStreamError> {
+        Ok(None)
+    }
+
     /// Like [`PodStreams::connect`], to a webhook or an aggregated API server. The cluster depends on these, so an
     /// implementation that limits connections keeps them apart from those of users.
     ///

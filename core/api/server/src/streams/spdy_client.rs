@@ -5,6 +5,7 @@ use super::TerminalSize;
 use super::command::{self, ClientMessage, Command, CommandOptions, size};
 use super::spdy::{Connection, Output, Stream};
 use bytes::Bytes;
+use futures::future::join;
 use quorate_seams::{SharedClock, timeout};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -12,9 +13,9 @@ use std::future::pending;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
-/// The protocol for commands: streams as channels, and the exit status as a `Status` object.
-pub(super) const NAME: &str = "v4.channel.k8s.io";
-
+/// The protocols for commands. Version 3 has added terminal sizes, and version 4 the exit status as a `Status` object.
+pub(super) const NAMES: [&str; 4] =
+    ["v4.channel.k8s.io", "v3.channel.k8s.io", "v2.channel.k8s.io", "channel.k8s.io"];
 /// How long to wait for the client's streams.
 const STREAM_CREATION_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -22,15 +23,21 @@ const STREAM_CREATION_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_SIZE: usize = 1024;
 
 /// Runs a command for a client until it ends.
-pub(super) async fn serve(mut connection: Connection, command: Command, clock: SharedClock) {
-    let expected = expected(&command.wanted);
+pub(super) async fn serve(
+    mut connection: Connection,
+    protocol: &str,
+    command: Command,
+    clock: SharedClock,
+) {
+    let expected = expected(&command.wanted, NAMES[..2].contains(&protocol));
     let gathered =
         timeout(&*clock, STREAM_CREATION_TIMEOUT, gather(&mut connection, &expected)).await;
     let Some(Some(mut streams)) = gathered else {
         tracing::debug!("timed out waiting for the client to open its SPDY streams");
         return connection.close().await;
     };
-    let outputs = streams.iter().map(|(name, stream)| (*name, stream.output.clone())).collect();
+    let outputs: BTreeMap<_, _> =
+        streams.iter().map(|(name, stream)| (*name, stream.output.clone())).collect();
     let (client, mut ends) = command::channels();
     if let Some(stdin) = streams.remove("stdin") {
         ends.input = stdin.input;
@@ -40,24 +47,30 @@ pub(super) async fn serve(mut connection: Connection, command: Command, clock: S
     drop(streams);
     connection.opened.close();
     while connection.opened.try_recv().is_ok() {}
-    let talking = async {
-        tokio::join!(command.run(ends), send(outputs, client.messages));
+    drop(client.input);
+    let sending = async {
+        tokio::select! {
+            () = send(&outputs, client.messages, protocol == NAMES[0]) => {}
+            () = outputs["error"].closed() => {}
+        }
     };
+    // In this order, so that the command knows whether its input has ended with the client.
+    let talking = join(sending, command.run(ends));
     tokio::select! {
-        () = talking => {}
+        _ = talking => {}
         never = resize(sizes, client.size) => match never {}
     }
     connection.close().await;
 }
 
 /// The streams that a client opens for a request.
-fn expected(wanted: &CommandOptions) -> Vec<&'static str> {
+fn expected(wanted: &CommandOptions, has_sizes: bool) -> Vec<&'static str> {
     let all = [
         ("error", true),
         ("stdin", wanted.stdin),
         ("stdout", wanted.stdout),
         ("stderr", wanted.stderr),
-        ("resize", wanted.tty),
+        ("resize", wanted.tty && has_sizes),
     ];
     all.into_iter().filter(|(_, expected)| *expected).map(|(name, _)| name).collect()
 }
@@ -79,14 +92,19 @@ async fn gather(
 
 /// Sends output and status on their streams, then closes them all.
 async fn send(
-    outputs: BTreeMap<&'static str, Output>,
+    outputs: &BTreeMap<&'static str, Output>,
     mut messages: mpsc::Receiver<ClientMessage>,
+    json_status: bool,
 ) {
     while let Some(piece) = messages.recv().await {
         let (name, bytes) = match piece {
             ClientMessage::Stdout(bytes) => ("stdout", bytes),
             ClientMessage::Stderr(bytes) => ("stderr", bytes),
-            ClientMessage::Status(status) => ("error", Bytes::from(status.to_string())),
+            ClientMessage::Status(status) if json_status => ("error", status.to_string().into()),
+            ClientMessage::Status(status) => match status["message"].as_str() {
+                Some(failure) => ("error", failure.to_owned().into()),
+                None => break,
+            },
         };
         if let Some(output) = outputs.get(name)
             && !output.send(bytes).await

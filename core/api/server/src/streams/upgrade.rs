@@ -3,7 +3,7 @@
 use crate::access::Session;
 use crate::flow_control::ConnectionPermit;
 use crate::response::{Failure, Reply};
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, select};
 use http_body_util::{BodyExt, Empty};
 use hyper::header::{CONNECTION, HeaderName, HeaderValue, UPGRADE};
 use hyper::http::request::Parts;
@@ -20,6 +20,8 @@ pub(crate) type Io = TokioIo<Upgraded>;
 
 /// Time limit for the end of a connection: remaining data is sent, and the client closes.
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a port or a terminal, which need not end by itself, has to take the last input of a client that has left.
+pub(super) const LINGER: Duration = Duration::from_secs(1);
 
 /// Where upgraded connections run: among the tasks of their server, with the permit of the connection.
 #[derive(Clone, Debug)]
@@ -144,24 +146,26 @@ pub(super) fn choose(offered: &[String], ours: &[&'static str]) -> Result<&'stat
     })
 }
 
-/// Runs both directions of a connection, until the client disconnects or everything was sent and the client
-/// has closed.
+/// Runs both directions of a connection beside the work for it. If the client disconnects first, both are dropped, by
+/// which the work notices; it then has some time to deliver what the client has sent.
 pub(super) async fn together(
     clock: SharedClock,
     (receiving, sending): (impl Future<Output = ()>, impl Future<Output = ()>),
     work: impl Future<Output = ()>,
 ) {
-    let mut receiving = pin!(receiving);
-    let mut sending = pin!(sending);
-    tokio::select! {
-        () = &mut receiving => return,
-        () = &mut sending => return,
-        () = work => {}
-    }
-    // Closing the connection while there is unread data would discard what the client has not read yet.
-    let end = async { tokio::join!(receiving, sending) };
-    if timeout(&*clock, CLOSE_TIMEOUT, end).await.is_none() {
-        tracing::debug!("timed out waiting for the client to close its connection");
+    let client = pin!(async {
+        let mut receiving = pin!(receiving);
+        tokio::select! {
+            () = &mut receiving => return,
+            () = sending => {}
+        }
+        // Closing the connection while there is unread data would discard what the client has not read yet.
+        timeout(&*clock, CLOSE_TIMEOUT, receiving).await;
+    });
+    let work = pin!(work);
+    let ((), rest) = select(client, work).await.factor_first();
+    if timeout(&*clock, CLOSE_TIMEOUT, rest).await.is_none() {
+        tracing::debug!("timed out waiting for the end of a connection to a pod");
     }
 }
 

@@ -141,12 +141,12 @@ pub(super) struct Dialect {
 }
 
 impl Dialect {
-    /// The protocols for commands.
+    /// The protocols for commands. As with a kubelet, the oldest is for clients that offer none.
     pub(super) const NAMES: [&'static str; 5] = [
+        "channel.k8s.io",
         "v5.channel.k8s.io",
         "v4.channel.k8s.io",
         "v4.base64.channel.k8s.io",
-        "channel.k8s.io",
         "base64.channel.k8s.io",
     ];
 
@@ -157,7 +157,11 @@ impl Dialect {
 
     pub(super) fn write(self, channel: u8, bytes: &[u8]) -> Message {
         if self.text {
-            return Message::text(format!("{channel}{}", STANDARD.encode(bytes)));
+            return Message::text(format!(
+                "{}{}",
+                char::from(b'0'.wrapping_add(channel)),
+                STANDARD.encode(bytes)
+            ));
         }
         channelled(channel, bytes)
     }
@@ -169,18 +173,18 @@ impl Dialect {
         }
         let Message::Text(text) = message else { return None };
         let (channel, content) = text.split_at_checked(1)?;
-        Some((channel.parse().ok()?, STANDARD.decode(content).ok()?.into()))
+        Some((channel.bytes().next()?.checked_sub(b'0')?, STANDARD.decode(content).ok()?.into()))
     }
 }
 
 /// The bytes of a message. Some clients, such as Python's, send text messages for text and binary ones for
 /// everything else, whatever the protocol.
-pub(super) fn content(message: Message) -> Option<Bytes> {
+fn content(message: Message) -> Option<Bytes> {
     matches!(message, Message::Binary(_) | Message::Text(_)).then(|| message.into_data())
 }
 
 /// A binary message for a channel.
-pub(super) fn channelled(channel: u8, bytes: &[u8]) -> Message {
+fn channelled(channel: u8, bytes: &[u8]) -> Message {
     let mut message = Vec::with_capacity(bytes.len() + 1);
     message.push(channel);
     message.extend_from_slice(bytes);

@@ -25,6 +25,7 @@ const GUARDED: &[&str] = &[
     "kubernetes.io/metadata.name",
     "pod-security.kubernetes.io/",
     "quorate.dev/",
+    quorate_resources::pod::RUNTIME_CLASS_ANNOTATION,
 ];
 
 /// Resets the metadata that the subresource does not change.

@@ -60,7 +60,7 @@ async fn mirror(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Inf
         return Ok(page.body(Full::from(r#"<a href="/a">a</a>"#)).unwrap());
     }
     let (secret, own) =
-        (has("authorization") || has("cookie") || has("x-remote-user"), has("x-own"));
+        (has("authorization") || has("x-remote-user"), has("x-own") && has("cookie"));
     let body = request.into_body().collect().await.unwrap().to_bytes();
     let said = json!({ "method": method, "path": path, "secret": secret, "own": own,
         "body": String::from_utf8_lossy(&body) });
@@ -101,7 +101,7 @@ async fn proxied_requests_lose_the_headers_meant_for_the_server() {
     let response = client.send("POST", &path, &headers, "hello").await;
     assert_eq!(response.headers()["location"], format!("{POD}:web/proxy/there"));
     assert!(response.headers()["content-security-policy"].to_str().unwrap().starts_with("sandbox"));
-    assert!(!response.headers().contains_key("set-cookie"));
+    assert_eq!(response.headers()["set-cookie"], format!("a=b; Path={POD}:web/proxy/"));
     let expected = json!({ "method": "POST", "path": "/a%2Fb/c?d=e", "secret": false, "own": true, "body": "hello" });
     assert_eq!(read(response).await, (200, expected));
 

@@ -1,13 +1,16 @@
 //! Signing methods and their keys.
 
-use super::pem::{certified, find, public_bits, wrap_private};
+use super::pem::{certified, find, public_bits, wrap_private, wrapped};
 use super::{Error, KeyFiles};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::hmac;
 use ring::rand::SystemRandom;
 use ring::signature::{
     self, EcdsaKeyPair, EcdsaSigningAlgorithm, Ed25519KeyPair, KeyPair, RsaEncoding, RsaKeyPair,
     UnparsedPublicKey, VerificationAlgorithm,
 };
+use serde_json::Value;
 use std::fmt;
 use std::str::FromStr;
 
@@ -162,6 +165,26 @@ impl Key {
             (Some(bits), _) | (None, Some(bits)) => bits,
         };
         Ok(Self::Pair(private, Public { verifier: family.verifier(), bits }))
+    }
+
+    /// The public key in a JSON Web Key, if that is of the method's kind.
+    pub(super) fn of_jwk(algorithm: Algorithm, jwk: &Value) -> Option<Self> {
+        let number =
+            |name: &str| URL_SAFE_NO_PAD.decode(jwk[name].as_str()?.trim_end_matches('=')).ok();
+        let integer = |name: &str| {
+            let bytes = number(name)?;
+            let digits = &bytes[bytes.iter().position(|byte| *byte != 0)?..];
+            let sign: &[u8] = if digits[0] < 0x80 { &[] } else { &[0] };
+            Some(wrapped(0x02, &[sign, digits].concat()))
+        };
+        let family = algorithm.family();
+        let bits = match (&family, jwk["kty"].as_str()?) {
+            (Family::Rsa(..), "RSA") => wrapped(0x30, &[integer("n")?, integer("e")?].concat()),
+            (Family::Ec(..), "EC") => [vec![4], number("x")?, number("y")?].concat(),
+            (Family::Ed, "OKP") => number("x")?,
+            _ => return None,
+        };
+        Some(Self::Pair(None, Public { verifier: family.verifier(), bits }))
     }
 
     pub(super) fn public_bits(&self) -> Option<&[u8]> {

@@ -43,7 +43,7 @@ pub(super) fn wrap_private(key: &[u8], ids: &[&[u8]]) -> Vec<u8> {
     wrapped(SEQUENCE, &parts)
 }
 
-fn wrapped(tag: u8, contents: &[u8]) -> Vec<u8> {
+pub(super) fn wrapped(tag: u8, contents: &[u8]) -> Vec<u8> {
     let length = contents.len();
     let mut der = vec![tag];
     match u8::try_from(length) {

@@ -5,9 +5,10 @@ use crate::admission::{default_class, local_read};
 use crate::objects::{edit, pods};
 use async_trait::async_trait;
 use quorate_kinds::runtime_class::{
-    self, BUILT_IN, DOCKER, IS_DEFAULT, LABEL_PREFIX, NAMESPACE_DEFAULT, PROCESS,
+    self, BUILT_IN, DOCKER, IS_DEFAULT, LABEL_PREFIX, NAMESPACE_DEFAULT, PROCESS, READS_ANNOTATION,
 };
 use quorate_kinds::{Namespace, Node, Pod, RuntimeClass};
+use quorate_resources::pod::RUNTIME_CLASS_ANNOTATION as ANNOTATION;
 use quorate_resources::pod::security::PodView;
 use quorate_resources::{
     Admission, Claims, Error, Kind, Object, Objects, Operation, PageRequest, decode_stored,
@@ -38,6 +39,12 @@ impl Admission for PodRuntimeClass {
         pod: &mut Object,
         old: Option<&Object>,
     ) -> Result<Claims, Error> {
+        if pod.kind == "Pod" && pod.api_version == "v1" {
+            // Only this plugin sets it, once.
+            let kept = old.and_then(|old| old.metadata.annotations.get(ANNOTATION));
+            pod.metadata.annotations.remove(ANNOTATION);
+            pod.metadata.annotations.extend(kept.map(|name| (ANNOTATION.to_owned(), name.clone())));
+        }
         if pod.kind == "Pod" && old.is_some_and(|old| programs(old).ne(programs(pod))) {
             check_changed(objects, pod).await?;
         }
@@ -70,7 +77,11 @@ impl Admission for PodRuntimeClass {
         if executor == PROCESS && name != PROCESS {
             check_as_process(objects, pod).await?;
         }
-        edit::set_field(pod, &["spec", "runtimeClassName"], json!(name));
+        if is_default && may_annotate(objects, pod, class).await? {
+            pod.metadata.annotations.insert(ANNOTATION.to_owned(), name);
+        } else {
+            edit::set_field(pod, &["spec", "runtimeClassName"], json!(name));
+        }
         if let Some(class) = class {
             let added = add_overhead(pod, class).and_then(|()| add_scheduling(pod, class));
             added.map_err(|reason| Error::denied(pod, reason))?;
@@ -99,16 +110,46 @@ async fn default(objects: &Objects, pod: &Object) -> Result<Option<String>, Erro
     Ok(Option::clone(&*objects.read_once("default runtime class", read).await?))
 }
 
+/// Whether the annotation can stand for the field. The scheduler keeps such a pod from nodes that do not read it.
+async fn may_annotate(
+    objects: &Objects,
+    pod: &Object,
+    class: Option<&Object>,
+) -> Result<bool, Error> {
+    // Validation allows these only together with the field.
+    let needs_field = class.is_some_and(|class| class.body.contains_key("overhead"))
+        || programs(pod).any(|image| image.as_str().is_none_or(str::is_empty));
+    if needs_field
+        || pod.metadata.controller().is_some()
+        || objects.registry().kind(&Node::group_kind()).is_none()
+    {
+        return Ok(false);
+    }
+    if let Some(name) = pods::node(pod) {
+        let node =
+            local_read::get(objects, &Node::group_kind(), &ObjectKey::cluster(name), true).await?;
+        return Ok(Option::as_ref(&node)
+            .is_some_and(|it| it.metadata.labels.contains_key(READS_ANNOTATION)));
+    }
+    let nodes = objects.stored_page(first_nodes()).await?.items;
+    let reads =
+        |node: &KeyValue| str::from_utf8(&node.value).is_ok_and(|it| it.contains(READS_ANNOTATION));
+    Ok(!nodes.is_empty() && nodes.iter().all(reads))
+}
+
+fn first_nodes() -> PageRequest {
+    let mut request = PageRequest::new(Node::group_kind(), None);
+    (request.consistency, request.limit) = (Consistency::Serializable, MAX_NODES);
+    request
+}
+
 /// Whether a node has an executor of this name, or the first node may have one.
 async fn is_offered(objects: &Objects, class: &str) -> Result<bool, Error> {
     if objects.registry().kind(&Node::group_kind()).is_none() {
         return Ok(true);
     }
-    let mut request = PageRequest::new(Node::group_kind(), None);
-    request.consistency = Consistency::Serializable;
-    request.limit = MAX_NODES;
     // Without counting the remaining nodes.
-    let nodes = objects.stored_page(request).await?;
+    let nodes = objects.stored_page(first_nodes()).await?;
     let label = format!("{LABEL_PREFIX}{class}");
     let offers = |node: &KeyValue| {
         let node = decode_stored(node);

@@ -165,3 +165,27 @@ async fn another_name_for_processes_does_not_evade_pod_security() {
         assert!(refused.to_string().contains("pod runs as a process"), "{refused}");
     }
 }
+
+#[tokio::test]
+async fn the_default_class_leaves_the_spec_of_a_bare_pod_as_it_was_sent() {
+    use quorate_resources::pod::RUNTIME_CLASS_ANNOTATION as ANNOTATION;
+    let world = world().await;
+    world.create(marked(DOCKER)).await;
+    world.create(node("new", &json!({ runtime_class::READS_ANNOTATION: "true" }))).await;
+    let spec = json!({ "containers": [{ "name": "main", "image": "web:1" }] });
+    let mut sent = with_spec(pod("bare", "web"), &spec);
+    sent.metadata.annotations.insert(ANNOTATION.to_owned(), PROCESS.to_owned());
+    let mut bare = world.create(sent).await;
+    assert_eq!(
+        (bare.pointer("/spec/runtimeClassName"), runtime_class::of(&bare)),
+        (None, Some(DOCKER))
+    );
+    bare.metadata.annotations.clear();
+    assert_eq!(runtime_class::of(&world.objects.update(bare).await.unwrap()), Some(DOCKER));
+
+    world.create(node("old", &json!({}))).await;
+    for (name, node) in [("anywhere", ""), ("on-old", "old"), ("on-unknown", "later")] {
+        let sent = with_spec(with_spec(pod(name, "web"), &spec), &json!({ "nodeName": node }));
+        assert_eq!(world.create(sent).await.body["spec"]["runtimeClassName"], DOCKER, "{name}");
+    }
+}

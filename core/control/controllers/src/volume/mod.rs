@@ -11,6 +11,7 @@
 //! reference is removed.
 
 mod admission;
+mod attach_detach;
 mod binding;
 mod class;
 mod ephemeral;
@@ -25,6 +26,7 @@ mod users;
 pub use admission::{
     DefaultStorageClass, PersistentVolumeClaimResize, StorageObjectInUseProtection,
 };
+pub(crate) use attach_detach::AttachDetach;
 pub(crate) use ephemeral::EphemeralVolumes;
 pub(crate) use local::{LocalClass, LocalProvisioner};
 pub(crate) use protection::Protection;

@@ -1,5 +1,6 @@
 //! The status of claims.
 
+use quorate_kinds::csi::{RESIZE_PENDING, has_condition};
 use quorate_resources::Object;
 use serde_json::{Value, json};
 
@@ -7,8 +8,12 @@ use serde_json::{Value, json};
 pub(super) fn bound(claim: &Object, volume: &Object) -> Value {
     let mut status = claim.body.get("status").cloned().unwrap_or_else(|| json!({}));
     status["phase"] = json!("Bound");
+    // The resizer or the node then reports the capacity, once pods can use it.
+    let is_growing = has_condition(claim, "Resizing") || has_condition(claim, RESIZE_PENDING);
     for (field, pointer) in [("accessModes", "/spec/accessModes"), ("capacity", "/spec/capacity")] {
-        if let Some(value) = volume.pointer(pointer) {
+        if let Some(value) = volume.pointer(pointer)
+            && !(is_growing && field == "capacity")
+        {
             status[field] = value.clone();
         }
     }

@@ -130,8 +130,7 @@ impl SchedulerState {
             if steps.provisioning {
                 // It keeps its place on the node until the volumes are provisioned.
                 self.cluster.nominated.insert(pod.info.key.clone());
-                let reason =
-                    "waiting for volumes to be provisioned on the selected node".to_owned();
+                let reason = status::PROVISIONING.to_owned();
                 return Err(Waiting {
                     nomination: Some(Nomination { node, victims: Vec::new() }),
                     changes: steps.changes,

@@ -99,6 +99,9 @@ pub(super) fn of(object: &mut Object) -> &mut Value {
     status
 }
 
+/// Why a pod waits although nothing is wrong. The events of its claims tell how that goes.
+pub(super) const PROVISIONING: &str = "waiting for volumes to be provisioned on the selected node";
+
 /// Records the event that belongs to a written status.
 pub(super) fn record(change: &Change, events: &EventRecorder) {
     let Change::UpdateStatus { object, old: Some(pod) } = change else { return };
@@ -108,7 +111,9 @@ pub(super) fn record(change: &Change, events: &EventRecorder) {
     let conditions = object.pointer("/status/conditions").and_then(Value::as_array);
     let mut conditions = conditions.into_iter().flatten();
     let scheduled = conditions.find(|condition| condition["type"] == "PodScheduled");
-    if let Some(message) = scheduled.and_then(|condition| condition["message"].as_str()) {
+    if let Some(message) = scheduled.and_then(|condition| condition["message"].as_str())
+        && !message.contains(PROVISIONING)
+    {
         events.event(Arc::clone(pod), EventType::Warning, "FailedScheduling", message);
     }
 }

@@ -5,6 +5,7 @@
 use super::{Backing, Frontend, Omission, Rank, ServicePods, of_port, of_service};
 use crate::gate::{LocalNode, LocalNodes, ProxyGate, Tenants, cidrs};
 use crate::host_ports::HostPorts;
+use crate::load_balancer::is_off;
 use quorate_kinds::{Node, Service};
 use quorate_reconcile::{CacheChange, Snapshot};
 use quorate_resources::Kind;
@@ -110,6 +111,7 @@ impl LiveTable {
                 ("", "Service") => {
                     concerned.insert(Claimant::Service(change.key.clone()));
                     services = true;
+                    all |= is_off(snapshot) != self.gate.is_service_lb_off;
                 }
                 ("discovery.k8s.io", "EndpointSlice") => {
                     let services = self.slices.note(snapshot, change);

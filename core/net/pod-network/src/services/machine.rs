@@ -51,7 +51,15 @@ impl Machine {
             false => BTreeSet::new(),
         };
         let routes = if outer.is_empty() { Vec::new() } else { route::all(&socket)? };
-        let is_outer = |to: Subnet| to.prefix() == 32 && outer.contains(&to.first());
+        // Packets for an address that the machine does not have arrive from where it would send them.
+        let mut absent = outer.clone();
+        for route in routes.iter().filter(|route| route.to.prefix() == 32) {
+            absent.remove(&route.to.first());
+        }
+        let is_outer = |to: Subnet| match to.prefix() {
+            32 => outer.contains(&to.first()),
+            _ => absent.range(to.first()..).next().is_some_and(|address| to.contains(*address)),
+        };
         let routes = routes.into_iter().filter(|route| route.leads && is_outer(route.to));
         let doors = routes.filter_map(|route| route.device).map(|device| socket.name(device));
         let doors = doors.filter(|door| forwards(door)).chain([name.to_owned()]).collect();

@@ -8,6 +8,7 @@
 use super::CRITICAL;
 use crate::context::NodeContext;
 use crate::machine::Eviction;
+use crate::pod_logs;
 use crate::pod_manager::{PodManager, Runs};
 use crate::pod_resources::pod_limit;
 use crate::status::{LOG_TOO_LARGE, POD_TOO_LARGE, SHARED_MEMORY_TOO_LARGE, VOLUME_TOO_LARGE};
@@ -47,6 +48,8 @@ struct StorageLimit {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Storage {
     Directory(PathBuf),
+    /// The directory of a pod, with its logs.
+    Pod(PathBuf),
     Log(PathBuf),
     Memory(Vec<PathBuf>),
     /// Its executor measures it.
@@ -58,6 +61,7 @@ impl Storage {
     fn bytes(&self) -> u64 {
         match self {
             Self::Directory(directory) => disk_usage(directory).unwrap_or_default(),
+            Self::Pod(dir) => pod_logs::measure(dir, disk_usage).unwrap_or_default(),
             Self::Memory(volumes) => volumes.iter().filter_map(|it| memory::usage(it).ok()).sum(),
             Self::SharedMemory => 0,
             Self::Log(log) => {
@@ -174,7 +178,7 @@ impl LocalStorageLimits {
         let whole = whole.map(|limit| {
             let message = format!("{POD_TOO_LARGE} exceeds the total limit of containers {limit}.");
             let tasks = runs.attempts.iter().map(task).collect();
-            limited(Storage::Directory(dir.clone()), tasks, limit, message)
+            limited(Storage::Pod(dir.clone()), tasks, limit, message)
         });
         let in_memory = spec.volumes.iter().flatten().filter(|volume| is_in_memory(volume));
         let in_memory: Vec<_> = in_memory.map(|it| dir.join("volumes").join(&it.name)).collect();

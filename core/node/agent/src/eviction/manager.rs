@@ -160,7 +160,9 @@ impl EvictionManager {
         let dirs: Vec<_> = self.pods.ended().iter().map(|pod| self.node.pod_dir(pod)).collect();
         let measured = spawn_blocking(move || {
             let freed = dirs.into_iter().filter(|dir| remains::is_freed(dir));
-            freed.filter_map(|dir| Some((measure(&dir).ok()?, dir))).collect::<BinaryHeap<_>>()
+            freed
+                .filter_map(|dir| Some((crate::pod_logs::measure(&dir, measure).ok()?, dir)))
+                .collect::<BinaryHeap<_>>()
         });
         let mut pods = measured.await.unwrap_or_default();
         let mut left: u64 = pods.iter().map(|(used, _)| used).sum();
@@ -215,7 +217,10 @@ impl EvictionManager {
         if filesystem.is_nodefs {
             let dir = self.node.pod_dir(pod);
             let measure = if resource == Resource::Inodes { inode_usage } else { disk_usage };
-            used = spawn_blocking(move || measure(&dir).ok()).await.flatten().unwrap_or_default();
+            used = spawn_blocking(move || crate::pod_logs::measure(&dir, measure).ok())
+                .await
+                .flatten()
+                .unwrap_or_default();
         }
         let executor =
             filesystem.executors.iter().find(|executor| executor.kind() == runs.executor);

@@ -1,6 +1,7 @@
 //! An executor whose panics become errors.
 
 use super::Panics;
+use crate::counters::Counters;
 use async_trait::async_trait;
 use futures::stream::{BoxStream, StreamExt, empty};
 use quorate_executor::{
@@ -14,6 +15,7 @@ use std::future::{pending, ready};
 use std::os::fd::OwnedFd;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Forwards every call. If one panics, its effect is unknown, so it fails with
@@ -26,12 +28,13 @@ pub(super) struct Guarded {
     kind: &'static str,
     capabilities: Capabilities,
     panics: Panics,
+    counters: Arc<Counters>,
 }
 
 impl Guarded {
-    pub(super) fn new(executor: SharedExecutor, panics: Panics) -> Self {
+    pub(super) fn new(executor: SharedExecutor, panics: Panics, counters: Arc<Counters>) -> Self {
         let (kind, capabilities) = (executor.kind(), executor.capabilities());
-        Self { executor, kind, capabilities, panics }
+        Self { executor, kind, capabilities, panics, counters }
     }
 
     async fn ask<T>(
@@ -39,7 +42,11 @@ impl Guarded {
         call: &'static str,
         answer: impl Future<Output = Result<T, Error>> + Send,
     ) -> Result<T, Error> {
+        let (Counters { clock, runtime, .. }, began) = (&*self.counters, self.counters.clock.now());
         let answered = self.panics.during(self.kind, call, answer).await;
+        if let Some(operation) = operation_type(call) {
+            runtime.observe(operation, clock.now() - began, !matches!(answered, Ok(Ok(_))));
+        }
         answered.unwrap_or_else(|reason| Err(Error::Unreachable { executor: self.kind, reason }))
     }
 
@@ -54,6 +61,23 @@ impl Guarded {
         });
         ExecSession { events: events.boxed(), ..session }
     }
+}
+
+/// A kubelet's name for a call that changes something.
+fn operation_type(call: &str) -> Option<&'static str> {
+    Some(match call {
+        "pull" => "pull_image",
+        "open_sandbox" => "run_podsandbox",
+        "create" => "create_container",
+        "start" => "start_container",
+        "resize" => "update_container",
+        "exec" => "exec",
+        "attach" => "attach",
+        "stop" => "stop_container",
+        "remove" => "remove_container",
+        "remove_pod" => "remove_podsandbox",
+        _ => return None,
+    })
 }
 
 #[async_trait]
@@ -77,6 +101,10 @@ impl Executor for Guarded {
 
     async fn pull(&self, image: &str, how: &Pull) -> Result<(), Error> {
         self.ask("pull", self.executor.pull(image, how)).await
+    }
+
+    async fn image_id(&self, image: &str) -> Result<Option<String>, Error> {
+        self.ask("image_id", self.executor.image_id(image)).await
     }
 
     async fn compiling(&self, image: &str) {

@@ -5,6 +5,7 @@
 
 mod executor;
 
+use crate::counters::Counters;
 use futures::FutureExt;
 use quorate_executor::SharedExecutor;
 use quorate_seams::sync::Mutex;
@@ -19,8 +20,12 @@ pub(crate) struct Panics(Arc<Mutex<BTreeMap<(String, &'static str), u64>>>);
 
 impl Panics {
     /// Wraps an executor, so that its panics become errors.
-    pub(crate) fn guard(&self, executor: &SharedExecutor) -> SharedExecutor {
-        Arc::new(executor::Guarded::new(executor.clone(), self.clone()))
+    pub(crate) fn guard(
+        &self,
+        executor: &SharedExecutor,
+        counters: &Arc<Counters>,
+    ) -> SharedExecutor {
+        Arc::new(executor::Guarded::new(executor.clone(), self.clone(), counters.clone()))
     }
 
     /// The counts so far.

@@ -23,6 +23,9 @@ struct RunNotes {
     outdated: bool,
     /// The image of the run; empty if unknown.
     image: String,
+    /// Its digest, if the executor has told it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    image_id: Option<String>,
     /// The resources with which the run is configured, if they are known.
     resources: Option<Requirements>,
     /// The run has to end because its container has a new image, or is resized by a restart. Another
@@ -72,6 +75,14 @@ impl Notes {
     /// The image of the latest run of a container; empty if unknown.
     pub(crate) fn image(&self, container: &str) -> &str {
         self.runs.get(container).map_or("", |run| run.image.as_str())
+    }
+
+    pub(crate) fn image_id(&self, container: &str) -> Option<&str> {
+        self.runs.get(container)?.image_id.as_deref()
+    }
+
+    pub(crate) fn note_image_id(&mut self, container: &str, id: Option<String>) {
+        self.runs.entry(container.to_owned()).or_default().image_id = id;
     }
 
     /// Whether the latest run of a container is known to have a different image.

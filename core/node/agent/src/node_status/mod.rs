@@ -1,5 +1,6 @@
 //! What the control plane learns about the node: its Node object, and its lease.
 
+mod events;
 mod heartbeat;
 mod lease;
 mod object;

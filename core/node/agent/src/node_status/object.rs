@@ -126,6 +126,7 @@ impl NodeStatusManager {
             let mut object = current;
             object.body.insert("status".to_owned(), json(&status));
             self.node.objects.update_status(object).await?;
+            super::events::record_changes(&self.node, &before, &status);
         }
         self.amounts.written();
         self.is_registered.store(true, Ordering::Relaxed);
@@ -223,6 +224,7 @@ impl NodeStatusManager {
         add("kubernetes.io/hostname".to_owned(), &self.node.options.node_name);
         add("kubernetes.io/os".to_owned(), std::env::consts::OS);
         add("kubernetes.io/arch".to_owned(), architecture());
+        add(quorate_kinds::runtime_class::READS_ANNOTATION.to_owned(), "true");
         for executor in &self.node.options.executors {
             add(format!("quorate.dev/runtime-{}", executor.kind()), "true");
         }

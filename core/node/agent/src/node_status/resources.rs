@@ -6,6 +6,7 @@ use crate::context::NodeContext;
 use quorate_resources::Object;
 use quorate_resources::pod::is_extended_resource;
 use quorate_seams::sync::Mutex;
+use quorate_types::Quantity;
 use std::collections::BTreeSet;
 
 /// The annotation with the extended resources that the agent offers itself. By it, a later agent that
@@ -36,8 +37,13 @@ impl NodeAmounts {
     pub(super) fn of(&self, node: &NodeContext, object: &Object) -> [Amounts; 2] {
         let (mut added, former) = (extended_resources(object), self.former.lock());
         added.retain(|name, _| !former.contains(name));
-        [&node.capacity, &node.allocatable]
-            .map(|own| added.clone().into_iter().chain(own.clone()).collect())
+        let devices = node.devices.lock();
+        [(&node.capacity, 0), (&node.allocatable, 1)].map(|(own, at)| {
+            let devices = devices
+                .iter()
+                .map(|(name, counts)| (name.clone(), Quantity::from_units(counts[at].into())));
+            added.clone().into_iter().chain(devices).chain(own.clone()).collect()
+        })
     }
 
     /// Whether a Node object has them.

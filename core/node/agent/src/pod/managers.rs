@@ -2,6 +2,7 @@
 
 use crate::admission::Admission;
 use crate::crash_guard::CrashGuard;
+use crate::devices::DeviceManager;
 use crate::gate::Gates;
 use crate::journal::Journal;
 use crate::network::NetworkManager;
@@ -10,6 +11,7 @@ use crate::pod_manager::PodManager;
 use crate::status_manager::StatusManager;
 use crate::volumes::VolumeManager;
 use quorate_types::Uid;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 /// The parts that hold something for each pod.
@@ -18,6 +20,9 @@ pub(crate) struct Managers {
     pub(crate) pods: Arc<PodManager>,
     pub(crate) network: Arc<NetworkManager>,
     pub(crate) volumes: VolumeManager,
+    pub(crate) devices: Arc<DeviceManager>,
+    /// Where log collectors look for the logs of pods.
+    pub(crate) logs_dir: Option<PathBuf>,
     pub(crate) statuses: Arc<StatusManager>,
     pub(crate) lease: Arc<NodeLease>,
     pub(crate) admission: Admission,

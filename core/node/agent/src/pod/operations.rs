@@ -81,7 +81,7 @@ impl Operations {
             };
             let runs_inside = !start.executor.capabilities().survives_agent;
             let (task, outcome) = start.run(span).await;
-            let settles = runs_inside && matches!(outcome, StartOutcome::Started(_));
+            let settles = runs_inside && matches!(outcome, StartOutcome::Started(..));
             (task, outcome, settles.then_some(work))
         }));
     }

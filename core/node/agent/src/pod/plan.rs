@@ -173,7 +173,7 @@ mod tests {
                 "container \"a\": the executor cannot run commands",
             ),
             (
-                json!({"containers": [{"name": "a"}], "volumes": [{"name": "v", "nfs": {"path": "/", "server": "s"}}]}),
+                json!({"containers": [{"name": "a"}], "volumes": [{"name": "v", "cinder": {"volumeID": "a"}}]}),
                 "volume \"v\"",
             ),
         ] {

@@ -10,11 +10,12 @@ use crate::context::NodeContext;
 use crate::error::{BoxError, about};
 use crate::network::{NetworkMode, dns};
 use crate::volumes::{self, Mounts};
-use quorate_executor::TaskId;
+use quorate_executor::{SharedExecutor, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod};
 use quorate_seams::{Monotonic, spawn_blocking};
 use quorate_types::Uid;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::{Mutex, watch};
 
@@ -25,11 +26,19 @@ pub(super) struct PodVolumes {
     managers: Arc<Managers>,
     uid: Uid,
     turn: Arc<Mutex<()>>,
+    /// Whether the pod's executor can give it the privileges and the namespaces of the machine.
+    can_own_machine: bool,
 }
 
 impl PodVolumes {
-    pub(super) fn new(node: Arc<NodeContext>, managers: Arc<Managers>, uid: Uid) -> Self {
-        Self { node, managers, uid, turn: Arc::default() }
+    pub(super) fn new(
+        node: Arc<NodeContext>,
+        managers: Arc<Managers>,
+        uid: Uid,
+        executor: Option<&SharedExecutor>,
+    ) -> Self {
+        let can_own_machine = executor.is_some_and(|it| it.capabilities().namespaces);
+        Self { node, managers, uid, can_own_machine, turn: Arc::default() }
     }
 
     pub(super) fn pod(&self) -> &Uid {
@@ -52,16 +61,36 @@ impl PodVolumes {
         pod_ip: IpAddr,
         mut cancel: watch::Receiver<bool>,
     ) -> Result<(), BoxError> {
-        let resolved = async {
-            let turn = self.turn.lock().await;
-            (turn, self.managers.volumes.resolve(&self.uid, pod, pod_ip).await)
-        };
-        let (_turn, contents) = tokio::select! {
-            biased;
-            () = cancelled(&mut cancel) => return Err("cancelled".into()),
-            resolved = resolved => resolved,
-        };
-        self.managers.volumes.sync(&self.uid, pod, contents?).await
+        let (volumes, host_paths) = (&self.managers.volumes, self.host_paths(pod));
+        loop {
+            let resolved = async {
+                let turn = self.turn.lock().await;
+                (turn, volumes.resolve(&self.uid, pod, pod_ip, &host_paths).await)
+            };
+            let (_turn, contents) = tokio::select! {
+                biased;
+                () = cancelled(&mut cancel) => return Err("cancelled".into()),
+                resolved = resolved => resolved,
+            };
+            if volumes.sync(&self.uid, pod, contents?).await? {
+                return Ok(());
+            }
+        }
+    }
+
+    /// The directories of the node that the pod may mount. One that has the machine anyway, as CSI drivers and
+    /// `kubectl debug node` do, may mount all.
+    fn host_paths(&self, pod: &Pod) -> Vec<PathBuf> {
+        let owns_machine = pod.spec.as_ref().is_some_and(|spec| {
+            let mut contexts = spec.containers.iter().flat_map(|it| &it.security_context);
+            contexts.any(|it| it.privileged == Some(true))
+                || [spec.host_pid, spec.host_ipc, spec.host_network] == [Some(true); 3]
+        });
+        if owns_machine && self.can_own_machine {
+            vec![PathBuf::from("/")]
+        } else {
+            self.node.options.host_paths.clone()
+        }
     }
 
     /// Creates the agent's own files for a run; `host` is the pod's address and host name. If the

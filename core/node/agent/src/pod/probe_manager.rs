@@ -3,12 +3,12 @@
 use super::container_statuses::ContainerStatuses;
 use super::desired::DesiredPod;
 use super::redact::Redactor;
+use crate::context::NodeContext;
 use crate::gate::Gate;
 use crate::machine::PodRecord;
 use crate::probe::{Health, ProbeReport, ProbeSet};
 use quorate_executor::SharedExecutor;
 use quorate_kinds::k8s_openapi::api::core::v1::PodStatus;
-use quorate_seams::SharedClock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use tokio::sync::mpsc;
@@ -28,10 +28,12 @@ pub(super) struct ProbeManager {
 }
 
 impl ProbeManager {
-    pub(super) fn new(clock: SharedClock, executor: Option<SharedExecutor>) -> Self {
+    pub(super) fn new(node: &NodeContext, executor: Option<SharedExecutor>) -> Self {
         let (sender, reports) = mpsc::channel(REPORTS);
         let (told, failures) = mpsc::channel(REPORTS);
-        let probes = ProbeSet::new(clock, executor, sender).report_failures(told);
+        let mut probes =
+            ProbeSet::new(node.seams.clock.clone(), executor, sender).report_failures(told);
+        probes.counters = Some(node.counters.clone());
         Self { probes, reports, failures, previous: BTreeMap::new() }
     }
 

@@ -17,6 +17,13 @@ pub(super) fn objection(
     if task.command.first().into_iter().chain([&task.image]).any(|it| is_on_loopback(it)) {
         return Some("the image is in a registry on the machine's loopback".to_owned());
     }
+    // A file server trusts the machine, and would give the pod the files of every team.
+    if let Some(volume) = spec.volumes.iter().flatten().find(|volume| volume.nfs.is_some()) {
+        return Some(format!(
+            "the volume {:?} names an NFS server instead of a claim",
+            volume.name
+        ));
+    }
     let servers = spec.dns_config.iter().flat_map(|config| &config.nameservers).flatten();
     let mut servers = servers.filter(|_| resolves_names).filter_map(|it| Gate::parse(it));
     servers.find_map(|server| {

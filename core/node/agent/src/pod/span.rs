@@ -75,7 +75,7 @@ pub(super) fn pull(image: &str) -> Span {
 
 pub(super) fn record_start(span: &Span, outcome: &StartOutcome) {
     match outcome {
-        StartOutcome::Started(_) => span.record("outcome", "started"),
+        StartOutcome::Started(..) => span.record("outcome", "started"),
         StartOutcome::Cancelled => span.record("outcome", "cancelled"),
         StartOutcome::Failed(failure) => {
             span.record("outcome", failure.reason).record("otel.status_code", "error")

@@ -23,23 +23,25 @@ use super::span;
 use crate::context::NodeContext;
 use crate::env::CachedSources;
 use crate::env::resolve;
-use crate::error::BoxError;
+use crate::error::{BoxError, about};
 use crate::gate::Gate;
 use crate::hooks::Hook;
 use crate::machine::{PULL_FAILED, StartFailure};
 use crate::network::dns;
+use crate::pod_logs;
 use crate::pod_spec::{host_name, on_host_network};
 use crate::probe::Subject;
 use crate::status::{ContainerEvent, is_terminal};
 use quorate_executor::{
-    Console, Error, Pull, SharedExecutor, Started, Stop, TaskExtras, TaskId, TaskSpec,
+    Console, Error, Pull, PullPolicy, SharedExecutor, Started, Stop, TaskExtras, TaskId, TaskSpec,
     signal_number,
 };
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use quorate_kinds::restore::{HELD, UNCONFIRMED};
+use quorate_seams::spawn_blocking;
 use quorate_types::ObjectKey;
 use std::net::{IpAddr, SocketAddr};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::watch;
 use tracing::{Instrument, Span};
@@ -50,8 +52,8 @@ pub(super) const POST_START_FAILED: &str = "PostStartHookError";
 /// The outcome of a start.
 #[derive(Debug)]
 pub(super) enum StartOutcome {
-    /// The container is running.
-    Started(Started),
+    /// The container is running, perhaps with a known digest of its image.
+    Started(Started, Option<String>),
     /// The start failed, or its outcome is unknown. The task has to be observed.
     Failed(StartFailure),
     /// Cancelled before the task was started.
@@ -105,7 +107,7 @@ impl ContainerStart {
                 true => StartOutcome::Cancelled,
                 false => StartOutcome::failed("CreateContainerConfigError", error),
             })?;
-        self.pull(&spec, &pull).await?;
+        let image_id = self.pull(&spec, &pull).await?;
         remove_former_run(&self.node, &self.task).await;
         extras.sandbox = self.connect(extras.host_name.as_deref()).await?;
         if let Some(pod) = &self.pod.spec {
@@ -117,25 +119,53 @@ impl ContainerStart {
             warn_if_port_taken(&self.node, &spec);
         }
         self.executor.create_with(&spec, &extras).await.map_err(failed)?;
+        self.report(&spec, "Created", format!("Created container: {}", spec.id.name));
         let Self { node, executor, task, cancel, gate, .. } = self;
         let started = match gate {
             Some(gate) => gate.start(executor, task, &*node.seams.clock, cancel).await,
             None => Some(executor.start(task).await),
         };
         let started = started.ok_or(StartOutcome::Cancelled)?.map_err(failed)?;
+        self.report(&spec, "Started", format!("Started container {}", spec.id.name));
+        if let Err(error) = pod_logs::link(&spec, &started) {
+            tracing::debug!(task = %spec.id, %error, "cannot link a log for collectors");
+        }
         self.after_start().await?;
-        Ok(StartOutcome::Started(started))
+        Ok(StartOutcome::Started(started, image_id))
     }
 
-    async fn pull(&self, task: &TaskSpec, how: &Pull) -> Result<(), StartOutcome> {
-        let (image, mut cancel) = (&task.image, self.cancel.clone());
+    /// Returns the digest of the image, if the executor knows any.
+    async fn pull(&self, task: &TaskSpec, how: &Pull) -> Result<Option<String>, StartOutcome> {
+        let (image, mut cancel, clock) = (&task.image, self.cancel.clone(), &self.node.seams.clock);
         let report = async {
             self.executor.compiling(image).await;
-            let message = format!("Compiling image {image:?}");
-            self.record(task, ContainerEvent::normal(&task.id.name, "Compiling", message));
+            self.report(task, "Compiling", format!("Compiling image {image:?}"));
             std::future::pending().await
         };
-        let pulled = self.executor.pull(image, how).instrument(span::pull(image));
+        let pulled = async {
+            let (mut id, began) = (self.executor.image_id(image).await, clock.now());
+            let fetches = matches!(
+                (&id, how.policy),
+                (Ok(None), PullPolicy::IfMissing) | (Ok(_), PullPolicy::Always)
+            );
+            if fetches {
+                self.report(task, "Pulling", format!("Pulling image {image:?}"));
+            }
+            self.executor.pull(image, how).instrument(span::pull(image)).await?;
+            if fetches || matches!(id, Ok(None)) {
+                id = self.executor.image_id(image).await;
+            }
+            let message = match (fetches, &id) {
+                (true, _) => format!(
+                    "Successfully pulled image {image:?} in {:.3}s",
+                    (clock.now() - began).as_secs_f64()
+                ),
+                (false, Ok(_)) => format!("Container image {image:?} already present on machine"),
+                (false, Err(_)) => format!("Container image {image:?} is available on machine"),
+            };
+            self.report(task, "Pulled", message);
+            Ok(id.ok().flatten().filter(|id| !id.is_empty()))
+        };
         tokio::select! {
             biased;
             () = cancelled(&mut cancel) => Err(StartOutcome::Cancelled),
@@ -221,7 +251,7 @@ impl ContainerStart {
             resources: limits_in(spec, container)?,
             security: security(spec, container, &options.dir.join("seccomp"))?,
             mounts: Vec::new(),
-            log_path: self.node.log_path(&self.task),
+            log_path: self.prepare_log(namespace).await?,
             pod_dir: self.node.pod_dir(&self.task.pod),
         };
         let own_server = || dns::nameserver(&self.node, &self.managers.network);
@@ -231,9 +261,18 @@ impl ContainerStart {
         }
         let mut pull = pull(spec, container, &sources);
         pull.logins.extend(node_logins(&*self.node.seams.disk, &options.dir));
-        let cancel = self.cancel.clone();
-        self.volumes.sync(&self.pod, self.pod_ip, cancel).instrument(span::volumes()).await?;
-        let mounts = self.volumes.mounts(&self.pod, container, &task.env).await?;
+        let synced = self
+            .volumes
+            .sync(&self.pod, self.pod_ip, self.cancel.clone())
+            .instrument(span::volumes())
+            .await;
+        if let (Err(error), false) = (&synced, *self.cancel.borrow()) {
+            let message = format!("MountVolume.SetUp failed for {error}");
+            self.record(&task, ContainerEvent::warning("", "FailedMount", message));
+        }
+        synced?;
+        let mounts =
+            self.unless_cancelled(self.volumes.mounts(&self.pod, container, &task.env)).await??;
         let mut extras = TaskExtras::default();
         (task.mounts, extras.exact_mounts) = (mounts.all, mounts.exact);
         extras.contested_mounts = mounts.contested;
@@ -259,7 +298,38 @@ impl ContainerStart {
             extras.termination_log = own.termination_log;
         }
         extras.relabel = relabel(spec, container, &task, &options.dir);
+        for allocation in self
+            .unless_cancelled(self.managers.devices.allocate(&self.task, spec, container))
+            .await??
+        {
+            self.managers.devices.apply(allocation, capabilities, &mut task, &mut extras).await?;
+        }
         Ok(TaskRequest { spec: task, extras, pull })
+    }
+
+    /// For steps that wait for a file server or a plugin.
+    async fn unless_cancelled<T>(&self, step: impl Future<Output = T>) -> Result<T, BoxError> {
+        let mut cancel = self.cancel.clone();
+        tokio::select! {
+            biased;
+            done = step => Ok(done),
+            () = cancelled(&mut cancel) => Err("cancelled".into()),
+        }
+    }
+
+    async fn prepare_log(&self, namespace: &str) -> Result<PathBuf, BoxError> {
+        let (root, dir, task) =
+            (self.managers.logs_dir.clone(), self.node.pod_dir(&self.task.pod), self.task.clone());
+        let pod = format!("{namespace}_{}", self.pod.metadata.name.as_deref().unwrap_or_default());
+        let prepared =
+            spawn_blocking(move || pod_logs::prepare(root.as_deref(), &dir, &pod, &task)).await;
+        prepared
+            .ok_or("see the agent's log")?
+            .map_err(|error| about("the directory of the log", error))
+    }
+
+    fn report(&self, task: &TaskSpec, reason: &'static str, message: String) {
+        self.record(task, ContainerEvent::normal(&task.id.name, reason, message));
     }
 
     fn warn_without_effect(&self, task: &TaskSpec, message: String) {

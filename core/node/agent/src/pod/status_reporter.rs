@@ -85,6 +85,12 @@ impl StatusReporter {
         let object_changed = std::mem::take(&mut self.object_changed);
         let differs = self.reported.as_ref() != Some(&status);
         if differs {
+            let is_pending =
+                |status: &PodStatus| status.phase.as_deref().is_none_or(|it| it == "Pending");
+            if is_pending(before) && !is_pending(&status) && record.eviction.is_none() {
+                let millis = u64::try_from(view.seen.wall_ms.saturating_sub(record.accepted_ms));
+                node.counters.pod_start.observe(Duration::from_millis(millis.unwrap_or(0)));
+            }
             for event in container_events(before, &status) {
                 node.events.record(record, event);
             }

@@ -124,7 +124,8 @@ impl PodWorker {
         } = config;
         let (clock, now) = (node.seams.clock.clone(), node.seams.clock.now());
         let (wall, back_off) = (clock.wall().as_millis(), &node.options.restart_back_off);
-        let volumes = PodVolumes::new(node.clone(), managers.clone(), record.uid.clone());
+        let volumes =
+            PodVolumes::new(node.clone(), managers.clone(), record.uid.clone(), executor.as_ref());
         let guard = managers.crashes.of(&record.uid);
         let operations = Operations::new(Arc::clone(&guard), record.namespace.clone());
         let entry = Entry { record, notes };
@@ -136,7 +137,7 @@ impl PodWorker {
             volumes,
             history,
             statuses: ContainerStatuses::new(found, node.options.resync, now),
-            probes: ProbeManager::new(clock, executor.clone()),
+            probes: ProbeManager::new(&node, executor.clone()),
             failover: None,
             resize: Resize::default(),
             messages: TerminationMessages::default(),
@@ -464,7 +465,7 @@ impl PodWorker {
             record.eviction.is_some() || self.managers.pods.suspension(&record.uid).is_some();
         let over =
             (ends && self.statuses.none_alive()) || is_over(&self.desired.plan, &self.history);
-        self.managers.pods.list_runs(&self.history.record, over);
+        self.managers.pods.list_runs(&self.history.record, &self.history.notes, over);
     }
 
     /// Waits for anything that may lead to another decision.
@@ -522,7 +523,10 @@ impl PodWorker {
 
     fn start_finished(&mut self, task: TaskId, outcome: StartOutcome) {
         match outcome {
-            StartOutcome::Started(started) => self.statuses.start_succeeded(task, started),
+            StartOutcome::Started(started, image_id) => {
+                self.history.notes.note_image_id(&task.name, image_id);
+                self.statuses.start_succeeded(task, started);
+            }
             StartOutcome::Cancelled => self.statuses.start_failed(&task),
             StartOutcome::Failed(start_failure) => {
                 self.statuses.start_failed(&task);

@@ -6,8 +6,8 @@ mod signal;
 pub(crate) use signal::{Changed, PodSignal};
 
 use crate::context::NodeContext;
-use crate::machine::{Eviction, PodRecord};
-use quorate_executor::TaskId;
+use crate::machine::{Eviction, Notes, PodRecord};
+use quorate_executor::{Started, TaskId};
 use quorate_resources::Object;
 use quorate_resources::pod::references;
 use quorate_seams::sync::Mutex;
@@ -29,6 +29,16 @@ pub(crate) struct Runs {
     pub(crate) address: Option<IpAddr>,
     /// No container is running, and this agent will start none again.
     pub(crate) over: bool,
+    /// When the node accepted the pod, in milliseconds since the Unix epoch.
+    pub(crate) accepted_ms: i64,
+    pub(crate) running: Arc<[RunningContainer]>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct RunningContainer {
+    pub(crate) task: TaskId,
+    pub(crate) started: Started,
+    pub(crate) image: String,
 }
 
 /// All pods that have a worker.
@@ -52,6 +62,7 @@ impl PodManager {
 
     pub(crate) fn forget(&self, pod: &Uid) {
         self.signals.lock().remove(pod);
+        self.node.counters.probes.lock().remove(pod);
         self.runs.lock().remove(pod);
         self.evictions.lock().remove(pod);
         self.suspensions.lock().remove(pod);
@@ -139,6 +150,11 @@ impl PodManager {
         }
     }
 
+    /// Makes all pods try again what has failed for lack of a plugin.
+    pub(crate) fn notify_of_plugin(&self) {
+        self.signals.lock().values().for_each(|(_, signal)| signal.sources_changed());
+    }
+
     /// Notifies the workers of all pods that refer to a changed ConfigMap, Secret or
     /// PersistentVolumeClaim.
     pub(crate) fn notify_users(&self, kind: &GroupKind, key: &ObjectKey) {
@@ -160,12 +176,30 @@ impl PodManager {
     }
 
     /// Publishes a pod's runs for logs, exec and metrics.
-    pub(crate) fn list_runs(&self, record: &PodRecord, over: bool) {
+    pub(crate) fn list_runs(&self, record: &PodRecord, notes: &Notes, over: bool) {
+        let running = record.containers.iter().filter(|(_, run)| run.ended.is_none());
+        let running = running.filter_map(|(name, run)| {
+            let image = notes.image(name).to_owned();
+            Some(RunningContainer {
+                task: record.task(name)?,
+                started: run.started.clone()?,
+                image,
+            })
+        });
+        let (running, accepted_ms) = (running.collect(), record.accepted_ms);
         let attempts = record.containers.iter().map(|(name, c)| (name.clone(), c.attempt));
         let key = ObjectKey::namespaced(&record.namespace, &record.name);
         let executor = record.executor.clone();
         let address = record.pod_ip.map(IpAddr::V4);
-        let runs = Runs { key, executor, attempts: attempts.collect(), address, over };
+        let runs = Runs {
+            key,
+            executor,
+            attempts: attempts.collect(),
+            address,
+            over,
+            accepted_ms,
+            running,
+        };
         self.runs.lock().insert(record.uid.clone(), runs);
     }
 

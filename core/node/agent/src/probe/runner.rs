@@ -2,11 +2,13 @@
 
 use super::attempts::Attempts;
 use super::{ContainerProbes, Probe, ProbeKind, ProbeState, Subject, Verdict};
+use crate::counters::Counters;
 use crate::gate::Gate;
 use quorate_executor::{SharedExecutor, TaskId};
 use quorate_seams::{SharedClock, Task, spawn};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 use tokio::sync::mpsc;
 
 /// A change of a probe's result.
@@ -51,6 +53,7 @@ pub struct ProbeSet {
     reports: mpsc::Sender<ProbeReport>,
     failures: Option<mpsc::Sender<ProbeReport>>,
     runs: BTreeMap<String, Run>,
+    pub(crate) counters: Option<Arc<Counters>>,
     gate: Gate,
 }
 
@@ -67,6 +70,7 @@ impl ProbeSet {
             executor,
             reports,
             failures: None,
+            counters: None,
             runs: BTreeMap::new(),
             gate: Gate::ENTITLED,
         }
@@ -191,12 +195,16 @@ impl ProbeSet {
         let subject = Subject { ip, task: task.clone(), executor: self.executor.clone() };
         let (clock, reports) = (self.clock.clone(), self.reports.clone());
         let (failures, gate) = (self.failures.clone(), self.gate.clone());
+        let counters = self.counters.clone();
         let running = spawn(async move {
             let mut state = resumed.map_or_else(ProbeState::default, ProbeState::resumed);
             let mut attempts = Attempts::default();
             clock.sleep(probe.initial_delay).await;
             loop {
                 let answer = attempts.next(&gate, &probe, &subject, &clock).await;
+                if let Some(counters) = &counters {
+                    count(counters, &task, kind, answer.is_ok());
+                }
                 let before = state.verdict();
                 let wait = state.answer(kind, &probe, answer.is_ok());
                 let changed = state.verdict().filter(|now| Some(*now) != before);
@@ -226,4 +234,15 @@ impl ProbeSet {
         });
         (kind, running)
     }
+}
+
+fn count(counters: &Counters, task: &TaskId, kind: ProbeKind, has_succeeded: bool) {
+    let kind = match kind {
+        ProbeKind::Liveness => "Liveness",
+        ProbeKind::Readiness => "Readiness",
+        ProbeKind::Startup => "Startup",
+    };
+    let mut all = counters.probes.lock();
+    let of_pod = all.entry(task.pod.clone()).or_default();
+    of_pod.entry((task.name.clone(), kind)).or_default()[usize::from(has_succeeded)] += 1;
 }

@@ -87,7 +87,7 @@ fn status(view: View<'_>, spec: &ContainerPlan, policy: RestartPolicy) -> Contai
     ContainerStatus {
         name: spec.name.clone(),
         image: image.to_owned(),
-        image_id: image.to_owned(),
+        image_id: view.history.notes.image_id(&spec.name).unwrap_or(image).to_owned(),
         restart_count: record
             .map_or(0, |record| i32::try_from(record.restarts()).unwrap_or(i32::MAX)),
         container_id: started.and_then(|started| id(&started.external_id)),

@@ -48,7 +48,7 @@ fn all(status: &PodStatus) -> impl Iterator<Item = &ContainerStatus> {
     lists.into_iter().flatten().flatten()
 }
 
-/// The event for a container that has started, or that waits for a new reason.
+/// The event for a container that waits for a new reason.
 fn state_changed(
     before: Option<&ContainerStatus>,
     now: &ContainerStatus,
@@ -58,13 +58,6 @@ fn state_changed(
     };
     let state = now.state.as_ref()?;
     let old = before.and_then(|before| before.state.as_ref());
-    if state.running.is_some() {
-        let same = before.is_some_and(|before| before.restart_count == now.restart_count);
-        if same && old.is_some_and(|old| old.running.is_some()) {
-            return None;
-        }
-        return event(EventType::Normal, "Started", format!("Started container {}", now.name));
-    }
     let waiting = state.waiting.as_ref()?;
     let reason = waiting.reason.as_deref()?;
     if old.and_then(|old| old.waiting.as_ref()) == Some(waiting) {
@@ -110,9 +103,7 @@ mod tests {
             |reason: &str| status(json!({ "waiting": { "reason": reason, "message": "none" } }), 0);
         let cases = [
             (PodStatus::default(), creating.clone(), None),
-            (creating.clone(), running(0), Some("Started")),
-            (running(0), running(0), None),
-            (running(0), running(1), Some("Started")),
+            (creating.clone(), running(0), None),
             (running(0), looping.clone(), Some("BackOff")),
             (looping.clone(), looping, None),
             (creating, start_failure("ErrImagePull"), Some("Failed")),

@@ -446,7 +446,7 @@ impl Supervisor {
         let key = ObjectKey::namespaced(&record.namespace, &record.name);
         let signal = Arc::new(PodSignal::default());
         self.managers.pods.register_worker(&uid, &record.namespace, signal.clone());
-        self.managers.pods.list_runs(&record, false);
+        self.managers.pods.list_runs(&record, &notes, false);
         let (updates, receiver) = watch::channel(update);
         let config = WorkerConfig {
             node: self.node.clone(),

@@ -60,8 +60,8 @@ impl Claims for CachedSources<'_> {
         let found = self.core("PersistentVolume", &ObjectKey::cluster(volume));
         let found = found.ok_or_else(|| format!("PersistentVolume {volume:?} does not exist"))?;
         let here = self.core("Node", &ObjectKey::cluster(node));
-        let source =
-            check_node_affinity(&found, node, here.as_deref()).and_then(|()| volume_source(&found));
+        let source = check_node_affinity(&found, node, here.as_deref())
+            .and_then(|()| volume_source(&found, &claim));
         let source = source.map_err(|reason| format!("PersistentVolume {volume:?}: {reason}"))?;
         let alone = text(&claim, "/spec/accessModes/0") == Some("ReadWriteOncePod");
         Ok(ClaimedVolume {
@@ -149,16 +149,16 @@ fn check_node_affinity(volume: &Object, name: &str, node: Option<&Object>) -> Re
     ))
 }
 
-fn volume_source(volume: &Object) -> Result<VolumeSource, String> {
+fn volume_source(volume: &Object, claim: &Object) -> Result<VolumeSource, String> {
     if let Some(path) = text(volume, "/spec/hostPath/path") {
         return HostPath::of_volume(path, text(volume, "/spec/hostPath/type"))
             .map(VolumeSource::Host);
     }
-    if let Some(source) = volume.pointer("/spec/csi") {
-        return DriverVolume::read(volume, source).map(|it| VolumeSource::Driver(Box::new(it)));
+    if let Some(source) = DriverVolume::persistent(volume, claim)? {
+        return Ok(VolumeSource::Driver(Box::new(source)));
     }
     let local = text(volume, "/spec/local/path");
-    let path = local.ok_or("this kind is not supported, use hostPath or local")?;
+    let path = local.ok_or("this kind is not supported, use hostPath, local, nfs or csi")?;
     if is_local(path) {
         return LocalPath::of(volume).map(VolumeSource::Local);
     }
@@ -182,14 +182,14 @@ mod tests {
 
     #[test]
     fn a_volume_of_this_node_has_a_path() {
-        let source = |spec: Value| volume_source(&volume(spec));
+        let source = |spec: Value| volume_source(&volume(spec), &volume(json!({})));
         let host = |path, kind| HostPath::of_volume(path, kind).map(VolumeSource::Host);
         assert_eq!(source(json!({"local": {"path": "/srv/a"}})), host("/srv/a", Some("Directory")));
         assert_eq!(source(json!({"hostPath": {"path": "/srv/b"}})), host("/srv/b", None));
         let own = LocalPath::new("volumes/pvc-1", Uid::from_stored("1")).map(VolumeSource::Local);
         assert_eq!(source(json!({"local": {"path": "volumes/pvc-1"}})), own);
-        let far = source(json!({"nfs": {"server": "s", "path": "/"}})).unwrap_err();
-        assert!(far.contains("use hostPath or local"), "{far}");
+        let far = source(json!({"cinder": {"volumeID": "a"}})).unwrap_err();
+        assert!(far.contains("use hostPath, local"), "{far}");
     }
 
     #[test]

@@ -9,6 +9,8 @@ use std::io;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Component, Path, PathBuf};
 
+const REMEDY: &str = "--host-path (mini-kube) or host_path() (in a program) allows more";
+
 /// A path of the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct HostPath {
@@ -40,8 +42,10 @@ impl HostPath {
         let within = given.iter().filter(|directory| host.path.starts_with(directory));
         let within = within.min_by_key(|directory| directory.components().count());
         let within = within.ok_or_else(|| match given {
-            [] => format!("hostPath {path:?}: this node allows no hostPath volumes, use emptyDir"),
-            _ => format!("hostPath {path:?}: this node allows only {given:?}"),
+            [] => format!(
+                "hostPath {path:?}: this node allows no hostPath volumes, use emptyDir; {REMEDY}"
+            ),
+            _ => format!("hostPath {path:?}: this node allows only {given:?}; {REMEDY}"),
         })?;
         Ok(Self { within: Some(within.clone()), ..host })
     }

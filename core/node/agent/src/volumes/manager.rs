@@ -1,6 +1,7 @@
 //! Updates the volumes of pods from their sources, and removes them again.
 
 use super::budget::{Budget, are_large};
+use super::drivers::Wanted;
 use super::fill::{filled, open_paths, remove};
 use super::memory::{remove_secrets, unmount_all};
 use super::reclaim::reclaim;
@@ -8,6 +9,7 @@ use super::{Content, Drivers, VolumeContext, Volumes, api_access, fill, read, to
 use crate::context::NodeContext;
 use crate::env::CachedSources;
 use crate::error::{BoxError, about, ignore_not_found};
+use crate::pod_logs;
 use crate::status::ContainerEvent;
 use quorate_kinds::k8s_openapi::api::core::v1::{Pod, Volume};
 use quorate_seams::spawn_blocking;
@@ -23,18 +25,20 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// Number of pods with large volumes whose contents the agent holds at the same time.
 const LARGE_AT_ONCE: usize = 4;
 
-/// The contents of a pod's volumes, until they are written.
+/// The next step for a pod's volumes.
 #[derive(Debug)]
-pub(crate) struct Resolved {
-    contents: Volumes,
-    _turn: Option<OwnedSemaphorePermit>,
+pub(crate) enum Resolved {
+    /// Drivers have to publish these. That may take minutes, for which no contents are held.
+    Unpublished(Vec<Wanted>),
+    /// These contents have to be written.
+    Contents(Volumes, Option<OwnedSemaphorePermit>),
 }
 
 /// Provides the volumes of the node's pods.
 #[derive(Debug)]
 pub(crate) struct VolumeManager {
     node: Arc<NodeContext>,
-    drivers: Arc<Drivers>,
+    pub(crate) drivers: Arc<Drivers>,
     /// Held while volumes are written.
     filling: Arc<Mutex<()>>,
     large: Arc<Semaphore>,
@@ -64,6 +68,7 @@ impl VolumeManager {
         uid: &Uid,
         pod: &Pod,
         pod_ip: IpAddr,
+        host_paths: &[PathBuf],
     ) -> Result<Resolved, BoxError> {
         let (node, pod_dir) = (&*self.node, self.node.pod_dir(uid));
         let tokens = token::renew(node, &pod_dir, pod, token::requests(pod)).await?;
@@ -79,13 +84,24 @@ impl VolumeManager {
                 facts: &node.facts(pod_ip),
                 sources: &sources,
                 claims: &sources,
-                host_paths: &node.options.host_paths,
+                host_paths,
                 tokens: &tokens,
                 filled: &filled,
                 budget: Budget::default(),
             })
         };
         let (mut contents, mut turn) = (read_all()?, None);
+        let mut wanted = self.drivers.unpublished(uid, pod, &contents, fs_group(pod));
+        if !wanted.is_empty() {
+            drop(contents);
+            for one in &mut wanted {
+                self.drivers
+                    .prepare(pod, one)
+                    .await
+                    .map_err(|error| about(format!("volume {:?}", one.name), error))?;
+            }
+            return Ok(Resolved::Unpublished(wanted));
+        }
         if are_large(&contents) {
             contents.clear();
             turn = Some(Arc::clone(&self.large).acquire_owned().await?);
@@ -94,10 +110,10 @@ impl VolumeManager {
         contents.extend(access);
         let opened = spawn_blocking(move || open_paths(&mut contents).map(|()| contents)).await;
         let contents = opened.ok_or("opening the volumes failed, see the agent's log")??;
-        Ok(Resolved { contents, _turn: turn })
+        Ok(Resolved::Contents(contents, turn))
     }
 
-    /// Writes the volumes that have changed.
+    /// Takes that step. Returns whether it was the last one.
     ///
     /// # Errors
     /// A driver cannot provide a volume, or the disk cannot be written.
@@ -106,16 +122,18 @@ impl VolumeManager {
         uid: &Uid,
         pod: &Pod,
         resolved: Resolved,
-    ) -> Result<(), BoxError> {
-        let Resolved { contents, _turn } = resolved;
-        let context = pod.spec.as_ref().and_then(|spec| spec.security_context.as_ref());
-        let group = context.and_then(|context| u32::try_from(context.fs_group?).ok());
-        self.drivers.publish(uid, pod, &contents, group).await?;
+    ) -> Result<bool, BoxError> {
+        let (contents, _turn) = match resolved {
+            Resolved::Unpublished(wanted) => {
+                return self.drivers.publish(uid, wanted).await.map(|()| false);
+            }
+            Resolved::Contents(contents, turn) => (contents, turn),
+        };
+        let group = fs_group(pod);
         let pod_dir = self.node.pod_dir(uid);
         let (directory, filling) = (pod_dir.clone(), Arc::clone(&self.filling));
         let read_only = read_only_claims(pod);
         let filled = spawn_blocking(move || {
-            std::fs::create_dir_all(pod_dir.join("logs"))?; // The agent's own path.
             // Before the lock, which the volumes of all pods need.
             for (name, content) in contents.iter().filter(|(name, _)| !read_only.contains(*name)) {
                 if let (Content::Claim(volume), Some(group)) = (content, group) {
@@ -130,7 +148,7 @@ impl VolumeManager {
         if filled.map_err(|error| about(format!("pod directory {}", directory.display()), error))? {
             self.warned.call_once(|| self.warn_of_secrets_on_disk());
         }
-        Ok(())
+        Ok(true)
     }
 
     fn warn_of_secrets_on_disk(&self) {
@@ -171,11 +189,18 @@ impl VolumeManager {
         let removed = move || {
             unmount_all(&pod_dir)?;
             remove_secrets(&pod_dir)?;
+            if directory == pod_dir {
+                pod_logs::remove(&pod_dir)?;
+            }
             remove(&directory)
         };
         let panicked = || Err(io::Error::other("the thread that removed it panicked"));
         ignore_not_found(spawn_blocking(removed).await.unwrap_or_else(panicked))
     }
+}
+
+fn fs_group(pod: &Pod) -> Option<u32> {
+    u32::try_from(pod.spec.as_ref()?.security_context.as_ref()?.fs_group?).ok()
 }
 
 /// The pod whose directory has this name; `None` if the agent did not create the directory.

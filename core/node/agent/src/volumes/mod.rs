@@ -31,7 +31,9 @@ mod token_renewal;
 
 pub(crate) use api_access::{MOUNT_PATH as API_ACCESS, api_access, without_api_access};
 pub(crate) use directory::{create_file, find_file, read_start};
-pub(crate) use drivers::Drivers;
+#[cfg(feature = "plugins")]
+pub(crate) use drivers::Plugin;
+pub(crate) use drivers::{Drivers, unmount_of_plugins};
 pub(crate) use fill::own_dir;
 pub(crate) use manager::VolumeManager;
 pub(crate) use memory::unmount_below;

@@ -118,7 +118,10 @@ fn is_replaceable(path: &Path, allowed: &[PathBuf]) -> bool {
 
 /// Whether only the agent writes to a volume.
 fn has_only_files(volume: &Volume) -> bool {
-    !is_writable(volume) && volume.persistent_volume_claim.is_none()
+    !is_writable(volume)
+        && volume.persistent_volume_claim.is_none()
+        && volume.nfs.is_none()
+        && volume.csi.is_none()
 }
 
 fn is_writable(volume: &Volume) -> bool {
@@ -126,6 +129,8 @@ fn is_writable(volume: &Volume) -> bool {
     volume.empty_dir.is_some()
         || volume.host_path.is_some()
         || volume.ephemeral.is_some()
+        || volume.nfs.as_ref().is_some_and(|it| it.read_only != Some(true))
+        || volume.csi.as_ref().is_some_and(|it| it.read_only != Some(true))
         || claim.is_some_and(|claim| claim.read_only != Some(true))
 }
 

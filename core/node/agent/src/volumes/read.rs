@@ -1,7 +1,8 @@
 //! Determines the contents of volumes from the pod's specification. Pure.
 
 use super::budget::{Budget, MAX_VOLUMES};
-use super::claim::Claims;
+use super::claim::{ClaimedVolume, Claims, VolumeSource};
+use super::drivers::DriverVolume;
 use super::host::HostPath;
 use super::token::Tokens;
 use super::{Content, File, Volumes};
@@ -48,11 +49,13 @@ pub(crate) fn unsupported(volume: &Volume) -> Option<String> {
         || volume.downward_api.is_some()
         || volume.host_path.is_some()
         || volume.ephemeral.is_some()
+        || volume.nfs.is_some()
+        || volume.csi.is_some()
         || volume.persistent_volume_claim.is_some();
     (!known).then(|| {
         format!(
             "volume {:?}: this kind is not supported, use emptyDir, configMap, secret, projected, \
-             downwardAPI, hostPath, persistentVolumeClaim or ephemeral",
+             downwardAPI, hostPath, nfs, csi, persistentVolumeClaim or ephemeral",
             volume.name
         )
     })
@@ -104,6 +107,10 @@ impl VolumeContext<'_> {
         if let Some(claim) = &volume.persistent_volume_claim {
             let volume = self.claims.volume(&claim.claim_name, self.pod, &self.facts.node);
             return volume.map(Content::Claim);
+        }
+        if let Some(inline) = DriverVolume::inline(self.pod, volume) {
+            let source = VolumeSource::Driver(Box::new(inline));
+            return Ok(Content::Claim(ClaimedVolume { source, rivals: Vec::new() }));
         }
         if volume.ephemeral.is_some() {
             let pod = self.pod.metadata.name.as_deref().unwrap_or_default();
@@ -432,7 +439,7 @@ mod tests {
     #[test]
     fn unsupported_volume_types_are_refused() {
         let refusal = |volume: Value| unsupported(&serde_json::from_value(volume).unwrap());
-        let far = refusal(json!({"name": "v", "nfs": {"server": "s", "path": "/"}}));
+        let far = refusal(json!({"name": "v", "cinder": {"volumeID": "a"}}));
         assert!(far.unwrap().contains("use emptyDir, configMap"));
         let bundle = json!([{"clusterTrustBundle": {"path": "roots"}}]);
         let bundle = refusal(json!({"name": "v", "projected": {"sources": bundle}}));

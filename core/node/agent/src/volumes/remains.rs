@@ -6,6 +6,7 @@
 use super::directory::{create_file, names};
 use super::fill;
 use crate::error::ignore_not_found;
+use crate::pod_logs;
 use quorate_executor::Descriptor;
 use quorate_seams::spawn_blocking;
 use rustix::fs::OFlags;
@@ -35,6 +36,9 @@ pub(crate) async fn remove(pod_dir: PathBuf, logs: Logs) {
         for name in names(&Descriptor::open(&pod_dir)?)? {
             outcome = outcome.and(match name.to_str() {
                 Some("logs") if logs == Logs::Keep => Ok(()),
+                Some("logs") => {
+                    pod_logs::remove(&pod_dir).and_then(|()| fill::remove(&pod_dir.join(name)))
+                }
                 Some("termination") => truncate_messages(&pod_dir),
                 _ => fill::remove(&pod_dir.join(name)),
             });

@@ -130,7 +130,7 @@ fn is_due(token: &[u8], now: i64) -> bool {
 }
 
 /// When a token was issued and when it expires, in seconds since the Unix epoch.
-fn life(token: &[u8]) -> Option<(i64, i64)> {
+pub(super) fn life(token: &[u8]) -> Option<(i64, i64)> {
     let payload = std::str::from_utf8(token).ok()?.split('.').nth(1)?;
     // Converts the URL-safe alphabet without padding to the standard one.
     let mut text = payload.replace('-', "+").replace('_', "/");
@@ -140,7 +140,11 @@ fn life(token: &[u8]) -> Option<(i64, i64)> {
     Some((claims.get("iat")?.as_i64()?, claims.get("exp")?.as_i64()?))
 }
 
-async fn issue(node: &NodeContext, pod: &Pod, wanted: &TokenRequest) -> Result<String, Error> {
+pub(super) async fn issue(
+    node: &NodeContext,
+    pod: &Pod,
+    wanted: &TokenRequest,
+) -> Result<String, Error> {
     let (kind, version) = ("Pod".to_owned(), "v1".to_owned());
     let bound = BoundObjectReference {
         api_version: Some(version),

@@ -215,7 +215,7 @@ async fn pods_that_cannot_start_report_why_while_others_run() {
     world.pod("no-image", json!({"containers": [{"name": "main", "image": "missing"}]})).await;
     let none = json!({"name": "main", "image": "app", "command": ["/bin/none"]});
     world.pod("no-command", json!({"containers": [none]})).await;
-    let far = json!([{"name": "far", "nfs": {"server": "s", "path": "/"}}]);
+    let far = json!([{"name": "far", "cinder": {"volumeID": "a"}}]);
     let main = json!({"name": "main", "image": "app"});
     world.pod("no-volume", json!({"containers": [main], "volumes": far})).await;
     let spec =

@@ -5,6 +5,7 @@
 mod admission;
 mod adoption;
 mod deletion;
+mod devices;
 mod drivers;
 mod eviction;
 mod failover;

@@ -210,7 +210,7 @@ fn unmasked(context: &Value) -> Option<&str> {
 
 /// A pod without a runtime class runs as a process on nodes with that executor.
 fn is_process(pod: &PodView<'_>) -> bool {
-    matches!(pod.field("runtimeClassName").as_str(), None | Some("" | "process"))
+    matches!(pod.runtime_class(), None | Some("" | "process"))
 }
 
 fn process(pod: &PodView<'_>) -> Option<Violation> {

@@ -64,6 +64,13 @@ impl<'o> PodView<'o> {
         &self.spec[name]
     }
 
+    pub(super) fn runtime_class(&self) -> Option<&'o str> {
+        match self.annotations {
+            Annotations::Object(pod) => crate::pod::runtime_class(pod),
+            Annotations::Template(_) => self.spec["runtimeClassName"].as_str(),
+        }
+    }
+
     /// The items of a list in the specification.
     pub(super) fn list(&self, name: &str) -> impl Iterator<Item = &'o Value> + use<'o> {
         self.spec[name].as_array().into_iter().flatten()

@@ -65,7 +65,9 @@ impl NodeAuthorizer {
             return Ok(true);
         }
         if let Some(object) = named(action) {
-            return self.needs(node, &object).await;
+            return Ok(
+                self.needs(node, &object).await? || self.is_driver_secret(node, action).await?
+            );
         }
         if matches!(&action.target, Target::Path(path) if path == "/quorate/network/nodes") {
             return Ok(action.verb == "get" && self.reaches_others(node).await?);
@@ -94,6 +96,9 @@ impl NodeAuthorizer {
             },
             ("", "pods", _) => self.may_pod(node, verb, target, fields).await,
             ("", "persistentvolumes", "") => self.may_volume(node, verb, target).await,
+            ("storage.k8s.io", "volumeattachments", "") if verb == "get" => {
+                self.may_get_attachment(node, target).await
+            }
             _ => Ok(false),
         }
     }
@@ -174,6 +179,57 @@ impl NodeAuthorizer {
         Ok(false)
     }
 
+    /// Whether the action gets a Secret that a CSI driver needs on the node, for the volume of one of its pods.
+    async fn is_driver_secret(&self, node: NodeUser<'_>, action: &Action) -> Result<bool, Error> {
+        let (NodeUser::Named(own), Target::Resource(secret)) = (node, &action.target) else {
+            return Ok(false);
+        };
+        if action.verb != "get" || secret.resource != "secrets" {
+            return Ok(false);
+        }
+        let is = |it: &Value, namespace: &str, name: &str| {
+            it["namespace"] == namespace && it["name"] == name
+        };
+        for key in self.graph.look(|edges| Some(edges.claims_on(own))).await?.unwrap_or_default() {
+            let claim = get_local(&self.objects, "PersistentVolumeClaim", &key).await?;
+            let Some(name) = claim.as_ref().and_then(|it| it.pointer("/spec/volumeName")?.as_str())
+            else {
+                continue;
+            };
+            let volume =
+                get_local(&self.objects, "PersistentVolume", &ObjectKey::cluster(name)).await?;
+            let Some(spec) = volume.as_ref().and_then(|it| it.body.get("spec")) else { continue };
+            let mut fields =
+                ["nodeExpandSecretRef", "nodePublishSecretRef", "nodeStageSecretRef"].into_iter();
+            // Anybody can name a volume in a claim.
+            if is(&spec["claimRef"], key.namespace.as_deref().unwrap_or_default(), &key.name)
+                && fields.any(|field| is(&spec["csi"][field], &secret.namespace, &secret.name))
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// A node reads the attachments of the volumes that it may read. They may still be those to another node.
+    async fn may_get_attachment(
+        &self,
+        node: NodeUser<'_>,
+        target: &ResourceAction,
+    ) -> Result<bool, Error> {
+        let kind = GroupKind::new("storage.k8s.io", "VolumeAttachment");
+        let attachment = match self.objects.get(&kind, &ObjectKey::cluster(&target.name)).await {
+            Err(error) if error.is_not_found() => return Ok(true),
+            found => found?,
+        };
+        let name = attachment.pointer("/spec/source/persistentVolumeName").and_then(Value::as_str);
+        let volume = ResourceAction {
+            name: name.unwrap_or_default().to_owned(),
+            ..ResourceAction::default()
+        };
+        self.may_volume(node, "get", &volume).await
+    }
+
     /// A node reads the volumes behind the claims of its pods. It also releases its own local volumes, once their
     /// claims are gone.
     async fn may_volume(
@@ -220,6 +276,7 @@ fn named(action: &Action) -> Option<String> {
         ("", "secrets", "") if reads => "Secret",
         ("", "configmaps", "") if reads => "ConfigMap",
         ("", "persistentvolumeclaims", "") if reads => "PersistentVolumeClaim",
+        ("", "persistentvolumeclaims", "status") if verb == "update" => "PersistentVolumeClaim",
         ("", "serviceaccounts", "") if verb == "get" => "ServiceAccount",
         ("", "serviceaccounts", "token") if verb == "create" => "ServiceAccount",
         _ => return None,

@@ -62,6 +62,14 @@ impl Edges {
         self.named.get(object).is_some_and(|nodes| nodes.contains_key(node))
     }
 
+    /// The claims of a node's pods.
+    pub(super) fn claims_on(&self, node: &str) -> Vec<ObjectKey> {
+        let claims = self.named.iter().filter_map(|(object, nodes)| {
+            pod_of(object.as_bytes(), "PersistentVolumeClaim/").filter(|_| nodes.contains_key(node))
+        });
+        claims.collect()
+    }
+
     fn put(&mut self, pod: &Object) {
         let key = pod.key();
         self.remove(&key);

@@ -67,6 +67,9 @@ pub(crate) async fn may_write(
             }
             Some(format!("cannot update {field} through pod status"))
         }
+        ("", "PersistentVolumeClaim") if !old.is_some_and(|old| only_resizes(new, old)) => {
+            Some("can only report that a volume was expanded".to_owned())
+        }
         ("", "PersistentVolume") if !old.is_some_and(|old| only_releases(new, old)) => {
             Some(format!("can only remove the finalizer {ON_NODE:?}"))
         }
@@ -187,6 +190,20 @@ fn other_reference(pod: &Object) -> Option<&'static str> {
         let is_set = |field: &str| source.pointer(field).is_some_and(|value| !value.is_null());
         IN_VOLUMES.into_iter().find_map(|(field, kind)| is_set(field).then_some(kind))
     })
+}
+
+/// Whether the change of a claim concerns only the progress of its expansion.
+fn only_resizes(new: &Object, old: &Object) -> bool {
+    let rest = |claim: &Object| {
+        let mut status = claim.body.get("status")?.as_object()?.clone();
+        status.retain(|name, _| {
+            !["allocatedResourceStatuses", "capacity", "conditions"].contains(&&**name)
+        });
+        Some(status)
+    };
+    rest(new) == rest(old)
+        && changed_metadata(new, old).is_none()
+        && new.metadata.owner_references == old.metadata.owner_references
 }
 
 /// Whether the change only removes the finalizer of a local volume.

@@ -21,6 +21,7 @@ pub(super) fn common() -> Vec<Rule> {
         Rule::new(READ, "", &["endpoints", "services"]),
         Rule::new(READ, "discovery.k8s.io", &["endpointslices"]),
         Rule::new(READ, "node.k8s.io", &["runtimeclasses"]),
+        Rule::new(READ, "storage.k8s.io", &["csidrivers"]),
         Rule::new(&["create", "get", "patch", "update"], "", &["events"]),
         Rule::new(&["create"], "authentication.k8s.io", &["tokenreviews"]),
         Rule::new(

@@ -5,9 +5,7 @@ use super::{Listener, Ports};
 use crate::request::Query;
 use crate::response::Failure;
 use crate::streams::upgrade::together;
-use crate::streams::websocket::{
-    Messages, Outbox, PING, Socket, channelled, content, goodbye, pieces,
-};
+use crate::streams::websocket::{Dialect, Messages, Outbox, PING, Socket, goodbye, pieces};
 use bytes::Bytes;
 use futures::future::join_all;
 use futures::sink::SinkExt;
@@ -40,25 +38,32 @@ pub(in crate::streams) fn named(query: &Query) -> Result<Vec<u16>, Failure> {
 pub(in crate::streams) async fn serve(
     ports: Ports,
     numbers: Vec<u16>,
+    dialect: Dialect,
     socket: Socket,
-    clock: SharedClock,
 ) {
+    let clock = ports.clock.clone();
     let (outbox, messages) = socket;
     let (sender, outgoing) = mpsc::channel(CHANNEL_CAPACITY);
     let (inputs, receivers): (Vec<_>, Vec<_>) =
         numbers.iter().map(|_| mpsc::channel(CHANNEL_CAPACITY)).unzip();
     let connections = numbers.into_iter().zip(receivers).enumerate();
     let connections: Vec<_> = connections
-        .map(|(at, (port, input))| connection(&ports, at, port, input, sender.clone()))
+        .map(|(at, (port, input))| connection(&ports, dialect, at, port, input, sender.clone()))
         .collect();
     drop(sender);
     let work = async { drop(join_all(connections).await) };
-    together(clock.clone(), (receive(messages, inputs), send(outbox, outgoing, clock)), work).await;
+    together(
+        clock.clone(),
+        (receive(dialect, messages, inputs), send(outbox, outgoing, clock)),
+        work,
+    )
+    .await;
 }
 
 /// Serves one port. The first message on each channel is the port number.
 async fn connection(
     ports: &Ports,
+    dialect: Dialect,
     at: usize,
     port: u16,
     input: mpsc::Receiver<Bytes>,
@@ -67,20 +72,22 @@ async fn connection(
     let data = u8::try_from(2 * at).unwrap_or(u8::MAX);
     for channel in [data, data + 1] {
         // An error means that the client has disconnected, which ends everything; the same below.
-        let _ = sender.send(channelled(channel, &port.to_le_bytes())).await;
+        let _ = sender.send(dialect.write(channel, &port.to_le_bytes())).await;
     }
-    let listener = Listener::Channel(data, sender.clone());
-    if let Err(reason) = ports.forward(ports.pod.another(), port, input, listener).await {
-        let _ = sender.send(channelled(data + 1, reason.as_bytes())).await;
+    let listener = Listener::Channel(data, dialect, sender.clone());
+    if let Err(reason) = ports.forward(ports.pod.another(), port, input, &listener).await {
+        let _ = sender.send(dialect.write(data + 1, reason.as_bytes())).await;
     }
 }
 
-async fn receive(mut messages: Messages, inputs: Vec<mpsc::Sender<Bytes>>) {
+async fn receive(dialect: Dialect, mut messages: Messages, inputs: Vec<mpsc::Sender<Bytes>>) {
     while let Some(Ok(message)) = messages.next().await {
-        let Some(bytes) = content(message) else { continue };
-        let Some(channel) = bytes.first().filter(|channel| *channel % 2 == 0) else { continue };
+        let Some((channel, bytes)) = dialect.read(message).filter(|(channel, _)| channel % 2 == 0)
+        else {
+            continue;
+        };
         if let Some(input) = inputs.get(usize::from(channel / 2)) {
-            for piece in pieces(bytes.slice(1..)) {
+            for piece in pieces(bytes) {
                 // An error means that the port's connection is closed.
                 let _ = input.send(piece).await;
             }

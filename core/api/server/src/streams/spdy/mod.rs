@@ -75,6 +75,11 @@ impl Output {
         self.frames.send(frame).await.is_ok()
     }
 
+    /// Waits until the connection is gone.
+    pub(super) async fn closed(&self) {
+        self.frames.closed().await;
+    }
+
     /// Closes the server's half of the stream.
     pub(super) async fn finish(&self) {
         let frame = Frame::Data { stream: self.stream, bytes: Bytes::new(), fin: true };

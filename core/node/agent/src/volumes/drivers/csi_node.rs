@@ -9,6 +9,7 @@ use super::node_info::RETRY;
 use quorate_kinds::CSINode;
 use quorate_kinds::k8s_openapi::api::storage::v1::{CSINodeDriver, VolumeNodeResources};
 use quorate_resources::{Error, Object, OwnerReference};
+use quorate_seams::timeout;
 use quorate_types::{GroupKind, ObjectKey};
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +26,7 @@ impl Drivers {
             let keys: Vec<String> = info.accessible_topology.keys().cloned().collect();
             let most = i32::try_from(info.max_volumes_per_node).unwrap_or(i32::MAX);
             CSINodeDriver {
-                name: name.clone(),
+                name,
                 node_id: id.to_owned(),
                 topology_keys: (!keys.is_empty()).then_some(keys),
                 allocatable: (most > 0).then_some(VolumeNodeResources { count: Some(most) }),
@@ -37,9 +38,9 @@ impl Drivers {
     /// Keeps the object up to date until the future is dropped. A node without drivers has no such
     /// object.
     pub(crate) async fn sync_csi_node(self: Arc<Self>) {
-        if self.all.is_empty() {
-            return;
-        }
+        let mut changes = self.all.subscribe();
+        // The sender lives as long as this does.
+        drop(changes.wait_for(|all| !all.is_empty()).await);
         let (clock, (kind, key)) = (self.node.seams.clock.clone(), self.node.identity());
         let (mut failures, mut written) = (0, None);
         let cache = self.node.cache.wait_for_sync().await;
@@ -59,7 +60,7 @@ impl Drivers {
                     }
                 }
             }
-            clock.sleep(wait).await;
+            timeout(&*clock, wait, changes.changed()).await;
         }
     }
 
@@ -79,7 +80,8 @@ impl Drivers {
             None => Object::from_kind(&CSINode::default())?,
         };
         let mut spec = object.decode::<CSINode>()?.spec;
-        let wanted = merged(spec.drivers.clone(), drivers);
+        let mut wanted = merged(spec.drivers.clone(), drivers);
+        wanted.retain(|driver| !self.gone.lock().contains(&driver.name));
         if spec.drivers.iter().any(|driver| !wanted.contains(driver)) {
             // An entry is immutable: it is removed, and then added again.
             spec.drivers.retain(|driver| wanted.contains(driver));

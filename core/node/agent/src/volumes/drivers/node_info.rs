@@ -8,7 +8,7 @@ use crate::csi::NodeGetInfoResponse;
 use futures::future::join_all;
 use quorate_reconcile::Backoff;
 use quorate_resources::Metadata;
-use quorate_seams::{SharedClock, timeout};
+use quorate_seams::timeout;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,27 +23,25 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) const RETRY: Backoff =
     Backoff { base: Duration::from_secs(1), limit: Duration::from_secs(60) };
 
-impl Driver {
+impl Drivers {
     /// Asks the driver until it has responded once.
-    async fn learn(&self, clock: &SharedClock) {
+    async fn learn(&self, driver: &Driver) {
         let mut failures = 0;
-        while self.info.get().is_none() {
-            let info = self.driver.node_get_info();
-            match self.answer(clock, "NodeGetInfo", info).await {
+        while driver.info.get().is_none() {
+            let info = driver.driver.node_get_info();
+            match self.answer(driver, "NodeGetInfo", info).await {
                 Ok(info) => {
-                    self.info.get_or_init(|| info);
+                    driver.info.get_or_init(|| info);
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot get the node's topology, trying again");
                     failures += 1;
-                    clock.sleep(RETRY.ceiling(failures)).await;
+                    self.node.seams.clock.sleep(RETRY.ceiling(failures)).await;
                 }
             }
         }
     }
-}
 
-impl Drivers {
     /// Waits briefly for the drivers' information about the node.
     pub(crate) async fn await_node_info(self: &Arc<Self>) {
         timeout(&*self.node.seams.clock, STARTUP_TIMEOUT, self.clone().fetch_node_info()).await;
@@ -51,24 +49,26 @@ impl Drivers {
 
     /// Asks the drivers until all have responded. The next heartbeat publishes the result.
     pub(crate) async fn fetch_node_info(self: Arc<Self>) {
-        join_all(self.all.values().map(|driver| driver.learn(&self.node.seams.clock))).await;
+        let all = self.all.borrow().clone();
+        join_all(all.values().map(|driver| self.learn(driver))).await;
     }
 
     /// The information of the drivers that have responded, by driver name.
-    pub(super) fn infos(&self) -> impl Iterator<Item = (&String, &NodeGetInfoResponse)> {
-        self.all.iter().filter_map(|(name, driver)| Some((name, driver.info.get()?)))
+    pub(super) fn infos(&self) -> impl Iterator<Item = (String, NodeGetInfoResponse)> {
+        let all = self.all.borrow().clone();
+        all.into_iter().filter_map(|(name, driver)| Some((name, driver.info.get()?.clone())))
     }
 
     /// The topology labels, with which volumes specify where they are accessible.
     pub(crate) fn labels(&self) -> BTreeMap<String, String> {
-        self.infos().flat_map(|(_, info)| info.accessible_topology.clone()).collect()
+        self.infos().flat_map(|(_, info)| info.accessible_topology).collect()
     }
 
     /// The annotation with the drivers' identifiers for the node, if there are any.
     pub(crate) fn annotations(&self) -> BTreeMap<String, String> {
         let named = self.infos().filter(|(_, info)| !info.node_id.is_empty());
-        let ids: BTreeMap<&String, &String> =
-            named.map(|(name, info)| (name, &info.node_id)).collect();
+        let ids: BTreeMap<String, String> =
+            named.map(|(name, info)| (name, info.node_id)).collect();
         let text = (!ids.is_empty()).then(|| serde_json::to_string(&ids).unwrap_or_default());
         text.map(|text| (NODE_IDS.to_owned(), text)).into_iter().collect()
     }

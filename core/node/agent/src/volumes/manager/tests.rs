@@ -132,8 +132,8 @@ impl World {
             "annotations": {"kubernetes.io/config.source": source}});
         let pod = serde_json::from_value(json!({"metadata": metadata, "spec": spec})).unwrap();
         let uid = Uid::from_stored("u-1");
-        let contents = self.volumes.resolve(&uid, &pod, [127, 0, 0, 1].into()).await?;
-        self.volumes.sync(&uid, &pod, contents).await
+        let contents = self.volumes.resolve(&uid, &pod, [127, 0, 0, 1].into(), &[]).await?;
+        self.volumes.sync(&uid, &pod, contents).await.map(drop)
     }
 
     fn path(&self, file: &str) -> PathBuf {

@@ -1,0 +1,44 @@
+//! What the attach/detach controller and the nodes agree on about the volumes of CSI drivers.
+
+use quorate_resources::{Object, ObjectKey};
+use serde_json::Value;
+
+/// The name of a volume in `status.volumesInUse` of nodes.
+#[must_use]
+pub fn unique_name(driver: &str, handle: &str) -> String {
+    format!("kubernetes.io/csi/{driver}^{handle}")
+}
+
+/// The volumes that a node may have mounted.
+pub fn volumes_in_use(node: &Object) -> impl Iterator<Item = &str> {
+    let all = node.pointer("/status/volumesInUse").and_then(Value::as_array);
+    all.into_iter().flatten().filter_map(Value::as_str)
+}
+
+/// The keys that the VolumeAttachment of a volume to a node has: if no other node may have the volume, and if others may.
+/// The first is the same for all nodes, so that the store cannot hold two.
+#[must_use]
+pub fn attachments(volume: &str, node: &str) -> [ObjectKey; 2] {
+    // FNV-1a. Only administrators and drivers choose what goes in.
+    const BASIS: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
+    let step = |hash: u128, byte| (hash ^ u128::from(byte)).wrapping_mul((1 << 88) | 0x13b);
+    let hash = |text: &str| text.bytes().fold(BASIS, step);
+    let exclusive = format!("csi-{:032x}", hash(volume));
+    [exclusive.clone(), format!("{exclusive}{:032x}", hash(node))].map(ObjectKey::cluster)
+}
+
+/// Whether the volumes of a CSIDriver are attached before they are mounted.
+#[must_use]
+pub fn requires_attachment(driver: &Object) -> bool {
+    driver.pointer("/spec/attachRequired") != Some(&Value::Bool(false))
+}
+
+/// The condition of a claim whose volume has grown, and has yet to be expanded by a node.
+pub const RESIZE_PENDING: &str = "FileSystemResizePending";
+
+/// Whether a claim has a condition.
+#[must_use]
+pub fn has_condition(claim: &Object, name: &str) -> bool {
+    let all = claim.pointer("/status/conditions").and_then(Value::as_array);
+    all.into_iter().flatten().any(|it| it["type"] == name && it["status"] == "True")
+}

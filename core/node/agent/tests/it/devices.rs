@@ -1,0 +1,63 @@
+//! Devices of a plugin reach the containers that request them, and only those.
+
+use super::world::{World, task};
+use quorate_agent::devices::{Allocation, Device, DevicePlugin, Result};
+use quorate_agent::{Agent, StopMode};
+use serde_json::json;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// Offers two ordinary device files, by their names in a CDI spec.
+#[derive(Debug)]
+struct Plugin;
+
+#[async_trait::async_trait]
+impl DevicePlugin for Plugin {
+    fn resource_name(&self) -> &'static str {
+        "example.com/file"
+    }
+
+    async fn list(&self) -> Result<Vec<Device>> {
+        Ok(vec![Device::new("broken", false), Device::new("full", true), Device::new("zero", true)])
+    }
+
+    async fn allocate(&self, ids: &[String]) -> Result<Allocation> {
+        let mut allocation = Allocation::default();
+        allocation.cdi_devices = ids.iter().map(|id| format!("example.com/file={id}")).collect();
+        Ok(allocation)
+    }
+}
+
+/// Runs a pod, and returns the device files that it gets.
+async fn files(world: &World, name: &str, count: &str) -> Vec<PathBuf> {
+    let resources = json!({"limits": {"example.com/file": count}});
+    let main = json!({"name": "main", "image": "app", "resources": resources});
+    let uid = world.pod(name, json!({"containers": [main]})).await;
+    world.running(name).await;
+    let state = world.executor.state();
+    state.extras[&task(&uid, 0)].devices.iter().map(|device| device.host_path.clone()).collect()
+}
+
+#[tokio::test]
+async fn a_device_belongs_to_one_pod_also_after_a_restart() {
+    let (world, cdi) = (World::new().await, tempfile::tempdir().unwrap());
+    let devices = ["full", "zero"].map(|name| {
+        let node = json!({"path": "/dev/given", "hostPath": format!("/dev/{name}")});
+        json!({"name": name, "containerEdits": {"deviceNodes": [node]}})
+    });
+    let spec = json!({"cdiVersion": "0.6.0", "kind": "example.com/file", "devices": devices});
+    std::fs::write(cdi.path().join("files.json"), spec.to_string()).unwrap();
+    let start = || {
+        Agent::builder(world.objects.clone(), world.cache.clone(), world.options())
+            .device_plugin(Arc::new(Plugin))
+            .cdi_dirs([cdi.path().to_owned()])
+            .start()
+    };
+    let agent = start().await.unwrap();
+    assert!(files(&world, "none", "0").await.is_empty());
+    assert_eq!(files(&world, "first", "1").await, [PathBuf::from("/dev/full")]);
+    agent.stop(StopMode::LeaveTasks).await.unwrap();
+    drop(agent);
+    let _agent = start().await.unwrap();
+    assert_eq!(files(&world, "second", "1").await, [PathBuf::from("/dev/zero")]);
+}
