@@ -18,6 +18,7 @@ mod machines;
 mod maintenance;
 mod nodes;
 mod oci;
+mod oidc;
 mod peer_tls;
 mod processes;
 mod python;

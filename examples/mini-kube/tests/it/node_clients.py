@@ -37,7 +37,7 @@ def until(what, holds):
 
 def fetch(url, token=None):
     request = urllib.request.Request(url, headers={"Authorization": f"Bearer {token}"} if token else {})
-    context = ssl.create_default_context(cafile=cluster.ssl_ca_cert)
+    context = ssl.create_default_context(cadata=get("configmap kube-root-ca.crt")["data"]["ca.crt"])
     if "/metrics" in url:
         # Like a kubelet, the node signs its own certificate.
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
@@ -140,9 +140,14 @@ claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage":
 create("PersistentVolumeClaim", "data", claim)
 probe = {"tcpSocket": {"port": 8080}, "periodSeconds": 1}
 main = {"name": "main", "image": "localhost/debian:1", "readinessProbe": probe}
+# A file server that hangs must not hold up any other pod.
+Path("mount.nfs").write_text("#!/bin/sh\ntouch $0.called; exec sleep 120\n")
+Path("mount.nfs").chmod(0o755)
+create("Pod", "hung", {"containers": [main], "volumes": [{"name": "far", "nfs": {"server": "localhost", "path": "/"}}]})
+until("the node mounts", Path("mount.nfs.called").exists)
 volume = {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
 create("Pod", "web", {"containers": [main], "volumes": [volume]})
-kubectl("wait --for condition=Ready --timeout 120s pod/web")
+kubectl("wait --for condition=Ready --timeout 100s pod/web")
 pod = get("pod web")
 node, container = pod["spec"]["nodeName"], pod["status"]["containerStatuses"][0]
 
@@ -155,3 +160,4 @@ logs_are_where_collectors_look()
 the_pod_is_reported_as_usual()
 kubectl("delete pod web")
 until("its logs are removed", lambda: not list(Path("log").glob("*/*web*")))
+assert get("pod hung")["status"]["phase"] == "Pending"

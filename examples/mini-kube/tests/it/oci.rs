@@ -195,9 +195,10 @@ fn a_node_answers_its_clients_as_a_kubelet_does() {
     let Some(()) = require(Need::Peer("PYTHON with the package kubernetes"), known) else { return };
     let Some(machine) = Machine::new(true) else { return };
     let dir = machine.dir.path().display();
-    let cluster = machine.start(&format!(
-        "--oci --image-archives archives --agents 1 --pod-networks --pod-logs-dir {dir}/log/pods --kubelet-dir none"
+    let mut command = machine.command(&format!("dev --port 0 --tls --oci --image-archives archives --agents 1 --pod-networks --pod-logs-dir {dir}/log/pods --kubelet-dir none"
     ));
+    command.env("PATH", format!("{dir}:{}", std::env::var("PATH").unwrap()));
+    let cluster = MiniKube::spawn(&mut command, machine.dir.path(), &machine.kubectl);
     let checks = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/node_clients.py");
     let output =
         finish(cluster.command(Path::new(&python)).arg(checks).current_dir(&machine.dir), b"");

@@ -3,7 +3,7 @@
 use super::binding::{Batch, Binding, Written};
 use super::permits::{self, RejectedPod};
 use super::state::SchedulerState;
-use super::status::{self, PendingStatus, UNSCHEDULABLE};
+use super::status::{self, PendingStatus, RETRYING, UNSCHEDULABLE};
 use crate::entry::PodEntry;
 use crate::framework::PodView;
 use crate::planner::FitError;
@@ -157,7 +157,9 @@ impl SchedulerState {
             // Otherwise the pod has changed, and the cache will deliver the change.
             return None;
         }
-        let verdict = FitError::of("Binding", error.to_string());
+        let reason =
+            if error.is_conflict() { format!("{RETRYING}: {error}") } else { error.to_string() };
+        let verdict = FitError::of("Binding", reason);
         Some(RejectedPod { binding, verdict, again: true })
     }
 

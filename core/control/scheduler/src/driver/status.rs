@@ -102,6 +102,9 @@ pub(super) fn of(object: &mut Object) -> &mut Value {
 /// Why a pod waits although nothing is wrong. The events of its claims tell how that goes.
 pub(super) const PROVISIONING: &str = "waiting for volumes to be provisioned on the selected node";
 
+/// Nor is it a fault that a controller has written to a volume or a claim first.
+pub(super) const RETRYING: &str = "binding is tried again";
+
 /// Records the event that belongs to a written status.
 pub(super) fn record(change: &Change, events: &EventRecorder) {
     let Change::UpdateStatus { object, old: Some(pod) } = change else { return };
@@ -112,7 +115,7 @@ pub(super) fn record(change: &Change, events: &EventRecorder) {
     let mut conditions = conditions.into_iter().flatten();
     let scheduled = conditions.find(|condition| condition["type"] == "PodScheduled");
     if let Some(message) = scheduled.and_then(|condition| condition["message"].as_str())
-        && !message.contains(PROVISIONING)
+        && ![PROVISIONING, RETRYING].iter().any(|harmless| message.contains(harmless))
     {
         events.event(Arc::clone(pod), EventType::Warning, "FailedScheduling", message);
     }

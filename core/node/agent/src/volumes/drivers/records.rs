@@ -224,15 +224,13 @@ mod tests {
     #[test]
     fn a_damaged_record_names_no_other_volume_and_keeps_its_own_staged() {
         let node = tempfile::tempdir().unwrap();
-        let paths = Paths {
-            volume: of_volume(node.path(), "pv"),
-            pod: of_pod(node.path(), "a").join("data"),
-        };
-        let file = paths.pod.join(DATA);
-        fs::create_dir_all(&paths.pod).unwrap();
+        let pod = of_pod(node.path(), "a").join("data");
+        let file = pod.join(DATA);
+        fs::create_dir_all(&pod).unwrap();
         let old = r#"{"driverName":"nfs","volumeHandle":"disk-2","specVolID":"pv","capacity":1}"#;
         fs::write(&file, old).unwrap();
-        let data = read(&paths.pod).unwrap().unwrap();
+        let data = read(&pod).unwrap().unwrap();
+        let paths = Paths::new(node.path(), pod, &data);
         paths.note(&data).unwrap();
         fs::write(&file, fs::read_to_string(&file).unwrap().replace("disk-2", "disk-3")).unwrap();
         let error = read(&paths.pod).unwrap_err().to_string();
