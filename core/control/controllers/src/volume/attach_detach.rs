@@ -229,6 +229,12 @@ mod tests {
         let mut node =
             world.objects.get(&Node::group_kind(), &ObjectKey::cluster("a")).await.unwrap();
         edit::set_field(&mut node, &["status", "volumesInUse"], volumes);
+        // Then it falls silent: a node that is ready is never out of service.
+        edit::set_field(
+            &mut node,
+            &["status", "conditions"],
+            json!([{ "type": "Ready", "status": "Unknown" }]),
+        );
         world.objects.update_status(node).await.unwrap();
     }
 
