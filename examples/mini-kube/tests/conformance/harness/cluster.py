@@ -18,6 +18,7 @@ from harness.waiting import check, eventually, expect
 
 CGROUPS = Path("/sys/fs/cgroup")
 EXECUTOR = os.environ.get("EXECUTOR") or "oci"
+CLASS_ANNOTATION = "quorate.node.kubernetes.io/runtime-class"
 
 
 @contextmanager
@@ -134,8 +135,8 @@ class Cluster:
             def is_in_effect() -> None:
                 created = client.call("POST", "/api/v1/namespaces/default/pods?dryRun=All", pod)
                 # The class is the default from when a node has registered.
-                spec = {"runtimeClassName": EXECUTOR, "containers": [{"image": images.PAUSE}]}
-                expect(created["spec"], spec)
+                expect(created["metadata"], {"annotations": {CLASS_ANNOTATION: EXECUTOR}})
+                expect(created["spec"], {"containers": [{"image": images.PAUSE}]})
 
             eventually(is_in_effect, 60)
 
