@@ -35,6 +35,8 @@ pub(crate) const SET_ASIDE: &str = "SetAside";
 /// The annotation that releases a pod whenever it gets a new value.
 pub(crate) const RETRY: &str = "quorate.dev/retry";
 
+/// The extension of a file that is being written.
+const TEMPORARY: &str = "new";
 /// The time from the agent's start to the first trial. Other pods start meanwhile.
 const TRIAL_DELAY: Duration = Duration::from_millis(1500);
 /// The same after two deaths of unknown cause.
@@ -136,6 +138,10 @@ impl CrashGuard {
     pub(crate) fn open(dir: PathBuf, kernel: &Path, clock: SharedClock) -> Self {
         let files = fs::read_dir(&dir).into_iter().flatten().flatten();
         let read = |file: fs::DirEntry| {
+            if file.path().extension().is_some_and(|it| it == TEMPORARY) {
+                drop(fs::remove_file(file.path()));
+                return None;
+            }
             let bytes = fs::read(file.path()).unwrap_or_default();
             let record: Record = serde_json::from_slice(&bytes).unwrap_or_default();
             Some((file.file_name().into_string().ok()?, record))
@@ -341,7 +347,12 @@ impl PodGuard {
         let saved = if record.deaths == 0 && record.mark.is_none() {
             ignore_not_found(fs::remove_file(&self.file))
         } else {
-            let write = || fs::write(&self.file, serde_json::to_vec(record)?);
+            // Written in place, a death between truncating and writing would lose the count.
+            let temporary = self.file.with_added_extension(TEMPORARY);
+            let write = || {
+                fs::write(&temporary, serde_json::to_vec(record)?)?;
+                fs::rename(&temporary, &self.file)
+            };
             write().or_else(|_| fs::create_dir_all(&self.node.dir).and_then(|()| write()))
         };
         if let Err(error) = saved {

@@ -140,7 +140,9 @@ impl Record {
 
     fn write(&self, lines: impl Iterator<Item = String>) -> io::Result<()> {
         fs::create_dir_all(RECORDS)?;
-        fs::write(&self.0, lines.map(|line| line + "\n").collect::<String>())
+        let temporary = self.0.with_added_extension("new");
+        fs::write(&temporary, lines.map(|line| line + "\n").collect::<String>())?;
+        fs::rename(temporary, &self.0)
     }
 
     fn add(&self, line: &str) -> io::Result<()> {
