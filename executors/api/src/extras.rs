@@ -60,7 +60,7 @@ pub struct TaskExtras {
     pub user_namespace: bool,
     /// The devices that are assigned to the task; see [`devices`](crate::Capabilities::devices).
     pub devices: Vec<DeviceNode>,
-    /// The hooks that these devices need. An executor that cannot run them refuses the task.
+    /// The hooks that these devices need. They prepare a container's image, so tasks without one go without them.
     pub hooks: Vec<OciHook>,
 }
 

@@ -311,7 +311,7 @@ impl AgentBuilder {
         let (statuses, lease) = (managers.statuses.clone(), managers.lease.clone());
         let status_manager = spawn(statuses.run(node.objects.clone(), node.cache.clone()));
         let heartbeat =
-            spawn(Heartbeat::new(node.clone(), pods.clone(), status.clone(), lease).run());
+            spawn(Heartbeat::new(node.clone(), pods.clone(), status.clone(), lease.clone()).run());
         let eviction =
             EvictionManager { node: node.clone(), pods: pods.clone(), status: status.clone() };
         let usage = UsageReporter::new(node.clone(), pods.clone());
@@ -323,7 +323,7 @@ impl AgentBuilder {
             spawn(LocalStorageLimits { node: node.clone(), pods: pods.clone() }.run()),
             spawn(serve_pods(node.clone(), managers.clone(), self.starts_unsynced)),
             spawn(drivers.clone().fetch_node_info()),
-            spawn(drivers.sync_csi_node()),
+            spawn(drivers.sync_csi_node(move || lease.request_heartbeat())),
             spawn(images.run()),
         ]);
         let nodes = self.nodes.unwrap_or_else(|| node.cache.clone());

@@ -32,6 +32,10 @@ pub(crate) struct DeviceManager {
     pods: Arc<PodManager>,
     cdi_dirs: Vec<PathBuf>,
     resources: Mutex<BTreeMap<String, Resource>>,
+    /// [`KNOWN`] could not be read, so any extended resource may have had a plugin.
+    is_damaged: bool,
+    /// Held while [`KNOWN`] is written.
+    writing: Arc<AsyncMutex<()>>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -47,13 +51,18 @@ impl DeviceManager {
         pods: Arc<PodManager>,
         cdi_dirs: Vec<PathBuf>,
     ) -> Self {
-        let mut known: BTreeMap<String, u32> =
-            record::read(&node.options.dir.join(KNOWN)).ok().flatten().unwrap_or_default();
+        let path = node.options.dir.join(KNOWN);
+        let known = record::read(&path).unwrap_or_else(|error| {
+            tracing::warn!(path = %path.display(), %error, "cannot read the resources of device plugins");
+            None
+        });
+        let is_damaged = known.is_none() && path.exists();
+        let mut known: BTreeMap<String, u32> = known.unwrap_or_default();
         known.retain(|name, _| !node.capacity.contains_key(name));
         let resources =
             Mutex::new(known.keys().map(|name| (name.clone(), Resource::default())).collect());
         node.devices.lock().extend(known.into_iter().map(|(name, count)| (name, [count, 0])));
-        Self { node, pods, cdi_dirs, resources }
+        Self { node, pods, cdi_dirs, resources, is_damaged, writing: Arc::default() }
     }
 
     pub(crate) fn check_name(resource: &str) -> std::result::Result<(), String> {
@@ -89,26 +98,37 @@ impl DeviceManager {
                         error,
                         "devices have changed"
                     );
-                    this.publish(&name, now);
+                    this.publish(&name, now).await;
                 }
                 this.node.seams.clock.tick(LIST_INTERVAL).await;
             }
         }
     }
 
-    fn publish(&self, resource: &str, counts: [u32; 2]) {
-        let mut all = self.node.devices.lock();
-        if all.insert(resource.to_owned(), counts).is_none_or(|before| before[0] != counts[0]) {
-            let known: BTreeMap<_, _> =
-                all.iter().map(|(name, counts)| (name, counts[0])).collect();
-            let path = self.node.options.dir.join(KNOWN);
-            if let Err(error) =
-                record::encode(&known).and_then(|it| disk::replace(&OsDisk, &path, &it))
-            {
+    /// Records a resource before the node offers it.
+    async fn publish(&self, resource: &str, counts: [u32; 2]) {
+        let writing = self.writing.clone().lock_owned().await;
+        let all = self.node.devices.lock().clone();
+        let mut known: BTreeMap<_, _> = all.into_iter().map(|(name, it)| (name, it[0])).collect();
+        let is_new = known.insert(resource.to_owned(), counts[0]) != Some(counts[0]);
+        let path = self.node.options.dir.join(KNOWN);
+        let _writing = spawn_blocking(move || {
+            let write = || disk::replace(&OsDisk, &path, &record::encode(&known)?);
+            if is_new && let Err(error) = write() {
                 tracing::warn!(%error, "cannot record the resources of device plugins");
             }
-        }
+            writing
+        })
+        .await;
+        self.node.devices.lock().insert(resource.to_owned(), counts);
         self.pods.notify_of_plugin();
+    }
+
+    /// The resource with this name, if it consists of devices.
+    fn resource(&self, name: &str) -> Option<Resource> {
+        let is_in_doubt =
+            self.is_damaged && is_extended_resource(name) && !self.node.capacity.contains_key(name);
+        self.resources.lock().get(name).cloned().or_else(|| is_in_doubt.then(Resource::default))
     }
 
     async fn ask<T>(
@@ -139,7 +159,7 @@ impl DeviceManager {
         for (name, amount) in
             container.resources.iter().flat_map(|it| &it.limits).flatten().collect::<Vec<_>>()
         {
-            let Some(resource) = self.resources.lock().get(name).cloned() else { continue };
+            let Some(resource) = self.resource(name) else { continue };
             let count @ 1.. = usize::try_from(amount.0.parse::<Quantity>()?.units())? else {
                 continue;
             };

@@ -44,6 +44,11 @@ impl NodeLease {
         }
     }
 
+    /// Asks for a heartbeat now.
+    pub(crate) fn request_heartbeat(&self) {
+        self.intervals.send_modify(|_| {});
+    }
+
     /// Asks for a renewal now, and then at this interval for as long as the pod needs it.
     pub(crate) fn request_interval(&self, pod: Uid, interval: Duration) {
         self.intervals.send_modify(|intervals| {

@@ -46,7 +46,8 @@ pub(super) async fn serve(plugins: &Arc<Plugins>) -> io::Result<()> {
     }
     let (listener, connections) = (UnixListener::bind(dir.join("kubelet.sock"))?, TaskSet::new());
     loop {
-        let Ok((stream, _)) = listener.accept().await else {
+        let warn = |error: &io::Error| tracing::warn!(%error, "cannot accept a device plugin");
+        let Ok((stream, _)) = listener.accept().await.inspect_err(warn) else {
             plugins.node.seams.clock.sleep(TIMEOUT).await;
             continue;
         };

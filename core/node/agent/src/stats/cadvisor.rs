@@ -87,6 +87,13 @@ fn labels(pod: &PodStats, more: &[(&str, &str)]) -> String {
     )
 }
 
+/// The path of a pod's control group; only its name if the containers are not below it.
+fn group_of(pod: &PodStats) -> String {
+    let name = format!("/{}_pod", pod.uid);
+    let above = pod.containers.iter().find_map(|it| Some(it.groups.path.split_once(&name)?.0));
+    [above.unwrap_or_default(), &name].concat()
+}
+
 fn containers(
     pods: &[PodStats],
     labels: fn(&PodStats, &ContainerStats) -> String,
@@ -130,15 +137,7 @@ pub(super) fn all(stats: &Stats, pods: &[PodStats]) -> String {
     ));
     write(&mut page, "container", &DETAILS, &all);
     let of_pod = |pod: &PodStats, image, name: &str| {
-        labels(
-            pod,
-            &[
-                ("container", ""),
-                ("id", &format!("/{}_pod", pod.uid)),
-                ("image", image),
-                ("name", name),
-            ],
-        )
+        labels(pod, &[("container", ""), ("id", &group_of(pod)), ("image", image), ("name", name)])
     };
     all.extend(pods.iter().map(|pod| series(of_pod(pod, "", ""), pod.total())));
     write(&mut page, "container", &[WORKING_SET], &all);

@@ -5,6 +5,7 @@
 
 mod cadvisor;
 mod cgroup;
+mod cpu_time;
 mod kubelet;
 mod machine;
 mod storage;
@@ -15,6 +16,7 @@ use crate::pod_logs::container_id;
 use crate::pod_manager::{PodManager, RunningContainer, Runs};
 use crate::usage::{Sample, Samples, nano_cores, task_usage};
 use cgroup::{Figures, Groups};
+use cpu_time::CpuTime;
 use futures::future::join_all;
 use machine::{Machine, Traffic};
 use quorate_executor::TaskId;
@@ -87,6 +89,7 @@ pub(crate) struct Stats {
     samples: Samples,
     /// Where the kernel counts for each container that ran at the last scrape.
     groups: Mutex<BTreeMap<TaskId, Arc<Groups>>>,
+    cpu_times: Mutex<BTreeMap<Uid, CpuTime>>,
     machine: Machine,
     storage: storage::Storage,
 }
@@ -96,6 +99,8 @@ struct PodStats {
     runs: Runs,
     object: Option<Arc<Object>>,
     containers: Vec<ContainerStats>,
+    /// Its CPU time, with that of containers that have ended.
+    cpu_us: Option<u64>,
     /// Set if it has a network of its own.
     network: Option<Traffic>,
 }
@@ -126,7 +131,7 @@ impl PodStats {
             |of: fn(&Figures) -> Option<u64>| all().filter_map(of).reduce(u64::saturating_add);
         Figures {
             at_ms: all().map(|it| it.at_ms).max().unwrap_or_default(),
-            cpu_us: sum(|it| it.cpu_us),
+            cpu_us: self.cpu_us,
             nano_cores: sum(|it| it.nano_cores),
             memory: sum(|it| it.memory),
             working_set: sum(|it| it.working_set),
@@ -151,8 +156,8 @@ impl PodStats {
 
 impl Stats {
     pub(crate) fn new(node: Arc<NodeContext>, pods: Arc<PodManager>, samples: Samples) -> Self {
-        let (groups, machine, storage) = Default::default();
-        Self { node, pods, samples, groups, machine, storage }
+        let (groups, cpu_times, machine, storage) = Default::default();
+        Self { node, pods, samples, groups, cpu_times, machine, storage }
     }
 
     pub(crate) async fn page(self: &Arc<Self>, page: NodePage) -> String {
@@ -188,7 +193,7 @@ impl Stats {
         pods.dedup_by(|(_, a), (_, b)| a.key == b.key);
         let pods = pods.into_iter().map(|(uid, runs)| {
             let object = snapshot.as_ref().and_then(|all| all.object(&kind, &runs.key));
-            PodStats { uid, runs, object, containers: Vec::new(), network: None }
+            PodStats { uid, runs, object, containers: Vec::new(), cpu_us: None, network: None }
         });
         pods.collect()
     }
@@ -211,6 +216,17 @@ impl Stats {
             }
         }
         timeout(&*self.node.seams.clock, PATIENCE, join_all(unmeasured)).await;
+        let mut times = self.cpu_times.lock();
+        let mut former = std::mem::take(&mut *times);
+        for pod in &mut pods {
+            let (uid, mut time) = former
+                .remove_entry(&pod.uid)
+                .unwrap_or_else(|| (pod.uid.clone(), CpuTime::default()));
+            let runs = pod.containers.iter().map(|it| (&it.run.task, it.figures.cpu_us));
+            pod.cpu_us =
+                runs.filter_map(|(task, us)| Some(time.add(&task.name, task.attempt, us?))).max();
+            times.insert(uid, time);
+        }
         pods
     }
 

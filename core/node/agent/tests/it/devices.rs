@@ -61,3 +61,18 @@ async fn a_device_belongs_to_one_pod_also_after_a_restart() {
     let _agent = start().await.unwrap();
     assert_eq!(files(&world, "second", "1").await, [PathBuf::from("/dev/zero")]);
 }
+
+#[tokio::test]
+async fn a_container_waits_for_its_plugin_if_the_record_of_resources_is_damaged() {
+    let world = World::new().await;
+    std::fs::write(world.dir.path().join("devices.json"), "{\"exam").unwrap();
+    let _agent = world.agent().await;
+    let resources = json!({"limits": {"example.com/file": "1"}});
+    let main = json!({"name": "main", "image": "app", "resources": resources});
+    let uid = world.pod("gpu", json!({"containers": [main]})).await;
+    let names_it = |status: &quorate_kinds::PodStatus| {
+        json!(status).to_string().contains("has not registered").then_some(())
+    };
+    world.status("gpu", "waiting for the plugin", names_it).await;
+    assert!(!world.executor.state().starts.contains_key(&task(&uid, 0)));
+}

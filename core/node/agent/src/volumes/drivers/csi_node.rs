@@ -36,8 +36,8 @@ impl Drivers {
     }
 
     /// Keeps the object up to date until the future is dropped. A node without drivers has no such
-    /// object.
-    pub(crate) async fn sync_csi_node(self: Arc<Self>) {
+    /// object. `update_node` asks for the Node object to be written, which has the values of the topology.
+    pub(crate) async fn sync_csi_node(self: Arc<Self>, update_node: impl Fn() + Send) {
         let mut changes = self.all.subscribe();
         // The sender lives as long as this does.
         drop(changes.wait_for(|all| !all.is_empty()).await);
@@ -51,6 +51,7 @@ impl Drivers {
             let wanted = (node.owner_reference(), self.listed(&key.name));
             let mut wait = self.node.options.heartbeat;
             if written.as_ref() != Some(&wanted) {
+                update_node();
                 match self.write_drivers(&key, &wanted.0, &wanted.1).await {
                     Ok(()) => (failures, written) = (0, Some(wanted)),
                     Err(error) => {
