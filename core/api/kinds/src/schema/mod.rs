@@ -169,6 +169,16 @@ fn collect(definitions: Map<String, Value>, kinds: &[Root], others: &[Root]) -> 
             schema["x-kubernetes-group-version-kind"] = json!([
                 { "group": root.kind.group, "version": root.version, "kind": root.kind.kind },
             ]);
+            // The Rust types require metadata everywhere, Kubernetes only of an Event of the core group.
+            if root.kind != GroupKind::new("", "Event")
+                && let Some(fields) = schema.as_object_mut()
+                && let Some(Value::Array(mut required)) = fields.remove("required")
+            {
+                required.retain(|name| name != "metadata");
+                fields.extend(
+                    (!required.is_empty()).then(|| ("required".to_owned(), required.into())),
+                );
+            }
         }
     }
     for root in kinds.iter().chain(&own) {
