@@ -11,6 +11,8 @@ use quorate::serde_json::Value;
 const NAME: &str = "Zoë <b>& friends</b>";
 /// Number of films that a user rates well, and number of those rated badly.
 const RATED: usize = 10;
+/// How often the user reloads the page.
+const ATTEMPTS: usize = 10;
 
 impl Stage {
     /// A new user rates films of one genre well and others badly, and then gets more recommendations of that genre.
@@ -37,7 +39,6 @@ impl Stage {
             revision =
                 self.api(Method::PUT, &path, json!({ "stars": stars })).await?["revision"].take();
         }
-        let after = self.recommended(&viewer, &revision).await?;
         let count = |films: &[Value]| {
             let of_genre = |film: &&Value| {
                 film["genres"]
@@ -46,6 +47,14 @@ impl Stage {
             };
             films.iter().filter(of_genre).count()
         };
+        let mut after = Vec::new();
+        // A pod that has waited a second for the ratings answers without them.
+        for _ in 0..ATTEMPTS {
+            after = self.recommended(&viewer, &revision).await?;
+            if count(&after) > count(&before) {
+                break;
+            }
+        }
         let (few, many) = (count(&before), count(&after));
         if many <= few {
             return Err(format!(
