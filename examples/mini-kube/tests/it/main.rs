@@ -14,6 +14,7 @@ mod first_release;
 mod harness;
 mod helm;
 mod kills;
+mod kubelet;
 mod machines;
 mod maintenance;
 mod nodes;

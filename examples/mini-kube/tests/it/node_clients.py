@@ -1,10 +1,8 @@
 """What programs that talk to nodes rely on: streams, metrics, log paths, addresses and events."""
 
 import base64
-import json
 import ssl
 import subprocess
-import time
 import urllib.error
 import urllib.request
 from pathlib import Path
@@ -13,26 +11,7 @@ from urllib.parse import urlencode
 import websocket
 from kubernetes import client, config
 
-
-def kubectl(line, stdin=None, check=True):
-    command = ["kubectl", *line.split()]
-    return subprocess.run(command, input=stdin, text=True, stdout=subprocess.PIPE, check=check).stdout
-
-
-def get(what):
-    return json.loads(kubectl(f"get {what} -o json"))
-
-
-def create(kind, name, spec):
-    kubectl("create -f -", json.dumps({"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, "spec": spec}))
-
-
-def until(what, holds):
-    for _ in range(600):
-        if holds():
-            return
-        time.sleep(0.1)
-    raise AssertionError(what)
+from kubelet.api import create, get, kubectl, reasons, until
 
 
 def fetch(url, token=None):
@@ -122,13 +101,19 @@ def logs_are_where_collectors_look():
 
 
 def the_pod_is_reported_as_usual():
-    def reasons():
-        return {event["reason"] for event in get("events --field-selector involvedObject.name=web")["items"]}
-
-    until("the events are there", lambda: {"Pulled", "Created", "Started"} <= reasons())
-    assert "FailedScheduling" not in reasons(), kubectl("get events")
+    until("the events are there", lambda: {"Pulled", "Created", "Started"} <= reasons("web"))
+    assert "FailedScheduling" not in reasons("web"), kubectl("get events")
     assert "sha256:" in container["imageID"], container
     assert "runtimeClassName" not in pod["spec"]
+
+
+def a_debugger_of_the_node_reads_its_files():
+    script = Path("on-host").absolute()
+    script.write_text("echo read from the host\n")
+    said = kubectl(f"debug node/{node} --profile general --image localhost/debian:1 -- sh /host{script}")
+    debugger = next(word for word in said.split() if word.startswith("node-debugger-"))
+    until("it has ended", lambda: get(f"pod {debugger}")["status"]["phase"] in ("Succeeded", "Failed"))
+    assert kubectl(f"logs {debugger}") == "read from the host\n", kubectl(f"describe pod {debugger}")
 
 
 config.load_kube_config()
@@ -158,6 +143,7 @@ the_endpoints_of_the_api_are_not_on_loopback()
 the_address_of_another_load_balancer_is_forwarded()
 logs_are_where_collectors_look()
 the_pod_is_reported_as_usual()
+a_debugger_of_the_node_reads_its_files()
 kubectl("delete pod web")
 until("its logs are removed", lambda: not list(Path("log").glob("*/*web*")))
 assert get("pod hung")["status"]["phase"] == "Pending"

@@ -200,8 +200,8 @@ fn a_node_answers_its_clients_as_a_kubelet_does() {
     command.env("PATH", format!("{dir}:{}", std::env::var("PATH").unwrap()));
     let cluster = MiniKube::spawn(&mut command, machine.dir.path(), &machine.kubectl);
     let checks = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/node_clients.py");
-    let output =
-        finish(cluster.command(Path::new(&python)).arg(checks).current_dir(&machine.dir), b"");
+    let mut script = cluster.command(Path::new(&python));
+    let output = finish(script.arg("-B").arg(checks).current_dir(&machine.dir), b"");
     cluster.stop();
     machine.uninstall();
     succeeded("node_clients.py", &output);

@@ -1,0 +1,34 @@
+"""With --disable-service-lb, only another controller writes the status of a LoadBalancer."""
+
+import socket
+import subprocess
+
+from api import kubectl, until
+from machine import MiniKube
+
+ADDRESS = "192.0.2.7"
+
+
+def addresses(service: str) -> str:
+    return kubectl(f"get service {service} -o jsonpath={{.status.loadBalancer.ingress[*].ip}}")
+
+
+def is_served() -> bool:
+    with socket.socket() as client:
+        return client.connect_ex((ADDRESS, 82)) == 0
+
+
+subprocess.run(["ip", "address", "add", f"{ADDRESS}/32", "dev", "lo"], check=True)
+with MiniKube("dev", "--port 0 --tls --shared-network") as cluster:
+    kubectl("create service loadbalancer old --tcp 81")
+    until("the node is the load balancer", lambda: addresses("old"))
+    cluster.kill()
+    cluster.start("--disable-service-lb")
+    until("its address is withdrawn", lambda: not addresses("old"))
+
+    kubectl("create service loadbalancer new --tcp 82")
+    patch = '{"status":{"loadBalancer":{"ingress":[{"ip":"' + ADDRESS + '"}]}}}'
+    kubectl(f"patch service new --subresource status -p {patch}")
+    until("the node has acted on that status", is_served)
+    found = addresses("old"), addresses("new")
+    assert found == ("", ADDRESS), found
