@@ -12,6 +12,7 @@
 
 mod key;
 mod pem;
+mod verified;
 
 use crate::Caller;
 use base64::Engine;
@@ -23,6 +24,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 use thiserror::Error;
+use verified::Verified;
 
 pub use key::Algorithm;
 
@@ -89,6 +91,7 @@ pub struct Jwt {
     ttl: Duration,
     /// The `kid` in the header of tokens.
     key_id: Option<String>,
+    verified: Verified,
 }
 
 #[derive(Serialize)]
@@ -112,7 +115,13 @@ impl Jwt {
     /// # Errors
     /// The keys are missing, unreadable, of another kind, or not a pair.
     pub fn new(algorithm: Algorithm, files: KeyFiles<'_>, ttl: Duration) -> Result<Self, Error> {
-        Ok(Self { algorithm, key: Key::read(algorithm, files)?, ttl, key_id: None })
+        Ok(Self {
+            algorithm,
+            key: Key::read(algorithm, files)?,
+            ttl,
+            key_id: None,
+            verified: Verified::default(),
+        })
     }
 
     /// Verifies with a public JSON Web Key; `None` if that is not one for signatures with this method.
@@ -121,7 +130,13 @@ impl Jwt {
         let allows = |name: &str, value: &str| jwk.get(name).is_none_or(|it| it == value);
         let key = Key::of_jwk(algorithm, jwk)
             .filter(|_| allows("use", "sig") && allows("alg", algorithm.name()))?;
-        Some(Self { algorithm, key, ttl: Duration::ZERO, key_id: None })
+        Some(Self {
+            algorithm,
+            key,
+            ttl: Duration::ZERO,
+            key_id: None,
+            verified: Verified::default(),
+        })
     }
 
     /// The issuer that a token claims to have. Nothing is verified.
@@ -202,7 +217,7 @@ impl Jwt {
             return None;
         }
         let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
-        if !self.key.verify(signed.as_bytes(), &signature) {
+        if !self.verified.check(token, || self.key.verify(signed.as_bytes(), &signature)) {
             return None;
         }
         object(claims).filter(|claims| is_current(claims, now))
