@@ -60,6 +60,15 @@ def input_before_a_close_reaches_the_command():
     until("the file is written", lambda: kubectl("exec -i web -- sh", show, check=False) == "archive\n")
 
 
+def attach_ends_with_its_input():
+    shell = {"name": "main", "image": "localhost/debian:1", "command": ["sh"], "stdin": True}
+    create("Pod", "shell", {"containers": [shell], "terminationGracePeriodSeconds": 0})
+    kubectl("wait --for condition=Ready --timeout 100s pod/shell")
+    for word in "one", "two":
+        kubectl("attach -i shell", f"echo {word}\n")
+    until("the same shell has read both", lambda: kubectl("logs shell") == "one\ntwo\n")
+
+
 def metrics_are_for_those_who_may_read_them():
     status = get(f"node {node}")["status"]
     url = f"https://{status['addresses'][0]['address']}:{status['daemonEndpoints']['kubeletEndpoint']['Port']}"
@@ -138,6 +147,7 @@ node, container = pod["spec"]["nodeName"], pod["status"]["containerStatuses"][0]
 
 port_forward_needs_no_subprotocol()
 input_before_a_close_reaches_the_command()
+attach_ends_with_its_input()
 metrics_are_for_those_who_may_read_them()
 the_endpoints_of_the_api_are_not_on_loopback()
 the_address_of_another_load_balancer_is_forwarded()

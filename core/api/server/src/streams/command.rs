@@ -36,6 +36,8 @@ pub(super) struct CommandOptions {
     pub(super) stdout: bool,
     pub(super) stderr: bool,
     pub(super) tty: bool,
+    /// Whether the session ends with its input, because that of the container stays open.
+    pub(super) detaches: bool,
 }
 
 /// Messages to the client, in order.
@@ -106,7 +108,7 @@ impl Command {
                 let PodSession { input: to, resize, output } = session;
                 tokio::select! {
                     status = forward_output(&self.wanted, output, &messages) => status,
-                    () = self.forward_input(input, to, &messages) => return,
+                    () = self.forward_input(input, to, &messages) => status::success(),
                     never = forward_size(size, resize) => match never {},
                 }
             }
@@ -120,7 +122,7 @@ impl Command {
         let _ = messages.send(ClientMessage::Status(status)).await;
     }
 
-    /// Sends the input to the command. Returns if the client has left, and nothing of it waits to be read.
+    /// Sends the input to the command. Returns if the client has left or detached, and nothing of it waits to be read.
     async fn forward_input(
         &self,
         mut input: mpsc::Receiver<Bytes>,
@@ -140,7 +142,9 @@ impl Command {
             // If the command has closed its input, there is nothing left to close.
             let _ = to.close().await;
         }
-        client.closed().await;
+        if !self.wanted.detaches {
+            client.closed().await;
+        }
         match (has_sent, is_interactive) {
             (false, _) => {}
             (true, true) => self.clock.sleep(LINGER).await,

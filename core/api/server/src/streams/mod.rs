@@ -117,10 +117,16 @@ fn wanted(
         return Err(Failure::bad("you must specify at least one command for the container"));
     }
     let tty = call.query.flag("tty")?;
+    let (container, stdin) =
+        (container(key, pod, call.query.text("container"))?, call.query.flag("stdin")?);
+    let lists = ["containers", "initContainers", "ephemeralContainers"].into_iter();
+    let mut all = lists.filter_map(|list| pod["spec"][list].as_array()).flatten();
+    let closes = all.any(|it| it["name"] == container && it["stdinOnce"] == true);
     let wanted = CommandOptions {
-        container: container(key, pod, call.query.text("container"))?,
+        container,
         command,
-        stdin: call.query.flag("stdin")?,
+        stdin,
+        detaches: stdin && !(runs || tty || closes),
         stdout: call.query.flag("stdout")?,
         // A terminal has a single output stream.
         stderr: call.query.flag("stderr")? && !tty,

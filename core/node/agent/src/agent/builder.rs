@@ -273,7 +273,13 @@ impl AgentBuilder {
             self.assigned_addresses,
         ));
         let (crashes, clock) = (node.options.dir.join("crashes"), node.seams.clock.clone());
-        let devices = Arc::new(DeviceManager::new(node.clone(), pods.clone(), self.cdi_dirs));
+        let lease = Arc::default();
+        let devices = Arc::new(DeviceManager::new(
+            node.clone(),
+            pods.clone(),
+            Arc::clone(&lease),
+            self.cdi_dirs,
+        ));
         let mut upkeep: Vec<_> =
             self.device_plugins.into_iter().map(|it| spawn(devices.offer(it))).collect();
         #[cfg(feature = "plugins")]
@@ -299,7 +305,7 @@ impl AgentBuilder {
             statuses: Arc::default(),
             devices,
             logs_dir: self.logs_dir,
-            lease: Arc::default(),
+            lease,
             admission: Admission::new(node.clone(), gates.clone(), self.sysctls),
             crashes: CrashGuard::open(crashes, node.options.kernel(), clock),
             gates,

@@ -7,6 +7,7 @@ use super::assignments::{self, Assignment};
 use super::{Allocation, DevicePlugin, Result, cdi};
 use crate::context::NodeContext;
 use crate::error::about;
+use crate::node_status::NodeLease;
 use crate::pod_manager::PodManager;
 use quorate_executor::{Capabilities, Mount, TaskExtras, TaskId, TaskSpec, record};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, PodSpec};
@@ -30,6 +31,7 @@ const PANICKED: &str = "see the agent's log";
 pub(crate) struct DeviceManager {
     node: Arc<NodeContext>,
     pods: Arc<PodManager>,
+    lease: Arc<NodeLease>,
     cdi_dirs: Vec<PathBuf>,
     resources: Mutex<BTreeMap<String, Resource>>,
     /// [`KNOWN`] could not be read, so any extended resource may have had a plugin.
@@ -49,6 +51,7 @@ impl DeviceManager {
     pub(crate) fn new(
         node: Arc<NodeContext>,
         pods: Arc<PodManager>,
+        lease: Arc<NodeLease>,
         cdi_dirs: Vec<PathBuf>,
     ) -> Self {
         let path = node.options.dir.join(KNOWN);
@@ -62,7 +65,7 @@ impl DeviceManager {
         let resources =
             Mutex::new(known.keys().map(|name| (name.clone(), Resource::default())).collect());
         node.devices.lock().extend(known.into_iter().map(|(name, count)| (name, [count, 0])));
-        Self { node, pods, cdi_dirs, resources, is_damaged, writing: Arc::default() }
+        Self { node, pods, lease, cdi_dirs, resources, is_damaged, writing: Arc::default() }
     }
 
     pub(crate) fn check_name(resource: &str) -> std::result::Result<(), String> {
@@ -122,6 +125,7 @@ impl DeviceManager {
         .await;
         self.node.devices.lock().insert(resource.to_owned(), counts);
         self.pods.notify_of_plugin();
+        self.lease.request_heartbeat();
     }
 
     /// The resource with this name, if it consists of devices.

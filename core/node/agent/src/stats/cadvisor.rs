@@ -1,13 +1,16 @@
 //! `/metrics/cadvisor` and `/metrics/resource`. Each sample has the time of its measurement, as with cAdvisor.
 
 use super::cgroup::Figures;
-use super::{ContainerStats, PodStats, Stats};
+use super::{ContainerStats, PodStats, Stats, machine};
 use quorate_executor::cgroup::PERIOD_US;
 use quorate_metrics::{Page, Type};
 use quorate_types::Quantity;
 
 /// A name without its prefix, the help, and the value. That of a name with `seconds` is in microseconds.
 type Metric<T> = (&'static str, &'static str, fn(&T) -> Option<u64>);
+
+/// The labels of the whole machine.
+const MACHINE: &str = r#"container="",id="/",image="",name="",namespace="",pod="""#;
 
 const CPU: Metric<Figures> = ("cpu_usage_seconds_total", "CPU time used.", |it| it.cpu_us);
 const WORKING_SET: Metric<Figures> =
@@ -131,10 +134,7 @@ pub(super) fn all(stats: &Stats, pods: &[PodStats]) -> String {
     });
     write(&mut page, "container_fs", &DISKS, &disks.collect::<Vec<_>>());
     let machine = stats.machine.measure(now);
-    all.push(series(
-        r#"container="",id="/",image="",name="",namespace="",pod="""#.to_owned(),
-        machine.figures,
-    ));
+    all.push(series(MACHINE.to_owned(), machine.figures));
     write(&mut page, "container", &DETAILS, &all);
     let of_pod = |pod: &PodStats, image, name: &str| {
         labels(pod, &[("container", ""), ("id", &group_of(pod)), ("image", image), ("name", name)])
@@ -149,7 +149,11 @@ pub(super) fn all(stats: &Stats, pods: &[PodStats]) -> String {
             (pod.network?, of_pod(pod, "pause", "POD") + r#",interface="eth0""#);
         Some(((labels.clone(), now, received), (labels, now, sent)))
     });
-    let (received, sent): (Vec<_>, Vec<_>) = traffic.unzip();
+    let of_machine = machine::uplink().map(|(name, [received, sent])| {
+        let labels = format!("{MACHINE},{}", Page::format_labels(&[("interface", &name)]));
+        ((labels.clone(), now, received), (labels, now, sent))
+    });
+    let (received, sent): (Vec<_>, Vec<_>) = traffic.chain(of_machine).unzip();
     write(&mut page, "container_network_receive", &NETWORK, &received);
     write(&mut page, "container_network_transmit", &NETWORK, &sent);
     let capacity = stats.node.options.capacity;

@@ -92,12 +92,10 @@ pub(super) fn interfaces() -> BTreeMap<String, Traffic> {
     read("thread-self/net/dev").lines().filter_map(interface).collect()
 }
 
-/// The interface of the default route.
+/// The interface of the default route, or else that of the first route.
 pub(super) fn uplink() -> Option<(String, Traffic)> {
     let routes = read("thread-self/net/route");
-    let (name, _) = routes
-        .lines()
-        .filter_map(|it| it.split_once('\t'))
-        .find(|(_, to)| to.starts_with("00000000"))?;
+    let all = || routes.lines().skip(1).filter_map(|it| it.split_once('\t'));
+    let (name, _) = all().find(|(_, to)| to.starts_with("00000000")).or_else(|| all().next())?;
     interfaces().remove_entry(name)
 }

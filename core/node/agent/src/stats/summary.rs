@@ -106,6 +106,7 @@ impl Fields<'_> {
         pod: &PodStats,
         written: Option<&Written>,
         claims: &BTreeMap<ObjectKey, Filesystem>,
+        uplink: Option<(&str, Traffic)>,
     ) -> &mut Self {
         let (namespace, total) = (pod.namespace(), pod.total());
         let limit = |container| u64::try_from(pod.limit(container, "memory")?.units()).ok();
@@ -147,7 +148,12 @@ impl Fields<'_> {
             self.name("ephemeral-storage").object(|it| it.whole(now, &written.ephemeral));
         }
         self.name("process_stats").object(|it| it.known("process_count", total.threads));
-        self.network(now, pod.network.map(|traffic| ("eth0", traffic)))
+        self.network(
+            now,
+            pod.network
+                .map(|traffic| ("eth0", traffic))
+                .or(uplink.filter(|_| pod.runs.address.is_none())),
+        )
     }
 }
 
@@ -171,6 +177,7 @@ pub(super) async fn summary(stats: &Stats, pods: &[PodStats]) -> String {
     let images = image_dir.flatten().and_then(|dir| Filesystem::at(&dir)).unwrap_or(disk);
     let (whole, now, uplink) =
         (stats.machine.measure(stats.now_ms()), &time(stats.now_ms()), machine::uplink());
+    let uplink = uplink.as_ref().map(|(name, traffic)| (name.as_str(), *traffic));
     let max_pid = machine::read("sys/kernel/pid_max").trim().parse().ok();
     let mut text = Vec::new();
     Fields(&mut text).object(|it| {
@@ -180,7 +187,7 @@ pub(super) async fn summary(stats: &Stats, pods: &[PodStats]) -> String {
                 &whole.figures,
                 whole.memory,
             );
-            it.network(now, uplink.as_ref().map(|(name, traffic)| (name.as_str(), *traffic)));
+            it.network(now, uplink);
             it.name("fs").object(|it| it.whole(now, &disk));
             it.name("runtime").object(|it| {
                 it.name("imageFs").object(|it| it.whole(now, &images));
@@ -191,7 +198,7 @@ pub(super) async fn summary(stats: &Stats, pods: &[PodStats]) -> String {
             })
         });
         it.list("pods", pods, |it, pod| {
-            it.pod(now, pod, written.get(&pod.uid).map(|it| &**it), &claims)
+            it.pod(now, pod, written.get(&pod.uid).map(|it| &**it), &claims, uplink)
         })
     });
     String::from_utf8(text).unwrap_or_default()
