@@ -42,7 +42,8 @@ use tables::Tables;
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     revision: Revision,
-    tables: Tables,
+    /// Shared as a whole: each subscriber clones each snapshot.
+    tables: Arc<Tables>,
     registry: Arc<Registry>,
     /// The kinds that were listed; `None` if all are listed together.
     listed: Option<Arc<BTreeSet<GroupKind>>>,
@@ -54,7 +55,7 @@ pub struct Snapshot {
 
 impl Snapshot {
     pub(crate) fn empty(definitions: Arc<[Definition]>, registry: Arc<Registry>) -> Self {
-        let tables = Tables::new(definitions);
+        let tables = Arc::new(Tables::new(definitions));
         Self {
             revision: Revision::NONE,
             tables,
@@ -313,7 +314,7 @@ impl Snapshot {
         working_set: &WorkingSet,
     ) {
         let entry = working_set.stored(self.tables.shared(kind, key), object, kv);
-        self.tables.put(Arc::clone(&entry));
+        Arc::make_mut(&mut self.tables).put(Arc::clone(&entry));
         entry.pack();
     }
 
@@ -321,7 +322,7 @@ impl Snapshot {
         let (kind, key) = (entry.kind().clone(), entry.key().clone());
         let revision = entry.version().unwrap_or(self.revision);
         let new = Some(entry.once());
-        let old = self.tables.put(entry);
+        let old = Arc::make_mut(&mut self.tables).put(entry);
         CacheChange { kind, key, old, new, revision }
     }
 
@@ -332,7 +333,7 @@ impl Snapshot {
         key: ObjectKey,
         revision: Revision,
     ) -> Option<CacheChange> {
-        let old = Some(self.tables.remove(kind, &key)?);
+        let old = Some(Arc::make_mut(&mut self.tables).remove(kind, &key)?);
         Some(CacheChange { kind: kind.clone(), key, old, new: None, revision })
     }
 

@@ -130,3 +130,22 @@ fn shorten(text: &str, most: usize) -> Cow<'_, str> {
 pub fn item(path: &str, index: usize) -> String {
     format!("{path}[{index}]")
 }
+
+/// The path of a value, linked to that of its parent. It costs nothing until it is formatted.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub enum Path<'p> {
+    Root(&'p str),
+    Field(&'p Path<'p>, &'p str),
+    Item(&'p Path<'p>, usize),
+}
+
+impl fmt::Display for Path<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Root(root) => f.write_str(root),
+            Self::Field(parent, name) => f.write_str(&child(&parent.to_string(), name)),
+            Self::Item(parent, index) => write!(f, "{parent}[{index}]"),
+        }
+    }
+}

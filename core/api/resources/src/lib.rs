@@ -89,6 +89,6 @@ pub use objects::{
 pub use quorate_types::{GroupKind, ObjectKey, Revision, Selector, Term, Uid};
 pub use registry::{KindInfo, MergeKeys, Registry, check};
 pub use request::Request;
-pub use storage::{Excerpt, decode_excerpt, decode_stored, write_stored};
+pub use storage::{Excerpt, decode_excerpt, decode_stored, decode_unmanaged, write_stored};
 pub use typed::{Api, Typed};
 pub use typed_admission::{ForKind, TypedAdmission};

@@ -124,6 +124,25 @@ impl Metadata {
         self.owner_references.iter().find(|owner| owner.controller)
     }
 
+    /// A copy with other managed fields.
+    pub(crate) fn with_managed_fields(&self, managed_fields: Vec<ManagedFields>) -> Self {
+        Self {
+            name: self.name.clone(),
+            generate_name: self.generate_name.clone(),
+            namespace: self.namespace.clone(),
+            uid: self.uid.clone(),
+            creation_timestamp: self.creation_timestamp.clone(),
+            deletion_timestamp: self.deletion_timestamp.clone(),
+            labels: self.labels.clone(),
+            annotations: self.annotations.clone(),
+            owner_references: self.owner_references.clone(),
+            finalizers: self.finalizers.clone(),
+            other: self.other.clone(),
+            managed_fields,
+            ..*self
+        }
+    }
+
     /// Whether deletion has been requested.
     #[must_use]
     pub fn is_deleting(&self) -> bool {
@@ -157,7 +176,7 @@ impl TryFrom<Map<String, Value>> for Metadata {
             annotations: strings(fields, "annotations")?,
             owner_references: take(fields, "ownerReferences")?.unwrap_or_default(),
             finalizers: take(fields, "finalizers")?.unwrap_or_default(),
-            managed_fields: take(fields, "managedFields")?.unwrap_or_default(),
+            managed_fields: managed_fields(fields)?,
             other: Map::new(),
         };
         metadata.other = from;
@@ -179,6 +198,17 @@ fn take<T: serde::de::DeserializeOwned>(
     }
 }
 
+/// Like [`take`], without copying the sets of fields, which are as large as the object.
+fn managed_fields(fields: &mut Map<String, Value>) -> Result<Vec<ManagedFields>, FieldError> {
+    let given = fields.get_mut("managedFields").and_then(Value::as_array_mut).into_iter().flatten();
+    let sets: Vec<_> = given.map(|entry| entry.get_mut("fieldsV1").map(Value::take)).collect();
+    let mut entries: Vec<ManagedFields> = take(fields, "managedFields")?.unwrap_or_default();
+    for (entry, set) in entries.iter_mut().zip(sets) {
+        entry.fields = set.unwrap_or_else(|| entry.fields.take());
+    }
+    Ok(entries)
+}
+
 /// Like [`take`]; an empty text counts as missing, too.
 fn text(fields: &mut Map<String, Value>, name: &str) -> Result<Option<String>, FieldError> {
     Ok(take::<String>(fields, name)?.filter(|text| !text.is_empty()))
@@ -188,7 +218,6 @@ fn strings(
     fields: &mut Map<String, Value>,
     name: &str,
 ) -> Result<BTreeMap<String, String>, FieldError> {
-    let path = format!("metadata.{name}");
     let Some(values) = take::<BTreeMap<String, Value>>(fields, name)? else {
         return Ok(BTreeMap::new());
     };
@@ -199,7 +228,11 @@ fn strings(
             Value::Null => Ok((key, String::new())),
             other => {
                 let message = format!("must be a string, is {other}: put it in quotes");
-                Err(FieldError::new(field::child(&path, &key), FieldReason::Type, message))
+                Err(FieldError::new(
+                    field::child(&format!("metadata.{name}"), &key),
+                    FieldReason::Type,
+                    message,
+                ))
             }
         })
         .collect()

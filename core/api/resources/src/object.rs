@@ -55,6 +55,28 @@ impl Object {
         }
     }
 
+    /// A copy with another body, and without managed fields, which are as large as all else.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_body(&self, body: Map<String, Value>) -> Self {
+        let (api_version, kind) = (self.api_version.clone(), self.kind.clone());
+        Self { api_version, kind, metadata: self.metadata.with_managed_fields(Vec::new()), body }
+    }
+
+    /// Its JSON, without copying the body.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn into_value(self) -> Value {
+        let Self { api_version, kind, metadata, mut body } = self;
+        let head = [
+            ("apiVersion", api_version.into()),
+            ("kind", kind.into()),
+            ("metadata", serde_json::json!(metadata)),
+        ];
+        body.extend(head.map(|(name, value)| (name.to_owned(), value)));
+        Value::Object(body)
+    }
+
     /// Converts a typed value.
     ///
     /// # Errors

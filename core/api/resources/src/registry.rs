@@ -302,7 +302,7 @@ impl KindInfo {
 /// The path of the first field that is unknown or has the wrong type.
 pub fn check<K: Kind>(object: &Object) -> Result<(), FieldError> {
     list_items::check(object)?;
-    decode::object::<K>(object, decode::Fields::KnownOnly).map(drop)
+    decode::check::<K>(object)
 }
 
 /// The kinds of one control plane.

@@ -30,7 +30,18 @@ pub fn decode_stored(kv: &KeyValue) -> Result<Object, Error> {
 /// # Errors
 /// As for [`decode_stored`], whatever is wanted.
 pub fn decode_excerpt(kv: &KeyValue, wanted: Excerpt) -> Result<Object, Error> {
-    let read = one_pass::parse(&kv.value, wanted).or_else(|_| serde_json::from_slice(&kv.value));
+    decode(kv, wanted, true)
+}
+
+/// Like [`decode_excerpt`], for a caller that does not need the managed fields either.
+#[doc(hidden)]
+pub fn decode_unmanaged(kv: &KeyValue, wanted: Excerpt) -> Result<Object, Error> {
+    decode(kv, wanted, false)
+}
+
+fn decode(kv: &KeyValue, wanted: Excerpt, managed_fields: bool) -> Result<Object, Error> {
+    let read = one_pass::parse(&kv.value, wanted, managed_fields)
+        .or_else(|_| serde_json::from_slice(&kv.value));
     let mut object = read.map_err(|error| Error::Malformed {
         what: format!("stored key {:?}", String::from_utf8_lossy(&kv.key)),
         message: error.to_string(),

@@ -64,7 +64,7 @@ impl PodInfo {
         let (known, new) = (&self.object.metadata, &object.metadata);
         let is_like = known.namespace == new.namespace
             && known.labels == new.labels
-&& pod::runtime_class(&self.object) == pod::runtime_class(object)
+            && pod::runtime_class(&self.object) == pod::runtime_class(object)
             && demands(&self.object).eq(demands(object))
             // The names of such claims depend on that of the pod.
             && pod::ephemeral_claims(object).next().is_none()

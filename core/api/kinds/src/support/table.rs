@@ -89,17 +89,14 @@ fn remark(line: &'static str) -> Option<(&'static str, Remark)> {
 impl Remark {
     /// Whether clients that set this value are warned.
     pub(super) fn warns_of(&self, value: &Value) -> bool {
-        let texts: Vec<String> = match value {
-            Value::Array(items) => items.iter().map(text).collect(),
-            value => vec![text(value)],
-        };
-        let among = |values: &[&str], wanted: &String| values.contains(&wanted.as_str());
+        let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+        let among = |values: &[&str], item: &Value| values.contains(&text(item).as_str());
         match &self.values {
             _ if self.effect == Effect::Differs => false,
             Values::All => !is_empty(value),
-            Values::Only(values) => texts.iter().any(|text| among(values, text)),
+            Values::Only(values) => items.iter().any(|item| among(values, item)),
             Values::Except(values) => {
-                !is_empty(value) && texts.iter().any(|text| !among(values, text))
+                !is_empty(value) && items.iter().any(|item| !among(values, item))
             }
         }
     }

@@ -179,6 +179,11 @@ impl CachedObject {
         })
     }
 
+    pub(super) fn is_of(&self, kv: &KeyValue) -> bool {
+        self.version == Some(kv.mod_revision)
+            && self.stored.as_ref().is_some_and(|it| *it.json == *kv.value)
+    }
+
     fn unpacked(&self, wanted: Excerpt) -> Arc<Object> {
         let kv = self.stored().expect("only what has a stored form is packed");
         Arc::new(decode_excerpt(&kv, wanted).expect("it was decoded from this text before"))

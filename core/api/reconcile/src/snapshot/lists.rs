@@ -48,6 +48,18 @@ impl Snapshot {
         self.tables.entry(kind, key)?.stored()
     }
 
+    /// The object, if it was decoded from this value of the store.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn decoded(
+        &self,
+        kind: &GroupKind,
+        key: &ObjectKey,
+        kv: &KeyValue,
+    ) -> Option<Arc<quorate_resources::Object>> {
+        Some(self.tables.entry(kind, key).filter(|entry| entry.is_of(kv))?.object())
+    }
+
     /// Whether the snapshot lacks objects of a kind because their stored bytes cannot be read.
     #[must_use]
     pub fn has_damaged(&self, kind: &GroupKind) -> bool {

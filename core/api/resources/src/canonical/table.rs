@@ -130,8 +130,8 @@ impl Message {
     /// The field with a JSON name.
     #[must_use]
     pub fn member(&self, name: &str) -> Option<&Field> {
-        let at = self.members.binary_search_by_key(&name, |field| field.name).ok()?;
-        Some(&self.members[at])
+        // Faster than a binary search: there are few, and most differ in their length.
+        self.members.iter().find(|field| field.name == name)
     }
 
     /// The field of a union that a value stands for.

@@ -1,6 +1,6 @@
 //! The decoder's error, which gets the path of the innermost value that it passes.
 
-use super::value::Path;
+use crate::field::Path;
 use crate::{FieldError, FieldReason};
 use std::fmt;
 

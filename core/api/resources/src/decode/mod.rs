@@ -10,10 +10,12 @@ mod value;
 pub(crate) use error::DecodeError;
 pub(crate) use value::Fields;
 
-use crate::{FieldError, Object};
+use crate::field::Path;
+use crate::ownership::ManagedFields;
+use crate::{FieldError, Metadata, Object};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use value::{Cursor, Path};
+use value::Cursor;
 
 /// Decodes a value and ignores unknown fields. Paths in errors start with `path`.
 pub(crate) fn lenient<T: DeserializeOwned>(value: &Value, path: &str) -> Result<T, FieldError> {
@@ -27,10 +29,32 @@ pub(crate) fn object<T: DeserializeOwned>(
     object: &Object,
     fields: Fields,
 ) -> Result<T, FieldError> {
-    let metadata = serde_json::to_value(&object.metadata)
-        .map_err(|error| FieldError::invalid("metadata", error.to_string()))?;
-    let source = source::ObjectSource { object, metadata: &metadata, fields };
-    T::deserialize(source).map_err(DecodeError::into_field_error)
+    from_parts(object, &to_json(&object.metadata)?, fields)
+}
+
+/// Checks that an object can be decoded, and has no unknown fields.
+pub(crate) fn check<T: DeserializeOwned>(object: &Object) -> Result<(), FieldError> {
+    from_parts::<T>(object, &without_field_sets(&object.metadata)?, Fields::KnownOnly).map(drop)
+}
+
+/// The sets of managed fields may be any JSON, so there is nothing to check in them.
+fn without_field_sets(metadata: &Metadata) -> Result<Value, FieldError> {
+    let entries = metadata.managed_fields.iter().map(ManagedFields::without_fields);
+    to_json(&metadata.with_managed_fields(entries.collect()))
+}
+
+fn to_json(metadata: &Metadata) -> Result<Value, FieldError> {
+    serde_json::to_value(metadata)
+        .map_err(|error| FieldError::invalid("metadata", error.to_string()))
+}
+
+fn from_parts<T: DeserializeOwned>(
+    object: &Object,
+    metadata: &Value,
+    fields: Fields,
+) -> Result<T, FieldError> {
+    T::deserialize(source::ObjectSource { object, metadata, fields })
+        .map_err(DecodeError::into_field_error)
 }
 
 #[cfg(test)]

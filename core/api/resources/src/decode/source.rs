@@ -1,8 +1,9 @@
 //! A serde deserializer for a whole object, which does not copy its body.
 
-use super::value::{Cursor, Path, unknown};
+use super::value::{Cursor, unknown};
 use super::{DecodeError, Fields};
 use crate::Object;
+use crate::field::Path;
 use serde::Deserializer;
 use serde::de::value::StrDeserializer;
 use serde::de::{DeserializeSeed, Error as _, MapAccess, Visitor};

@@ -6,7 +6,8 @@
 //! rejected without the visitor.
 
 use super::DecodeError;
-use crate::{FieldError, field};
+use crate::FieldError;
+use crate::field::Path;
 use serde::Deserializer;
 use serde::de::value::StrDeserializer;
 use serde::de::{
@@ -14,7 +15,6 @@ use serde::de::{
     VariantAccess, Visitor,
 };
 use serde_json::{Map, Value};
-use std::fmt;
 
 /// What to do with unknown fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,28 +23,6 @@ pub(crate) enum Fields {
     AnyAllowed,
     /// Reject them.
     KnownOnly,
-}
-
-/// The path of a value, linked to that of its parent. It costs nothing until it is formatted.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Path<'p> {
-    Root(&'p str),
-    Field(&'p Path<'p>, &'p str),
-    Item(&'p Path<'p>, usize),
-}
-
-impl fmt::Display for Path<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&render(self))
-    }
-}
-
-fn render(path: &Path<'_>) -> String {
-    match path {
-        Path::Root(root) => (*root).to_owned(),
-        Path::Field(parent, name) => field::child(&render(parent), name),
-        Path::Item(parent, index) => field::item(&render(parent), *index),
-    }
 }
 
 /// A value with its path.

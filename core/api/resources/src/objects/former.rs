@@ -13,9 +13,13 @@ const TEMPLATE: &str = "template";
 /// What a stored object would be today; `None` if it is that already.
 pub(super) fn renewed(info: &KindInfo, stored: &Object) -> Option<Arc<Object>> {
     crate::canonical::message(info, stored)?;
-    let mut renewed = stored.clone();
+    let mut renewed = stored.with_body(stored.body.clone());
+    let metadata = renewed.metadata.clone();
     info.normalize(&mut renewed);
-    (renewed != *stored).then(|| Arc::new(renewed))
+    (renewed.body != stored.body || renewed.metadata != metadata).then(|| {
+        renewed.metadata.managed_fields.clone_from(&stored.metadata.managed_fields);
+        Arc::new(renewed)
+    })
 }
 
 /// Gives `next` the stored form of the parts in which it does not differ from `renewed`.

@@ -155,10 +155,13 @@ pub(super) fn update<'i>(
     }
     // Bindings are the most frequent updates, and nothing runs yet that a new form could disturb.
     let is_binding = given_old && generation::is_binding(&object, &old);
-    let (old, stored) = match (!is_binding).then(|| former::renewed(info, &old)).flatten() {
-        Some(renewed) => (renewed, Some(old)),
-        None => (old, None),
-    };
+    // The new body has today's form, and the metadata of a pod has no defaults.
+    let is_current = object.kind == "Pod" && object.body == old.body;
+    let (old, stored) =
+        match (!is_binding && !is_current).then(|| former::renewed(info, &old)).flatten() {
+            Some(renewed) => (renewed, Some(old)),
+            None => (old, None),
+        };
     let planned = PlannedChange::new(info, Some(Operation::Update), Some(old), object, pinned);
     Ok(PlannedChange { stored, ..planned })
 }
@@ -177,10 +180,10 @@ pub(super) fn status<'i>(
     let converted =
         is_other.then(|| info.to_own_version(object.clone(), Some(&old))).transpose()?;
     let object = converted.as_ref().unwrap_or(object);
-    let mut next = Object::clone(&old);
-    if !object.metadata.managed_fields.is_empty() {
-        next.metadata.managed_fields.clone_from(&object.metadata.managed_fields);
-    }
+    let kept = generation::desired(info, &old).map(|(name, value)| (name.clone(), value.clone()));
+    let mut next = old.with_body(kept.collect());
+    let managed = if object.metadata.managed_fields.is_empty() { &*old } else { object };
+    next.metadata.managed_fields.clone_from(&managed.metadata.managed_fields);
     if is_requested {
         // The API server has reset what the kind does not allow.
         let (new, given) = (&mut next.metadata, &object.metadata);
@@ -203,6 +206,7 @@ pub(super) fn status<'i>(
 
 fn set_status(body: &mut Map<String, Value>, status: Option<&Value>) {
     match status {
+        _ if body.get("status") == status => {}
         Some(status) => drop(body.insert("status".to_owned(), status.clone())),
         None => drop(body.remove("status")),
     }

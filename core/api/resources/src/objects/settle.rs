@@ -10,7 +10,9 @@ use super::prepare::PreparedGroup;
 use super::refusal::{self, Refused};
 use super::{Change, Objects, pack};
 use crate::{Error, Object, Revision};
+use bytes::Bytes;
 use futures::future::join_all;
+use quorate_store::Op;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -32,6 +34,8 @@ const MAX_CONSECUTIVE_REFUSALS: u32 = 8;
 pub(super) struct Outcome {
     pub(super) revision: Revision,
     pub(super) results: Vec<(Effect, Object)>,
+    /// The value that its first change has stored.
+    pub(super) value: Option<Bytes>,
 }
 
 /// A request for several groups.
@@ -156,6 +160,10 @@ impl Objects {
 impl Request<'_> {
     fn done(&mut self, groups: Vec<PreparedGroup<'_>>, revision: Revision) {
         for group in groups {
+            let value = match group.changes.first().and_then(|change| change.write.as_ref()) {
+                Some(Op::Put(put)) => Some(put.value.clone()),
+                _ => None,
+            };
             let changes = group.changes.into_iter();
             let results = changes.map(|change| {
                 let mut object = change.planned.next;
@@ -164,7 +172,8 @@ impl Request<'_> {
                 }
                 (change.effect, object)
             });
-            self.results[group.place] = Some(Ok(Outcome { revision, results: results.collect() }));
+            self.results[group.place] =
+                Some(Ok(Outcome { revision, results: results.collect(), value }));
         }
     }
 

@@ -5,6 +5,7 @@ use super::settle::Outcome;
 use super::{Change, Committed, DeleteOptions, Deleted, Objects};
 use crate::{Error, GroupKind, Object, ObjectKey};
 use futures::future::BoxFuture;
+use quorate_store::KeyValue;
 
 impl Objects {
     /// Creates an object; status is ignored. With `generateName` and no name, an unused name is generated.
@@ -121,6 +122,15 @@ impl Objects {
     /// As for the request that the change stands for.
     pub async fn commit_one(&self, change: Change) -> Result<Object, Error> {
         self.one(change).await.map(|(_, object)| object)
+    }
+
+    /// Like [`Objects::commit_one`]. If the object was written, it also returns its value and revision in the store.
+    #[doc(hidden)]
+    pub async fn commit_stored(&self, change: Change) -> Result<(Object, Option<KeyValue>), Error> {
+        let Outcome { revision, mut results, value } = self.run(vec![change]).await?;
+        let stored =
+            value.map(|value| KeyValue { value, mod_revision: revision, ..KeyValue::default() });
+        Ok((results.pop().expect("one change has one result").1, stored))
     }
 
     async fn one(&self, change: Change) -> Result<(Effect, Object), Error> {

@@ -44,29 +44,42 @@ pub fn apply(
     manager: &Manager,
     force: bool,
 ) -> Result<(Value, Vec<ManagedFields>), Vec<Conflict>> {
-    let wanted = ownable(extract(&owned_part(config, manager), schema));
-    let (own, others): (Vec<_>, Vec<_>) =
-        entries.iter().cloned().partition(|entry| entry.is_of(manager, APPLY));
-    let last = own.first().map(ManagedFields::set).unwrap_or_default();
+    let wanted = ownable(extract(&owned_part(config.clone(), manager), schema));
+    let is_own = |entry: &ManagedFields| entry.is_of(manager, APPLY);
+    let others = || entries.iter().filter(|entry| !is_own(entry));
     let mut merged = merge(live, config, schema);
-    let mut kept = wanted.clone();
-    others.iter().for_each(|entry| kept.include(entry.set()));
-    // Metadata has fields of the system, which have no owner.
-    kept.below.entry("f:metadata".to_owned()).or_insert_with(FieldSet::leaf);
-    prune(&mut merged, &last, &kept, schema);
+    // Most applies change values only, and give up no field.
+    let own = entries.iter().find(|entry| is_own(entry));
+    if let Some(last) = own.filter(|last| !wanted.covers(&last.fields)) {
+        let mut kept = wanted.clone();
+        others().for_each(|entry| kept.include(entry.set()));
+        // Metadata has fields of the system, which have no owner.
+        kept.below.entry("f:metadata".to_owned()).or_insert_with(FieldSet::leaf);
+        prune(&mut merged, &last.set(), &kept, schema);
+    }
     set_nulls(&mut merged, config);
-    let before = owned_part(live, manager);
-    let changes = compare(&before, &owned_part(&merged, manager), schema);
+    let [before, after] = [differing(live, &merged), differing(&merged, live)];
+    let is_changed = before != after;
+    let changes = compare(&owned_part(before, manager), &owned_part(after, manager), schema);
     let mut budget = if force { 0 } else { MAX_CONFLICT_BYTES };
+    let affected = others().filter(|entry| changes.set.may_be_in(&entry.fields));
     let conflicts: Vec<Conflict> =
-        others.iter().flat_map(|entry| conflicts(entry, &changes.set, &mut budget)).collect();
+        affected.flat_map(|entry| conflicts(entry, &changes.set, &mut budget)).collect();
     if !conflicts.is_empty() {
         return Err(conflicts);
     }
-    let lost = changes.set.union(&changes.removed);
-    entry::take(&mut entries, &lost, |entry| entry.is_of(manager, APPLY));
-    entry::store(&mut entries, manager, APPLY, &wanted, merged != *live);
+    for lost in [&changes.set, &changes.removed] {
+        entry::take(&mut entries, lost, is_own);
+    }
+    entry::store(&mut entries, manager, APPLY, wanted, is_changed);
     Ok((merged, entries))
+}
+
+/// An object without the top-level fields that are the same in another.
+fn differing(object: &Value, other: &Value) -> Value {
+    let Some(fields) = object.as_object() else { return object.clone() };
+    let differing = fields.iter().filter(|(name, value)| other.get(*name) != Some(*value));
+    Value::Object(differing.map(|(name, value)| (name.clone(), value.clone())).collect())
 }
 
 fn conflicts(entry: &ManagedFields, changed: &FieldSet, budget: &mut usize) -> Vec<Conflict> {
@@ -87,19 +100,22 @@ fn conflicts(entry: &ManagedFields, changed: &FieldSet, budget: &mut usize) -> V
 fn merge(live: &Value, config: &Value, schema: Option<Schema<'_>>) -> Value {
     match (live, config) {
         (Value::Object(live), Value::Object(config)) if granular(schema) => {
-            let mut result = live.clone();
-            for (name, value) in config {
-                let before = live.get(name).unwrap_or(&Value::Null);
-                result.insert(name.clone(), merge(before, value, child(schema, name)));
+            let mut result = Map::new();
+            for (name, before) in live {
+                let merged = |value| merge(before, value, child(schema, name));
+                result
+                    .insert(name.clone(), config.get(name).map_or_else(|| before.clone(), merged));
             }
+            let added = config.iter().filter(|(name, _)| !live.contains_key(*name));
+            result.extend(added.map(|(name, value)| (name.clone(), value.clone())));
             Value::Object(result)
         }
         (Value::Array(live), Value::Array(config)) => match list_type(schema) {
             ListType::Atomic => Value::Array(config.clone()),
-            list => Value::Array(merge_lists(&list, live, config, schema.and_then(Schema::item))),
+            list => Value::Array(merge_lists(list, live, config, schema.and_then(Schema::item))),
         },
         (Value::Object(_), Value::Null) if granular(schema) => live.clone(),
-        (Value::Array(_), Value::Null) if list_type(schema) != ListType::Atomic => live.clone(),
+        (Value::Array(_), Value::Null) if *list_type(schema) != ListType::Atomic => live.clone(),
         _ => config.clone(),
     }
 }
@@ -178,7 +194,7 @@ fn prune(value: &mut Value, last: &FieldSet, kept: &FieldSet, schema: Option<Sch
         Value::Array(items) => {
             let (list, item) = (list_type(schema), schema.and_then(Schema::item));
             items.retain_mut(|value| {
-                let place = element(&list, item, value);
+                let place = element(list, item, value);
                 let Some(last) = last.below.get(&place) else { return true };
                 let kept = kept.below.get(&place).unwrap_or(&nobody);
                 if last.here && kept.is_empty() {

@@ -45,7 +45,7 @@ pub(super) fn compare(old: &Value, new: &Value, schema: Option<Schema<'_>>) -> C
         }
         (Value::Array(before), Value::Array(after)) => match list_type(schema) {
             ListType::Atomic => replaced(),
-            list => lists(&list, before, after, schema.and_then(Schema::item)),
+            list => lists(list, before, after, schema.and_then(Schema::item)),
         },
         _ => replaced(),
     }

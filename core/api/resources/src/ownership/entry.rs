@@ -50,6 +50,19 @@ impl ManagedFields {
         FieldSet::from_json(&self.fields)
     }
 
+    /// A copy that owns no fields.
+    pub(crate) fn without_fields(&self) -> Self {
+        Self {
+            manager: self.manager.clone(),
+            operation: self.operation.clone(),
+            api_version: self.api_version.clone(),
+            time: self.time.clone(),
+            fields_type: self.fields_type.clone(),
+            subresource: self.subresource.clone(),
+            fields: if self.fields.is_null() { Value::Null } else { serde_json::json!({}) },
+        }
+    }
+
     pub(super) fn is_of(&self, manager: &Manager, operation: &str) -> bool {
         self.manager == manager.name
             && self.operation == operation
@@ -62,7 +75,7 @@ pub(super) fn store(
     entries: &mut Vec<ManagedFields>,
     manager: &Manager,
     operation: &str,
-    set: &FieldSet,
+    set: FieldSet,
     is_timed: bool,
 ) {
     let place = entries.iter().position(|entry| entry.is_of(manager, operation));
@@ -70,7 +83,7 @@ pub(super) fn store(
         place.map(|at| entries.remove(at));
         return;
     }
-    let fields = set.to_json();
+    let fields = set.into_json();
     let entry = match place {
         Some(at) if entries[at].fields == fields && entries[at].time.is_some() => return,
         Some(at) => &mut entries[at],
@@ -113,11 +126,11 @@ pub(super) fn take(
         if !fields.may_be_in(&entry.fields) {
             return entry.fields.as_object().is_some_and(|fields| !fields.is_empty());
         }
-        let before = entry.set();
-        let left = before.difference(fields);
-        if left != before {
-            entry.fields = left.to_json();
+        let mut left = entry.set();
+        let (has_lost, remains) = (left.exclude(fields), !left.is_empty());
+        if has_lost {
+            entry.fields = left.into_json();
         }
-        !left.is_empty()
+        remains
     });
 }

@@ -20,7 +20,7 @@ pub use apply::{Conflict, apply};
 pub use check::check;
 pub use entry::{ManagedFields, Manager};
 pub use set::FieldSet;
-pub use write::write;
+pub use write::{write, write_owned};
 
 #[cfg(test)]
 mod laws;

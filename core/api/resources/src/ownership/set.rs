@@ -60,14 +60,25 @@ impl FieldSet {
         self.here || json.as_object().is_some_and(|fields| fields.iter().any(is_in))
     }
 
+    /// Whether the set has something at or below each field of `fieldsV1`.
+    pub(super) fn covers(&self, json: &Value) -> bool {
+        let mut fields = json.as_object().into_iter().flatten();
+        fields
+            .all(|(name, it)| name == "." || self.below.get(name).is_some_and(|set| set.covers(it)))
+    }
+
     /// Converts the set to `fieldsV1`.
     #[must_use]
     pub fn to_json(&self) -> Value {
+        self.clone().into_json()
+    }
+
+    pub(super) fn into_json(self) -> Value {
         let mut fields = Map::new();
         if self.here && !self.below.is_empty() {
             fields.insert(".".to_owned(), Value::Object(Map::new()));
         }
-        fields.extend(self.below.iter().map(|(name, set)| (name.clone(), set.to_json())));
+        fields.extend(self.below.into_iter().map(|(name, set)| (name, set.into_json())));
         Value::Object(fields)
     }
 
@@ -82,6 +93,10 @@ impl FieldSet {
     /// Adds the fields of another set.
     pub(super) fn include(&mut self, other: Self) {
         self.here |= other.here;
+        if self.below.is_empty() {
+            self.below = other.below;
+            return;
+        }
         for (name, set) in other.below {
             self.below.entry(name).or_default().include(set);
         }
@@ -90,15 +105,20 @@ impl FieldSet {
     /// The fields that are only in this set.
     #[must_use]
     pub fn difference(&self, other: &Self) -> Self {
-        let mut result = Self { here: self.here && !other.here, below: BTreeMap::new() };
-        for (name, set) in &self.below {
-            let left = match other.below.get(name) {
-                Some(other) => set.difference(other),
-                None => set.clone(),
-            };
-            result.add(name.clone(), left);
-        }
+        let mut result = self.clone();
+        result.exclude(other);
         result
+    }
+
+    /// Removes the fields of another set, and returns whether there were any.
+    pub(super) fn exclude(&mut self, other: &Self) -> bool {
+        let mut found = self.here && other.here;
+        self.here &= !other.here;
+        self.below.retain(|name, set| {
+            found |= other.below.get(name).is_some_and(|other| set.exclude(other));
+            !set.is_empty()
+        });
+        found
     }
 
     /// The intersection of both sets.

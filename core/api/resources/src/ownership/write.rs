@@ -4,7 +4,7 @@ use super::FieldSet;
 use super::compare::compare;
 use super::entry::{self, ManagedFields, Manager};
 use crate::schema::Schema;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 const UPDATE: &str = "Update";
 
@@ -12,20 +12,35 @@ const UPDATE: &str = "Update";
 /// owners (see `owned_part`).
 #[must_use]
 pub fn write(
-    mut entries: Vec<ManagedFields>,
+    entries: Vec<ManagedFields>,
     old: &Value,
     new: &Value,
     schema: Option<Schema<'_>>,
     manager: &Manager,
 ) -> Vec<ManagedFields> {
-    let changes = compare(&owned_part(old, manager), &owned_part(new, manager), schema);
+    write_owned(entries, [old.clone(), new.clone()], schema, manager)
+}
+
+/// Like [`write()`], for a caller that no longer needs the old and the new object.
+#[doc(hidden)]
+#[must_use]
+pub fn write_owned(
+    mut entries: Vec<ManagedFields>,
+    objects: [Value; 2],
+    schema: Option<Schema<'_>>,
+    manager: &Manager,
+) -> Vec<ManagedFields> {
+    let [old, new] = objects.map(|object| owned_part(object, manager));
+    let changes = compare(&old, &new, schema);
+    for lost in [&changes.set, &changes.removed] {
+        entry::take(&mut entries, lost, |entry| entry.is_of(manager, UPDATE));
+    }
     let own = entries.iter().find(|entry| entry.is_of(manager, UPDATE));
-    let before = own.map(ManagedFields::set).unwrap_or_default();
-    let after = ownable(before.union(&changes.set).difference(&changes.removed));
-    let lost = changes.set.union(&changes.removed);
-    entry::take(&mut entries, &lost, |entry| entry.is_of(manager, UPDATE));
+    let mut after = own.map(ManagedFields::set).unwrap_or_default();
+    after.include(changes.set);
+    after.exclude(&changes.removed);
     // Kubernetes records no time for scaling.
-    entry::store(&mut entries, manager, UPDATE, &after, manager.subresource != "scale");
+    entry::store(&mut entries, manager, UPDATE, ownable(after), manager.subresource != "scale");
     entries
 }
 
@@ -54,21 +69,18 @@ const SYSTEM: &[&str] = &[
 
 /// An object without the fields that have no owner: its name, fields that the system sets, and the status,
 /// unless the write concerns it.
-pub(super) fn owned_part(object: &Value, manager: &Manager) -> Value {
-    let Some(fields) = object.as_object() else { return object.clone() };
+pub(super) fn owned_part(mut object: Value, manager: &Manager) -> Value {
     let is_of_status = matches!(manager.subresource.as_str(), "status" | "approval");
-    let owned = |(name, value): (&String, &Value)| {
-        let value = match (name.as_str(), value) {
-            ("apiVersion" | "kind", _) => None,
+    if let Value::Object(fields) = &mut object {
+        fields.retain(|name, value| match (name.as_str(), value) {
+            ("apiVersion" | "kind", _) => false,
             ("metadata", Value::Object(metadata)) => {
-                let own = metadata.iter().filter(|(name, _)| !SYSTEM.contains(&name.as_str()));
-                let own: Map<_, _> = own.map(|(name, it)| (name.clone(), it.clone())).collect();
-                (!own.is_empty()).then(|| own.into())
+                metadata.retain(|name, _| !SYSTEM.contains(&name.as_str()));
+                !metadata.is_empty()
             }
-            ("metadata", _) => Some(value.clone()),
-            (name, _) => ((name == "status") == is_of_status).then(|| value.clone()),
-        };
-        Some((name.clone(), value?))
-    };
-    Value::Object(fields.iter().filter_map(owned).collect())
+            ("metadata", _) => true,
+            (name, _) => (name == "status") == is_of_status,
+        });
+    }
+    object
 }

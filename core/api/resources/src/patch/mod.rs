@@ -9,7 +9,7 @@ mod strategic;
 
 pub use json::json_patch;
 pub use merge::merge_patch;
-pub use strategic::strategic_patch;
+pub use strategic::{strategic_patch, strategic_patch_owned};
 
 use thiserror::Error;
 

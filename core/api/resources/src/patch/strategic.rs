@@ -29,11 +29,21 @@ pub fn strategic_patch(
     patch: &Value,
     schema: Option<Schema<'_>>,
 ) -> Result<Value, PatchError> {
+    strategic_patch_owned(document.clone(), patch, schema)
+}
+
+/// Like [`strategic_patch`], for a caller that no longer needs the document.
+#[doc(hidden)]
+pub fn strategic_patch_owned(
+    document: Value,
+    patch: &Value,
+    schema: Option<Schema<'_>>,
+) -> Result<Value, PatchError> {
     let (Value::Object(fields), Value::Object(patch)) = (document, patch) else {
         return Err(PatchError::malformed("a strategic merge patch must be an object"));
     };
     let mut budget = BUDGET;
-    patch_object(fields.clone(), patch, schema, &mut budget).map(Value::Object)
+    patch_object(fields, patch, schema, &mut budget).map(Value::Object)
 }
 
 fn patch_object(

@@ -7,6 +7,7 @@
 //!
 //! Invariant: what a schema does not describe may have any fields, and is replaced as a whole.
 
+mod node;
 mod prune;
 mod texts;
 
@@ -14,9 +15,10 @@ pub use prune::{drop_nulls, prune, prune_structural};
 pub use texts::fill_texts;
 
 use crate::GroupKind;
+use node::{Compiled, Node};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// The prefix of references between schemas.
 pub const REFERENCE: &str = "#/components/schemas/";
@@ -29,6 +31,7 @@ const METADATA: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
 pub struct Schemas {
     components: BTreeMap<String, Arc<Value>>,
     roots: BTreeMap<GroupKind, String>,
+    compiled: Arc<OnceLock<Compiled>>,
 }
 
 impl Schemas {
@@ -40,6 +43,7 @@ impl Schemas {
 
     /// Adds a named schema.
     pub fn add(&mut self, name: impl Into<String>, schema: Value) {
+        self.compiled = Arc::default();
         self.components.insert(name.into(), Arc::new(schema));
     }
 
@@ -56,6 +60,7 @@ impl Schemas {
 
     /// A named schema for modification.
     pub fn component_mut(&mut self, name: &str) -> Option<&mut Value> {
+        self.compiled = Arc::default();
         self.components.get_mut(name).map(Arc::make_mut)
     }
 
@@ -86,8 +91,7 @@ impl Schemas {
     /// The schema with this name.
     #[must_use]
     pub fn named(&self, name: &str) -> Option<Schema<'_>> {
-        let node = self.components.get(name)?;
-        Some(Schema { all: self, node, outer: node })
+        Schema::named(self.compiled.get_or_init(|| Compiled::new(&self.components)), name)
     }
 }
 
@@ -105,123 +109,111 @@ pub enum ListType {
 /// A part of a schema, with references resolved.
 #[derive(Clone, Copy, Debug)]
 pub struct Schema<'s> {
-    all: &'s Schemas,
-    node: &'s Value,
+    all: &'s Compiled,
+    node: &'s Node,
     /// The part before references were resolved, which may have extensions of its own.
-    outer: &'s Value,
+    outer: &'s Node,
 }
 
 impl<'s> Schema<'s> {
-    fn at(self, outer: &'s Value) -> Self {
-        let reference = outer
-            .get("$ref")
-            .or_else(|| outer.get("allOf")?.get(0)?.get("$ref"))
-            .and_then(Value::as_str)
-            .and_then(|path| path.strip_prefix(REFERENCE));
-        let found = reference.and_then(|name| self.all.components.get(name));
-        let node = found.map_or(outer, |found| &**found);
-        Self { all: self.all, node, outer }
+    fn named(all: &'s Compiled, name: &str) -> Option<Self> {
+        let node = all.get(all.position(name)?);
+        Some(Self { all, node, outer: node })
+    }
+
+    fn at(self, outer: &'s Node) -> Self {
+        Self { all: self.all, node: outer.reference.map_or(outer, |at| self.all.get(at)), outer }
     }
 
     /// The schema of a field, or of any entry of a map.
     #[must_use]
     pub fn field(self, name: &str) -> Option<Self> {
         if name == "metadata" && self.is_resource() {
-            return self.all.named(METADATA);
+            return Self::named(self.all, METADATA);
         }
-        let declared = self.node.get("properties").and_then(|fields| fields.get(name));
-        let entry = || self.node.get("additionalProperties").filter(|node| node.is_object());
-        declared.or_else(entry).map(|node| self.at(node))
+        self.node.property(name).or(self.node.entry.as_deref()).map(|node| self.at(node))
     }
 
     /// Whether the field is declared by its name, rather than an entry of a map.
     #[must_use]
     pub fn declares(self, name: &str) -> bool {
-        self.node.get("properties").is_some_and(|fields| fields.get(name).is_some())
+        self.node.property(name).is_some()
             || (matches!(name, "apiVersion" | "kind" | "metadata") && self.is_resource())
     }
 
     /// Whether the value is a whole object, which has a kind and metadata whatever its schema says.
     fn is_resource(self) -> bool {
-        self.node.get("x-kubernetes-group-version-kind").is_some()
-            || self.extension("x-kubernetes-embedded-resource") == Some(&Value::Bool(true))
+        self.node.is_kind || self.extension(|it| it.is_embedded) == Some(true)
     }
 
     /// The JSON type of the value, if it has only one.
     pub(crate) fn type_name(self) -> Option<&'s str> {
-        self.node.get("type").and_then(Value::as_str)
+        self.node.type_name.as_deref()
     }
 
     /// The schema of the items of a list.
     #[must_use]
     pub fn item(self) -> Option<Self> {
-        self.node.get("items").map(|node| self.at(node))
+        self.node.item.as_deref().map(|node| self.at(node))
     }
 
     /// Whether undeclared fields are allowed.
     #[must_use]
     pub fn is_open(self) -> bool {
-        self.node.get("properties").is_none() || self.preserves_unknown_fields()
+        self.node.properties.is_none() || self.preserves_unknown_fields()
     }
 
     fn preserves_unknown_fields(self) -> bool {
-        self.extension("x-kubernetes-preserve-unknown-fields") == Some(&Value::Bool(true))
-            || self.node.get("additionalProperties") == Some(&Value::Bool(true))
+        self.extension(|it| it.preserves_unknown_fields) == Some(true) || self.node.allows_entries
     }
 
     /// Names of the declared fields.
     pub fn names(self) -> impl Iterator<Item = &'s str> {
-        let fields = self.node.get("properties").and_then(Value::as_object);
-        fields.into_iter().flatten().map(|(name, _)| name.as_str())
+        self.node.properties.iter().flatten().map(|(name, _)| &**name)
     }
 
     /// Whether the value is a plain string, and not one of a type with rules of its own, such as a quantity.
     #[must_use]
     pub fn is_text(self) -> bool {
-        self.outer.get("type").and_then(Value::as_str) == Some("string")
+        self.outer.type_name.as_deref() == Some("string")
     }
 
     /// How the items of the list are identified; lists are atomic by default.
     #[must_use]
     pub fn list_type(self) -> ListType {
-        match self.extension("x-kubernetes-list-type").and_then(Value::as_str) {
-            Some("set") => ListType::Set,
-            Some("map") => ListType::Map(self.list_keys()),
-            _ => ListType::Atomic,
-        }
+        self.list().clone()
     }
 
-    fn list_keys(self) -> Vec<String> {
-        let keys = self.extension("x-kubernetes-list-map-keys").and_then(Value::as_array);
-        keys.into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
+    pub(crate) fn list(self) -> &'s ListType {
+        self.extension(|it| it.list_type.as_ref()).unwrap_or(&ListType::Atomic)
     }
 
     /// Whether the object is a single value, which is owned and replaced as a whole.
     #[must_use]
     pub fn is_atomic_map(self) -> bool {
-        self.extension("x-kubernetes-map-type").and_then(Value::as_str) == Some("atomic")
+        self.extension(|it| it.is_atomic_map) == Some(true)
     }
 
     /// The default value, for list keys that can be left out.
     #[must_use]
     pub fn default_value(self) -> Option<&'s Value> {
-        self.extension("default")
+        self.extension(|it| it.default.as_deref())
     }
 
     /// Whether strategic merge patches use this strategy for the list or object.
     #[must_use]
     pub fn has_strategy(self, strategy: &str) -> bool {
-        let text = self.extension("x-kubernetes-patch-strategy").and_then(Value::as_str);
+        let text = self.extension(|it| it.patch_strategy.as_deref());
         text.is_some_and(|text| text.split(',').any(|one| one == strategy))
     }
 
     /// The field by which strategic merge patches identify the items of the list.
     #[must_use]
     pub fn merge_key(self) -> Option<&'s str> {
-        self.extension("x-kubernetes-patch-merge-key").and_then(Value::as_str)
+        self.extension(|it| it.merge_key.as_deref())
     }
 
-    fn extension(self, name: &str) -> Option<&'s Value> {
-        self.outer.get(name).or_else(|| self.node.get(name))
+    fn extension<T>(self, of: impl Fn(&'s Node) -> Option<T>) -> Option<T> {
+        of(self.outer).or_else(|| of(self.node))
     }
 }

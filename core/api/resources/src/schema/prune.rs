@@ -1,7 +1,7 @@
 //! Removes unknown fields, and those without a value.
 
 use super::Schema;
-use crate::field;
+use crate::field::Path;
 use serde_json::Value;
 
 /// The most unknown fields that are reported, as in Kubernetes. All are removed.
@@ -23,7 +23,7 @@ pub fn drop_nulls(value: &mut Value) {
 /// schema names no fields at all may have any.
 pub fn prune(schema: Schema<'_>, value: &mut Value) -> Vec<String> {
     let mut unknown = Vec::new();
-    walk(schema, value, "", false, &mut unknown);
+    walk(schema, value, &Path::Root(""), false, &mut unknown);
     unknown
 }
 
@@ -31,7 +31,7 @@ pub fn prune(schema: Schema<'_>, value: &mut Value) -> Vec<String> {
 /// it preserves unknown ones.
 pub fn prune_structural(schema: Schema<'_>, value: &mut Value) -> Vec<String> {
     let mut unknown = Vec::new();
-    walk(schema, value, "", true, &mut unknown);
+    walk(schema, value, &Path::Root(""), true, &mut unknown);
     unknown
 }
 
@@ -51,7 +51,7 @@ fn drop_empty(metadata: &mut Value) {
 fn walk(
     schema: Schema<'_>,
     value: &mut Value,
-    path: &str,
+    path: &Path<'_>,
     is_structural: bool,
     unknown: &mut Vec<String>,
 ) {
@@ -64,16 +64,16 @@ fn walk(
                     Some(_) if !value.is_object() && !value.is_array() => {}
                     Some(inner) => {
                         let is_metadata = name == "metadata" && schema.is_resource();
-                        if is_metadata && !path.is_empty() {
+                        if is_metadata && !matches!(path, Path::Root(_)) {
                             drop_empty(value);
                         }
-                        let path = field::child(path, name);
+                        let path = Path::Field(path, name);
                         walk(inner, value, &path, is_structural && !is_metadata, unknown);
                     }
                     None if open || schema.declares(name) => {}
                     None => {
                         if unknown.len() < MAX_UNKNOWN {
-                            unknown.push(field::child(path, name));
+                            unknown.push(Path::Field(path, name).to_string());
                         }
                         return false;
                     }
@@ -85,7 +85,7 @@ fn walk(
             let is_structural = is_structural && !schema.preserves_unknown_fields();
             let Some(schema) = schema.item() else { return };
             for (index, item) in items.iter_mut().enumerate() {
-                walk(schema, item, &field::item(path, index), is_structural, unknown);
+                walk(schema, item, &Path::Item(path, index), is_structural, unknown);
             }
         }
         _ => {}

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 pub fn fill_texts(schema: Schema<'_>, value: &mut Value) {
     match value {
         Value::Object(fields) => {
-            for (name, value) in fields.iter_mut() {
+            for (name, value) in fields.iter_mut().filter(|(_, it)| !it.is_string()) {
                 let Some(field) = schema.field(name) else { continue };
                 if value.is_null() && !schema.declares(name) && field.is_text() {
                     *value = Value::String(String::new());
@@ -34,7 +34,7 @@ pub fn fill_texts(schema: Schema<'_>, value: &mut Value) {
 impl Schema<'_> {
     /// The zero value of the type in Go; null if the type is not known.
     fn empty(self) -> Value {
-        match self.node.get("type").and_then(Value::as_str) {
+        match self.type_name() {
             Some("string") => json!(""),
             Some("integer" | "number") => json!(0),
             Some("boolean") => json!(false),

@@ -7,14 +7,21 @@
 use super::Excerpt;
 use crate::{Metadata, Object, Uid};
 use serde::Deserialize;
-use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, Visitor};
+use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Visitor};
 use std::borrow::Cow;
 use std::fmt;
 
 /// Parses an object in its stored form. Besides the common fields it has the wanted ones.
-pub(super) fn parse(json: &[u8], wanted: Excerpt) -> serde_json::Result<Object> {
-    let mut json = serde_json::Deserializer::from_slice(json);
-    let object = TopLevel { wanted }.deserialize(&mut json)?;
+pub(super) fn parse(
+    json: &[u8],
+    wanted: Excerpt,
+    managed_fields: bool,
+) -> serde_json::Result<Object> {
+    // Checking the encoding at once is faster than for each string.
+    let mut json = serde_json::Deserializer::from_str(
+        str::from_utf8(json).map_err(serde_json::Error::custom)?,
+    );
+    let object = TopLevel { wanted, managed_fields }.deserialize(&mut json)?;
     json.end()?;
     Ok(object)
 }
@@ -26,6 +33,7 @@ pub(super) struct Name<'n>(#[serde(borrow)] pub(super) Cow<'n, str>);
 
 struct TopLevel {
     wanted: Excerpt,
+    managed_fields: bool,
 }
 
 impl<'de> DeserializeSeed<'de> for TopLevel {
@@ -49,7 +57,10 @@ impl<'de> Visitor<'de> for TopLevel {
             match &*name {
                 "apiVersion" => object.api_version = fields.next_value()?,
                 "kind" => object.kind = fields.next_value()?,
-                "metadata" => metadata = Some(fields.next_value::<StoredMetadata>()?.0),
+                "metadata" => {
+                    let seed = MetadataFields { managed_fields: self.managed_fields };
+                    metadata = Some(fields.next_value_seed(seed)?);
+                }
                 _ => {
                     let wanted = self.wanted.of(&name);
                     let value = fields.next_value_seed(wanted)?;
@@ -68,24 +79,26 @@ impl<'de> Visitor<'de> for TopLevel {
     }
 }
 
-struct StoredMetadata(Metadata);
+struct MetadataFields {
+    managed_fields: bool,
+}
 
-impl<'de> Deserialize<'de> for StoredMetadata {
-    fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
-        json.deserialize_map(MetadataFields)
+impl<'de> DeserializeSeed<'de> for MetadataFields {
+    type Value = Metadata;
+
+    fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<Metadata, D::Error> {
+        json.deserialize_map(self)
     }
 }
 
-struct MetadataFields;
-
 impl<'de> Visitor<'de> for MetadataFields {
-    type Value = StoredMetadata;
+    type Value = Metadata;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("metadata")
     }
 
-    fn visit_map<M: MapAccess<'de>>(self, mut fields: M) -> Result<StoredMetadata, M::Error> {
+    fn visit_map<M: MapAccess<'de>>(self, mut fields: M) -> Result<Metadata, M::Error> {
         let mut to = Metadata::default();
         let given = |text: String| Some(text).filter(|text| !text.is_empty());
         while let Some(Name(name)) = fields.next_key()? {
@@ -104,13 +117,16 @@ impl<'de> Visitor<'de> for MetadataFields {
                 "annotations" => to.annotations = fields.next_value()?,
                 "ownerReferences" => to.owner_references = fields.next_value()?,
                 "finalizers" => to.finalizers = fields.next_value()?,
-                "managedFields" => to.managed_fields = fields.next_value()?,
+                "managedFields" if self.managed_fields => {
+                    to.managed_fields = fields.next_value()?;
+                }
+                "managedFields" => _ = fields.next_value::<IgnoredAny>()?,
                 // The revision of the key takes its place.
                 "resourceVersion" => return Err(M::Error::custom("it is never stored")),
                 _ => drop(to.other.insert(name.into_owned(), fields.next_value()?)),
             }
         }
-        Ok(StoredMetadata(to))
+        Ok(to)
     }
 }
 

@@ -157,7 +157,7 @@ pub(crate) fn sent(method: &Method, media_type: &str, bytes: &[u8]) -> Result<Se
     match (method, media_type) {
         (&Method::PATCH, APPLY) => lenient_yaml(bytes),
         (&Method::PATCH, _) | (_, "application/json") => {
-            Ok(Sent { value: json(bytes)?, duplicates: duplicates::find(bytes) })
+            json(bytes).map(|value| Sent { duplicates: duplicates::find(bytes, &value), value })
         }
         (_, "application/yaml") => lenient_yaml(bytes),
         _ => Ok(Sent { value: object(media_type, bytes)?, duplicates: Vec::new() }),
@@ -199,7 +199,7 @@ fn lenient_yaml(bytes: &[u8]) -> Result<Sent, Failure> {
     // Clients send JSON for an apply, and its own parser takes a fraction of the time.
     if let Ok(value @ Value::Object(_)) = serde_json::from_slice(bytes)
         && !has_fraction(&value)
-        && duplicates::find(bytes).is_empty()
+        && duplicates::find(bytes, &value).is_empty()
     {
         return Ok(Sent { value, duplicates: Vec::new() });
     }

@@ -1,6 +1,7 @@
 //! Finds the fields that occur twice in an object of a JSON text. Parsers keep the last one without a word.
 
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
 
@@ -9,9 +10,31 @@ const MAX_FOUND: usize = 100;
 /// The most characters of a path that are reported.
 const MAX_PATH: usize = 1024;
 
-/// A message for each duplicate field, up to the first error of syntax.
-pub(super) fn find(json: &[u8]) -> Vec<String> {
-    among(json, &[])
+/// A message for each duplicate field in the text from which a value was parsed.
+pub(super) fn find(json: &[u8], parsed: &Value) -> Vec<String> {
+    if colons(json) == fields(parsed) { Vec::new() } else { among(json, &[]) }
+}
+
+/// The number of colons outside of strings, each of which follows the name of a field.
+fn colons(json: &[u8]) -> usize {
+    let (mut count, mut is_quoted, mut bytes) = (0, false, json.iter());
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'"' => is_quoted = !is_quoted,
+            b'\\' => _ = bytes.next(),
+            b':' if !is_quoted => count += 1,
+            _ => {}
+        }
+    }
+    count
+}
+
+fn fields(value: &Value) -> usize {
+    match value {
+        Value::Object(all) => all.values().map(|it| 1 + fields(it)).sum(),
+        Value::Array(items) => items.iter().map(fields).sum(),
+        _ => 0,
+    }
 }
 
 /// Like [`find`], with a message for each of the paths of unknown fields in between, in the order of the text.
@@ -93,8 +116,11 @@ mod tests {
     #[test]
     fn duplicates_are_named_by_their_path() {
         let json =
-            br#"{"a": [1, {"b": null, "c": 0.5, "\u0062": "x"}], "d": {"a": true}, "a": -1}"#;
-        assert_eq!(super::find(json), [r#"duplicate field "a[1].b""#, r#"duplicate field "a""#]);
+            br#"{"a": [1, {"b": null, "c": 0.5, "\u0062": "x\":\\"}], "d": {"a": true}, "a": -1}"#;
+        assert_eq!(
+            super::find(json, &serde_json::from_slice(json).unwrap()),
+            [r#"duplicate field "a[1].b""#, r#"duplicate field "a""#]
+        );
         assert_eq!(super::among(json, &["d.a".to_owned()])[1], r#"unknown field "d.a""#);
     }
 }

@@ -3,7 +3,7 @@
 use crate::request::{Query, Target};
 use crate::response::Failure;
 use crate::served::ServedVersion;
-use quorate_resources::{Error, Excerpt, KindInfo, Object, Selector, decode_excerpt};
+use quorate_resources::{Error, Excerpt, KindInfo, Object, Selector, decode_unmanaged};
 use quorate_store::KeyValue;
 use quorate_types::Requirement as LabelRequirement;
 use serde_json::Value;
@@ -28,7 +28,7 @@ const OF_PODS: Excerpt = {
 /// Decodes as much of a stored object as selectors need.
 pub(crate) fn selectable(info: &KindInfo, kv: &KeyValue) -> Result<Object, Error> {
     match info.kind == "Pod" && info.group.is_empty() && info.custom.is_none() {
-        true => decode_excerpt(kv, OF_PODS),
+        true => decode_unmanaged(kv, OF_PODS),
         false => info.decode_stored(kv),
     }
 }

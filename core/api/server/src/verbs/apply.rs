@@ -1,15 +1,18 @@
 //! Server-side apply.
 
-use super::change::{MAX_ATTEMPTS, after_update, store, told};
+use super::change::{MAX_ATTEMPTS, after_update, is_pod, read, store, told};
 use super::incoming::Incoming;
 use super::managed::manager;
-use super::{approval, ephemeral, incoming, namespace, render, status};
+use super::written::Written;
+use super::{approval, ephemeral, incoming, namespace, status};
 use crate::access::{self, may_write};
 use crate::request::{Call, Target};
 use crate::response::{Failure, Reply, reply};
 use crate::served::{Served, conversion};
 use quorate_resources::schema::drop_nulls;
-use quorate_resources::{Error, FieldError, KindInfo, Object, ObjectKey, confusable, ownership};
+use quorate_resources::{
+    Change, Error, FieldError, KindInfo, Object, ObjectKey, confusable, ownership,
+};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -34,14 +37,15 @@ pub(super) async fn apply(
             Err(Failure::Objects(Error::Conflict { .. } | Error::AlreadyExists { .. }))
                 if attempts < MAX_ATTEMPTS && sent.metadata.resource_version.is_none() => {}
             Err(failure) => return Err(failure),
-            Ok(Outcome { object, live }) => {
-                let told = if part.is_empty() { told(api, &sent) } else { Vec::new() };
+            Ok(Outcome { written, live }) => {
+                let is_told = part.is_empty() && !live.as_deref().is_some_and(is_pod);
+                let told = if is_told { told(api, &sent) } else { Vec::new() };
                 let code = if live.is_some() { 200 } else { 201 };
                 warnings.extend(match live {
-                    Some(live) => after_update(api, told, &object, &live),
+                    Some(live) => after_update(api, told, &written.object, &live),
                     None => told,
                 });
-                let answer = render::answer(api, call, target.info, object, code).await?;
+                let answer = written.answer(api, call, target.info, code).await?;
                 return Ok(reply::warn(answer, &warnings));
             }
         }
@@ -50,7 +54,7 @@ pub(super) async fn apply(
 
 /// The object after an apply.
 struct Outcome {
-    object: Object,
+    written: Written,
     /// The object before; `None` if it was created.
     live: Option<Arc<Object>>,
 }
@@ -141,8 +145,8 @@ async fn once(
     force: bool,
 ) -> Result<Outcome, Failure> {
     let kind = target.info.group_kind();
-    let live = match api.objects(false).get(&kind, key).await {
-        Ok(live) => Some(Arc::new(live)),
+    let live = match read(api, target.info, key).await {
+        Ok(live) => Some(live),
         Err(Error::NotFound { .. }) if part.is_empty() => None,
         Err(error) => return Err(error.into()),
     };
@@ -150,7 +154,10 @@ async fn once(
         Some(live) => conversion::upgraded(api, call, target.info, live).await?,
         None => None,
     };
-    let before = upgraded.as_ref().or(live.as_deref()).map_or(Value::Null, |live| json!(live));
+    let before = upgraded
+        .as_ref()
+        .or(live.as_deref())
+        .map_or(Value::Null, |live| live.with_body(live.body.clone()).into_value());
     let entries = live.as_ref().map(|it| it.metadata.managed_fields.clone()).unwrap_or_default();
     let mut manager = manager(api, call, target.info, part);
     if target.info.custom.is_none() {
@@ -169,22 +176,16 @@ async fn once(
             let now = api.objects(false).seams().clock.wall();
             approval::confine(target.info, part, call, &mut object, &live, now);
             status::confine(target.info, part, &mut object, &live);
-            let object = store(api, call, target.info, part, object, &live).await?;
-            Ok(Outcome { object, live: Some(live) })
+            let written = store(api, call, target.info, part, object, &live).await?;
+            Ok(Outcome { written, live: Some(live) })
         }
         None => {
             call.caller.may(&creation(target, key)).await?;
             approval::signed_by(target.info, &mut object, &call.caller.user)?;
             may_write(&call.caller, target.info, &object, None).await?;
             super::event::check(call, &object, None)?;
-            let dry_run = call.dry_run()?;
-            let mut created = call.writing(api, "", dry_run).create(object).await?;
-            if dry_run {
-                created.metadata.resource_version = None;
-            } else {
-                Box::pin(access::registered(&call.caller, &created)).await;
-            }
-            Ok(Outcome { object: created, live: None })
+            let written = Written::commit(api, call, "", Change::Create(object), None).await?;
+            Ok(Outcome { written, live: None })
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Changes objects: reads, edits, and writes them if they are unchanged since.
 
 use super::incoming::Incoming;
-use super::{approval, ephemeral, incoming, managed, namespace, render, status, undecodable};
+use super::written::Written;
+use super::{approval, ephemeral, incoming, managed, namespace, status, undecodable};
 use crate::access::may_write;
 use crate::request::{Call, Target};
 use crate::response::{Failure, Reply, reply};
@@ -18,6 +19,43 @@ pub(super) const MAX_ATTEMPTS: u32 = 8;
 const ONLY_ON_CREATION: &[&str] =
     &["metadata.name:", "spec.addressType:", "annotation \"kubernetes.io/ingress.class\""];
 
+/// The object that a change begins with.
+pub(super) struct Present<'o> {
+    live: &'o Object,
+    /// Set if the client uses another version.
+    shown: Option<Value>,
+}
+
+impl Present<'_> {
+    pub(super) fn whole(self) -> Value {
+        self.shown.unwrap_or_else(|| json!(self.live))
+    }
+
+    /// It may lack the managed fields. A result without them keeps them.
+    pub(super) fn unmanaged(self) -> Value {
+        self.shown.unwrap_or_else(|| self.live.with_body(self.live.body.clone()).into_value())
+    }
+}
+
+pub(super) fn is_pod(object: &Object) -> bool {
+    object.api_version == "v1" && object.kind == "Pod"
+}
+
+/// Reads an object from the store. It is not decoded again if the controllers' cache has the same.
+pub(super) async fn read(
+    api: &Served,
+    info: &KindInfo,
+    key: &ObjectKey,
+) -> Result<Arc<Object>, Error> {
+    let kind = info.group_kind();
+    let Some(cache) = api.cache().filter(|_| info.is_built_in() && info.custom.is_none()) else {
+        return api.objects(false).get(&kind, key).await.map(Arc::new);
+    };
+    let kv = api.objects(false).get_stored(&kind, key).await?;
+    let known = cache.snapshot().decoded(&kind, key, &kv);
+    known.map_or_else(|| info.decode_stored(&kv).map(Arc::new), Ok)
+}
+
 /// Replaces an object or a subresource.
 pub(super) async fn put(
     api: &Served,
@@ -27,13 +65,17 @@ pub(super) async fn put(
     part: &str,
 ) -> Result<Reply, Failure> {
     let sent = call.sent()?;
-    let replace = |present: &Value| {
-        let mut next = sent.value.clone();
-        quorate_kinds::keep_given(&mut next, present);
+    let mut parsed = Some(sent.value);
+    let replace = |present: Present<'_>| {
+        let mut next = match parsed.take() {
+            Some(value) => value,
+            None => call.sent()?.value,
+        };
+        quorate_kinds::keep_given(&mut next, &present.unmanaged());
         Ok(next)
     };
-    let (object, warnings) = edit(api, call, target, key, part, &sent.duplicates, replace).await?;
-    let answer = render::answer(api, call, target.info, object, 200).await?;
+    let (written, warnings) = edit(api, call, target, key, part, &sent.duplicates, replace).await?;
+    let answer = written.answer(api, call, target.info, 200).await?;
     Ok(reply::warn(answer, &warnings))
 }
 
@@ -46,16 +88,14 @@ pub(super) async fn edit(
     key: &ObjectKey,
     part: &str,
     duplicates: &[String],
-    change: impl Fn(&Value) -> Result<Value, Failure>,
-) -> Result<(Object, Vec<String>), Failure> {
-    let kind = target.info.group_kind();
+    mut change: impl FnMut(Present<'_>) -> Result<Value, Failure>,
+) -> Result<(Written, Vec<String>), Failure> {
     let mut attempts = 0;
     loop {
         attempts += 1;
-        let live = Arc::new(api.objects(false).get(&kind, key).await?);
-        let before = json!(live);
+        let live = read(api, target.info, key).await?;
         let shown = conversion::edited(api, call, target.info, &live).await?;
-        let changed = change(shown.as_ref().unwrap_or(&before))?;
+        let changed = change(Present { live: &live, shown })?;
         let incoming = match undecodable::with_metadata(target.info, &live, &changed) {
             Some(object) => Incoming { object, warnings: Vec::new() },
             None => {
@@ -73,17 +113,16 @@ pub(super) async fn edit(
         let now = api.objects(false).seams().clock.wall();
         approval::confine(target.info, part, call, &mut object, &live, now);
         status::confine(target.info, part, &mut object, &live);
-        let told = if part.is_empty() { told(api, &object) } else { Vec::new() };
+        let told = if part.is_empty() && !is_pod(&live) { told(api, &object) } else { Vec::new() };
         if given.is_none() {
             object.metadata.resource_version = own;
         }
-        let owners = managed::owners(api, call, target.info, part, Some(&live), &object);
-        object.metadata.managed_fields = owners;
+        managed::record(api, call, target.info, part, Some(&live), &mut object);
         match store(api, call, target.info, part, object, &live).await {
             Err(Failure::Objects(Error::Conflict { .. })) if !pinned && attempts < MAX_ATTEMPTS => {
             }
             Ok(stored) => {
-                warnings.extend(after_update(api, told, &stored, &live));
+                warnings.extend(after_update(api, told, &stored.object, &live));
                 return Ok((stored, warnings));
             }
             Err(failure) => return Err(failure),
@@ -91,7 +130,7 @@ pub(super) async fn edit(
     }
 }
 
-/// Those of the warnings about the content of an object that the client gets after an update.
+/// Those of the warnings about the content of an object that the client gets after an update. For pods there are none.
 pub(super) fn after_update(
     api: &Served,
     mut told: Vec<String>,
@@ -99,8 +138,7 @@ pub(super) fn after_update(
     live: &Object,
 ) -> Vec<String> {
     let generation = stored.metadata.generation;
-    let is_pod = stored.api_version == "v1" && stored.kind == "Pod";
-    if is_pod || (generation.is_some() && generation == live.metadata.generation) {
+    if generation.is_some() && generation == live.metadata.generation {
         return Vec::new();
     }
     told.retain(|warning| !ONLY_ON_CREATION.iter().any(|start| warning.starts_with(*start)));
@@ -130,7 +168,7 @@ pub(super) async fn store(
     part: &str,
     mut object: Object,
     live: &Arc<Object>,
-) -> Result<Object, Failure> {
+) -> Result<Written, Failure> {
     if part != "status" {
         quorate_kinds::count_template_generation(&mut object, live);
     }
@@ -143,8 +181,6 @@ pub(super) async fn store(
         return Err(Error::Conflict { kind: info.group_kind(), key: live.key(), reason }.into());
     }
     super::event::check(call, &object, Some(live))?;
-    let dry_run = call.dry_run()?;
-    let objects = call.writing(api, part, dry_run);
     let change = if matches!(part, "status" | approval::PART) {
         // The new status would not fit the other fields of an older version.
         let upgraded = conversion::upgraded(api, call, info, live).await?;
@@ -152,11 +188,7 @@ pub(super) async fn store(
     } else {
         Change::Update { object, old: Some(live.clone()) }
     };
-    let mut stored = objects.commit_one(change).await?;
-    if dry_run {
-        stored.metadata.resource_version = live.metadata.resource_version;
-    }
-    Ok(stored)
+    Written::commit(api, call, part, change, Some(live)).await
 }
 
 fn same_name(object: &Object, key: &ObjectKey) -> Result<(), Failure> {

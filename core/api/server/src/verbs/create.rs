@@ -1,19 +1,21 @@
 //! Creating objects.
 
 use super::change::told;
-use super::{approval, incoming, managed, render};
-use crate::access::{may_write, registered};
+use super::written::Written;
+use super::{approval, incoming, managed};
+use crate::access::may_write;
 use crate::request::{Call, Target};
 use crate::response::{Failure, Reply, reply};
 use crate::served::{Served, conversion};
-use quorate_resources::{Error, FieldReason, Object};
+use quorate_resources::{Change, Error, FieldReason, Object};
 
 pub(super) async fn create(
     api: &Served,
     call: &Call,
     target: &Target<'_>,
 ) -> Result<Reply, Failure> {
-    let dry_run = call.dry_run()?;
+    // An invalid option is reported before an invalid body.
+    call.dry_run()?;
     let sent = call.sent()?;
     let value = conversion::received(api, call, target.info, sent.value, None).await?;
     let mut incoming = incoming::object(api, call, target, value, &sent.duplicates, None)?;
@@ -25,17 +27,11 @@ pub(super) async fn create(
         return Err(with_other_errors(failure, api.objects(true).create(incoming.object).await));
     }
     incoming.warnings.extend(told(api, &incoming.object));
-    let entries = managed::owners(api, call, target.info, "", None, &incoming.object);
-    incoming.object.metadata.managed_fields = entries;
+    managed::record(api, call, target.info, "", None, &mut incoming.object);
     may_write(&call.caller, target.info, &incoming.object, None).await?;
     super::event::check(call, &incoming.object, None)?;
-    let mut created = call.writing(api, "", dry_run).create(incoming.object).await?;
-    if dry_run {
-        created.metadata.resource_version = None;
-    } else {
-        Box::pin(registered(&call.caller, &created)).await;
-    }
-    let answer = render::answer(api, call, target.info, created, 201).await?;
+    let created = Written::commit(api, call, "", Change::Create(incoming.object), None).await?;
+    let answer = created.answer(api, call, target.info, 201).await?;
     Ok(reply::warn(answer, &incoming.warnings))
 }
 

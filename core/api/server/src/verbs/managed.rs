@@ -1,12 +1,13 @@
 //! Records who owns the fields of a write other than an apply.
 
 use super::approval;
+use super::change::is_pod;
 use crate::request::Call;
 use crate::served::Served;
 use quorate_resources::canonical::canonicalize;
-use quorate_resources::ownership::{ManagedFields, Manager, write};
+use quorate_resources::ownership::{Manager, write_owned};
 use quorate_resources::{KindInfo, Object, timestamp};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 /// Fields of the spec that Kubernetes sets or drops only after it has recorded the owners, by kind. Other defaults
 /// belong to the writer.
@@ -31,45 +32,45 @@ pub(super) fn manager(api: &Served, call: &Call, info: &KindInfo, part: &str) ->
     }
 }
 
-/// The owners of fields after `sent` has replaced `live`, or was created.
-pub(super) fn owners(
+/// Sets the owners of fields in an object that replaces `live`, or is created.
+pub(super) fn record(
     api: &Served,
     call: &Call,
     info: &KindInfo,
     part: &str,
     live: Option<&Object>,
-    sent: &Object,
-) -> Vec<ManagedFields> {
-    let entries = match (&sent.metadata.managed_fields[..], live) {
+    sent: &mut Object,
+) {
+    let entries = match (std::mem::take(&mut sent.metadata.managed_fields), live) {
         (_, None) => Vec::new(),
-        ([], Some(live)) => live.metadata.managed_fields.clone(),
-        (given, Some(_)) => given.to_vec(),
+        (given, Some(live)) if given.is_empty() => live.metadata.managed_fields.clone(),
+        (given, Some(_)) => given,
     };
-    let mut after = without_owners(sent);
-    info.normalize(&mut after);
+    // The defaults in the spec of an existing pod depend on nothing else, so an unchanged one changes no owner.
+    let skips_spec =
+        live.is_some_and(|live| is_pod(live) && live.body.get("spec") == sent.body.get("spec"));
+    let normalized = |object: &Object| {
+        let body = object.body.iter().filter(|(name, _)| !(skips_spec && *name == "spec"));
+        let mut copy =
+            object.with_body(body.map(|(name, it)| (name.clone(), it.clone())).collect());
+        info.normalize(&mut copy);
+        if skips_spec {
+            copy.body.remove("spec");
+        }
+        copy
+    };
+    let mut after = normalized(sent);
     as_sent(info, &mut after, sent);
     if info.is_built_in() {
         restore_dropped(&mut after.body, &sent.body);
     }
-    let mut before = live.map_or_else(
-        || Object {
-            api_version: sent.api_version.clone(),
-            kind: sent.kind.clone(),
-            ..Object::default()
-        },
-        without_owners,
-    );
-    match live {
-        Some(_) => info.normalize(&mut before),
-        // What every object of the kind has is no change.
-        None => canonicalize(&mut before),
-    }
+    let mut before = live.map_or_else(|| blank(sent), normalized);
     if approval::is_request(info) {
         // Nobody can change its spec, so nobody owns it.
         before.body.remove("spec");
         after.body.remove("spec");
     }
-    let (schemas, mut forms) = (api.schemas(), [before, after].map(into_value));
+    let (schemas, mut forms) = (api.schemas(), [before, after].map(Object::into_value));
     let mut schema = schemas.of(&info.group_kind());
     if let Some(served) =
         call.served_version.as_ref().filter(|it| it.listed && info.custom.is_none())
@@ -78,22 +79,16 @@ pub(super) fn owners(
         let name = schemas.versioned(&served.group, &served.version, &info.kind);
         schema = name.and_then(|name| schemas.named(name));
     }
-    write(entries, &forms[0], &forms[1], schema, &manager(api, call, info, part))
+    sent.metadata.managed_fields =
+        write_owned(entries, forms, schema, &manager(api, call, info, part));
 }
 
-fn without_owners(object: &Object) -> Object {
-    let mut object = object.clone();
-    object.metadata.managed_fields.clear();
-    object
-}
-
-/// The JSON of an object, without another copy of its body.
-fn into_value(object: Object) -> Value {
-    let Object { api_version, kind, metadata, mut body } = object;
-    let head =
-        [("apiVersion", api_version.into()), ("kind", kind.into()), ("metadata", json!(metadata))];
-    body.extend(head.map(|(name, value)| (name.to_owned(), value)));
-    Value::Object(body)
+/// What every object of a kind has, which is no change.
+fn blank(of: &Object) -> Object {
+    let mut blank =
+        Object { api_version: of.api_version.clone(), kind: of.kind.clone(), ..Object::default() };
+    canonicalize(&mut blank);
+    blank
 }
 
 fn as_sent(info: &KindInfo, after: &mut Object, sent: &Object) {

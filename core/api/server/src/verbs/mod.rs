@@ -27,6 +27,7 @@ mod token;
 mod token_request;
 mod undecodable;
 mod watch;
+mod written;
 
 pub(crate) use pods::bindings;
 pub(crate) use review::{REVIEWS, Review, review};

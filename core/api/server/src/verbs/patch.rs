@@ -1,11 +1,11 @@
 //! Patches objects, with the four patch types of Kubernetes.
 
-use super::{apply, change, render};
+use super::{apply, change};
 use crate::request::{Call, Target, body};
 use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
 use quorate_resources::ObjectKey;
-use quorate_resources::patch::{json_patch, merge_patch, strategic_patch};
+use quorate_resources::patch::{json_patch, merge_patch, strategic_patch_owned};
 use quorate_resources::schema::Schema;
 use serde_json::Value;
 
@@ -35,22 +35,29 @@ impl Patch {
         call.sent().map(|sent| (form(sent.value), sent.duplicates))
     }
 
+    fn needs_managed_fields(&self) -> bool {
+        let (Self::Merge(patch) | Self::Strategic(patch)) = self else { return true };
+        // Directives end with the name of their list.
+        patch["metadata"]
+            .as_object()
+            .is_some_and(|it| it.keys().any(|name| name.ends_with("managedFields")))
+    }
+
     pub(super) fn apply(
         &self,
-        document: &Value,
+        mut document: Value,
         schema: Option<Schema<'_>>,
     ) -> Result<Value, Failure> {
         match self {
-            Self::Json(patch) => Ok(json_patch(document, patch)?),
+            Self::Json(patch) => Ok(json_patch(&document, patch)?),
             Self::Merge(patch) => {
                 if !patch.is_object() {
                     return Err(Failure::bad("a merge patch of an object must be an object"));
                 }
-                let mut result = document.clone();
-                merge_patch(&mut result, patch);
-                Ok(result)
+                merge_patch(&mut document, patch);
+                Ok(document)
             }
-            Self::Strategic(patch) => Ok(strategic_patch(document, patch, schema)?),
+            Self::Strategic(patch) => Ok(strategic_patch_owned(document, patch, schema)?),
         }
     }
 }
@@ -71,8 +78,13 @@ pub(super) async fn patch(
     if matches!(patch, Patch::Strategic(_)) && !known {
         return Err(Failure::MediaType { accepted: PATCH_TYPES });
     }
-    let edit = |live: &Value| patch.apply(live, schema);
-    let (object, warnings) = change::edit(api, call, target, key, part, &duplicates, edit).await?;
-    let answer = render::answer(api, call, target.info, object, 200).await?;
+    let edit = |live: change::Present<'_>| {
+        patch.apply(
+            if patch.needs_managed_fields() { live.whole() } else { live.unmanaged() },
+            schema,
+        )
+    };
+    let (written, warnings) = change::edit(api, call, target, key, part, &duplicates, edit).await?;
+    let answer = written.answer(api, call, target.info, 200).await?;
     Ok(reply::warn(answer, &warnings))
 }

@@ -51,15 +51,15 @@ async fn assign(
         let cause = FieldError::required("target.name", "name the node");
         return Err(Failure::invalid(GroupKind::new("", "Binding"), &key.name, cause));
     }
-    let edit = |live: &Value| {
-        if let Some(reason) = obstacle(live) {
+    let edit = |live: change::Present<'_>| {
+        let mut pod = live.unmanaged();
+        if let Some(reason) = obstacle(&pod) {
             return Err(Failure::Objects(quorate_resources::Error::Conflict {
                 kind: target.info.group_kind(),
                 key: key.clone(),
                 reason: reason.to_owned(),
             }));
         }
-        let mut pod = live.clone();
         pod["spec"]["nodeName"] = json!(node);
         Ok(pod)
     };

@@ -21,16 +21,17 @@ pub(super) async fn scale(
         Method::GET => api.objects(false).get(&target.info.group_kind(), key).await?,
         Method::PUT => {
             let wanted = call.object()?;
-            let edit = |live: &Value| scaled(live, &wanted, paths);
-            change::edit(api, call, target, key, "scale", &[], edit).await?.0
+            let edit = |live: change::Present<'_>| scaled(live.unmanaged(), &wanted, paths);
+            change::edit(api, call, target, key, "scale", &[], edit).await?.0.object
         }
         Method::PATCH => {
             let (patch, _) = Patch::read(call)?;
-            let edit = |live: &Value| {
-                let wanted = patch.apply(&of_value(live, paths)?, None)?;
+            let edit = |live: change::Present<'_>| {
+                let live = live.unmanaged();
+                let wanted = patch.apply(of_value(&live, paths)?, None)?;
                 scaled(live, &wanted, paths)
             };
-            change::edit(api, call, target, key, "scale", &[], edit).await?.0
+            change::edit(api, call, target, key, "scale", &[], edit).await?.0.object
         }
         _ => return Err(Failure::NoSuchVerb),
     };
@@ -97,7 +98,7 @@ fn expression(expression: &Value) -> String {
 }
 
 /// The object with another number of replicas.
-fn scaled(live: &Value, wanted: &Value, paths: &ScalePaths) -> Result<Value, Failure> {
+fn scaled(live: Value, wanted: &Value, paths: &ScalePaths) -> Result<Value, Failure> {
     let replicas = match wanted.pointer("/spec/replicas") {
         None | Some(Value::Null) => 0,
         Some(value) => value.as_i64().ok_or_else(|| {
@@ -112,7 +113,7 @@ fn scaled(live: &Value, wanted: &Value, paths: &ScalePaths) -> Result<Value, Fai
         let kind = GroupKind::new("autoscaling", "Scale");
         return Err(Failure::invalid(kind, name, FieldError::invalid("spec.replicas", message)));
     }
-    let mut next = live.clone();
+    let mut next = live;
     if let Some(version) = wanted.pointer("/metadata/resourceVersion").filter(|it| !it.is_null()) {
         next["metadata"]["resourceVersion"] = version.clone();
     }

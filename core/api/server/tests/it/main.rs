@@ -9,6 +9,7 @@ use quorate_resources as resources;
 mod aborted_responses;
 mod access;
 mod aggregation;
+mod allocations;
 mod approval;
 mod captured_logs;
 mod client;

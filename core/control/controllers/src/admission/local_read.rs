@@ -43,7 +43,7 @@ pub(crate) async fn list_with(
     if found.more {
         return list(objects, kind, None).await;
     }
-    let has_text = |json: &[u8]| json.windows(text.len()).any(|part| part == text.as_bytes());
+    let has_text = |json: &[u8]| String::from_utf8_lossy(json).contains(text);
     found.kvs.iter().filter(|kv| has_text(&kv.value)).map(decode_stored).collect()
 }
 

@@ -28,7 +28,7 @@ fn pod() -> Value {
 }
 
 fn read(value: &Value) -> serde_json::Result<Object> {
-    parse(&serde_json::to_vec(value).unwrap(), Excerpt::Whole)
+    parse(&serde_json::to_vec(value).unwrap(), Excerpt::Whole, true)
 }
 
 #[test]
@@ -74,16 +74,16 @@ fn an_excerpt_has_the_requested_fields_and_is_as_strict() {
         ]),
     )]);
     let text = serde_json::to_string(&pod()).unwrap();
-    let part = parse(text.as_bytes(), WANTED).unwrap();
+    let part = parse(text.as_bytes(), WANTED, true).unwrap();
     let whole = Object::from_value(pod()).unwrap();
     assert_eq!(part.metadata, whole.metadata);
     let spec = json!({ "nodeName": "n1", "containers": [{ "ports": [1, -2, 3.5] }, null] });
     assert_eq!(Value::Object(part.body), json!({ "spec": spec }));
-    assert!(parse(text.as_bytes(), Excerpt::Nothing).unwrap().body.is_empty());
+    assert!(parse(text.as_bytes(), Excerpt::Nothing, true).unwrap().body.is_empty());
     for damage in ["1e999", "\"\\ud800\"", "[1,]", "\"\u{1}\"", "{\"a\":nul}"] {
         let damaged = text.replace("\"Running\"", damage);
         assert!(damaged != text && serde_json::from_str::<Value>(&damaged).is_err(), "{damage}");
-        assert!(parse(damaged.as_bytes(), WANTED).is_err(), "{damage}");
+        assert!(parse(damaged.as_bytes(), WANTED, true).is_err(), "{damage}");
     }
-    assert!(parse(format!("{text}}}").as_bytes(), WANTED).is_err());
+    assert!(parse(format!("{text}}}").as_bytes(), WANTED, true).is_err());
 }

@@ -7,7 +7,7 @@
 use super::MIRROR;
 use futures::{FutureExt, StreamExt};
 use quorate_resources::pod::references;
-use quorate_resources::{Error, GroupKind, Object, ObjectKey, Objects, decode_stored};
+use quorate_resources::{Error, Excerpt, GroupKind, Object, ObjectKey, Objects, decode_unmanaged};
 use quorate_seams::sync::RwLock;
 use quorate_seams::timeout;
 use quorate_store::{
@@ -116,7 +116,7 @@ impl Edges {
 
 /// A pod that cannot be decoded refers to nothing.
 fn readable(kv: &KeyValue) -> Option<Object> {
-    let read = decode_stored(kv);
+    let read = decode_unmanaged(kv, Excerpt::Whole);
     read.inspect_err(|error| tracing::warn!(%error, "ignoring a pod that cannot be decoded")).ok()
 }
 
