@@ -20,8 +20,11 @@ NUMBERS = itertools.count()
 
 
 def waiting(name: str, app: str) -> Json:
-    """A pod that no scheduler looks at."""
-    return objects.pod(name, app, schedulerName="nobody")
+    """A pod with ten variables that no scheduler looks at."""
+    pod = objects.pod(name, app, schedulerName="nobody")
+    variables = [{"name": f"SETTING_{at}", "value": f"value-{at}"} for at in range(10)]
+    pod["spec"]["containers"][0]["env"] = variables
+    return pod
 
 
 def apply(api: Connection, number: int) -> Awaitable[bytes]:
@@ -54,6 +57,7 @@ async def fill(plane: ControlPlane, numbers: range) -> None:
     found = len((await plane.api.get(BY_LABEL))["items"])
     if found != 20:
         raise SystemExit(f"the list has {found} pods instead of 20")
+    await plane.use_token()
     await asyncio.sleep(3)
 
 

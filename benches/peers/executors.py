@@ -3,11 +3,13 @@
 import argparse
 import asyncio
 import os
+import shutil
 import subprocess
 import tempfile
 from pathlib import Path
 
 import container_pods
+import scrape
 import wake
 import wasm_pods
 from figures import Options
@@ -18,6 +20,7 @@ SCENARIOS = {
     "containers": container_pods.containers,
     "wasm": wasm_pods.wasm,
     "wake": wake.wake,
+    "scrape": scrape.scrape,
 }
 
 
@@ -33,7 +36,7 @@ def main() -> None:
     # crun refuses controllers in both versions of cgroups. The mount namespace is our own.
     if os.path.ismount(hybrid := "/sys/fs/cgroup/unified"):
         subprocess.run(["umount", hybrid], check=True)
-    for program in (f"{OURS}/mini-kube", "dockerd", "crun", "wasmtime"):
+    for program in filter(shutil.which, (f"{OURS}/mini-kube", "dockerd", "crun", "wasmtime")):
         print(subprocess.check_output([program, "--version"], text=True).splitlines()[0])
     for name in given.scenarios or SCENARIOS:
         print(f"\n{name}", flush=True)

@@ -29,8 +29,9 @@ def frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
 
 
 def literal(text: str) -> bytes:
-    """A string of HPACK, of fewer than 255 characters."""
-    length = [len(text)] if len(text) < 127 else [127, len(text) - 127]
+    """A string of HPACK, of fewer than 16,000 characters."""
+    high, low = divmod(len(text) - 127, 128)
+    length = [len(text)] if high < 0 else [127, low | 128, high] if high else [127, low]
     return bytes(length) + text.encode()
 
 
@@ -40,6 +41,7 @@ class Connection(asyncio.Protocol):
     def __init__(self, scheme: str) -> None:
         self.scheme, self.unread, self.received, self.last_stream = scheme, b"", 0, -1
         self.streams: dict[int, tuple[Callable[[bytes], object], asyncio.Future[None]]] = {}
+        self.token = ""
 
     @classmethod
     async def open(cls, port: int, tls: ssl.SSLContext | None) -> "Connection":
@@ -100,6 +102,8 @@ class Connection(asyncio.Protocol):
         fields = (":method", method, ":scheme", self.scheme, ":authority", "127.0.0.1", ":path")
         texts = [*map(literal, (*fields, path, "content-type", content, "te", "trailers"))]
         texts += [literal("content-length"), literal(str(len(body)))]
+        if self.token:
+            texts += [literal("authorization"), literal(f"Bearer {self.token}")]
         block = b"".join(b"\0" + texts[at] + texts[at + 1] for at in range(0, len(texts), 2))
         sent = frame(HEADERS, END_HEADERS | (0 if body else END_STREAM), self.last_stream, block)
         ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()

@@ -23,6 +23,11 @@ def memory(pids: Iterable[int], field: str) -> float:
     return sum(int(text.split(f"\n{field}:")[1].split()[0]) for text in texts) / 1024
 
 
+def cpu(pids: Iterable[int]) -> float:
+    """Seconds of user and system time, from the clock of each process."""
+    return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
+
+
 class Processes:
     """The processes of one side. They are killed at the end of a `with`."""
 
@@ -40,8 +45,7 @@ class Processes:
             self.children.pop().wait()
 
     def cpu(self) -> float:
-        """Seconds of user and system time, from the clock of each process."""
-        return sum(time.clock_gettime(~child.pid << 3 | 2) for child in self.children)
+        return cpu(child.pid for child in self.children)
 
     def memory(self, field: str = "Rss") -> float:
         return memory((child.pid for child in self.children), field)
@@ -68,6 +72,16 @@ def openssl(folder: Path, words: str) -> None:
     subprocess.run(["openssl", *words.split()], cwd=folder, check=True, capture_output=True)
 
 
+def client_context() -> ssl.SSLContext:
+    # The server is ours, in our own network namespace.
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.set_alpn_protocols(["h2"])
+    # Some machines prefer P-384, which costs several times as much.
+    context.set_ecdh_curve("prime256v1")
+    return context
+
+
 class ControlPlane(Processes):
     """A Kubernetes API whose clients have certificates of the authority in `pki`."""
 
@@ -86,12 +100,7 @@ class ControlPlane(Processes):
             f"extendedKeyUsage=clientAuth -CA {self.pki}/ca.crt -CAkey {self.pki}/ca.key "
             "-out client.crt",
         )
-        # The server is ours, in our own network namespace.
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-        context.set_alpn_protocols(["h2"])
-        # Some machines prefer P-384, which costs several times as much.
-        context.set_ecdh_curve("prime256v1")
+        context = client_context()
         context.load_cert_chain(self.folder / "client.crt", self.folder / "client.key")
         return context
 
@@ -105,6 +114,21 @@ class ControlPlane(Processes):
             return await self.api.call("GET", "/readyz") == b"ok"
 
         await self.until("the API server is ready", is_ready)
+
+    async def use_token(self) -> None:
+        """Connects `api` anew, as a service account that may do anything."""
+        binding = {
+            "metadata": {"name": "bench"},
+            "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"},
+            "subjects": [{"kind": "ServiceAccount", "namespace": "default", "name": "default"}],
+        }
+        rbac = "/apis/rbac.authorization.k8s.io/v1"
+        await self.api.call("POST", f"{rbac}/clusterrolebindings", binding)
+        account = "/api/v1/namespaces/default/serviceaccounts/default"
+        issued = json.loads(await self.api.call("POST", f"{account}/token", {"spec": {}}))
+        self.api = await Connection.open(self.port, client_context())
+        self.api.token = issued["status"]["token"]
+        await self.until("the token has its rights", lambda: self.api.get(account))
 
     async def takes_pods(self) -> None:
         account = "/api/v1/namespaces/default/serviceaccounts/default"
@@ -128,6 +152,7 @@ async def quorate(folder: Path, agents: int = 0, more: str = "") -> AsyncIterato
         plane.kill()
         if agents:
             remove = [f"{OURS}/mini-kube", "uninstall", "--data-dir", f"{folder}/data"]
+            remove += (it for it in more.split() if it.startswith("--docker="))
             subprocess.run(remove, check=True, stdout=subprocess.DEVNULL)
 
 
