@@ -2,7 +2,6 @@
 
 import asyncio
 import gzip
-import json
 import re
 import select
 import ssl
@@ -34,18 +33,8 @@ class Scraper:
     """Has a token and one connection, as Prometheus does."""
 
     async def connect(self, plane: ControlPlane) -> None:
-        binding = {
-            "metadata": {"name": "scraper"},
-            "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"},
-            "subjects": [{"kind": "ServiceAccount", "namespace": "default", "name": "default"}],
-        }
-        rbac, default = "/apis/rbac.authorization.k8s.io/v1", "/api/v1/namespaces/default"
-        await plane.api.call("POST", f"{rbac}/clusterrolebindings", binding)
-        made = await plane.api.call(
-            "POST", f"{default}/serviceaccounts/default/token", {"spec": {}}
-        )
-        token = json.loads(made)["status"]["token"]
-        self.headers = {"Authorization": f"Bearer {token}", "Accept-Encoding": "gzip"}
+        await plane.use_token()
+        self.headers = {"Authorization": f"Bearer {plane.api.token}", "Accept-Encoding": "gzip"}
         node = (await plane.api.get("/api/v1/nodes"))["items"][0]["status"]
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
