@@ -20,7 +20,13 @@ pub(crate) fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
         if path.is_dir() {
             found.append(&mut content(&path));
         } else {
-            found.insert(path.clone(), std::fs::read(&path).unwrap());
+            match std::fs::read(&path) {
+                // A member that runs deletes the files that it no longer needs.
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                read => {
+                    found.insert(path.clone(), read.unwrap());
+                }
+            }
         }
     }
     found
