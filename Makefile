@@ -38,13 +38,13 @@ help:
 	@echo "make fuzz         fuzzes the parsers and network endpoints: FUZZ=600 seconds for each, INPUTS=10000000, TARGETS='manifest patch'"
 	@echo "make semver       checks that the public API is compatible with an earlier release: FROM=c816afe, or the latest"
 	@echo "make e2e          etcd's own end-to-end tests against quorate-etcd: TESTS picks some by name"
-	@echo "make bench        the figures of the control plane and the executors, measured here"
+	@echo "make bench        starts and a failover; BENCH='net all' for another bench, BENCH=--help lists them"
 	@echo "make bench-peers  compared with the newest Kubernetes and etcd (as root): PEERS='requests rest --ours-only' for some of it"
 	@echo "make bench-executors  pods compared with docker run, crun and wasmtime (as root)"
 	@echo "make bench-api    the API server of mini-kube: latency, lists, watches; API='greedy --minutes 60' for clients that misbehave"
 	@echo "make bench-showcase the movie recommender under 2,000 requests a second"
 	@echo "make bench-scale  thousands of simulated nodes: SCALE='small idle' for some of it"
-	@echo "make bench-store  the store compared with a real etcd: STORE='put range --quick' for some of it"
+	@echo "make bench-store  the store, in process and over gRPC: STORE='put range' for some of it"
 
 prepare:
 	@.ci/prepare
@@ -151,7 +151,7 @@ api-differential: prepare
 	@BIN=$(CARGO_TARGET_DIR)/debug examples/mini-kube/tests/differential/run $(API)
 
 # FROM has a default of its own here: the latest release.
-OLDER = $(if $(filter file,$(origin FROM)),$(shell tail -n 1 .ci/releases),$(FROM))
+OLDER = $(if $(filter file,$(origin FROM)),$(firstword $(shell tail -n 1 .ci/releases)),$(FROM))
 # The first release knows cluster version 3, all later ones 4.
 upgrade: export QUORATE_OLDER_VERSION = $(if $(filter c816afe%,$(OLDER)),3,4)
 upgrade: prepare-tests
@@ -168,11 +168,11 @@ semver: prepare
 	@base="$$(.ci/checkout $(OLDER))" && .ci/semver "$$base"
 
 # Benches and what they measure, with every optimization.
-BENCHES = --release --package quorate-benches --package mini-kube --package quorate-etcd --package quorate-conformance --package quorate-process --package quorate-wasm
+BENCHES = --release --package quorate-benches --package mini-kube --package quorate-etcd --package quorate-process
 
 bench: prepare
 	$(CARGO) build $(BENCHES) --bins
-	@$(CARGO_TARGET_DIR)/release/quorate-bench
+	@$(CARGO_TARGET_DIR)/release/quorate-bench $(BENCH)
 
 # The programs of `make dist`.
 bench-peers: prepare
@@ -200,8 +200,7 @@ e2e: prepare
 	$(CARGO) build --package quorate-etcd --bins
 	@raft-store/etcd/tests/e2e/run $(CARGO_TARGET_DIR)/debug/quorate-etcd $(TESTS)
 
-STORE ?= all --quick
 bench-store: prepare
 	$(CARGO) build --release --package quorate-etcd --bins
 	$(CARGO) build --release --package quorate-benches --no-default-features
-	@QUORATE_ETCD=$(CARGO_TARGET_DIR)/release/quorate-etcd $(CARGO_TARGET_DIR)/release/quorate-bench store $(STORE)
+	@$(CARGO_TARGET_DIR)/release/quorate-bench store $(STORE)

@@ -15,6 +15,7 @@ async fn main() -> quorate::Result<()> {
         .data_dir("data") // the store, logs and volumes
         .images("images") // the image `hello` is the program images/hello/latest
         .agents(1) // nodes that run pods, in this process
+        .stop_pods_on_shutdown(true) // or they outlive the program
         .serve(ServeOptions::new("127.0.0.1:0").tls()) // the Kubernetes API, on a free port
         .start()
         .await?;
@@ -27,9 +28,5 @@ async fn main() -> quorate::Result<()> {
     });
     println!("{} pods are ready", ready.await.unwrap_or(0));
     println!("try: KUBECONFIG=data/kubeconfig kubectl get pods");
-    cluster.run_until_signal().await?;
-
-    // Pods outlive the program unless it stops them.
-    Cluster::builder().data_dir("data").stop_pods().await?;
-    Ok(())
+    cluster.run_until_signal().await
 }

@@ -7,19 +7,22 @@
 
 use quorate::kinds::Pod;
 use quorate::prelude::*;
+use quorate::scheduler::SchedulerProfile;
 
 /// Pods of different tenants never share a node.
 #[derive(Debug)]
 struct OneTenantPerNode;
 
-impl Filter for OneTenantPerNode {
+impl Plugin for OneTenantPerNode {
+    type State = ();
+
     fn name(&self) -> &'static str {
         "OneTenantPerNode"
     }
 
-    fn filter(&self, pod: &PodInfo, node: &NodeInfo) -> Result<(), Refusal> {
+    fn filter(&self, _: &(), pod: PodView<'_>, node: NodeView<'_>) -> Result<(), Refusal> {
         let tenant = |pod: &PodInfo| pod.object.metadata.labels.get("tenant").cloned();
-        if node.pods.iter().all(|other| tenant(other) == tenant(pod)) {
+        if node.pods.iter().all(|other| tenant(other) == tenant(&pod)) {
             return Ok(());
         }
         Err(Refusal("node(s) had pods of another tenant".to_owned()))
@@ -30,25 +33,23 @@ impl Filter for OneTenantPerNode {
 #[derive(Debug)]
 struct Packed;
 
-impl Score for Packed {
+impl Plugin for Packed {
+    type State = ();
+
     fn name(&self) -> &'static str {
         "Packed"
     }
 
-    fn score(&self, _: &PodInfo, node: &NodeInfo, _: &[&NodeInfo]) -> i64 {
+    fn score(&self, _: &(), _: PodView<'_>, node: NodeView<'_>) -> i64 {
         node.requested.pods.min(100)
     }
 }
 
 #[quorate::main]
 async fn main() -> quorate::Result<()> {
-    let cluster = Cluster::builder()
-        .data_dir("data")
-        .agents(2)
-        .filter(OneTenantPerNode)
-        .score(Packed, 100)
-        .start()
-        .await?;
+    let profile = SchedulerProfile::default().plugin(OneTenantPerNode).weighted_plugin(Packed, 100);
+    let cluster =
+        Cluster::builder().data_dir("data").agents(2).scheduler_profile(profile).start().await?;
     cluster.ready(Duration::from_secs(60)).await?;
     for tenant in ["blue", "green", "red"] {
         let pod = json!({

@@ -8,9 +8,10 @@ from collections.abc import Awaitable, Callable
 
 import objects
 from figures import Options, report
-from http2 import Connection, Json
+from http2 import Connection
 from objects import PODS
 from servers import ControlPlane, kubernetes, quorate
+from support.api import Json
 
 Request = Callable[[Connection, int], Awaitable[bytes]]
 

@@ -11,8 +11,9 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 from figures import Options, percentile, report
-from http2 import Connection, Json
+from http2 import Connection
 from servers import CACHE, ETCD, OURS, Processes
+from support.api import Json
 
 
 def programs(options: Options) -> list[Path]:

@@ -1,19 +1,26 @@
-"""Compares Quorate with Kubernetes and etcd: see ../README.md."""
+"""Compares Quorate with Kubernetes, etcd, `docker run`, crun and wasmtime: see ../README.md."""
 
 import argparse
 import asyncio
+import os
+import shutil
 import subprocess
+import sys
 import tempfile
 from pathlib import Path
 
 import api_requests
+import container_pods
 import etcd_load
 import footprint
 import nodes
+import scrape
+import wake
+import wasm_pods
 from figures import Options
 from servers import CACHE, ETCD, OURS
 
-SCENARIOS = {
+PEERS = {
     "size": footprint.size,
     "rest": footprint.rest,
     "pods": footprint.pods,
@@ -23,29 +30,46 @@ SCENARIOS = {
     "sustained": etcd_load.sustained,
     "nodes": nodes.nodes,
 }
+EXECUTORS = {
+    "processes": container_pods.processes,
+    "containers": container_pods.containers,
+    "wasm": wasm_pods.wasm,
+    "wake": wake.wake,
+    "scrape": scrape.scrape,
+}
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(prog="run", description=__doc__)
-    parser.add_argument("scenarios", nargs="*", help=f"{', '.join(SCENARIOS)}; all by default")
-    parser.add_argument("--ours-only", action="store_true", help="start no peer")
-    parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--seconds", type=int, default=120, help="of `sustained`")
-    parser.add_argument("--keys", type=int, default=1_000_000, help="of `sustained`")
-    parser.add_argument("--nodes", type=int, default=2000, help="of `nodes`, with 30 pods each")
-    parser.add_argument("--rate", type=int, default=200, help="of `nodes`: new pods a second")
-    given = vars(parser.parse_args())
-    names = given.pop("scenarios") or list(SCENARIOS)
-    if unknown := set(names) - set(SCENARIOS):
+def main(script: str, *arguments: str) -> None:
+    """`script` is the one that has fetched the peers."""
+    parser = argparse.ArgumentParser(prog=script, description=__doc__)
+    add = parser.add_argument
+    if script == "run":
+        scenarios, peers = PEERS, [f"{CACHE}/kubernetes/bin/kube-apiserver", str(ETCD)]
+        add("--ours-only", action="store_true", help="start no peer")
+        add("--seconds", type=int, default=120, help="of `sustained`")
+        add("--keys", type=int, default=1_000_000, help="of `sustained`")
+        add("--nodes", type=int, default=2000, help="of `nodes`, with 30 pods each")
+        add("--rate", type=int, default=200, help="of `nodes`: new pods a second")
+    else:
+        scenarios, peers = EXECUTORS, ["dockerd", "crun", "wasmtime"]
+        add("--seconds", type=int, default=3, help="of each load of requests")
+        # crun refuses controllers in both versions of cgroups. The mount namespace is our own.
+        if script == "run-executors" and os.path.ismount(hybrid := "/sys/fs/cgroup/unified"):
+            subprocess.run(["umount", hybrid], check=True)
+    add("scenarios", nargs="*", help=f"{', '.join(scenarios)}; all by default")
+    add("--rounds", type=int, default=3)
+    given = vars(parser.parse_args(arguments))
+    names = given.pop("scenarios") or list(scenarios)
+    if unknown := set(names) - set(scenarios):
         parser.error(f"no such scenario: {', '.join(unknown)}")
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    for program in (OURS / "mini-kube", CACHE / "kubernetes/bin/kube-apiserver", ETCD):
+    for program in filter(shutil.which, (f"{OURS}/mini-kube", *peers)):
         print(subprocess.check_output([program, "--version"], text=True).splitlines()[0])
     for name in names:
         print(f"\n{name}", flush=True)
         with tempfile.TemporaryDirectory(prefix="bench-", dir=CACHE) as work:
-            asyncio.run(SCENARIOS[name](Options(work=Path(work), **given)))
+            asyncio.run(scenarios[name](Options(work=Path(work), **given)))
 
 
 if __name__ == "__main__":
-    main()
+    main(*sys.argv[1:])

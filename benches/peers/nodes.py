@@ -15,8 +15,9 @@ from dataclasses import dataclass, field
 
 import objects
 from figures import Options, percentile, report
-from http2 import Connection, Json, RefusedError
+from http2 import Connection, RefusedError
 from servers import ControlPlane, quorate, start_quorate
+from support.api import Json
 
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 PODS_PER_NODE = 30
@@ -151,6 +152,8 @@ async def nodes(options: Options) -> None:
 
     async with quorate(options.folder()) as plane:
         everyone = [Node(f"node-{number}", plane, records) for number in range(options.nodes)]
+        # No ping of the server was answered while the certificates were made.
+        await plane.connect()
         began, tasks = time.monotonic(), [asyncio.create_task(node.run()) for node in everyone]
         await plane.until("all nodes have joined", are_synced)
         report(f"{options.nodes:,} nodes join at once: s", [time.monotonic() - began])

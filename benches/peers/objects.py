@@ -3,7 +3,8 @@
 import asyncio
 from collections.abc import Iterable
 
-from http2 import Connection, Json
+from http2 import Connection
+from support.api import Json
 
 PODS = "/api/v1/namespaces/default/pods"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"

@@ -4,7 +4,6 @@ import asyncio
 import gzip
 import re
 import select
-import ssl
 import subprocess
 import time
 from collections import defaultdict
@@ -15,6 +14,7 @@ from figures import Options, report
 from footprint import shims
 from servers import ControlPlane, cpu, quorate
 from starts import Pods, spec
+from support.tls import unverified_tls
 
 PODS = 110
 # Each page, and what it has once for every pod.
@@ -36,8 +36,7 @@ class Scraper:
         await plane.use_token()
         self.headers = {"Authorization": f"Bearer {plane.api.token}", "Accept-Encoding": "gzip"}
         node = (await plane.api.get("/api/v1/nodes"))["items"][0]["status"]
-        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+        tls = unverified_tls()
         port = node["daemonEndpoints"]["kubeletEndpoint"]["Port"]
         self.node = HTTPSConnection(node["addresses"][0]["address"], port, timeout=60, context=tls)
 

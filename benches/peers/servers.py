@@ -11,6 +11,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from pathlib import Path
 
 from http2 import Connection, RefusedError
+from support import kube_apiserver
+from support.processes import Launcher
+from support.tls import unverified_tls
 
 CACHE = Path(os.environ["CACHE"])
 OURS = Path(os.environ["BIN"]).resolve()
@@ -28,21 +31,8 @@ def cpu(pids: Iterable[int]) -> float:
     return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
 
 
-class Processes:
-    """The processes of one side. They are killed at the end of a `with`."""
-
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        self.children: list[subprocess.Popen[bytes]] = []
-
-    def start(self, *command: object) -> None:
-        with (self.folder / "log").open("ab") as log:
-            self.children.append(subprocess.Popen([*map(str, command)], stdout=log, stderr=log))
-
-    def kill(self) -> None:
-        while self.children:
-            self.children[-1].kill()
-            self.children.pop().wait()
+class Processes(Launcher):
+    """The processes of one side."""
 
     def cpu(self) -> float:
         return cpu(child.pid for child in self.children)
@@ -59,13 +49,8 @@ class Processes:
             except (OSError, RefusedError) as refused:
                 error = str(refused)
             await asyncio.sleep(0.05)
-        raise SystemExit(f"never: {what}: {error}\n{(self.folder / 'log').read_text()[-3000:]}")
-
-    def __enter__(self) -> "Processes":
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.kill()
+        logs = "\n".join(log.read_text()[-3000:] for log in self.folder.glob("*.log"))
+        raise SystemExit(f"never: {what}: {error}\n{logs}")
 
 
 def openssl(folder: Path, words: str) -> None:
@@ -73,9 +58,7 @@ def openssl(folder: Path, words: str) -> None:
 
 
 def client_context() -> ssl.SSLContext:
-    # The server is ours, in our own network namespace.
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context = unverified_tls()
     context.set_alpn_protocols(["h2"])
     # Some machines prefer P-384, which costs several times as much.
     context.set_ecdh_curve("prime256v1")
@@ -160,40 +143,21 @@ async def quorate(folder: Path, agents: int = 0, more: str = "") -> AsyncIterato
 async def kubernetes(folder: Path) -> AsyncIterator[ControlPlane]:
     """Its controllers and scheduler have no limit of requests, and take every node to be alive."""
     plane, programs = ControlPlane(folder, 6443, folder), CACHE / "kubernetes/bin"
-    curve = "-newkey ec -pkeyopt ec_paramgen_curve:prime256v1"
-    openssl(folder, f"req -x509 {curve} -nodes -subj /CN=clients -out ca.crt -keyout ca.key")
-    openssl(folder, "ecparam -genkey -noout -name prime256v1 -out accounts.key")
-    (folder / "tokens").write_text("secret,controllers,,system:masters\n")
-    cluster = {"server": "https://127.0.0.1:6443", "insecure-skip-tls-verify": True}
-    config = {
-        "clusters": [{"name": "a", "cluster": cluster}],
-        "users": [{"name": "a", "user": {"token": "secret"}}],
-        "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}],
-        "current-context": "a",
-    }
-    (folder / "kubeconfig").write_text(json.dumps(config))
     client = (
         f"--kubeconfig={folder}/kubeconfig --leader-elect=false --secure-port=0 "
         "--kube-api-qps=10000 --kube-api-burst=10000"
     ).split()
     with plane:
-        plane.start(ETCD, f"--data-dir={folder}/etcd")
-        plane.start(
-            programs / "kube-apiserver",
-            "--etcd-servers=http://127.0.0.1:2379",
-            "--bind-address=127.0.0.1",
-            "--advertise-address=127.0.0.1",
-            "--endpoint-reconciler-type=none",
-            "--authorization-mode=Node,RBAC",
-            "--disable-admission-plugins=TaintNodesByCondition",
-            "--service-cluster-ip-range=10.96.0.0/16",
-            f"--cert-dir={folder}/certificates",
-            f"--token-auth-file={folder}/tokens",
-            f"--client-ca-file={folder}/ca.crt",
-            f"--service-account-key-file={folder}/accounts.key",
-            f"--service-account-signing-key-file={folder}/accounts.key",
-            "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
-        )
+        no_taints = "--disable-admission-plugins=TaintNodesByCondition"
+        token = kube_apiserver.start(plane, programs / "kube-apiserver", ETCD, folder, no_taints)
+        cluster = {"server": "https://127.0.0.1:6443", "insecure-skip-tls-verify": True}
+        config = {
+            "clusters": [{"name": "a", "cluster": cluster}],
+            "users": [{"name": "a", "user": {"token": token}}],
+            "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}],
+            "current-context": "a",
+        }
+        (folder / "kubeconfig").write_text(json.dumps(config))
         await plane.connect()
         controllers = "--controllers=*,-node-lifecycle-controller"
         plane.start(programs / "kube-controller-manager", controllers, *client)

@@ -8,8 +8,9 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 
 from footprint import busy
-from http2 import Connection, Json
+from http2 import Connection
 from objects import PODS
+from support.api import Json
 
 # Seconds for what follows a start, such as events and the kernel's deferred work.
 SETTLE = 0.3

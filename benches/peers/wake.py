@@ -6,9 +6,9 @@ import time
 import objects
 from container_pods import IMAGE, busybox
 from figures import Options, report
-from http2 import Json
 from servers import ControlPlane, quorate
 from starts import SETTLE, spec
+from support.api import Json
 from wasm_pods import PORT, guest, smallest
 
 SERVICES = "/api/v1/namespaces/default/services"

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from figures import Options, report
-from http2 import Json
 from servers import Processes, quorate
 from starts import Cost, Pods, spec
+from support.api import Json
 
 TESTS = Path(__file__).resolve().parents[2] / "executors/wasm/tests"
 PORT, FURTHER_PODS = 8080, 50

@@ -1,7 +1,7 @@
 //! How long a cluster takes to form, and how long writes stop after the leader fails.
 
 use crate::Outcome;
-use crate::figure::Figure;
+use crate::figure::print;
 use quorate::store::{Certainty, Txn};
 use quorate::types::MemberId;
 use quorate::{Cluster, ClusterBuilder, MemberTiming};
@@ -27,18 +27,14 @@ async fn time_to_ready(members: u64, agents: u8, rounds: usize) -> Outcome<Vec<f
     Ok(values)
 }
 
-pub(crate) async fn single_member_ready() -> Outcome<Figure> {
-    let values = time_to_ready(1, 0, 9).await?;
-    Ok(Figure { name: "single member on disk ready", unit: "ms", target: "<= 1000 ms", values })
-}
-
-pub(crate) async fn three_member_cluster_ready() -> Outcome<Figure> {
-    let values = time_to_ready(3, 3, 5).await?;
-    Ok(Figure { name: "3 members and 3 nodes ready", unit: "ms", target: "<= 3000 ms", values })
+pub(crate) async fn ready() -> Outcome<()> {
+    print("single member on disk ready", "ms", time_to_ready(1, 0, 9).await?);
+    print("3 members and 3 nodes ready", "ms", time_to_ready(3, 3, 5).await?);
+    Ok(())
 }
 
 /// The longest time without an acknowledged write when the leader fails, in election timeouts.
-pub(crate) async fn writes_resume() -> Outcome<Figure> {
+pub(crate) async fn writes_resume() -> Outcome<()> {
     let timing = MemberTiming::default();
     let mut values = Vec::new();
     for _ in 0..7 {
@@ -48,8 +44,8 @@ pub(crate) async fn writes_resume() -> Outcome<Figure> {
         values.push(gap.as_secs_f64() / timing.election.as_secs_f64());
         cluster.shutdown().await?;
     }
-    let name = "writes resume after the leader is killed";
-    Ok(Figure { name, unit: "ET", target: "<= 2 election timeouts (ET, 1 s)", values })
+    print("writes resume after the leader is killed", "election timeouts", values);
+    Ok(())
 }
 
 async fn gap_after_kill(cluster: &Cluster) -> Outcome<Duration> {

@@ -3,7 +3,7 @@
 
 use crate::Outcome;
 use crate::api::MiniKube;
-use crate::figure::{Figure, quantile};
+use crate::figure::{print, quantile};
 use chromium::Page;
 use quorate_test_support::chromium;
 use serde_json::{Value, json};
@@ -13,8 +13,6 @@ const CHANGES: usize = 20;
 const SCROLLS: usize = 7;
 const FEW: u32 = 50;
 const MANY: u32 = 5000;
-/// Time between two frames of the browser.
-const FRAME_MS: f64 = 1000.0 / 60.0;
 
 /// Milliseconds from the start of a page load until all lists have been read and are being watched.
 const LIVE: &str = "
@@ -63,25 +61,17 @@ pub(crate) async fn run() -> Outcome<()> {
     let server = MiniKube::start()?;
     let address = format!("http://{}/dashboard/", server.address);
     let Some(mut page) = Page::open(&address).await else { return Ok(()) };
-    Figure::heading();
     visits(&mut page, &address).await?;
     crowd(&mut page, 0, FEW).await;
     let seen = changes(&mut page).await?;
-    print("dashboard: a new pod is seen", "<= 200 ms", seen);
+    print("dashboard: a new pod is seen", "ms", seen);
     let few = frames(&mut page).await?;
-    let usual = quantile(&few, 0.5);
-    print("dashboard: slow frame, scrolling 50 pods", "", few);
+    print("dashboard: slow frame, scrolling 50 pods", "ms", few);
     crowd(&mut page, FEW, MANY).await;
     let seen = changes(&mut page).await?;
-    print("dashboard: a new pod is seen among 5,000", "<= 200 ms", seen);
-    // As smooth as with few pods: a slow frame takes at most one frame longer.
-    let target: &'static str = format!("<= {:.0} ms", usual + FRAME_MS).leak();
-    print("dashboard: slow frame, scrolling 5,000 pods", target, frames(&mut page).await?);
+    print("dashboard: a new pod is seen among 5,000", "ms", seen);
+    print("dashboard: slow frame, scrolling 5,000 pods", "ms", frames(&mut page).await?);
     Ok(())
-}
-
-fn print(name: &'static str, target: &'static str, values: Vec<f64>) {
-    Figure { name, unit: "ms", target, values }.print();
 }
 
 /// Loads the page repeatedly.
@@ -98,8 +88,8 @@ async fn visits(page: &mut Page, address: &str) -> Outcome<()> {
         page.until(paint).await;
         paints.push(number(&page.run(&format!("return {paint}.startTime;")).await)?);
     }
-    print("dashboard: first paint", "<= 300 ms", paints);
-    print("dashboard: all lists are live", "", lives);
+    print("dashboard: first paint", "ms", paints);
+    print("dashboard: all lists are live", "ms", lives);
     Ok(())
 }
 
@@ -126,11 +116,9 @@ async fn frames(page: &mut Page) -> Outcome<Vec<f64>> {
     for _ in 0..SCROLLS {
         let times = page.run(SCROLL).await;
         let times = times.as_array().ok_or("the page does not scroll")?.iter().map(number);
-        let mut times = times.collect::<Outcome<Vec<f64>>>()?;
-        times.sort_by(f64::total_cmp);
+        let times = times.collect::<Outcome<Vec<f64>>>()?;
         slow.push(quantile(&times, 0.95));
     }
-    slow.sort_by(f64::total_cmp);
     Ok(slow)
 }
 

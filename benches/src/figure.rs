@@ -1,59 +1,36 @@
-//! A measured figure, and how to print it.
+//! Prints results. All benches use this one format.
 
-use crate::report::{self, Saved, Side};
-
-/// The values of one quantity in the same unit.
-pub(crate) struct Figure {
-    pub(crate) name: &'static str,
-    pub(crate) unit: &'static str,
-    pub(crate) target: &'static str,
-    pub(crate) values: Vec<f64>,
-}
-
-impl Figure {
-    pub(crate) fn heading() {
-        println!("{:<44} {:>10} {:>22} {:>4}  target", "figure", "median", "least..most", "n");
-    }
-
-    pub(crate) fn print(mut self) {
-        self.values.sort_by(f64::total_cmp);
-        let Self { name, unit, target, values } = &self;
-        let (least, most) = (quantile(values, 0.0), quantile(values, 1.0));
-        let median = format!("{:.1} {unit}", quantile(values, 0.5));
-        let spread = format!("{least:.1}..{most:.1} {unit}");
-        println!("{name:<44} {median:>10} {spread:>22} {:>4}  {target}", values.len());
-        report::save([self.saved()]);
-    }
-
-    /// Converts this to a figure for the report. The values must be sorted.
-    fn saved(self) -> Saved {
-        let Self { name, unit, target, values } = self;
-        let missed = misses(target, quantile(&values, 0.5));
-        let ours = Side { name: "ours".to_owned(), values, promise: target.to_owned(), missed };
-        Saved { figure: name.to_owned(), unit: unit.to_owned(), sides: vec![ours] }
+/// Prints the median of a figure's values, and their range if there are several. Without values,
+/// there is no line.
+pub(crate) fn print(name: impl AsRef<str>, unit: &str, values: impl AsRef<[f64]>) {
+    if !values.as_ref().is_empty() {
+        println!("{:<84} {}", name.as_ref(), summary(unit, values.as_ref()));
     }
 }
 
-/// Whether a value misses a target such as `p99 <= 1,000 ms`.
-fn misses(target: &str, value: f64) -> bool {
-    let bound = |relation| {
-        let text = target.split_once(relation)?.1.trim_start().replace(',', "");
-        let end = text.find(|one: char| !one.is_ascii_digit() && one != '.').unwrap_or(text.len());
-        text[..end].parse::<f64>().ok()
-    };
-    bound("<=").is_some_and(|most| value > most) || bound(">=").is_some_and(|least| value < least)
+fn summary(unit: &str, values: &[f64]) -> String {
+    let [least, median, most] = [0.0, 0.5, 1.0].map(|share| number(quantile(values, share)));
+    match values.len() {
+        1 => format!("{median} {unit}"),
+        _ => format!("{median} {unit} ({least} to {most})"),
+    }
 }
 
-/// A quantile of sorted values.
-#[allow(
-    clippy::cast_precision_loss,
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "an index into a list of samples"
-)]
-pub(crate) fn quantile(sorted: &[impl Copy + Into<f64>], share: f64) -> f64 {
+fn number(value: f64) -> String {
+    match value.abs() {
+        100.0.. => format!("{value:.0}"),
+        10.0.. => format!("{value:.1}"),
+        _ => format!("{value:.2}"),
+    }
+}
+
+/// A quantile of values in any order.
+#[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "an index")]
+pub(crate) fn quantile(values: &[f64], share: f64) -> f64 {
+    let mut sorted = values.to_vec();
+    sorted.sort_by(f64::total_cmp);
     let last = sorted.len().saturating_sub(1);
-    sorted.get((last as f64 * share).round() as usize).map_or(f64::NAN, |value| (*value).into())
+    sorted.get((last as f64 * share).round() as usize).copied().unwrap_or(f64::NAN)
 }
 
 #[cfg(test)]
@@ -61,14 +38,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_median_is_compared_with_the_target() {
-        for (target, value, missed) in [
-            ("<= 2 election timeouts (ET, 1 s)", 2.5, true),
-            ("p99 <= 1,000 ms", 999.0, false),
-            (">= 150 /s", 149.0, true),
-            ("", 1.0, false),
-        ] {
-            assert_eq!(misses(target, value), missed, "{target}");
-        }
+    fn several_values_have_a_median_and_a_range() {
+        assert_eq!(summary("ms", &[999.6, -0.123, 21.04]), "21.0 ms (-0.12 to 1000)");
+        assert_eq!(summary("s", &[3.0]), "3.00 s");
     }
 }

@@ -1,7 +1,7 @@
 //! How long a server takes to join its cluster: from its `start` until it votes and runs a node.
 
 use crate::Outcome;
-use crate::figure::Figure;
+use crate::figure::print;
 use quorate::{Cluster, ClusterBuilder};
 use std::path::Path;
 use std::time::Instant;
@@ -29,7 +29,6 @@ pub(crate) async fn run() -> Outcome<()> {
             server.shutdown().await?;
         }
     }
-    Figure::heading();
-    Figure { name: "a server joins and votes", unit: "ms", target: "<= 3,000 ms", values }.print();
+    print("a server joins and votes", "ms", values);
     Ok(())
 }

@@ -1,24 +1,23 @@
-//! Measures each promised figure and prints it beside its target. `quorate-bench --help` lists the
-//! benches.
+//! Measures the figures of `docs/reference/benchmarks.md` that need no peer to be fetched.
+//! `quorate-bench --help` lists the benches.
 //!
-//! Every figure is measured several times; the table shows the median and the range. Other programs
-//! may run on the same machine, so compare ratios rather than absolute values.
+//! A figure that is measured several times is printed with its median and range.
 
 #![allow(clippy::disallowed_methods, reason = "benches measure real time")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "benches print their tables")]
 #![cfg_attr(not(feature = "cluster"), allow(dead_code, reason = "the other benches use it"))]
 
+#[cfg(feature = "cluster")]
+mod agent;
 #[cfg(feature = "api")]
 mod api;
 #[cfg(feature = "api")]
 mod cluster;
 #[cfg(feature = "cluster")]
 mod dashboard;
-#[cfg(feature = "cluster")]
-mod exec;
 mod figure;
-#[cfg(feature = "cluster")]
-mod idle;
+#[cfg(feature = "api")]
+mod http;
 #[cfg(feature = "api")]
 mod join;
 #[cfg(feature = "cluster")]
@@ -27,7 +26,6 @@ mod net;
 mod planes;
 #[cfg(feature = "cluster")]
 mod pods;
-mod report;
 #[cfg(feature = "scale")]
 mod scale;
 #[cfg(feature = "scale")]
@@ -52,8 +50,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 type Failure = Box<dyn Error + Send + Sync>;
 type Outcome<T> = Result<T, Failure>;
 
-/// Measures what is promised, and prints each figure beside its target. Without a command: the
-/// control plane, and pods as processes.
+/// Benchmarks of Quorate. Without a command: starts of a cluster and of a pod, and a failover.
 #[derive(Debug, Parser)]
 #[command(name = "quorate-bench", version = quorate_version::VERSION, args_override_self = true)]
 #[cfg_attr(not(feature = "cluster"), command(after_help = "The feature `cluster` adds benches."))]
@@ -64,7 +61,7 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Bench {
-    /// The store compared with a real etcd.
+    /// The store, in this process and over gRPC.
     Store(store::Options),
     /// A control plane with thousands of simulated nodes.
     #[cfg(feature = "scale")]
@@ -78,30 +75,21 @@ enum Bench {
     /// Services, DNS and Ingresses between pods with networks of their own.
     #[cfg(feature = "cluster")]
     Net(net::Options),
-    /// One executor, or the agent, without a cluster.
+    /// An agent with 300 idle pods.
     #[cfg(feature = "cluster")]
-    Exec { subject: exec::Subject },
+    Agent,
     /// The dashboard in a headless Chromium.
     #[cfg(feature = "cluster")]
     Dashboard,
     /// The movie recommender under load.
     #[cfg(feature = "scale")]
     Showcase,
-    /// The latest figures of all benches as a page, bench-report.html; measures nothing.
-    Report { file: Option<String> },
 }
 
 fn main() -> ExitCode {
     #[cfg(feature = "scale")]
     quorate::maybe_shim();
-    let done = match Arguments::try_parse() {
-        Ok(Arguments { bench: Some(Bench::Report { file }) }) => report::run(file.as_slice()),
-        Ok(Arguments { bench }) => run(bench).map_err(|error| error as Box<dyn Error>),
-        Err(error) => {
-            return ExitCode::from(u8::from(error.print().is_err() || error.use_stderr()));
-        }
-    };
-    match done {
+    match run(Arguments::parse().bench) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("quorate-bench: {error}");
@@ -132,14 +120,15 @@ fn run(bench: Option<Bench>) -> Outcome<()> {
         #[cfg(feature = "cluster")]
         Some(Bench::Net(options)) => runtime.block_on(net::run(options)),
         #[cfg(feature = "cluster")]
-        Some(Bench::Exec { subject }) => runtime.block_on(exec::run(subject)),
+        Some(Bench::Agent) => runtime.block_on(agent::run()),
         #[cfg(feature = "cluster")]
         Some(Bench::Dashboard) => runtime.block_on(dashboard::run()),
         #[cfg(feature = "scale")]
         Some(Bench::Showcase) => runtime.block_on(showcase::run()),
         #[cfg(feature = "cluster")]
         None => runtime.block_on(control_plane()),
-        _ => Err("name a bench: see 'quorate-bench --help'".into()),
+        #[cfg(not(feature = "cluster"))]
+        None => Err("name a bench: see 'quorate-bench --help'".into()),
     };
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     done
@@ -153,18 +142,10 @@ fn expand<'n>(names: &'n [String], all: &[&'n str]) -> Vec<&'n str> {
 /// The benches that run if none is named.
 #[cfg(feature = "cluster")]
 async fn control_plane() -> Outcome<()> {
-    figure::Figure::heading();
-    planes::ready().await?.print();
-    cluster::single_member_ready().await?.print();
-    cluster::three_member_cluster_ready().await?.print();
-    for figure in pods::create_to_running().await? {
-        figure.print();
-    }
-    cluster::writes_resume().await?.print();
-    for figure in idle::control_plane().await? {
-        figure.print();
-    }
-    Ok(())
+    planes::ready().await?;
+    cluster::ready().await?;
+    pods::create_to_running().await?;
+    cluster::writes_resume().await
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use crate::Outcome;
 use crate::cluster::builder;
-use crate::figure::{Figure, quantile};
+use crate::figure::{print, quantile};
 use quorate::Cluster;
 use quorate::kinds::Pod;
 use quorate::resources::{DeleteOptions, Kind, Object};
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 const PODS: usize = 100;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(crate) async fn create_to_running() -> Outcome<Vec<Figure>> {
+pub(crate) async fn create_to_running() -> Outcome<()> {
     let dir = tempfile::tempdir()?;
     let cluster = builder(&dir, 1, 1).start().await?;
     cluster.ready(TIMEOUT).await?;
@@ -22,17 +22,9 @@ pub(crate) async fn create_to_running() -> Outcome<Vec<Figure>> {
         values.push(one(&cluster, &format!("bench-{number}")).await?);
     }
     cluster.shutdown().await?;
-    values.sort_by(f64::total_cmp);
-    let p99 = vec![quantile(&values, 0.99)];
-    Ok(vec![
-        Figure {
-            name: "create to running, one process pod",
-            unit: "ms",
-            target: "p50 <= 30 ms",
-            values,
-        },
-        Figure { name: "the same, p99", unit: "ms", target: "p99 <= 100 ms", values: p99 },
-    ])
+    print("create to running, one process pod", "ms", &values);
+    print("the same, p99", "ms", [quantile(&values, 0.99)]);
+    Ok(())
 }
 
 /// Milliseconds for one pod, which is then deleted.

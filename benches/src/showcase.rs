@@ -1,10 +1,10 @@
-//! `quorate-bench showcase`: the promised figures of the movie recommender.
+//! `quorate-bench showcase`: the figures of the movie recommender.
 //!
 //! The program `showcase`, which must be in the same directory as this one, measures them with its
-//! own cluster. This module adds them to the table and the report.
+//! own cluster. This module prints them.
 
 use crate::Outcome;
-use crate::figure::Figure;
+use crate::figure::print;
 use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
@@ -19,10 +19,9 @@ pub(crate) async fn run() -> Outcome<()> {
     let mut showcase = showcase.spawn().map_err(unbuilt)?;
     let output = showcase.stdout.take().ok_or("the showcase has no output")?;
     let (mut lines, mut last) = (BufReader::new(output).lines(), String::new());
-    Figure::heading();
     while let Some(line) = lines.next_line().await? {
         match read(&line) {
-            Some(figure) => figure.print(),
+            Some((name, unit, values)) => print(name, unit, values),
             None => last = line,
         }
     }
@@ -32,15 +31,11 @@ pub(crate) async fn run() -> Outcome<()> {
     }
 }
 
-/// Parses a figure: `figure`, name, unit, target and values, separated by tabs.
-fn read(line: &str) -> Option<Figure> {
-    let mut parts = line.strip_prefix("figure\t")?.split('\t');
-    // Leaking is fine: there are only a few, and they are needed until the program ends.
-    let mut next = || Some(&*parts.next()?.to_owned().leak());
-    let (name, unit, target) = (next()?, next()?, next()?);
-    let values = next()?.split(' ').map(str::parse::<f64>);
-    let values = values.collect::<Result<Vec<f64>, _>>().ok()?;
-    Some(Figure { name, unit, target, values })
+/// Parses fields that are separated by tabs: `figure`, name and unit come first, the values last.
+fn read(line: &str) -> Option<(&str, &str, Vec<f64>)> {
+    let mut fields = line.strip_prefix("figure\t")?.split('\t');
+    let values = fields.next_back()?.split(' ').map(|value| value.parse().ok());
+    Some((fields.next()?, fields.next()?, values.collect::<Option<_>>()?))
 }
 
 #[cfg(test)]
@@ -49,9 +44,8 @@ mod tests {
 
     #[test]
     fn figures_are_read_as_the_showcase_writes_them() {
-        let figure = read("figure\tanswers: p99\tms\t<= 10 ms\t4.50 12.00").unwrap();
-        assert_eq!((figure.name, figure.unit, figure.target), ("answers: p99", "ms", "<= 10 ms"));
-        assert_eq!(figure.values, [4.5, 12.0]);
+        let figure = read("figure\tanswers: p99\tms\t\t4.50 12.00");
+        assert_eq!(figure, Some(("answers: p99", "ms", vec![4.5, 12.0])));
         assert!(read("  3.1 s  manifests: 20 objects").is_none());
         assert!(read("figure\tanswers\tms\t\tmany").is_none());
     }

@@ -2,44 +2,29 @@
 
 use crate::Outcome;
 
-/// CPU seconds of processes so far: user and system, fields 14 and 15 of `/proc/<pid>/stat`.
-pub(crate) fn cpu_seconds(pids: &[u32]) -> Outcome<f64> {
-    let mut sum = 0.0;
-    for pid in pids {
-        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
-        let (_, rest) = stat.rsplit_once(')').ok_or("/proc/<pid>/stat has another form")?;
-        let fields: Vec<&str> = rest.split_whitespace().collect();
-        for at in [11, 12] {
-            let ticks: f64 = fields.get(at).ok_or("/proc/<pid>/stat is short")?.parse()?;
-            // On every architecture, Linux reports CPU times to user space in hundredths of a
-            // second.
-            sum += ticks / 100.0;
-        }
-    }
-    Ok(sum)
+/// CPU seconds of a process so far: user and system, fields 14 and 15 of `/proc/<pid>/stat`.
+pub(crate) fn cpu_seconds(pid: u32) -> Outcome<f64> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
+    let (_, rest) = stat.rsplit_once(')').ok_or("/proc/<pid>/stat has another form")?;
+    let ticks = rest.split_whitespace().skip(11).take(2).map(str::parse::<f64>);
+    // On every architecture, Linux reports CPU times to user space in hundredths of a second.
+    Ok(ticks.sum::<Result<f64, _>>()? / 100.0)
 }
 
-/// Resident memory of processes in MiB.
-pub(crate) fn resident_mib(pids: &[u32]) -> Outcome<f64> {
-    sum_of_status(pids, "VmRSS:")
+pub(crate) fn resident_mib(pid: u32) -> Outcome<f64> {
+    mib(&format!("/proc/{pid}/status"), "VmRSS:")
 }
 
-/// Peak resident memory of processes since [`reset_peak`], in MiB.
-pub(crate) fn peak_mib(pids: &[u32]) -> Outcome<f64> {
-    sum_of_status(pids, "VmHWM:")
-}
-
-/// Resets the peak memory of processes.
-pub(crate) fn reset_peak(pids: &[u32]) -> Outcome<()> {
-    for pid in pids {
-        // 5 resets only the peak (`man 5 proc`).
-        std::fs::write(format!("/proc/{pid}/clear_refs"), "5")?;
-    }
-    Ok(())
-}
-
-fn sum_of_status(pids: &[u32], field: &str) -> Outcome<f64> {
-    pids.iter().map(|pid| mib(&format!("/proc/{pid}/status"), field)).sum()
+/// Runs `work`, and returns by how much the resident memory of a process grew at its peak.
+pub(crate) async fn growth_mib<T>(
+    pid: u32,
+    work: impl Future<Output = Outcome<T>>,
+) -> Outcome<(T, f64)> {
+    let before = resident_mib(pid)?;
+    // 5 resets only the peak (`man 5 proc`).
+    std::fs::write(format!("/proc/{pid}/clear_refs"), "5")?;
+    let done = work.await?;
+    Ok((done, mib(&format!("/proc/{pid}/status"), "VmHWM:")? - before))
 }
 
 /// A size in a file such as `/proc/meminfo`.

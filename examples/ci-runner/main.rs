@@ -39,5 +39,8 @@ async fn server(host: &str) -> quorate::Result<()> {
         .await?;
     let api = cluster.api_service().authenticator(routes::administrator());
     let app = routes::routes(cluster.handle()).fallback_service(api);
-    cluster.run_until(axum::serve(routes::listener().await?, app)).await
+    let stop = cluster.shutdown_signal(std::time::Duration::from_secs(5));
+    cluster
+        .run_until(axum::serve(routes::listener().await?, app).with_graceful_shutdown(stop))
+        .await
 }

@@ -9,6 +9,7 @@ use quorate::kinds::Pod;
 use quorate::prelude::*;
 use quorate::reconcile::Error;
 use quorate::resources::Change;
+use quorate::scheduler::SchedulerProfile;
 use quorate::serde::{Deserialize, Serialize};
 
 /// A game that is played on a server of its own.
@@ -77,12 +78,14 @@ impl Reconciler for Games {
 #[derive(Debug)]
 struct NotOnNode1;
 
-impl Filter for NotOnNode1 {
+impl Plugin for NotOnNode1 {
+    type State = ();
+
     fn name(&self) -> &'static str {
         "NotOnNode1"
     }
 
-    fn filter(&self, _: &PodInfo, node: &NodeInfo) -> Result<(), Refusal> {
+    fn filter(&self, _: &(), _: PodView<'_>, node: NodeView<'_>) -> Result<(), Refusal> {
         if node.name == "node-1" { Err(Refusal("node-1 is for others".to_owned())) } else { Ok(()) }
     }
 }
@@ -91,26 +94,28 @@ impl Filter for NotOnNode1 {
 #[derive(Debug)]
 struct Packed;
 
-impl Score for Packed {
+impl Plugin for Packed {
+    type State = ();
+
     fn name(&self) -> &'static str {
         "Packed"
     }
 
-    fn score(&self, _: &PodInfo, node: &NodeInfo, _: &[&NodeInfo]) -> i64 {
+    fn score(&self, _: &(), _: PodView<'_>, node: NodeView<'_>) -> i64 {
         node.requested.pods.min(100)
     }
 }
 
 #[quorate::main]
 async fn main() -> quorate::Result<()> {
+    let profile = SchedulerProfile::default().plugin(NotOnNode1).weighted_plugin(Packed, 10);
     let cluster = Cluster::builder()
         .data_dir("data")
         .images("images")
         .agents(3)
         .register::<Game>()
         .reconciler(Games)
-        .filter(NotOnNode1)
-        .score(Packed, 10)
+        .scheduler_profile(profile)
         .history(Duration::from_secs(3600))
         .quota(4 << 30)
         .serve(ServeOptions::new("127.0.0.1:0").tls())

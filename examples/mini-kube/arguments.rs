@@ -12,6 +12,7 @@ mod config;
 mod dev;
 mod doctor;
 mod server;
+mod test_cluster;
 #[cfg(test)]
 mod tests;
 mod uninstall;
@@ -23,12 +24,14 @@ pub(crate) use config::{CONFIG_DIR, ConfigFile, DATA_DIR};
 pub(crate) use dev::Dev;
 pub(crate) use doctor::{Doctor, Role};
 pub(crate) use server::{Join, Server};
+pub(crate) use test_cluster::TestCluster;
 pub(crate) use uninstall::Uninstall;
 
 use clap::builder::{BoolishValueParser, PathBufValueParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
+use quorate::types::ContextError;
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 
@@ -52,6 +55,11 @@ Pods keep running when the agent stops, and the next agent with the same name ad
 systemd shuts the machine down, or SIGPWR announces that, the agent stops its pods first, critical
 ones last, and the cluster replaces them.")]
     Agent(Agent),
+    /// Run a command, such as a test suite, against a fresh cluster in memory.
+    #[command(after_help = "\
+The command gets KUBECONFIG, and USE_EXISTING_CLUSTER for controller-runtime's envtest. The cluster
+ends with it, and the exit status is the command's. It needs no root, and many can run side by side.")]
+    Test(TestCluster),
     /// Check whether this machine can run a server or an agent.
     #[command(after_help = "\
 Checks kernel, cgroups, ports, firewall, clock, container engine and disk, and changes nothing. Run
@@ -135,12 +143,14 @@ impl Command {
     pub(crate) fn from_words(words: &[OsString]) -> Result<Self, clap::Error> {
         // A request for help is answered whatever is wrong with the rest of the line.
         let asks = |word: &OsString| word == "--help" || word == "-h";
-        if words.first().is_none_or(|first| first == "help") || words.iter().any(asks) {
+        let mut own = words.iter().take_while(|word| *word != "--");
+        if words.first().is_none_or(|first| first == "help") || own.any(asks) {
             return Ok(Self::Help(subcommand(words).render_help().to_string()));
         }
         let mut line = [&["mini-kube".into()], words].concat();
         let refuse = |kind, reason| subcommand(words).error(kind, reason);
-        let file = config::expand(&mut line).map_err(|it| refuse(ErrorKind::InvalidValue, it))?;
+        let file = config::expand(&mut line)
+            .map_err(|it| refuse(ErrorKind::InvalidValue, it.to_string()))?;
         Self::from_line(&line).map_err(|error| {
             let Some(file) = file else { return error };
             refuse(error.kind(), config::mention(&file, &error))
@@ -160,7 +170,7 @@ impl Command {
     }
 
     /// Settles and checks the options that depend on each other.
-    fn resolve(&mut self, matches: &ArgMatches) -> Result<(), String> {
+    fn resolve(&mut self, matches: &ArgMatches) -> Result<(), ContextError> {
         match self {
             Self::Dev(dev) | Self::Restore { target: RestoreTarget::Dev(dev), .. } => {
                 dev.resolve(matches)
@@ -179,6 +189,7 @@ impl Command {
             Self::Member(admin) => admin.resolve(matches),
             Self::Store(admin) => admin.resolve(matches),
             Self::Doctor(_)
+            | Self::Test(_)
             | Self::Uninstall(_)
             | Self::StopPods { .. }
             | Self::Completions { .. }

@@ -15,6 +15,7 @@ mod dev;
 mod doctor;
 mod maintenance;
 mod server;
+mod test_cluster;
 mod token;
 mod uninstall;
 
@@ -45,15 +46,17 @@ async fn main() -> Result<ExitCode> {
         .with_env_filter(EnvFilter::new(format!("{asked},{quiet}")))
         .with_writer(std::io::stderr)
         .init();
-    let progress = draw_progress();
-    let output = run(command).await?;
-    drop(progress);
-    Ok(print(&output))
+    run(command).await
 }
 
-/// Runs a command, and returns what it prints at its end.
-async fn run(command: Command) -> Result<String> {
-    match command {
+/// Runs a command, and prints its result.
+async fn run(command: Command) -> Result<ExitCode> {
+    let progress = draw_progress();
+    let output = match command {
+        Command::Test(options) => {
+            drop(progress);
+            return test_cluster::run(&options).await;
+        }
         Command::Help(text) => Ok(text),
         Command::Dev(options) => dev::run(&options).await.map(|()| String::new()),
         Command::Server(options) => server::run(&options).await.map(|()| String::new()),
@@ -78,7 +81,9 @@ async fn run(command: Command) -> Result<String> {
             clap_complete::generate(shell, &mut arguments::definition(), "mini-kube", &mut script);
             Ok(String::from_utf8_lossy(&script).into_owned())
         }
-    }
+    }?;
+    drop(progress);
+    Ok(print(&output))
 }
 
 async fn stop_pods(data_dir: &Path, docker: Option<&Path>) -> Result<String> {

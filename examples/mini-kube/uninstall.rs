@@ -40,7 +40,8 @@ pub(crate) async fn run(options: &Uninstall) -> Result<String> {
     let (mut done, mut found) = (String::new(), Vec::new());
     for role in ROLES {
         let path = Path::new(CONFIG_DIR).join(format!("{role}.yaml"));
-        let config = path.exists().then(|| ConfigFile::read(&path)).transpose()?;
+        let config =
+            path.exists().then(|| ConfigFile::read(&path)).transpose().map_err(Error::other)?;
         let configured = |key| config.as_ref()?.path_of(key);
         let usual = Path::new(DATA_DIR).join(role);
         // Services run in the root directory.

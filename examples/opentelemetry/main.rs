@@ -39,12 +39,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let cluster = Cluster::builder()
         .data_dir("data")
         .agents(1)
+        .stop_pods_on_shutdown(true)
         .serve(ServeOptions::new("127.0.0.1:0").tls()) // for kubectl, with data/kubeconfig
         .start()
         .await?;
     cluster.apply("app.yaml", APP).await?;
     cluster.run_until_signal().await?;
-    Cluster::builder().data_dir("data").stop_pods().await?;
 
     // Sends the last spans.
     Ok(provider.shutdown()?)

@@ -11,6 +11,7 @@ use quorate::reconcile::Snapshot;
 use quorate::resources::{DeleteOptions, Kind, Object, Typed};
 use quorate::types::{MemberId, ObjectKey, Selector};
 use quorate::{Cluster, NodeTiming};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -348,8 +349,8 @@ fn pid_of(pod: &Typed<Pod>) -> Result<u32, Failure> {
 }
 
 fn signal_kill(pid: u32) -> Result<(), Failure> {
-    let status = std::process::Command::new("kill").args(["-KILL", &pid.to_string()]).status()?;
-    if status.success() { Ok(()) } else { Err(Failure::from(format!("kill {pid}: {status}"))) }
+    let process = i32::try_from(pid).ok().and_then(Pid::from_raw).ok_or("invalid process id")?;
+    kill_process(process, Signal::KILL).map_err(|error| format!("kill {pid}: {error}").into())
 }
 
 fn summary(pod: &Typed<Pod>) -> String {

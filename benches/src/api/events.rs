@@ -1,7 +1,7 @@
 //! How soon the controllers of a control plane in this process receive an event, with a store on disk.
 
 use crate::Outcome;
-use crate::figure::{Figure, quantile};
+use crate::figure::{print, quantile};
 use quorate::kinds::ConfigMap;
 use quorate::reconcile::CacheChange;
 use quorate::resources::{Kind, Object};
@@ -12,7 +12,7 @@ use std::time::Instant;
 const EVENTS: usize = 2000;
 
 /// From the acknowledgement of a write until a controller in the same process receives the event.
-pub(crate) async fn delay() -> Outcome<Figure> {
+pub(crate) async fn delay() -> Outcome<()> {
     let dir = tempfile::tempdir()?;
     let cluster = crate::cluster::builder(&dir, 1, 0).start().await?;
     let (key, kind) = (ObjectKey::namespaced("default", "told"), ConfigMap::group_kind());
@@ -40,12 +40,6 @@ pub(crate) async fn delay() -> Outcome<Figure> {
         acknowledged = Instant::now();
     }
     cluster.shutdown().await?;
-    values.sort_by(f64::total_cmp);
-    let p99 = vec![quantile(&values, 0.99)];
-    Ok(Figure {
-        name: "commit to a controller's event, p99",
-        unit: "us",
-        target: "<= 500 us",
-        values: p99,
-    })
+    print("commit to a controller's event, p99", "us", [quantile(&values, 0.99)]);
+    Ok(())
 }

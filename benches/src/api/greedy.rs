@@ -9,11 +9,12 @@
 //! measured one has real-time priority, so that any slowdown is caused by the server and not by
 //! competition for the CPU.
 
-use super::http::Connection;
 use super::ms;
 use super::process::MiniKube;
 use crate::Outcome;
-use crate::figure::{Figure, quantile};
+use crate::figure::{print, quantile};
+use crate::http::Connection;
+use crate::usage::{growth_mib, resident_mib};
 use quorate::seams::spawn_detached;
 use std::io;
 use std::net::SocketAddr;
@@ -58,7 +59,7 @@ const LOWEST_PRIORITY: i32 = 19;
 
 /// Measures one client's latency alone and beside greedy clients, in turn, until those have run for
 /// some minutes.
-pub(crate) async fn beside(server: &MiniKube, minutes: u32) -> Outcome<Vec<Figure>> {
+pub(crate) async fn beside(server: &MiniKube, minutes: u32) -> Outcome<()> {
     prepare(server.address).await?;
     let count = minutes.div_ceil(ROUND_MINUTES).max(1);
     let mut rounds = Vec::new();
@@ -68,16 +69,14 @@ pub(crate) async fn beside(server: &MiniKube, minutes: u32) -> Outcome<Vec<Figur
     let each = |value: fn(&Round) -> f64| rounds.iter().map(value).collect::<Vec<_>>();
     let most = |value: fn(&Round) -> f64| each(value).into_iter().fold(0.0, f64::max);
     let grown = most(|round| round.peak) - rounds[0].resident;
-    let figure = |name, unit, target, values| Figure { name, unit, target, values };
-    Ok(vec![
-        figure("small requests alone, p99", "ms", "", each(|round| round.alone)),
-        figure("the same beside greedy clients, p99", "ms", "", each(|round| round.beside)),
-        figure("that beside the first", "x", "<= 2", each(|round| round.beside / round.alone)),
-        figure("the client's own waits for a CPU, p99", "ms", "", each(|round| round.own)),
-        figure("held for clients, at most", "MiB", "<= 128 MiB", vec![most(|round| round.held)]),
-        figure("more memory for greedy clients, at most", "MiB", "<= 512 MiB", vec![grown]),
-        figure("of that for 10,000 watches that wait", "MiB", "", vec![rounds[0].watching]),
-    ])
+    print("small requests alone, p99", "ms", each(|round| round.alone));
+    print("the same beside greedy clients, p99", "ms", each(|round| round.beside));
+    print("that beside the first", "x", each(|round| round.beside / round.alone));
+    print("the client's own waits for a CPU, p99", "ms", each(|round| round.own));
+    print("held for clients, at most", "MiB", [most(|round| round.held)]);
+    print("more memory for greedy clients, at most", "MiB", [grown]);
+    print("of that for 10,000 watches that wait", "MiB", [rounds[0].watching]);
+    Ok(())
 }
 
 /// The figures of one round.
@@ -103,15 +102,15 @@ async fn round(server: &MiniKube, length: Duration) -> Outcome<Round> {
     let address = server.address;
     until_idle(address).await?;
     let alone = watched(address, BASELINE_TIME).await?.0;
-    let resident = server.resident_mib()?;
+    let resident = resident_mib(server.pid())?;
     let measured = async {
         let greedy = Greedy::begin(address).await?;
-        let watching = server.resident_mib()? - resident;
+        let watching = resident_mib(server.pid())? - resident;
         greedy.begin_to_ask(address);
         let (seen, held) = watched(address, length).await?;
         Outcome::Ok((seen, held, watching))
     };
-    let ((seen, held, watching), grown) = server.growth_mib(measured).await?;
+    let ((seen, held, watching), grown) = growth_mib(server.pid(), measured).await?;
     let own = p99(alone.waits).max(p99(seen.waits));
     let (alone, beside) = (p99(alone.took), p99(seen.took));
     Ok(Round { alone, beside, own, resident, watching, peak: resident + grown, held })
@@ -132,8 +131,7 @@ async fn until_idle(address: SocketAddr) -> Outcome<()> {
     Err("the server still holds memory for clients that have gone".into())
 }
 
-fn p99(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
+fn p99(values: Vec<f64>) -> f64 {
     quantile(&values, 0.99)
 }
 

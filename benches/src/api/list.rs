@@ -1,9 +1,10 @@
 //! Listing 50,000 pods.
 
-use super::http::Connection;
 use super::process::MiniKube;
 use crate::Outcome;
-use crate::figure::Figure;
+use crate::figure::print;
+use crate::http::Connection;
+use crate::usage::growth_mib;
 use quorate::seams::spawn;
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -15,7 +16,7 @@ const READS: usize = 5;
 const PATH: &str = "/api/v1/namespaces/default/pods";
 
 /// The throughput of an unpaginated list, and the additional memory that the server needs for it.
-pub(crate) async fn pods(server: &MiniKube) -> Outcome<Vec<Figure>> {
+pub(crate) async fn pods(server: &MiniKube) -> Outcome<()> {
     let writers = (0..WRITERS).map(|first| spawn(fill(server.address, first)).join());
     for written in futures::future::join_all(writers).await {
         written.ok_or("a task has ended early")??;
@@ -23,20 +24,14 @@ pub(crate) async fn pods(server: &MiniKube) -> Outcome<Vec<Figure>> {
     let (mut rates, mut growth) = (Vec::new(), Vec::new());
     for _ in 0..READS {
         let begin = Instant::now();
-        let (bytes, grown) = server.growth_mib(read(server.address)).await?;
+        let (bytes, grown) = growth_mib(server.pid(), read(server.address)).await?;
         #[allow(clippy::cast_precision_loss, reason = "far below 2^52")]
         rates.push(bytes as f64 / 1e6 / begin.elapsed().as_secs_f64());
         growth.push(grown);
     }
-    Ok(vec![
-        Figure { name: "list of 50,000 pods", unit: "MB/s", target: ">= 150 MB/s", values: rates },
-        Figure {
-            name: "more memory for one reader",
-            unit: "MiB",
-            target: "<= 16 MiB",
-            values: growth,
-        },
-    ])
+    print("list of 50,000 pods", "MB/s", rates);
+    print("more memory for one reader", "MiB", growth);
+    Ok(())
 }
 
 /// Creates a share of the pods. No scheduler handles them.

@@ -1,10 +1,10 @@
 //! The latency of single requests under a load of 2,000 requests per second.
 
-use super::http::Connection;
 use super::ms;
 use super::process::MiniKube;
 use crate::Outcome;
-use crate::figure::{Figure, quantile};
+use crate::figure::{print, quantile};
+use crate::http::Connection;
 use quorate::seams::spawn;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -33,7 +33,7 @@ fn config_map(name: &str) -> String {
     )
 }
 
-pub(crate) async fn requests(server: &MiniKube) -> Outcome<Vec<Figure>> {
+pub(crate) async fn requests(server: &MiniKube) -> Outcome<()> {
     let mut first = Connection::open(server.address, READ_BUFFER_BYTES).await?;
     first.ask("POST", PATH, &config_map("known")).await?;
     let begin = Instant::now() + Duration::from_millis(100);
@@ -44,18 +44,12 @@ pub(crate) async fn requests(server: &MiniKube) -> Outcome<Vec<Figure>> {
         all.gets.extend(seen.gets);
         all.creates.extend(seen.creates);
     }
-    let p99 = |values: &mut Vec<f64>| {
-        values.sort_by(f64::total_cmp);
-        vec![quantile(values, 0.99)]
-    };
-    let (gets, creates) = (p99(&mut all.gets), p99(&mut all.creates));
-    let figure = |name, target, values| Figure { name, unit: "ms", target, values };
-    Ok(vec![
-        figure("get at 2,000 requests a second", "p99 <= 1 ms", all.gets),
-        figure("the same, p99", "<= 1 ms", gets),
-        figure("create at 2,000 requests a second", "p99 <= 5 ms + fsync", all.creates),
-        figure("the same, p99", "<= 5 ms + fsync", creates),
-    ])
+    let [gets, creates] = [&all.gets, &all.creates].map(|values| [quantile(values, 0.99)]);
+    print("get at 2,000 requests a second", "ms", all.gets);
+    print("the same, p99", "ms", gets);
+    print("create at 2,000 requests a second", "ms", all.creates);
+    print("the same, p99", "ms", creates);
+    Ok(())
 }
 
 /// Runs one client, which sends its share of the requests when they are due.

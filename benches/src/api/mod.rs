@@ -5,7 +5,6 @@
 
 mod events;
 mod greedy;
-mod http;
 mod list;
 mod load;
 mod overhead;
@@ -14,12 +13,11 @@ mod restore;
 mod watch;
 
 use crate::Outcome;
-use crate::figure::Figure;
+use crate::figure::print;
 pub(crate) use process::MiniKube;
 use std::time::Duration;
 
 const STARTS: usize = 9;
-const SETTLE_TIME: Duration = Duration::from_secs(5);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -31,48 +29,40 @@ pub(crate) struct Options {
     minutes: u32,
 }
 
-/// Runs the named parts, or all of them, and prints the table.
+/// Runs the named parts, or all of them.
 pub(crate) async fn run(Options { parts: named, minutes }: Options) -> Outcome<()> {
     let wanted = |part: &str| named.is_empty() || named.iter().any(|name| name == part);
-    Figure::heading();
     if wanted("ready") {
-        ready().await?;
+        ready()?;
     }
     if wanted("restore") {
-        restore::config_maps().await?.print();
+        restore::config_maps().await?;
     }
     if wanted("overhead") {
-        overhead::all().await?.into_iter().for_each(Figure::print);
+        overhead::all().await?;
     }
     let server = MiniKube::start()?;
     if wanted("requests") {
-        load::requests(&server).await?.into_iter().for_each(Figure::print);
+        load::requests(&server).await?;
     }
     if wanted("events") {
-        events::delay().await?.print();
+        events::delay().await?;
     }
     if wanted("watch") {
-        watch::fan_out(&server).await?.print();
+        watch::fan_out(&server).await?;
     }
     if wanted("list") {
-        list::pods(&server).await?.into_iter().for_each(Figure::print);
+        list::pods(&server).await?;
     }
     if named.iter().any(|name| name == "greedy") {
-        greedy::beside(&server, minutes).await?.into_iter().for_each(Figure::print);
+        greedy::beside(&server, minutes).await?;
     }
     Ok(())
 }
 
-async fn ready() -> Outcome<()> {
-    let mut ready = Vec::new();
-    for _ in 0..STARTS {
-        ready.push(MiniKube::start()?.ready_ms);
-    }
-    Figure { name: "mini-kube dev ready", unit: "ms", target: "<= 300 ms", values: ready }.print();
-    let server = MiniKube::start()?;
-    tokio::time::sleep(SETTLE_TIME).await;
-    let rest = vec![server.resident_mib()?];
-    Figure { name: "idle memory", unit: "MiB", target: "<= 60 MiB", values: rest }.print();
+fn ready() -> Outcome<()> {
+    let times = (0..STARTS).map(|_| Ok(MiniKube::start()?.ready_ms));
+    print("mini-kube dev ready", "ms", times.collect::<Outcome<Vec<_>>>()?);
     Ok(())
 }
 

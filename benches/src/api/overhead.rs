@@ -5,16 +5,17 @@
 //! valid. The store is in memory. With a store on disk, a request costs more, and the overhead is a
 //! smaller share of it.
 
-use super::http::Connection;
 use crate::Outcome;
-use crate::figure::Figure;
+use crate::figure::print;
+use crate::http::Connection;
 use futures::FutureExt;
 use quorate::kinds::{Secret, registry};
 use quorate::resources::pod::security::PodView;
 use quorate::resources::{Object, Objects};
 use quorate::seams::Seams;
 use quorate::server::access::{
-    Access, AuthenticateError, Authenticator, Credentials, Known, NodeAuthorizer, Rbac, User,
+    Access, AuthenticateError, Authenticated, Authenticator, Credentials, NodeAuthorizer, Rbac,
+    User,
 };
 use quorate::server::{Api, Server};
 use quorate::store::{MemoryStore, Txn};
@@ -46,7 +47,7 @@ resources:
       - aesgcm: {keys: [{name: one, secret: MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=}]}
 ";
 
-pub(crate) async fn all() -> Outcome<Vec<Figure>> {
+pub(crate) async fn all() -> Outcome<()> {
     let served = Servers::start().await?;
     let get = |server: SocketAddr, path: &str| RepeatedRequest {
         server,
@@ -60,13 +61,11 @@ pub(crate) async fn all() -> Outcome<Vec<Figure>> {
         .await?;
     let node = served.extra([get(served.open, SECRET_PATH), get(served.node, SECRET_PATH)]).await?;
     let standards = served.standards(&create).await?;
-    let figure = |name, target, values| Figure { name, unit: "%", target, values };
-    Ok(vec![
-        figure("a user's roles, of a get's CPU", "<= 5 % more", roles),
-        figure("a node's pods, of a get's CPU", "<= 5 % more", node),
-        figure("Pod Security, of a create's CPU", "<= 5 % more", standards),
-        figure("encryption at rest, of a put", "<= 10 % more", encryption().await?),
-    ])
+    print("a user's roles, of a get's CPU", "%", roles);
+    print("a node's pods, of a get's CPU", "%", node);
+    print("Pod Security, of a create's CPU", "%", standards);
+    print("encryption at rest, of a put", "%", encryption().await?);
+    Ok(())
 }
 
 /// A request that is repeated.
@@ -234,7 +233,10 @@ struct FixedUser(User);
 
 #[async_trait]
 impl Authenticator for FixedUser {
-    async fn authenticate(&self, _: &Credentials) -> Result<Option<Known>, AuthenticateError> {
+    async fn authenticate(
+        &self,
+        _: &Credentials,
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
         Ok(Some(self.0.clone().into()))
     }
 }

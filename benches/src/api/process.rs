@@ -2,7 +2,6 @@
 
 use super::ms;
 use crate::Outcome;
-use crate::usage::{peak_mib, reset_peak, resident_mib};
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -59,18 +58,7 @@ impl MiniKube {
         Ok(Self { process, address, ready_ms, dir })
     }
 
-    pub(crate) fn resident_mib(&self) -> Outcome<f64> {
-        resident_mib(&[self.process.id()])
-    }
-
-    /// Runs `doing`, and returns by how much the server's memory use grew at its peak.
-    pub(crate) async fn growth_mib<T>(
-        &self,
-        doing: impl Future<Output = Outcome<T>>,
-    ) -> Outcome<(T, f64)> {
-        let before = self.resident_mib()?;
-        reset_peak(&[self.process.id()])?;
-        let done = doing.await?;
-        Ok((done, peak_mib(&[self.process.id()])? - before))
+    pub(crate) fn pid(&self) -> u32 {
+        self.process.id()
     }
 }

@@ -1,9 +1,9 @@
 //! From a backup of 100,000 objects and an empty directory to a ready API.
 
-use super::http::Connection;
 use super::process::{MiniKube, program};
 use crate::Outcome;
-use crate::figure::Figure;
+use crate::figure::print;
+use crate::http::Connection;
 use std::net::SocketAddr;
 use std::time::Instant;
 use tokio::process::Command;
@@ -14,7 +14,7 @@ const WRITERS: usize = 32;
 const RESTORES: usize = 3;
 const PATH: &str = "/api/v1/namespaces/default/configmaps";
 
-pub(crate) async fn config_maps() -> Outcome<Figure> {
+pub(crate) async fn config_maps() -> Outcome<()> {
     let (server, dir) = (MiniKube::start()?, tempfile::tempdir()?);
     let (backup, data) = (dir.path().join("backup"), server.dir.path().join("data"));
     futures::future::try_join_all((0..WRITERS).map(|first| fill(server.address, first))).await?;
@@ -33,7 +33,8 @@ pub(crate) async fn config_maps() -> Outcome<Figure> {
         connection.ask("GET", &format!("{PATH}/map-{}", OBJECTS - 1), "").await?;
         values.push(begin.elapsed().as_secs_f64());
     }
-    Ok(Figure { name: "restore of 100,000 objects", unit: "s", target: "<= 10 s", values })
+    print("restore of 100,000 objects", "s", values);
+    Ok(())
 }
 
 /// Creates a share of the objects, each with about 1 KiB of data.

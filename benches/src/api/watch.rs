@@ -1,10 +1,10 @@
 //! The latency of one write for thousands of watchers.
 
-use super::http::Connection;
 use super::ms;
 use super::process::MiniKube;
 use crate::Outcome;
-use crate::figure::{Figure, quantile};
+use crate::figure::{print, quantile};
+use crate::http::Connection;
 use quorate::seams::spawn;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ const PATH: &str = "/api/v1/namespaces/default/configmaps";
 
 /// Milliseconds until 99 % of the watchers have received the event, per write. The write's own
 /// response arrives meanwhile.
-pub(crate) async fn fan_out(server: &MiniKube) -> Outcome<Figure> {
+pub(crate) async fn fan_out(server: &MiniKube) -> Outcome<()> {
     let mut writer = Connection::open(server.address, READ_BUFFER_BYTES).await?;
     let heard = Arc::new(Barrier::new(WATCHERS + 1));
     let (round, rounds) = watch::channel(Instant::now());
@@ -48,12 +48,11 @@ pub(crate) async fn fan_out(server: &MiniKube) -> Outcome<Figure> {
         all.push(watcher.join().await.ok_or("a task has ended early")??);
     }
     for write in 0..WRITES as usize {
-        let mut round: Vec<f64> = all.iter().map(|times| times[write]).collect();
-        round.sort_by(f64::total_cmp);
+        let round: Vec<f64> = all.iter().map(|times| times[write]).collect();
         values.push(quantile(&round, 0.99));
     }
-    let name = "one write to 5,000 watchers, p99 of them";
-    Ok(Figure { name, unit: "ms", target: "<= 100 ms", values })
+    print("one write to 5,000 watchers, p99 of them", "ms", values);
+    Ok(())
 }
 
 async fn listen(

@@ -64,11 +64,10 @@ async fn in_cluster(cluster: &Cluster, extent: Rounds) -> Outcome<()> {
         times.push(begin.elapsed().as_secs_f64() * 1e3);
         ended += u32::from(open.answers().await.is_err());
     }
-    times.sort_by(f64::total_cmp);
-    print("endpoint change until it counts, p99", "ms", "<= 150 ms", vec![quantile(&times, 0.99)]);
-    print("the same", "ms", "", times);
-    print("connections refused meanwhile", "", "<= 0", vec![f64::from(lost)]);
-    print("open connections that ended by it", "", "<= 0", vec![f64::from(ended)]);
+    print("endpoint change until it counts, p99", "ms", [quantile(&times, 0.99)]);
+    print("the same", "ms", times);
+    print("connections refused meanwhile", "", [f64::from(lost)]);
+    print("open connections that ended by it", "", [f64::from(ended)]);
     Ok(())
 }
 

@@ -4,7 +4,8 @@ use super::many;
 use super::pod::{ECHO, HOLD, NAME, STREAM};
 use crate::Outcome;
 use crate::figure::quantile;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use crate::http::Connection;
+use std::io::{self, Read, Write};
 use std::net::{SocketAddr, SocketAddrV4, TcpStream, UdpSocket};
 use std::thread::{JoinHandle, spawn};
 use std::time::{Duration, Instant};
@@ -13,7 +14,7 @@ use std::time::{Duration, Instant};
 const IO_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the client that the first word selects.
-pub(super) fn run(words: &[&str]) -> Outcome<()> {
+pub(super) async fn run(words: &[&str]) -> Outcome<()> {
     let millis = |text: &str| text.parse().map(Duration::from_millis);
     let numbers = match words {
         ["stream", address, time] => vec![stream(address.parse()?, millis(time)?)?],
@@ -26,7 +27,7 @@ pub(super) fn run(words: &[&str]) -> Outcome<()> {
         ["ask", address, time, services] => {
             ask(address.parse()?, millis(time)?, services.parse()?)?
         }
-        ["get", address, time] => get(address.parse()?, millis(time)?)?,
+        ["get", address, time] => get(address.parse()?, millis(time)?).await?,
         ["hold", address, count] => return hold(address.parse()?, count.parse()?),
         other => return Err(format!("there is no client for {other:?}").into()),
     };
@@ -141,42 +142,24 @@ fn question(service: &str) -> Vec<u8> {
 }
 
 /// HTTP requests per second, and their median latency in microseconds.
-fn get(address: SocketAddrV4, time: Duration) -> Outcome<Vec<f64>> {
+async fn get(address: SocketAddr, time: Duration) -> Outcome<Vec<f64>> {
     const CLIENTS: usize = 16;
-    let client = move || -> io::Result<Vec<f64>> {
-        let mut stream = connected(address)?;
-        let mut answers = BufReader::new(stream.try_clone()?);
-        measure(Instant::now(), time, || {
-            stream.write_all(b"GET /page HTTP/1.1\r\nhost: web.test\r\n\r\n")?;
-            page(&mut answers)
-        })
+    let client = move || async move {
+        let mut connection = Connection::open(address, 4096).await?;
+        let (begin, mut times) = (Instant::now(), Vec::new());
+        while begin.elapsed() < time {
+            let sent = Instant::now();
+            connection.ask("GET", "/page", "").await?;
+            times.push(sent.elapsed().as_secs_f64() * 1e6);
+        }
+        Outcome::Ok(times)
     };
-    let clients: Vec<_> = (0..CLIENTS).map(|_| spawn(client)).collect();
+    let clients: Vec<_> = (0..CLIENTS).map(|_| quorate_seams::spawn(client())).collect();
     let mut times = Vec::new();
     for client in clients {
-        times.extend(ended(client)?);
+        times.extend(client.join().await.ok_or("a client has panicked")??);
     }
     Ok(vec![float(times.len()) / time.as_secs_f64(), median(times)])
-}
-
-/// Reads a response with a `Content-Length`.
-fn page(answers: &mut impl BufRead) -> io::Result<()> {
-    let (mut length, mut line) = (0, String::new());
-    answers.read_line(&mut line)?;
-    if !line.contains(" 200 ") {
-        return Err(io::Error::other(format!("the answer is {line:?}")));
-    }
-    loop {
-        line.clear();
-        answers.read_line(&mut line)?;
-        let line = line.trim_end().to_ascii_lowercase();
-        if let Some(value) = line.strip_prefix("content-length:") {
-            length = value.trim().parse().map_err(io::Error::other)?;
-        }
-        if line.is_empty() {
-            return io::copy(&mut answers.take(length), &mut io::sink()).map(drop);
-        }
-    }
 }
 
 /// Opens idle connections, and keeps them open until standard input ends.
@@ -216,8 +199,7 @@ fn ended<T>(client: JoinHandle<io::Result<T>>) -> Outcome<T> {
     Ok(client.join().map_err(|_| "a client has panicked")??)
 }
 
-fn median(mut times: Vec<f64>) -> f64 {
-    times.sort_by(f64::total_cmp);
+fn median(times: Vec<f64>) -> f64 {
     quantile(&times, 0.5)
 }
 

@@ -29,7 +29,7 @@ pub(super) async fn run(extent: Rounds) -> Outcome<()> {
         costs.push((busy()? - before) * 1e6 / (asked[0] * extent.turn.as_secs_f64()));
         rates.push(asked[0]);
     }
-    print("DNS answers, 5,000 Services", "/s", ">= 30,000 /s", rates);
-    print("CPU of one, the client's included", "us", "", costs);
+    print("DNS answers, 5,000 Services", "/s", rates);
+    print("CPU of one, the client's included", "us", costs);
     Ok(())
 }

@@ -52,8 +52,8 @@ pub(super) async fn run() -> Outcome<()> {
     if all < CONNECTIONS {
         println!("{all} connections: more take a higher limit of open files (ulimit -Hn)");
     }
-    print("an idle connection through the proxy", "KiB", "<= 5 KiB", sizes);
-    print("idle connections", "", ">= 20,000", vec![float(all)]);
+    print("an idle connection through the proxy", "KiB", sizes);
+    print("idle connections", "", [float(all)]);
     Ok(())
 }
 

@@ -3,16 +3,15 @@
 use super::machine::{Machine, Pod, ProxiedServices};
 use super::{Rounds, busy, print, ratios, until};
 use crate::Outcome;
+use crate::http::Connection;
 use quorate::network::ProxyMode;
 use quorate::resources::Object;
 use quorate::seams::Seams;
 use quorate_ingress::{IngressOptions, IngressProxy};
 use serde_json::json;
+use std::env;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::process::Stdio;
-use std::{env, io};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 
 /// This machine's address in the pod network.
@@ -39,10 +38,10 @@ pub(super) async fn run(extent: Rounds) -> Outcome<()> {
     let dir = tempfile::tempdir()?;
     let (ours, theirs) =
         (SocketAddrV4::new(NODE_ADDRESS, 8000), SocketAddrV4::new(NODE_ADDRESS, 8001));
-    until("the Ingress has its page", async || has_page(ours).await.is_ok_and(|it| it)).await?;
+    until("the Ingress has its page", async || has_page(ours).await).await?;
     let mut nginx = nginx(dir.path(), &pods).await;
     if nginx.is_ok() {
-        let begun = until("nginx has the page", async || has_page(theirs).await.is_ok_and(|it| it));
+        let begun = until("nginx has the page", async || has_page(theirs).await);
         nginx = begun.await.and(nginx);
     }
     let sides = [ours, theirs];
@@ -58,28 +57,21 @@ pub(super) async fn run(extent: Rounds) -> Outcome<()> {
             times[at].push(seen[1]);
         }
     }
-    let next = |of: &mut Vec<Vec<f64>>| if of.is_empty() { Vec::new() } else { of.remove(0) };
-    let ours = next(&mut rates);
-    if let Some(theirs) = rates.first() {
-        print("Ingress, of nginx: requests", "%", ">= 80 %", ratios(&ours, theirs));
+    for (at, name) in ["Ingress", "nginx"].iter().enumerate().take(sides.len()) {
+        print(format!("{name}: requests"), "/s", &rates[at]);
+        print(format!("{name}: median"), "us", &times[at]);
+        print(format!("{name}: CPU of a request, with client and pod"), "us", &costs[at]);
     }
-    print("Ingress: requests", "/s", "", ours);
-    print("Ingress: median", "us", "", next(&mut times));
-    print("Ingress: CPU of a request, with client and pod", "us", "", next(&mut costs));
-    if nginx.is_ok() {
-        print("nginx: requests", "/s", "", next(&mut rates));
-        print("nginx: median", "us", "", next(&mut times));
-        print("nginx: CPU of a request, with client and pod", "us", "", next(&mut costs));
+    if let [ours, theirs] = &rates[..] {
+        print("Ingress, of nginx: requests", "%", ratios(ours, theirs));
     }
     nginx.map(drop).map_err(|error| format!("nginx does not run beside it: {error}").into())
 }
 
 /// Whether a server already returns the pods' page.
-async fn has_page(server: SocketAddrV4) -> io::Result<bool> {
-    let (mut stream, mut answer) = (TcpStream::connect(server).await?, [0; 12]);
-    stream.write_all(b"GET /page HTTP/1.1\r\nhost: web.test\r\n\r\n").await?;
-    stream.read_exact(&mut answer).await?;
-    Ok(answer == *b"HTTP/1.1 200")
+async fn has_page(server: SocketAddrV4) -> bool {
+    let page = async { Connection::open(server.into(), 4096).await?.ask("GET", "/page", "").await };
+    page.await.is_ok()
 }
 
 /// The headers that nginx adds, the same as the Ingress proxy.

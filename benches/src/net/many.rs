@@ -47,9 +47,9 @@ pub(super) async fn run(extent: Rounds) -> Outcome<()> {
                 }
             }
         }
-        print(names[1], "%", "<= 115 %", ratios(&many, &few));
-        print(names[0], "us", "", few);
-        print(names[2], "ms", "", after);
+        print(names[1], "%", ratios(&many, &few));
+        print(names[0], "us", few);
+        print(names[2], "ms", after);
     }
     outcome
 }

@@ -19,7 +19,7 @@ mod start;
 
 use crate::Outcome;
 use crate::expand;
-use crate::figure::Figure;
+use crate::figure::print;
 use quorate::network::open_files;
 use quorate::seams::{SystemClock, timeout};
 use std::net::SocketAddrV4;
@@ -76,7 +76,7 @@ pub(crate) async fn run(options: Options) -> Outcome<()> {
         ["machine"] => measure(&options).await,
         ["pod", name] => pod::serve(name).await,
         ["proxy", first, pod] => idle::serve(first.parse()?, pod.parse()?).await,
-        ref words => client::run(words),
+        ref words => client::run(words).await,
     }
 }
 
@@ -86,7 +86,6 @@ async fn measure(options: &Options) -> Outcome<()> {
     // Pods and clients inherit the limit.
     let _ = open_files();
     machine::begin().await?;
-    Figure::heading();
     let mut failed = Vec::new();
     for scenario in expand(&options.scenarios, &SCENARIOS) {
         let measured = limited(SCENARIO_TIMEOUT, async {
@@ -109,13 +108,6 @@ async fn measure(options: &Options) -> Outcome<()> {
     match failed.is_empty() {
         true => Ok(()),
         false => Err(format!("figures are missing of {}", failed.join(", ")).into()),
-    }
-}
-
-/// Prints a figure with one value per round. Without values, there is no row.
-fn print(name: &'static str, unit: &'static str, target: &'static str, values: Vec<f64>) {
-    if !values.is_empty() {
-        Figure { name, unit, target, values }.print();
     }
 }
 

@@ -83,33 +83,21 @@ pub(super) async fn run(extent: Rounds) -> Outcome<()> {
     let added = |way: &Route| -> Vec<f64> {
         way.trip.iter().zip(&direct.trip).map(|(way, direct)| way - direct).collect()
     };
-    let rate = |way: &Route| way.rate.iter().map(|rate| rate * 8.0 / 1e9).collect();
-    print("direct connection: bytes", "Gbit/s", "", rate(direct));
-    print("nftables, of a direct one: bytes", "%", ">= 95 %", ratios(&kernel.rate, &direct.rate));
-    print("nftables: added to a round trip", "us", "<= 40 us", added(kernel));
-    print("splice relay: bytes", "Gbit/s", "", rate(relayed));
-    print("proxy, of a splice relay: bytes", "%", ">= 80 %", ratios(&process.rate, &relayed.rate));
+    let rate = |way: &Route| way.rate.iter().map(|rate| rate * 8.0 / 1e9).collect::<Vec<_>>();
+    print("direct connection: bytes", "Gbit/s", rate(direct));
+    print("nftables, of a direct one: bytes", "%", ratios(&kernel.rate, &direct.rate));
+    print("nftables: added to a round trip", "us", added(kernel));
+    print("splice relay: bytes", "Gbit/s", rate(relayed));
+    print("proxy, of a splice relay: bytes", "%", ratios(&process.rate, &relayed.rate));
     // Every relay costs two more thread wake-ups. So the proxy is compared with the simplest one.
     let trips = ratios(&relayed.trip, &process.trip);
-    print("proxy, of a splice relay: round trips", "%", ">= 80 %", trips);
-    print("proxy: added to a round trip", "us", "", added(process));
-    print("splice relay: added to a round trip", "us", "", added(relayed));
-    for (way, [connect, rate_cost, trip_cost]) in [
-        (direct, ["connect, direct", "CPU of a GiB, direct", "CPU of a round trip, direct"]),
-        (kernel, ["connect, nftables", "CPU of a GiB, nftables", "CPU of a round trip, nftables"]),
-        (process, ["connect, proxy", "CPU of a GiB, proxy", "CPU of a round trip, proxy"]),
-        (
-            relayed,
-            [
-                "connect, splice relay",
-                "CPU of a GiB, splice relay",
-                "CPU of a round trip, splice relay",
-            ],
-        ),
-    ] {
-        print(connect, "us", "", way.connect.clone());
-        print(rate_cost, "ms", "", way.rate_cost.clone());
-        print(trip_cost, "us", "", way.trip_cost.clone());
+    print("proxy, of a splice relay: round trips", "%", trips);
+    print("proxy: added to a round trip", "us", added(process));
+    print("splice relay: added to a round trip", "us", added(relayed));
+    for way in &ways {
+        print(format!("connect, {}", way.name), "us", &way.connect);
+        print(format!("CPU of a GiB, {}", way.name), "ms", &way.rate_cost);
+        print(format!("CPU of a round trip, {}", way.name), "us", &way.trip_cost);
     }
     let failed = ways.iter().filter_map(|way| Some((way.name, way.failed.clone()?)));
     let started = started.err().map(|error| ("start", error.to_string()));

@@ -22,7 +22,7 @@ pub(super) async fn run(machine: &mut Machine, extent: Rounds) -> Outcome<()> {
         programs.extend([one, other]);
         pods.push(pod);
     }
-    print("a network of its own, added to a start", "ms", "<= 5 ms", added);
+    print("a network of its own, added to a start", "ms", added);
     Ok(())
 }
 

@@ -1,7 +1,6 @@
 //! What the scenarios of one part share: their options, output and time limits.
 
 use super::Options;
-use super::table::{self, Row};
 use crate::Outcome;
 use futures::FutureExt;
 use quorate::seams::{Seams, timeout};
@@ -11,7 +10,7 @@ use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use tempfile::TempDir;
 
-/// What a part prints after each scenario, between the lines of the table.
+/// What a part prints after each scenario, between the figures.
 pub(crate) const MEASURED: &str = "measured";
 pub(crate) const FAILED: &str = "failed";
 
@@ -41,14 +40,6 @@ impl Bench {
         self.progress.set_name(format!("{}: {}", self.scenario.borrow(), self.step.borrow()));
     }
 
-    /// Prints a row, and saves it for the report unless this is a test.
-    pub(crate) fn row(&self, row: &Row) {
-        println!("{}", row.line());
-        if self.options.is_part {
-            crate::report::save([row.saved()]);
-        }
-    }
-
     /// Runs a scenario to its end or its time limit. Prints whether it was measured.
     pub(crate) async fn attempt(&self, name: &str, scenario: impl Future<Output = Outcome<()>>) {
         self.scenario.replace(name.to_owned());
@@ -60,6 +51,6 @@ impl Bench {
             Some(Err(_)) => "it panicked".to_owned(),
             None => format!("given up after {} s: {}", limit.as_secs(), self.step.borrow()),
         };
-        println!("{}\n{FAILED}", table::missing(name, &reason));
+        println!("{name}: not measured, {reason}\n{FAILED}");
     }
 }

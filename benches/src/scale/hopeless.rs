@@ -1,10 +1,9 @@
 //! Very many unschedulable pods, and others beside them.
 
 use super::Bench;
-use super::table::{Row, Unit, number};
-use super::world::{PodTarget, Stopwatch, World, is_bound, pod};
+use super::world::{PodTarget, World, is_bound, pod};
 use crate::Outcome;
-use crate::usage::resident_mib;
+use crate::figure::print;
 use quorate::json;
 use quorate::resources::Object;
 
@@ -29,24 +28,13 @@ pub(crate) async fn measure(bench: &Bench) -> Outcome<()> {
     let until = PodTarget { pods: others, reached: &is_bound, time_limit: None };
     let writes = world.create(0..others, |number| pod("other", number));
     let seconds = world.measure(until, writes).await?.seconds;
-    let hopeless = format!("{} pods that fit nowhere", number(waiting.into()));
-    let (others, nodes) = (number(others.into()), number(size.nodes.into()));
-    let what = format!("{others} pods on {nodes} nodes beside {hopeless}, bound");
-    bench.row(&Row::new(what, Unit::Seconds, seconds));
-
-    world.rest().await?;
-    bench.say("watching it do nothing");
-    let begin = Stopwatch::now()?;
-    world.clock().sleep(bench.options.idle_time() / 3).await;
-    let share = begin.passed()?.share();
-    for (what, unit, measured) in [
-        ("CPU", Unit::Percent, share),
-        ("memory", Unit::Mebibytes, resident_mib(&[std::process::id()])?),
-    ] {
-        let what = format!("{hopeless}, nothing happening: {what}");
-        bench.row(&Row::new(what, unit, measured));
-    }
-    Ok(())
+    let hopeless = format!("{waiting} pods that fit nowhere");
+    print(
+        format!("{others} pods on {} nodes beside {hopeless}, bound", size.nodes),
+        "s",
+        [seconds],
+    );
+    world.measure_idle(&hopeless, bench.options.idle_time() / 3).await
 }
 
 /// A pod that requests more than any node has.

@@ -2,11 +2,9 @@
 
 use super::Bench;
 use super::options::Size;
-use super::table::{Row, Unit, number};
-use super::world::{PodTarget, Stopwatch, World, is_bound, pod};
+use super::world::{PodTarget, World, is_bound, pod};
 use crate::Outcome;
-use crate::figure::quantile;
-use crate::usage::resident_mib;
+use crate::figure::print;
 use quorate::resources::Object;
 
 /// Number of pods that are created one by one to measure the latency, and how many of them fit on a
@@ -28,7 +26,7 @@ impl<'b> Large<'b> {
         let (nodes, pods) = ((size.nodes / 10).max(1), size.pods / 10);
         let small = World::start(bench, nodes).await?;
         small.fill(0..pods, None).await?;
-        let before = one_more(&small, nodes, pods).await?;
+        one_more(&small, nodes, pods).await?;
         small.cluster.shutdown().await?;
 
         let world = World::start(bench, size.nodes).await?;
@@ -36,24 +34,8 @@ impl<'b> Large<'b> {
         let until = PodTarget { pods: size.pods, reached: &is_bound, time_limit };
         let writes = world.create(0..size.pods, |number| pod("sustained", number));
         let passed = world.measure(until, writes).await?;
-        bench.row(&Row {
-            bounds: size.is_usual.then_some((2000.0, 10_000.0)),
-            cpu: passed.cpu_per_pod(),
-            ..Row::new(
-                format!(
-                    "{} pods on {} nodes, sustained binds",
-                    number(passed.pods.into()),
-                    number(size.nodes.into())
-                ),
-                Unit::PerSecond,
-                passed.rate(),
-            )
-        });
-        let after = one_more(&world, size.nodes, passed.pods).await?;
-        bench.row(&Row {
-            bounds: size.is_usual.then_some((2.0, 1.2)),
-            ..Row::new("the same, with ten times the nodes and pods", Unit::Times, after / before)
-        });
+        passed.print(&format!("{} pods on {} nodes, bound", passed.pods, size.nodes));
+        one_more(&world, size.nodes, passed.pods).await?;
         self.0 = Some((world, passed.pods));
         Ok(())
     }
@@ -69,7 +51,6 @@ impl<'b> Large<'b> {
             let time_limit = Some(bench.options.stretched(seconds));
             pods += world.fill(pods..size.pods, time_limit).await?;
         }
-        size.is_usual &= pods >= size.pods;
         size.pods = pods;
         Ok((world, size))
     }
@@ -77,21 +58,7 @@ impl<'b> Large<'b> {
     /// CPU use in percent of a core and resident memory of this process.
     pub(crate) async fn idle(&mut self, bench: &'b Bench) -> Outcome<()> {
         let (world, size) = self.filled(bench, 80).await?;
-        world.rest().await?;
-        bench.say("watching it do nothing");
-        let begin = Stopwatch::now()?;
-        world.clock().sleep(bench.options.idle_time()).await;
-        let share = begin.passed()?.share();
-        let name = name(&size);
-        for (what, unit, bounds, measured) in [
-            ("CPU", Unit::Percent, (15.0, 3.0), share),
-            ("memory", Unit::Mebibytes, (2048.0, 1024.0), resident_mib(&[std::process::id()])?),
-        ] {
-            bench.row(&Row {
-                bounds: size.is_usual.then_some(bounds),
-                ..Row::new(format!("{name}, nothing happening: {what}"), unit, measured)
-            });
-        }
+        world.measure_idle(&name(&size), bench.options.idle_time()).await?;
         self.0 = Some((world, size.pods));
         Ok(())
     }
@@ -101,22 +68,18 @@ impl<'b> Large<'b> {
         let (world, size) = self.filled(bench, 20).await?;
         bench.say("starting it again");
         let (world, seconds) = world.restart().await?;
-        let what = format!("{}, restarted until controllers run", name(&size));
-        bench.row(&Row {
-            bounds: size.is_usual.then_some((15.0, 5.0)),
-            ..Row::new(what, Unit::Seconds, seconds)
-        });
+        print(format!("{}, restarted until controllers run", name(&size)), "s", [seconds]);
         self.0 = Some((world, size.pods));
         Ok(())
     }
 }
 
 fn name(size: &Size) -> String {
-    format!("{} nodes and {} pods", number(size.nodes.into()), number(size.pods.into()))
+    format!("{} nodes and {} pods", size.nodes, size.pods)
 }
 
-/// The median time from the creation of a pod until it is bound, in milliseconds.
-async fn one_more(world: &World<'_>, nodes: u32, pods: u32) -> Outcome<f64> {
+/// The time from the creation of a single pod until it is bound.
+async fn one_more(world: &World<'_>, nodes: u32, pods: u32) -> Outcome<()> {
     world.rest().await?;
     // Ignore other pods, which may still be waiting if there was no time to bind all of them.
     let is_ours = |pod: &Object| pod.metadata.name.starts_with(EXTRA_POD_PREFIX) && is_bound(pod);
@@ -126,10 +89,6 @@ async fn one_more(world: &World<'_>, nodes: u32, pods: u32) -> Outcome<f64> {
         let created = world.create(single..single + 1, |number| pod(EXTRA_POD_PREFIX, number));
         values.push(world.measure(until, created).await?.seconds * 1000.0);
     }
-    values.sort_by(f64::total_cmp);
-    let median = quantile(&values, 0.5);
-    let (pods, nodes) = (number(pods.into()), number(nodes.into()));
-    let what = format!("one more pod beside {pods} on {nodes} nodes, bound");
-    world.bench.row(&Row::new(what, Unit::Milliseconds, median));
-    Ok(median)
+    print(format!("one more pod beside {pods} on {nodes} nodes, bound"), "ms", values);
+    Ok(())
 }

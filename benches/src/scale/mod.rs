@@ -7,13 +7,11 @@
 
 mod bench;
 mod burst;
-mod deployments;
 mod hopeless;
 mod large;
 mod options;
 mod perf;
 mod plan;
-mod table;
 mod whole;
 mod world;
 
@@ -22,7 +20,7 @@ use bench::Bench;
 use large::Large;
 pub(crate) use options::Options;
 
-/// Runs the named scenarios, or all of them, and prints each row as soon as it is known.
+/// Runs the named scenarios, or all of them, and prints each figure as soon as it is known.
 pub(crate) async fn run(options: Options) -> Outcome<()> {
     if !options.is_part {
         return whole::run(&options).await;
@@ -39,9 +37,8 @@ pub(crate) async fn run(options: Options) -> Outcome<()> {
 async fn measure<'b>(name: &str, bench: &'b Bench, large: &mut Large<'b>) -> Outcome<()> {
     match name {
         "plan" => plan::measure(bench).await,
-        "small" => burst::measure(bench, &burst::SMALL).await,
-        "medium" => burst::measure(bench, &burst::MEDIUM).await,
-        "deployments" => deployments::measure(bench).await,
+        "small" => burst::measure(bench, 100, 1000).await,
+        "medium" => burst::measure(bench, 1000, 5000).await,
         "sustained" => large.sustained(bench).await,
         "idle" => large.idle(bench).await,
         "restart" => large.restart(bench).await,

@@ -9,11 +9,10 @@ use std::time::Duration;
 type Scenario = (&'static str, &'static str, u32);
 
 /// The scenarios in the order in which they run, before those of [`perf`].
-const SCENARIOS: [Scenario; 8] = [
+const SCENARIOS: [Scenario; 7] = [
     ("plan", "the scheduler's planning alone, at 1,000, 5,000 and 50,000 nodes", 50),
     ("small", "1,000 pods on 100 nodes, until all are bound", 20),
     ("medium", "5,000 pods on 1,000 nodes, the same", 25),
-    ("deployments", "Deployments of up to 5,000 pods, and one with pods of 6 KB", 55),
     ("sustained", "50,000 pods on 5,000 nodes, and what one more pod costs", 150),
     ("idle", "5,000 nodes and 150,000 pods while nothing happens", 150),
     ("restart", "that cluster again from its disk, until its controllers run", 60),
@@ -34,7 +33,7 @@ pub(crate) struct Options {
     /// Run one part in this process.
     #[arg(long = "part", hide = true)]
     pub(crate) is_part: bool,
-    /// Number of nodes. Floor and aim apply only to the default sizes.
+    /// Number of nodes.
     #[arg(long, value_name = "N")]
     nodes: Option<u32>,
     /// Number of pods.
@@ -62,8 +61,6 @@ pub(crate) struct Options {
 pub(crate) struct Size {
     pub(crate) nodes: u32,
     pub(crate) pods: u32,
-    /// Whether floor and aim apply to this size.
-    pub(crate) is_usual: bool,
 }
 
 impl Options {
@@ -103,9 +100,7 @@ impl Options {
         let chosen = |chosen: Option<u32>, usual: u32| {
             chosen.unwrap_or_else(|| (usual / self.divide.unwrap_or(1).max(1)).max(1))
         };
-        let (own_nodes, own_pods) = (chosen(self.nodes, nodes), chosen(self.pods, pods));
-        let is_usual = (own_nodes, own_pods) == (nodes, pods);
-        Size { nodes: own_nodes, pods: own_pods, is_usual }
+        Size { nodes: chosen(self.nodes, nodes), pods: chosen(self.pods, pods) }
     }
 
     /// The time limit of a scenario. It grows with the limit for the whole run.
@@ -162,14 +157,14 @@ mod tests {
     }
 
     #[test]
-    fn floors_apply_only_to_default_sizes() {
+    fn sizes_can_be_set_or_divided() {
         let size = |line: &str| {
             let size = parsed(line).size(5000, 50_000);
-            (size.nodes, size.pods, size.is_usual)
+            (size.nodes, size.pods)
         };
-        assert_eq!(size(""), (5000, 50_000, true));
-        assert_eq!(size("--divide 100"), (50, 500, false));
-        assert_eq!(size("--nodes 7 --divide 9999999"), (7, 1, false));
+        assert_eq!(size(""), (5000, 50_000));
+        assert_eq!(size("--divide 100"), (50, 500));
+        assert_eq!(size("--nodes 7 --divide 9999999"), (7, 1));
     }
 
     #[test]

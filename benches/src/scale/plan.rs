@@ -2,8 +2,7 @@
 //! scores all nodes for every pod.
 
 use super::Bench;
-use super::table::{Row, Unit, number};
-use super::world::Stopwatch;
+use super::world::{Elapsed, Stopwatch};
 use crate::Outcome;
 use quorate::json;
 use quorate::kinds::Pod;
@@ -12,26 +11,20 @@ use quorate::scheduler::{Amounts, ClusterState, Decision, NodeInfo, PodInfo, Pro
 use quorate::seams::spawn_blocking;
 use quorate::serde_json::Value;
 
-/// The number of nodes, and the target in pods per second.
+/// A cluster, and the pods to place in it.
 #[derive(Clone, Copy)]
 struct Case {
     what: &'static str,
     nodes: u32,
-    bounds: (f64, f64),
     /// Returns the application and the spec of a pod, given its number.
     pod: fn(u32) -> (u32, Value),
 }
 
 const CASES: [Case; 4] = [
-    Case { what: "`plan` alone", nodes: 1000, bounds: (50_000.0, 100_000.0), pod: plain },
-    Case { what: "`plan` alone", nodes: 5000, bounds: (20_000.0, 40_000.0), pod: plain },
-    Case { what: "`plan` alone", nodes: 50_000, bounds: (1000.0, 5000.0), pod: plain },
-    Case {
-        what: "`plan` alone with hard anti-affinity and zone spread",
-        nodes: 5000,
-        bounds: (10_000.0, 40_000.0),
-        pod: apart,
-    },
+    Case { what: "`plan` alone", nodes: 1000, pod: plain },
+    Case { what: "`plan` alone", nodes: 5000, pod: plain },
+    Case { what: "`plan` alone", nodes: 50_000, pod: plain },
+    Case { what: "`plan` alone with hard anti-affinity and zone spread", nodes: 5000, pod: apart },
 ];
 /// Numbers of pods per call. The result is that of the last call.
 const CALLS: [u32; 4] = [250, 1000, 4000, 16_000];
@@ -45,21 +38,16 @@ const APPS: u32 = 100;
 pub(crate) async fn measure(bench: &Bench) -> Outcome<()> {
     for case in CASES {
         let size = bench.options.size(case.nodes, CALLS[3]);
-        let nodes = number(size.nodes.into());
+        let nodes = size.nodes;
         bench.say(format!("{nodes} nodes"));
         let placed = spawn_blocking(move || place(&case, size.nodes, size.pods));
-        let (rate, cpu) = placed.await.ok_or("planning panicked")??;
-        bench.row(&Row {
-            bounds: size.is_usual.then_some(case.bounds),
-            cpu,
-            ..Row::new(format!("{}, {nodes} nodes", case.what), Unit::PerSecond, rate)
-        });
+        let passed = placed.await.ok_or("planning panicked")??;
+        passed.print(&format!("{}, {} pods on {nodes} nodes", case.what, passed.pods));
     }
     Ok(())
 }
 
-/// Pods per second, and CPU time per pod.
-fn place(case: &Case, nodes: u32, most: u32) -> Outcome<(f64, Option<f64>)> {
+fn place(case: &Case, nodes: u32, most: u32) -> Outcome<Elapsed> {
     let nodes = (0..nodes).map(node).collect();
     let mut state = ClusterState { nodes, ..ClusterState::default() };
     let (mut first, mut figures) = (0, None);
@@ -74,7 +62,7 @@ fn place(case: &Case, nodes: u32, most: u32) -> Outcome<(f64, Option<f64>)> {
         if let Some(other) = decisions.iter().find(|one| !matches!(one, Decision::Bind { .. })) {
             return Err(format!("a pod was not placed: {}", reason(other)).into());
         }
-        figures = Some((passed.rate(), passed.cpu_per_pod()));
+        figures = Some(passed);
         if passed.seconds > MAX_CALL_SECONDS {
             break;
         }

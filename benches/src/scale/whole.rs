@@ -1,7 +1,7 @@
 //! A whole run. Each part has its own process, and a directory that is removed afterwards.
 
+use super::Options;
 use super::bench::{FAILED, MEASURED};
-use super::{Options, table};
 use crate::Outcome;
 use crate::usage::mib;
 use quorate::seams::{Monotonic, Seams, SharedClock};
@@ -20,7 +20,6 @@ const GRACE: Duration = Duration::from_secs(10);
 
 /// Runs the parts one after the other and forwards their output.
 pub(crate) async fn run(options: &Options) -> Outcome<()> {
-    println!("{}", table::heading());
     let clock = Seams::system().clock;
     let end = clock.now() + options.limit();
     let mut missing = Vec::new();
@@ -74,7 +73,7 @@ async fn follow(
     let _ = child.kill().await;
     let reason = ended?;
     for name in left {
-        println!("{}", table::missing(name, &reason));
+        println!("{name}: not measured, {reason}");
         missing.push(*name);
     }
     Ok(missing)

@@ -2,7 +2,8 @@
 
 use super::Bench;
 use crate::Outcome;
-use crate::usage::cpu_seconds;
+use crate::figure::print;
+use crate::usage::{cpu_seconds, resident_mib};
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate::reconcile::{CacheChange, Changes};
 use quorate::resources::{Change, Object};
@@ -174,6 +175,17 @@ impl<'b> World<'b> {
         Ok(self.measure(until, self.create(pods, bound)).await?.pods)
     }
 
+    /// Prints the CPU use and resident memory of this process once the cluster is idle.
+    pub(crate) async fn measure_idle(&self, name: &str, duration: Duration) -> Outcome<()> {
+        self.rest().await?;
+        self.bench.say("measuring the idle cluster");
+        let begin = Stopwatch::now()?;
+        self.clock().sleep(duration).await;
+        print(format!("{name}, idle: CPU"), "%", [begin.passed()?.share()]);
+        print(format!("{name}, idle: memory"), "MiB", [resident_mib(std::process::id())?]);
+        Ok(())
+    }
+
     /// Waits until the cluster is idle.
     pub(crate) async fn rest(&self) -> Outcome<()> {
         for _ in 0..MAX_IDLE_POLLS {
@@ -227,14 +239,12 @@ pub(crate) struct Elapsed {
 }
 
 impl Elapsed {
-    /// Pods per second.
-    pub(crate) fn rate(&self) -> f64 {
-        f64::from(self.pods) / self.seconds
-    }
-
-    /// CPU time per pod.
-    pub(crate) fn cpu_per_pod(&self) -> Option<f64> {
-        (self.pods > 0).then(|| self.cpu / f64::from(self.pods))
+    /// Prints the time, the pods per second, and the CPU time of the whole process per pod.
+    pub(crate) fn print(&self, name: &str) {
+        let pods = f64::from(self.pods);
+        print(format!("{name}: time"), "s", [self.seconds]);
+        print(format!("{name}: rate"), "/s", [pods / self.seconds]);
+        print(format!("{name}: CPU per pod"), "ms", [self.cpu * 1e3 / pods]);
     }
 
     /// CPU use in percent of a core.
@@ -252,12 +262,12 @@ pub(crate) struct Stopwatch {
 
 impl Stopwatch {
     pub(crate) fn now() -> Outcome<Self> {
-        Ok(Self { at: Instant::now(), cpu: cpu_seconds(&[std::process::id()])? })
+        Ok(Self { at: Instant::now(), cpu: cpu_seconds(std::process::id())? })
     }
 
     pub(crate) fn passed(self) -> Outcome<Elapsed> {
         let (seconds, cpu) =
-            (self.at.elapsed().as_secs_f64(), cpu_seconds(&[std::process::id()])? - self.cpu);
+            (self.at.elapsed().as_secs_f64(), cpu_seconds(std::process::id())? - self.cpu);
         Ok(Elapsed { pods: 0, seconds, cpu })
     }
 }

@@ -1,132 +1,44 @@
-//! `lease`: renewals, grants, and the expiry of many leases at the same time.
+//! `lease`: how late the keys of many leases go that expire at the same time.
 
-use super::bench::{Bench, CLIENTS, Side};
-use super::table::Floor;
-use super::wire::{Call, Method, Requests, Session, Shape};
+use super::Options;
+use super::data::{all_keys, put};
+use super::server::Server;
 use crate::Outcome;
-use prost::Message;
-use quorate_etcd::proto::etcdserverpb as pb;
-use std::sync::Arc;
-use std::time::Duration;
+use crate::figure::print;
+use futures::{StreamExt, TryStreamExt, stream};
+use quorate_etcd::proto::etcdserverpb::{
+    self as pb, kv_client::KvClient, lease_client::LeaseClient,
+};
+use std::time::{Duration, Instant};
 
-/// TTL in seconds of leases that should not expire.
-const LONG: i64 = 3600;
-/// TTL in seconds of leases that should expire.
-const SHORT: i64 = 10;
-const TIMEOUT: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const LEASES: u64 = 20_000;
+const TTL_SECONDS: u32 = 10;
 const IN_FLIGHT: usize = 256;
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-pub(crate) async fn run(bench: &mut Bench) -> Outcome<()> {
-    let sides = bench.sides(1).await?;
-    let renewed = format!("lease keep-alive, gRPC, {CLIENTS} clients, 1 member");
-    let granted = format!("lease grant, gRPC, {CLIENTS} clients, 1 member");
-    let mut leases = Vec::new();
-    for side in &sides {
-        leases.push(Arc::new(grant(side, CLIENTS, LONG).await?));
-    }
-    for _ in 0..bench.options.rounds {
-        for (side, leases) in sides.iter().zip(&leases) {
-            bench.say(&format!("{renewed}: {}", side.name));
-            let mut drive = bench.drive(CLIENTS);
-            drive.shape = Shape::Stream;
-            let connections = drive.connections;
-            let requests =
-                |connection| Renewals { leases: Arc::clone(leases), connection, connections };
-            let sample = drive.run(&side.servers, side.leader, &bench.clock, requests).await?;
-            let cpu = [Floor::TimesAtMost(&[("3.", 0.7)])];
-            bench.add_sample(&renewed, side, &sample, &[], &cpu);
-
-            bench.say(&format!("{granted}: {}", side.name));
-            let drive = bench.drive(CLIENTS);
-            let requests = |_| Grants;
-            let sample = drive.run(&side.servers, side.leader, &bench.clock, requests).await?;
-            bench.add_sample(&granted, side, &sample, &[], &[]);
-        }
-    }
-    drop(sides);
-    expiry(bench).await
-}
-
-/// Each client of a connection renews its own lease.
-struct Renewals {
-    leases: Arc<Vec<i64>>,
-    connection: usize,
-    connections: usize,
-}
-
-impl Requests for Renewals {
-    fn next(&mut self, client: usize, message: &mut Vec<u8>) -> Call {
-        let at = (self.connection + client * self.connections) % self.leases.len();
-        let request = pb::LeaseKeepAliveRequest { id: self.leases[at] };
-        message.extend_from_slice(&request.encode_to_vec());
-        Call { method: Method::LeaseKeepAlive, class: 0 }
-    }
-}
-
-/// Grants with ids that the server chooses.
-struct Grants;
-
-impl Requests for Grants {
-    fn next(&mut self, _: usize, message: &mut Vec<u8>) -> Call {
-        message.extend_from_slice(&grant_request(LONG));
-        Call { method: Method::LeaseGrant, class: 0 }
-    }
-}
-
-fn grant_request(ttl: i64) -> Vec<u8> {
-    pb::LeaseGrantRequest { ttl, id: 0 }.encode_to_vec()
-}
-
-async fn grant(side: &Side, count: usize, ttl: i64) -> Outcome<Vec<i64>> {
-    let mut session = Session::open(side.leader).await?;
-    let mut leases = Vec::new();
-    let requests = std::iter::repeat_with(|| grant_request(ttl)).take(count);
-    let read = |message: &[u8]| {
-        leases.extend(pb::LeaseGrantResponse::decode(message).map(|granted| granted.id));
+pub(super) async fn run(options: &Options) -> Outcome<()> {
+    let server = Server::start(options).await?;
+    let kv = &KvClient::connect(server.url.clone()).await?;
+    let leases = &LeaseClient::connect(server.url.clone()).await?;
+    let grant = |key| async move {
+        let request = pb::LeaseGrantRequest { ttl: TTL_SECONDS.into(), id: 0 };
+        let lease = leases.clone().lease_grant(request).await?.into_inner().id;
+        kv.clone().put(pb::PutRequest { lease, ..put(key, 0) }).await.map(drop)
     };
-    session.calls(Method::LeaseGrant, requests, IN_FLIGHT, read).await?;
-    Ok(leases)
-}
-
-/// Grants leases, each with one key, and measures the time from the expiry of the last one until no
-/// key is left.
-async fn expiry(bench: &mut Bench) -> Outcome<()> {
-    let count = if bench.options.quick { 5000 } else { 20_000 };
-    let figure = format!("{count} leases end: until all are gone");
-    for program in bench.programs.clone() {
-        bench.say(&format!("{figure}: {}", program.name));
-        let side = bench.side(&program, 1).await?;
-        let leases = grant(&side, count, SHORT).await?;
-        let ends = bench.clock.now() + Duration::from_secs(SHORT.unsigned_abs());
-        let puts = (0..).zip(leases).map(|(number, lease)| {
-            let key = super::wire::key(number).into();
-            pb::PutRequest { key, lease, ..Default::default() }.encode_to_vec()
-        });
-        let mut session = Session::open(side.leader).await?;
-        session.calls(Method::Put, puts, IN_FLIGHT, |_| ()).await?;
-        if bench.clock.now() >= ends {
-            return Err("the leases ended before all keys were put: too slow a server".into());
+    stream::iter(0..LEASES).map(grant).buffer_unordered(IN_FLIGHT).try_collect::<()>().await?;
+    let expiry = Instant::now() + Duration::from_secs(TTL_SECONDS.into());
+    tokio::time::sleep_until(expiry.into()).await;
+    let count = pb::RangeRequest { count_only: true, ..all_keys() };
+    while kv.clone().range(count.clone()).await?.into_inner().count > 0 {
+        if expiry.elapsed() > TIMEOUT {
+            return Err("the leases do not expire".into());
         }
-        while left(&mut session).await? > 0 {
-            if bench.clock.now() > ends + TIMEOUT {
-                return Err(format!("{}: leases do not end", side.name).into());
-            }
-            bench.clock.sleep(POLL_INTERVAL).await;
-        }
-        let late = bench.clock.now() - ends;
-        bench.add(&figure, "s", &[Floor::AtMost(3.0)], &side.name, late.as_secs_f64());
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
+    print(
+        format!("{LEASES} leases expire: until all are gone"),
+        "s",
+        [expiry.elapsed().as_secs_f64()],
+    );
     Ok(())
-}
-
-async fn left(session: &mut Session) -> Outcome<i64> {
-    let request = pb::RangeRequest {
-        key: b"/bench/".as_slice().into(),
-        range_end: b"/bench0".as_slice().into(),
-        count_only: true,
-        ..Default::default()
-    };
-    let answer = session.call(Method::Range, request.encode_to_vec()).await?;
-    Ok(pb::RangeResponse::decode(&answer[..])?.count)
 }

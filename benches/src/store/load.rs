@@ -1,52 +1,77 @@
-//! A closed-loop load in this process: each client has one request in flight.
+//! A closed-loop load: each client has one request in flight.
 
-use super::phase::{Phase, Phases, Samples};
 use crate::Outcome;
-use quorate_seams::{Clock, SharedClock, spawn};
-use std::future::Future;
-use std::sync::Arc;
+use crate::figure::{print, quantile};
+use crate::usage::cpu_seconds;
+use quorate_seams::spawn;
+use std::time::{Duration, Instant};
 
-/// One client of a load.
-pub(crate) trait Client: Send + 'static {
-    /// Sends the next request and waits for the response.
-    fn once(&mut self) -> impl Future<Output = Outcome<()>> + Send;
+pub(crate) struct Load {
+    pub(crate) clients: u64,
+    /// How long to measure, after a warm-up of half as long.
+    pub(crate) duration: Duration,
+    /// The process whose CPU time counts.
+    pub(crate) pid: u32,
 }
 
-/// Runs clients through all phases. `mark` is called at the start and the end of the measured
-/// phase.
-pub(crate) async fn run<C: Client>(
-    clients: Vec<C>,
-    clock: &SharedClock,
-    phases: Phases,
-    mark: impl FnMut() -> Outcome<()>,
-) -> Outcome<Samples> {
-    let phase = Arc::new(Phase::default());
-    let start = |client| {
-        let (phase, clock) = (Arc::clone(&phase), Arc::clone(clock));
-        spawn(async move { drive(client, &phase, &*clock).await })
-    };
-    let running: Vec<_> = clients.into_iter().map(start).collect();
-    let lasted = phases.pass(clock, &phase, mark).await?;
-    let mut reports = Vec::new();
-    for task in running {
-        reports.push(task.join().await.ok_or("a client panicked")??);
+/// The results of one round.
+pub(crate) struct Sample {
+    pub(crate) per_second: f64,
+    /// CPU time per request.
+    pub(crate) cpu_us: f64,
+    pub(crate) p50_ms: f64,
+    pub(crate) p99_ms: f64,
+}
+
+impl Load {
+    /// Measures one round. Requests are numbered, and no two clients get the same number.
+    pub(crate) async fn run<F: Future<Output = Outcome<()>> + Send + 'static>(
+        &self,
+        request: impl Fn(u64) -> F + Clone + Send + 'static,
+    ) -> Outcome<Sample> {
+        self.latencies(self.duration / 2, request.clone()).await?;
+        let (begin, cpu) = (Instant::now(), cpu_seconds(self.pid)?);
+        let latencies = self.latencies(self.duration, request).await?;
+        let count = latencies.len() as f64;
+        Ok(Sample {
+            per_second: count / begin.elapsed().as_secs_f64(),
+            cpu_us: (cpu_seconds(self.pid)? - cpu) * 1e6 / count,
+            p50_ms: quantile(&latencies, 0.5),
+            p99_ms: quantile(&latencies, 0.99),
+        })
     }
-    Ok(Samples::new(reports, lasted))
-}
 
-async fn drive<C: Client>(
-    mut client: C,
-    phase: &Phase,
-    clock: &dyn Clock,
-) -> Outcome<Vec<(usize, u32)>> {
-    let mut report = Vec::new();
-    while !phase.is_over() {
-        let sent = clock.now();
-        client.once().await?;
-        if phase.is_measured() {
-            let micros = (clock.now() - sent).as_micros();
-            report.push((0, u32::try_from(micros).unwrap_or(u32::MAX)));
+    async fn latencies<F: Future<Output = Outcome<()>> + Send + 'static>(
+        &self,
+        duration: Duration,
+        request: impl Fn(u64) -> F + Clone + Send + 'static,
+    ) -> Outcome<Vec<f64>> {
+        let (clients, end) = (self.clients, Instant::now() + duration);
+        let client = |mut number| {
+            let request = request.clone();
+            spawn(async move {
+                let (mut latencies, mut sent) = (Vec::new(), Instant::now());
+                while sent < end {
+                    request(number).await?;
+                    let now = Instant::now();
+                    latencies.push((now - sent).as_secs_f64() * 1e3);
+                    (sent, number) = (now, number + clients);
+                }
+                Outcome::Ok(latencies)
+            })
+        };
+        let mut latencies = Vec::new();
+        for task in (0..clients).map(client).collect::<Vec<_>>() {
+            latencies.extend(task.join().await.ok_or("a client panicked")??);
         }
+        Ok(latencies)
     }
-    Ok(report)
+}
+
+pub(crate) fn print_samples(name: &str, samples: &[Sample]) {
+    let each = |value: fn(&Sample) -> f64| samples.iter().map(value).collect::<Vec<_>>();
+    print(format!("{name}: rate"), "/s", each(|sample| sample.per_second));
+    print(format!("{name}: CPU"), "us", each(|sample| sample.cpu_us));
+    print(format!("{name}: p50"), "ms", each(|sample| sample.p50_ms));
+    print(format!("{name}: p99"), "ms", each(|sample| sample.p99_ms));
 }

@@ -1,57 +1,65 @@
-//! `quorate-bench store`: the store's promised figures, compared with a real etcd on the same disk,
-//! alternately.
+//! `quorate-bench store`: the store in this process, and `quorate-etcd` over gRPC.
+//!
+//! The comparison with etcd is in `benches/peers`.
 
-mod bench;
+mod data;
 mod in_process;
 mod large;
 mod large_list;
 mod lease;
 mod load;
 mod machine;
-mod mixed;
-mod options;
-mod phase;
-mod put;
-mod range;
 mod restart;
-mod sample;
 mod server;
-mod soak;
-pub(crate) mod table;
 mod watch;
-mod wire;
 
 use crate::Outcome;
-use bench::Bench;
-pub(crate) use options::Options;
-use quorate_seams::SystemClock;
-use table::Table;
+use load::Load;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The scenarios of `all`.
+const SCENARIOS: [&str; 6] = ["put", "range", "watch", "lease", "restart", "large-list"];
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// What to measure; all leaves out machine and large, which take minutes.
+    #[arg(value_parser = [&SCENARIOS[..], &["all", "machine", "large"]].concat(), default_value = "all")]
+    scenarios: Vec<String>,
+    /// How often to measure.
+    #[arg(long, value_name = "N", default_value_t = 3)]
+    rounds: usize,
+    /// Duration of each load (default: 2; for large: 40).
+    #[arg(long, value_name = "N")]
+    seconds: Option<u64>,
+    /// Number of keys for restart (100,000), large-list (15,000) and large (10 million).
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    keys: Option<u64>,
+    /// The directory for all data.
+    #[arg(long, env = "BENCH_DIR", default_value_os_t = std::env::temp_dir())]
+    dir: PathBuf,
+}
+
+impl Options {
+    /// A load on members in this process.
+    fn load(&self, clients: u64) -> Load {
+        let duration = Duration::from_secs(self.seconds.unwrap_or(2));
+        Load { clients, duration, pid: std::process::id() }
+    }
+}
 
 pub(crate) async fn run(options: Options) -> Outcome<()> {
-    let programs = server::programs(&options)?;
-    let scenarios = options.scenarios.clone();
-    let clock = SystemClock::shared();
-    let mut bench = Bench { options, programs, clock, table: Table::default() };
-    // A server that fails in one scenario may work in the others.
-    let mut failures = Vec::new();
-    for scenario in crate::expand(&scenarios, &options::SCENARIOS) {
-        let done = match scenario {
-            "put" => put::run(&mut bench).await,
-            "range" => range::run(&mut bench).await,
-            "mixed" => mixed::run(&mut bench).await,
-            "watch" => watch::run(&mut bench).await,
-            "lease" => lease::run(&mut bench).await,
-            "restart" => restart::run(&mut bench).await,
-            "machine" => machine::run(&mut bench).await,
-            "soak" => soak::run(&mut bench).await,
-            "large" => large::run(&mut bench).await,
-            _ => large_list::run(&mut bench).await,
-        };
-        if let Err(error) = done {
-            bench.say(&format!("{scenario} failed: {error}"));
-            failures.push(format!("{scenario}: {error}"));
+    for scenario in crate::expand(&options.scenarios, &SCENARIOS) {
+        match scenario {
+            "put" => in_process::put(&options).await?,
+            "range" => in_process::range(&options).await?,
+            "watch" => watch::run(&options).await?,
+            "lease" => lease::run(&options).await?,
+            "restart" => restart::run(&options).await?,
+            "machine" => machine::run(&options).await?,
+            "large" => large::run(&options).await?,
+            _ => large_list::run(&options).await?,
         }
     }
-    bench.table.print();
-    if failures.is_empty() { Ok(()) } else { Err(failures.join("; ").into()) }
+    Ok(())
 }

@@ -17,16 +17,20 @@ use std::path::{Path, PathBuf};
 /// Methods that [`Maintenance`](crate::Maintenance) also has do the same on the server that the kubeconfig names, or on
 /// another one in it while that is down. Needs the feature `server`.
 ///
-/// ```no_run
+/// ```
 /// use quorate::AdminClient;
 /// use quorate::server::access::NewJoinToken;
 ///
-/// # async fn run() -> quorate::Result<()> {
-/// let admin = AdminClient::open("data/kubeconfig")?;
-/// admin.backup("monday.backup").await?;
+/// # #[tokio::main] async fn main() -> quorate::Result<()> {
+/// # let dir = tempfile::tempdir()?;
+/// # let dir = dir.path();
+/// # let api = quorate::ServeOptions::new("127.0.0.1:0").tls();
+/// # let cluster = quorate::Cluster::builder().data_dir(dir.join("data")).serve(api).start().await?;
+/// let admin = AdminClient::open(dir.join("data/kubeconfig"))?;
+/// admin.backup(dir.join("monday.backup")).await?;
 /// let token = admin.create_join_token(NewJoinToken::new().node("edge")).await?;
 /// println!("the node edge joins with {token}");
-/// # Ok(()) }
+/// # cluster.shutdown().await }
 /// ```
 #[derive(Clone, Debug)]
 pub struct AdminClient(Connection);

@@ -58,6 +58,8 @@ pub(crate) struct Parts {
     pub(crate) addons: Vec<Arc<dyn Addon>>,
     pub(crate) nodes: NodeLauncher,
     pub(crate) agents: u8,
+    /// With these settings, a shutdown stops the pods.
+    pub(crate) stop_pods: Option<node::NodeOptions>,
     pub(crate) retry_timeout: Duration,
 }
 
@@ -66,10 +68,10 @@ pub(crate) struct Parts {
 /// Dropping it stops everything as a crash would; [`Cluster::shutdown`] stops in order. In both cases pods keep
 /// running, and are adopted when the cluster starts again from the same directory.
 ///
-/// ```no_run
-/// # async fn example() -> quorate::Result<()> {
-/// let cluster = quorate::Cluster::builder().data_dir("data").agents(1).start().await?;
-/// cluster.apply_file("app.yaml").await?;
+/// ```
+/// # #[tokio::main] async fn main() -> quorate::Result<()> {
+/// let cluster = quorate::Cluster::builder().start().await?;
+/// cluster.apply("shop.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: shop}}").await?;
 /// cluster.shutdown().await?;
 /// # Ok(()) }
 /// ```
@@ -88,6 +90,7 @@ pub struct Cluster {
     pub(crate) server: Option<quorate_serving::RunningServer>,
     /// They keep the peer certificate up to date, and take backups.
     pub(crate) tasks: quorate_seams::sync::Mutex<Vec<quorate_seams::Task<()>>>,
+    drain: tokio::sync::watch::Sender<signals::Drain>,
     _close: quorate_embedded::CloseOnDrop,
     /// Declared last, so that the directory stays locked until everything else has stopped.
     _lock: Option<DirLock>,
@@ -124,8 +127,10 @@ impl Cluster {
 
     /// Reads and writes objects. Requests go to any store member of this process that answers.
     ///
-    /// ```no_run
-    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// ```
+    /// # #[tokio::main] async fn main() -> quorate::Result<()> {
+    /// # let cluster = quorate::Cluster::builder().start().await?;
+    /// # cluster.apply("", "{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}}").await?;
     /// use quorate::{kinds::ConfigMap, resources::Api};
     /// let maps = Api::<ConfigMap>::new(cluster.objects().clone(), Some("default"));
     /// let settings = maps.get("settings").await?;
@@ -138,14 +143,17 @@ impl Cluster {
 
     /// Disk space, history, backups and members of the cluster.
     ///
-    /// ```no_run
-    /// # async fn run(cluster: quorate::Cluster) -> Result<(), quorate::Error> {
+    /// ```
+    /// # #[tokio::main] async fn main() -> quorate::Result<()> {
+    /// # let dir = tempfile::tempdir()?;
+    /// # let backups = dir.path();
+    /// # let cluster = quorate::Cluster::builder().data_dir(backups.join("data")).start().await?;
     /// let maintenance = cluster.maintenance();
     /// for size in maintenance.sizes().await? {
     ///     println!("member {}: {} of {} bytes", size.member, size.bytes, size.quota);
     /// }
-    /// maintenance.backup("/backups/monday").await?;
-    /// # Ok(()) }
+    /// maintenance.backup(backups.join("monday")).await?;
+    /// # cluster.shutdown().await }
     /// ```
     #[must_use]
     pub fn maintenance(&self) -> Maintenance<'_> {
@@ -160,14 +168,16 @@ impl Cluster {
 
     /// Why pods share the network of their nodes although network namespaces were requested; `None` if they do not.
     #[must_use]
+    #[doc(hidden)]
     pub fn shared_network(&self) -> Option<&str> {
         self.parts.nodes.options.refused_networks()
     }
 
     /// A snapshot of all objects, from the cache.
     ///
-    /// ```no_run
-    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// ```
+    /// # #[tokio::main] async fn main() -> quorate::Result<()> {
+    /// # let cluster = quorate::Cluster::builder().start().await?;
     /// let pods = cluster.snapshot().list::<quorate::kinds::Pod>().count();
     /// # Ok(()) }
     /// ```
@@ -294,6 +304,7 @@ impl Cluster {
 
     /// The directory that contains the directory of every node.
     #[must_use]
+    #[doc(hidden)]
     pub fn nodes_dir(&self) -> PathBuf {
         self.parts.nodes.dir.clone()
     }
@@ -321,17 +332,20 @@ impl Cluster {
     /// The control plane for an [`Agent`](quorate_agent::Agent) that the application itself runs in this process. Its
     /// pods can reach the API like those of the cluster's own nodes.
     #[must_use]
+    #[doc(hidden)]
     pub fn agent_control_plane(&self) -> impl quorate_agent::ControlPlane + use<> {
         node::control_plane(self.objects().clone())
     }
 
     /// Statistics of the service proxy; `None` if this process has none.
     #[must_use]
+    #[doc(hidden)]
     pub fn proxy_stats(&self) -> Option<ProxyStats> {
         self.proxy.as_ref().map(Proxy::stats)
     }
 
-    /// Stops the API, the agents, the control planes and the members, in this order. Pods keep running, unless systemd
+    /// Stops the API, the agents, the control planes and the members, in this order. Pods keep running, unless
+    /// [`stop_pods_on_shutdown`](crate::ClusterBuilder::stop_pods_on_shutdown) is set, or systemd
     /// is shutting the machine down: then they are stopped first, as with [`StopMode::Reboot`].
     ///
     /// # Errors
@@ -341,8 +355,19 @@ impl Cluster {
     }
 
     /// Boxed for the same reason as [`ClusterBuilder::start`](crate::ClusterBuilder::start).
-    fn stop(self, mode: StopMode) -> BoxFuture<'static, Result<(), Error>> {
-        Box::pin(self.stop_in_order(mode))
+    fn stop(mut self, mode: StopMode) -> BoxFuture<'static, Result<(), Error>> {
+        let pods = self.parts.stop_pods.take().zip(self.parts.data_dir.clone());
+        let pods = pods.map(|(nodes, dir)| nodes.stop_pods(dir, self.parts.seams.clone()));
+        // Other servers would otherwise send requests to these pods until the node's lease expires.
+        let notifies = pods.is_some() && self.parts.launcher.peer_scheme().is_some();
+        let mode = if notifies && mode == StopMode::LeaveTasks { StopMode::NotReady } else { mode };
+        Box::pin(async move {
+            let stopped = self.stop_in_order(mode).await;
+            match pods {
+                Some(pods) => stopped.and(pods.await.map(drop)),
+                None => stopped,
+            }
+        })
     }
 
     async fn stop_in_order(self, mode: StopMode) -> Result<(), Error> {

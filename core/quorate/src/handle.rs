@@ -3,6 +3,7 @@
 use crate::members::StoreHandle;
 use crate::node::WeakNodes;
 use crate::{Error, Maintenance};
+use futures::stream::{self, BoxStream, StreamExt};
 use quorate_agent::{Agent, LogOptions};
 use quorate_embedded::FailoverStore;
 use quorate_executor::{ExecSession, ExecSpec};
@@ -10,25 +11,37 @@ use quorate_machine::{Client, Machines, StateMachine};
 use quorate_reconcile::{Cache, Context, Snapshot};
 use quorate_resources::{Api, Kind, Objects};
 use quorate_seams::Task;
-use quorate_store::{SharedStore, Store};
+use quorate_store::{SharedStore, Status, Store};
 use quorate_types::{MemberId, ObjectKey, Term};
 use std::sync::Arc;
 
 /// Access to a cluster for the rest of a program, such as its HTTP handlers. It is cheap to clone, and works alike on
-/// every server. It does not keep the cluster running: after its end, requests fail.
+/// every server. It does not keep the cluster running: after its end, requests fail at once.
 ///
-/// ```no_run
-/// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+/// ```
+/// # #[tokio::main] async fn main() -> quorate::Result<()> {
+/// let cluster = quorate::Cluster::builder().start().await?;
 /// let handle = cluster.handle();
-/// tokio::spawn(async move {
-///     let maps = handle.api::<quorate::kinds::ConfigMap>(Some("default"));
-///     println!("{:?}", maps.get("settings").await);
+/// let task = tokio::spawn(async move {
+///     handle.api::<quorate::kinds::Namespace>(None).get("default").await
 /// });
-/// cluster.run_until_signal().await
-/// # }
+/// let namespace = task.await??;
+/// # cluster.shutdown().await }
 /// ```
 #[derive(Clone, Debug)]
 pub struct Handle(pub(crate) Arc<Shared>);
+
+/// Who leads the store, as far as this process knows: an item of [`Handle::leader_changes`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LeaderChange {
+    /// The leader; `None` during an election.
+    pub leader: Option<MemberId>,
+    /// The Raft term.
+    pub term: Term,
+    /// Whether the leader is in this process.
+    pub is_local: bool,
+}
 
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -106,8 +119,44 @@ impl Handle {
         self.leader().is_some_and(|leader| self.0.endpoints.contains(leader))
     }
 
+    /// The present leader, and then each change of leader or term. A slow reader gets only the latest one. The stream
+    /// ends with the cluster.
+    ///
+    /// ```
+    /// use futures::StreamExt;
+    /// # #[tokio::main] async fn main() -> quorate::Result<()> {
+    /// let cluster = quorate::Cluster::builder().start().await?;
+    /// let mut changes = cluster.handle().leader_changes();
+    /// assert!(changes.next().await.is_some_and(|change| change.is_local));
+    /// # cluster.shutdown().await }
+    /// ```
+    #[must_use]
+    pub fn leader_changes(&self) -> BoxStream<'static, LeaderChange> {
+        let store = Arc::clone(&self.0.endpoints);
+        let changes = stream::unfold(
+            (store.status_watch(), store, None),
+            |(mut status, store, last)| async move {
+                while !store.is_closed() {
+                    let Status { leader, term, .. } = store.status();
+                    let change = LeaderChange {
+                        leader,
+                        term,
+                        is_local: leader.is_some_and(|id| store.contains(id)),
+                    };
+                    if last != Some(change) {
+                        return Some((change, (status, store, Some(change))));
+                    }
+                    status.changed().await.ok()?;
+                }
+                None
+            },
+        );
+        changes.fuse().boxed()
+    }
+
     /// Runs a future while the leader is in this process, again for every term, until the task is dropped. When the
-    /// term ends, the future is dropped; fence writes that may be under way with [`Objects::fenced`].
+    /// term ends, the future is dropped; fence writes that may be under way with [`Objects::fenced`]. After a panic it is
+    /// started again.
     pub fn while_leading<F, Fut>(&self, work: F) -> Task<()>
     where
         F: Fn(Term) -> Fut + Send + Sync + 'static,

@@ -10,12 +10,19 @@
     )
 )]
 //!
-//! # Parts
+//! # Where to start
 //!
-//! Programs start with [`Cluster::builder`]. Each part also works without the others: [`store`] (the store's interface
-//! and an in-memory implementation), [`coordination`] (maps, locks and elections on a store),
-//! [`resources`] (objects in a store), [`reconcile`] (reconcilers without pods),
-//! [`scheduler`] (a pure function), [`agent`] and [`executor`] (nodes), [`network`] (the service proxy).
+//! | to | use |
+//! |---|---|
+//! | start a cluster, on one machine or several | [`ClusterBuilder`] |
+//! | use it from the rest of your program | [`Handle`] |
+//! | read and write objects; add a kind and its controller | [`resources`], [`kinds`], [`reconcile`] |
+//! | replicate state of your own | [`machine`], [`coordination`], [`store`] |
+//! | change where and how pods run | [`scheduler`], [`executor`] |
+//! | back up, and change members | [`Maintenance`] |
+//!
+//! What these pages show or the manual uses is stable; everything else that the crates export stays so that existing
+//! programs compile, and may be deprecated.
 //!
 //! There is no global state: several clusters can run in one process. Everything that a cluster starts stops with it,
 //! except pods: they keep running, and the next start adopts them.
@@ -33,6 +40,7 @@ mod node;
 mod paths;
 pub mod prelude;
 mod range;
+mod reexports;
 mod run;
 #[cfg(feature = "server")]
 mod serve;
@@ -42,46 +50,54 @@ mod worker;
 pub use builder::ClusterBuilder;
 pub use cluster::Cluster;
 pub use error::{Error, Result};
-pub use handle::Handle;
+pub use handle::{Handle, LeaderChange};
 pub use maintenance::{Maintenance, StoreSize};
 pub use node::{NodeContext, NodeTiming};
 pub use quorate_agent::backend::Backend;
 pub use quorate_embedded::MemberTiming;
 pub use quorate_macros::{Kind, Schema, main};
+pub use reexports::{
+    coordination, executor, machine, reconcile, resources, scheduler, store, types,
+};
 pub use run::{MainOutput, run};
 
 /// For implementations of [`Reconciler`](reconcile::Reconciler) and other async traits.
+#[doc(no_inline)]
 pub use async_trait::async_trait;
 /// For your own kinds: `#[derive(Serialize, Deserialize)]` with `#[serde(crate = "quorate::serde")]`.
 pub use serde;
+#[doc(no_inline)]
 pub use serde_json::{self, json};
 
+#[doc(hidden)]
 pub use quorate_agent as agent;
+#[doc(hidden)]
 pub use quorate_controllers as controllers;
-pub use quorate_coordination as coordination;
+#[doc(hidden)]
 pub use quorate_doctor as doctor;
-pub use quorate_executor as executor;
 pub use quorate_kinds as kinds;
-pub use quorate_machine as machine;
+#[doc(hidden)]
 pub use quorate_network as network;
-pub use quorate_reconcile as reconcile;
-pub use quorate_resources as resources;
-pub use quorate_scheduler as scheduler;
+#[doc(hidden)]
 pub use quorate_seams as seams;
-pub use quorate_store as store;
-pub use quorate_types as types;
 
 #[cfg(any(feature = "process", feature = "wasm"))]
 pub use quorate_blobs::BlobStore;
 #[cfg(feature = "docker")]
+#[doc(hidden)]
 pub use quorate_docker as docker;
 #[cfg(feature = "s3")]
 pub use quorate_embedded::S3Options;
 #[cfg(feature = "oci")]
+#[doc(hidden)]
 pub use quorate_oci as oci;
 #[cfg(feature = "process")]
+#[doc(hidden)]
 pub use quorate_process::{self as process, maybe_shim};
+#[cfg(feature = "server")]
+pub use quorate_serving::{ApiService, PodApi, ServeOptions, TlsFiles};
 #[cfg(feature = "simulated")]
+#[doc(hidden)]
 pub use quorate_simulated as simulated;
 #[cfg(feature = "server")]
 pub use {
@@ -92,16 +108,19 @@ pub use {
 pub use {
     builder::BackupInfo,
     quorate_embedded::{BackupSchedule, Peers},
-    quorate_member as member,
 };
 #[cfg(feature = "worker")]
 pub use {
-    quorate_api_client as client,
     quorate_control_plane::MetricsServer,
-    worker::{NodeEndpoints, Worker, WorkerBuilder},
+    worker::{Worker, WorkerBuilder},
 };
+
+#[cfg(feature = "raft")]
+#[doc(hidden)]
+pub use quorate_member as member;
+#[cfg(feature = "worker")]
+#[doc(hidden)]
+pub use {quorate_api_client as client, worker::NodeEndpoints};
 #[cfg(feature = "server")]
-pub use {
-    quorate_ingress as ingress_proxy, quorate_server as server,
-    quorate_serving::{ApiService, PodApi, ServeOptions, TlsFiles},
-};
+#[doc(hidden)]
+pub use {quorate_ingress as ingress_proxy, quorate_server as server};

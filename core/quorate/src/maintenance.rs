@@ -1,6 +1,6 @@
 //! Maintenance of a long-running cluster: disk space, history, backups, members.
 //!
-//! Place: on top of the store members in this process, which carry out each operation. History is compacted and space
+//! It works on top of the store members in this process, which carry out each operation. History is compacted and space
 //! is freed automatically; these functions are for operators who want to inspect the store, or cannot wait.
 
 use crate::Error;

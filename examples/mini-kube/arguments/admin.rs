@@ -5,6 +5,7 @@ use super::server::peer;
 use super::{Invalid, precedence};
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{ArgMatches, Args, Subcommand};
+use quorate::types::ContextError;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -109,7 +110,7 @@ pub(crate) enum StoreCommand {
 }
 
 impl<C: Subcommand> Admin<C> {
-    pub(super) fn resolve(&mut self, matches: &ArgMatches) -> Result<(), String> {
+    pub(super) fn resolve(&mut self, matches: &ArgMatches) -> Result<(), ContextError> {
         let named = match precedence(matches, "file") > precedence(matches, "data_dir") {
             true => self.file.clone(),
             false => self.data_dir.as_ref().map(|dir| dir.join("kubeconfig")),

@@ -8,6 +8,7 @@ use quorate::agent::{PodAddresses, Ports};
 use quorate::client::JoinToken;
 use quorate::oci::OciOptions;
 use quorate::resources::manifest;
+use quorate::types::{ContextError, ErrorContext};
 use quorate::{Backend, ClusterBuilder, Worker};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -102,12 +103,12 @@ impl Agent {
     }
 
     /// Not parsed by clap, whose message would contain the secret.
-    pub(crate) fn token(&self) -> Result<JoinToken, String> {
+    pub(crate) fn token(&self) -> Result<JoinToken, ContextError> {
         let token = self.token.as_ref().ok_or("--token or --token-file is missing")?;
-        token.parse().map_err(|error| format!("--token: {error}"))
+        token.parse::<JoinToken>().context("--token")
     }
 
-    pub(super) fn resolve(&mut self, matches: &ArgMatches) -> Result<(), String> {
+    pub(super) fn resolve(&mut self, matches: &ArgMatches) -> Result<(), ContextError> {
         if self.name.is_empty() {
             let host = || std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
             let name = self.data_dir.as_ref().and_then(Worker::name_in).or_else(host);
@@ -126,15 +127,17 @@ pub(super) fn read_token(
     file: Option<&Path>,
     has_joined: bool,
     matches: &ArgMatches,
-) -> Result<(), String> {
+) -> Result<(), ContextError> {
     let from_file = precedence(matches, "token_file") > precedence(matches, "token");
     if let Some(file) = file.filter(|_| from_file) {
-        let bytes = std::fs::read(file).map_err(|error| format!("{}: {error}", file.display()));
+        let bytes = std::fs::read(file).context(file.display());
         let decode =
-            |bytes| manifest::text(&file.to_string_lossy(), bytes).map_err(|it| it.to_string());
+            |bytes| manifest::text(&file.to_string_lossy(), bytes).map_err(ContextError::wrap);
         *token = match bytes.and_then(decode) {
             text if has_joined => text.ok().filter(|text| text.parse::<JoinToken>().is_ok()),
-            text => Some(text.map_err(|error| format!("--token-file {error}"))?),
+            text => Some(text.map_err(|error| {
+                ContextError::new(format!("--token-file {error}")).with_source(error)
+            })?),
         };
     }
     token.take_if(|text| has_joined && text.is_empty());

@@ -13,7 +13,7 @@ use quorate::ingress_proxy::IngressOptions;
 use quorate::network::{CidrOptions, Subnet};
 use quorate::resources::pod::security::Level;
 use quorate::server::audit::AuditLog;
-use quorate::types::Quantity;
+use quorate::types::{ContextError, ErrorContext, Quantity};
 use quorate::{Cluster, ClusterBuilder, MetricsServer, Result, ServeOptions};
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
@@ -118,20 +118,18 @@ impl Audit {
 }
 
 impl Common {
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(super) fn check(&self) -> Result<(), ContextError> {
         // Not `conflicts_with`, for which a variable that is `false` would count.
         if self.pod_networks && self.shared_network {
-            return Err("--pod-networks and --shared-network exclude each other".to_owned());
+            return Err("--pod-networks and --shared-network exclude each other".into());
         }
         if self.shared_network && !self.cidrs().is_empty() {
-            return Err(
-                "--shared-network uses loopback addresses: no ranges can be chosen".to_owned()
-            );
+            return Err("--shared-network uses loopback addresses: no ranges can be chosen".into());
         }
         self.cidrs().check()?;
         match ClientOptions::new(&self.metrics) {
             Err(error) if !self.metrics.is_empty() => {
-                Err(format!("--metrics {}: {error}", self.metrics.join(",")))
+                Err(error).context(format!("--metrics {}", self.metrics.join(",")))
             }
             _ => Ok(()),
         }
@@ -170,7 +168,12 @@ impl Common {
         if let Some((policy, log)) = self.audit.policy.as_ref().zip(self.audit.log()) {
             api = api.audit(policy, log);
         }
-        api = self.oidc.options()?.into_iter().fold(api, ServeOptions::oidc);
+        api = self
+            .oidc
+            .options()
+            .map_err(quorate::Error::other)?
+            .into_iter()
+            .fold(api, ServeOptions::oidc);
         Ok(self.hosts.iter().filter(|host| !host.is_empty()).fold(api, ServeOptions::host))
     }
 

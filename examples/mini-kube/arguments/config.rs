@@ -7,6 +7,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, value_parser};
 use quorate::resources::manifest;
 use quorate::serde_json::{Map, Value};
+use quorate::types::{ContextError, ErrorContext};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -39,7 +40,7 @@ pub(super) fn offer(command: clap::Command) -> clap::Command {
 }
 
 /// Adds the options of the file that a command line names, and returns its path.
-pub(super) fn expand(line: &mut Vec<OsString>) -> Result<Option<PathBuf>, String> {
+pub(super) fn expand(line: &mut Vec<OsString>) -> Result<Option<PathBuf>, ContextError> {
     // What is missing may be in the file. Other errors are found again later.
     let mut definition = super::definition().ignore_errors(true);
     let Ok(matches) = definition.try_get_matches_from_mut(&*line) else { return Ok(None) };
@@ -84,14 +85,14 @@ fn source(option: &Arg, matches: &ArgMatches) -> Option<ValueSource> {
 }
 
 impl ConfigFile {
-    pub(crate) fn read(path: &Path) -> Result<Self, String> {
+    pub(crate) fn read(path: &Path) -> Result<Self, ContextError> {
         let name = path.display().to_string();
-        let bytes = std::fs::read(path).map_err(|error| format!("--config {name}: {error}"))?;
-        let text = manifest::text(&name, bytes).map_err(|error| error.to_string())?;
-        let options = match manifest::value(&text).map_err(|error| format!("{name}: {error}"))? {
+        let bytes = std::fs::read(path).context(format!("--config {name}"))?;
+        let text = manifest::text(&name, bytes).map_err(ContextError::wrap)?;
+        let options = match manifest::value(&text).context(&name)? {
             Value::Null => Map::new(),
             Value::Object(options) => options,
-            _ => return Err(format!("{name}: expected lines such as 'data-dir: /srv/data'")),
+            _ => return Err(format!("{name}: expected lines such as 'data-dir: /srv/data'").into()),
         };
         Ok(Self { path: path.to_owned(), options })
     }
@@ -106,7 +107,7 @@ impl ConfigFile {
         mut self,
         command: &clap::Command,
         matches: &ArgMatches,
-    ) -> Result<Vec<OsString>, String> {
+    ) -> Result<Vec<OsString>, ContextError> {
         self.options.retain(|_, value| !value.is_null());
         if command.get_name() != "dev" {
             let role = if command.get_name() == "agent" { "agent" } else { "server" };
@@ -114,10 +115,9 @@ impl ConfigFile {
         }
         let mut words = Vec::new();
         for (key, value) in &self.options {
-            let failed = |reason| format!("{}: {key}: {reason}", self.path.display());
-            let option = find(command, key).map_err(failed)?;
-            let given =
-                arguments(option, key, value).map_err(|reason| failed(reason.to_owned()))?;
+            let place = || format!("{}: {key}", self.path.display());
+            let option = find(command, key).with_context(place)?;
+            let given = arguments(option, key, value).with_context(place)?;
             if source(option, matches) <= Some(ValueSource::DefaultValue) {
                 words.extend(given.into_iter().map(OsString::from));
             }
@@ -126,7 +126,7 @@ impl ConfigFile {
     }
 }
 
-fn find<'c>(command: &'c clap::Command, key: &str) -> Result<&'c Arg, String> {
+fn find<'c>(command: &'c clap::Command, key: &str) -> Result<&'c Arg, ContextError> {
     let is_option = |option: &&Arg| ![CONFIG, "help"].contains(&option.get_id().as_str());
     let options = || command.get_arguments().filter(is_option);
     if let Some(option) = options().find(|option| option.get_long() == Some(key)) {
@@ -136,10 +136,10 @@ fn find<'c>(command: &'c clap::Command, key: &str) -> Result<&'c Arg, String> {
     let plain = |name: &str| name.replace(['-', '_'], "").to_lowercase();
     let is_alike =
         |long: &&str| plain(long).trim_end_matches('s') == plain(key).trim_end_matches('s');
-    Err(match options().filter_map(Arg::get_long).find(is_alike) {
+    Err(ContextError::new(match options().filter_map(Arg::get_long).find(is_alike) {
         Some(long) => format!("unknown option: write '{long}'"),
         None => format!("unknown option: 'mini-kube {} --help' lists all", command.get_name()),
-    })
+    }))
 }
 
 /// The arguments that give an option this value. No error contains the value, which may be a token.

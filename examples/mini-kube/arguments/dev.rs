@@ -4,6 +4,7 @@ use super::agent::Node;
 use super::common::values;
 use super::{Common, precedence};
 use clap::{ArgMatches, Args};
+use quorate::types::ContextError;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 #[derive(Debug, PartialEq, Eq, Args)]
@@ -46,7 +47,7 @@ impl Dev {
         self.agents.unwrap_or(u8::from(self.simulated_nodes.is_none()))
     }
 
-    pub(super) fn resolve(&mut self, matches: &ArgMatches) -> Result<(), String> {
+    pub(super) fn resolve(&mut self, matches: &ArgMatches) -> Result<(), ContextError> {
         // With `oci` as the default class, no pod would fit a simulated node.
         self.node.disable_oci |= self.simulated_nodes.is_some() && !self.node.asks_for_oci();
         // The last port counts, whether it is in --port or in --listen.
@@ -62,7 +63,8 @@ impl Dev {
             return Err(format!(
                 "--listen {listen} needs --tls: without it, everyone who reaches the API controls \
                  the cluster"
-            ));
+            )
+            .into());
         }
         self.common.check()
     }

@@ -7,6 +7,7 @@ use super::{Common, Invalid};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgMatches, Args};
 use quorate::client::JoinToken;
+use quorate::types::{ContextError, ErrorContext};
 use quorate_embedded::AdvertisedAddress;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -113,9 +114,9 @@ impl Server {
         self.name.as_deref().unwrap_or("this server")
     }
 
-    pub(crate) fn token(&self) -> Result<JoinToken, String> {
+    pub(crate) fn token(&self) -> Result<JoinToken, ContextError> {
         let token = self.token.as_ref().ok_or("--join URL needs --token or --token-file")?;
-        token.parse().map_err(|error| format!("--token: {error}"))
+        token.parse::<JoinToken>().context("--token")
     }
 
     pub(crate) fn peers(&self) -> BTreeMap<String, SocketAddr> {
@@ -125,7 +126,7 @@ impl Server {
     }
 
     /// Only a cluster issues tokens, so a new server that has one was not meant to found another.
-    pub(super) fn check_founding(&self, matches: &ArgMatches) -> Result<(), String> {
+    pub(super) fn check_founding(&self, matches: &ArgMatches) -> Result<(), ContextError> {
         let joins = matches!(self.join, Some(Join::Servers(_)));
         let has_run = ["server.json", "member", "members"].iter().any(|file| self.has(file));
         if joins || has_run || !self.is_joinable() {
@@ -135,8 +136,7 @@ impl Server {
         read_token(&mut token, self.token_file.as_deref(), true, matches)?;
         if token.is_some_and(|token| token.parse::<JoinToken>().is_ok()) {
             return Err("this server has the token of a cluster but no store, so it founds no cluster: add \
-                        --join URL, restore a backup, or leave the token out to found a new cluster"
-                .to_owned());
+                        --join URL, restore a backup, or leave the token out to found a new cluster".into());
         }
         Ok(())
     }
@@ -146,7 +146,7 @@ impl Server {
         self.token.is_some() && self.token().is_err()
     }
 
-    pub(super) fn resolve(&mut self, matches: &ArgMatches) -> Result<(), String> {
+    pub(super) fn resolve(&mut self, matches: &ArgMatches) -> Result<(), ContextError> {
         match &self.join {
             Some(Join::Servers(_)) => {
                 let has_joined = self.has("server.json");
@@ -156,13 +156,13 @@ impl Server {
                 }
             }
             Some(Join::Added(true)) if self.peers.is_none() && self.is_joinable() => {
-                return Err("--join needs the URL of a server".to_owned());
+                return Err("--join needs the URL of a server".into());
             }
             _ => {}
         }
         let peers = self.peers();
         if !peers.contains_key(self.name()) {
-            return Err(format!("--peers must include this server, {}", self.name()));
+            return Err(format!("--peers must include this server, {}", self.name()).into());
         }
         let remote = peers.iter().find(|(_, address)| !address.ip().is_loopback());
         match remote.filter(|_| self.peer_ca.is_none() && !self.peer_plaintext) {
@@ -170,7 +170,7 @@ impl Server {
                 "--peers {name}={address} is not a loopback address: servers then need --peer-ca, \
                  --peer-cert and --peer-key to authenticate each other; with --join URL in place of \
                  --peers they need none"
-            )),
+            ).into()),
             None => self.common.check(),
         }
     }

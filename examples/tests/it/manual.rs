@@ -1,7 +1,7 @@
 //! The pages of the repository: their Rust blocks are doctests, their manifests are valid, and no link is dead. The
 //! modules run the patterns that the manual recommends.
 
-mod fates;
+mod behaviors;
 mod finalizer;
 mod reasons;
 mod simulated;

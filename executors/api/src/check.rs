@@ -58,6 +58,7 @@ impl TaskSpec {
     ///
     /// # Errors
     /// [`Error::Invalid`], which names the path.
+    #[doc(hidden)]
     pub fn check_mounts(&self) -> Result<(), Error> {
         for mount in &self.mounts {
             let (host, task) = (mount.host_path.display(), mount.task_path.display());

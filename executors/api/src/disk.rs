@@ -24,10 +24,17 @@ const DIRECTORY: OFlags = OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::
 /// # Errors
 /// The directory itself cannot be read.
 pub fn disk_usage(directory: &Path) -> io::Result<u64> {
+    tree_usage(directory).map(|(bytes, _)| bytes)
+}
+
+/// [`disk_usage`] and [`inode_usage`] in one walk.
+#[doc(hidden)]
+pub fn tree_usage(directory: &Path) -> io::Result<(u64, u64)> {
     let root = openat(CWD, directory, DIRECTORY, Mode::empty())?;
-    let (disk, mut bytes) = (fstat(&root)?.st_dev, 0_u64);
+    let (disk, mut bytes, mut inodes) = (fstat(&root)?.st_dev, 0_u64, 0);
     // What cannot be read does not count.
     let _ = walk(&root, |dir, name, file| {
+        inodes += 1;
         let file = file.copied().or_else(|| statat(dir, name, AtFlags::SYMLINK_NOFOLLOW).ok());
         if let Some(file) = file.filter(|file| file.st_dev == disk) {
             let more = u64::try_from(i128::from(file.st_blocks) * 512).unwrap_or(u64::MAX);
@@ -35,7 +42,7 @@ pub fn disk_usage(directory: &Path) -> io::Result<u64> {
         }
         Ok(())
     });
-    Ok(bytes)
+    Ok((bytes, inodes))
 }
 
 /// The number of files and directories below a directory, without those in other file systems. It
@@ -44,13 +51,7 @@ pub fn disk_usage(directory: &Path) -> io::Result<u64> {
 /// # Errors
 /// The directory itself cannot be read.
 pub fn inode_usage(directory: &Path) -> io::Result<u64> {
-    let (root, mut count) = (openat(CWD, directory, DIRECTORY, Mode::empty())?, 0);
-    // What cannot be read does not count.
-    let _ = walk(&root, |_, _, _| {
-        count += 1;
-        Ok(())
-    });
-    Ok(count)
+    tree_usage(directory).map(|(_, inodes)| inodes)
 }
 
 /// Removes a file, a link, or a directory with all that it contains. Succeeds if there is nothing

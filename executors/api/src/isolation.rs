@@ -109,6 +109,7 @@ impl TaskSpec {
     ///
     /// # Errors
     /// [`Error::Invalid`], which names the parameter.
+    #[doc(hidden)]
     pub fn check_sysctls(
         &self,
         sysctls: &[Sysctl],

@@ -46,7 +46,7 @@ mod task;
 pub use check::is_plain_name;
 pub use descriptor::Descriptor;
 pub use device::{DeviceNode, OciHook};
-pub use disk::{disk_usage, inode_usage, remove_tree, share_tree};
+pub use disk::{disk_usage, inode_usage, remove_tree, share_tree, tree_usage};
 pub use error::Error;
 pub use exec::{ExecEvent, ExecInput, ExecResize, ExecSession, ExecSpec, TerminalSize};
 pub use executor::{Capabilities, Executor, Health, SharedExecutor};

@@ -1,7 +1,7 @@
 //! What a task is: its identity, its program and its limits.
 
 use crate::Security;
-use quorate_types::Uid;
+use quorate_types::{Uid, fnv};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::net::SocketAddr;
@@ -23,9 +23,7 @@ impl TaskId {
     /// The identity as 64 hexadecimal digits, which log collectors expect of a container's ID.
     #[must_use]
     pub fn to_hex(&self) -> String {
-        // FNV-1a.
-        let step = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
-        let hash = self.to_string().bytes().rev().fold(0xcbf2_9ce4_8422_2325, step);
+        let hash = fnv::hash64(self.to_string().bytes().rev());
         let pod: String = self.pod.as_str().chars().filter(char::is_ascii_hexdigit).collect();
         format!("{hash:016x}{pod:0>32.32}{:016x}", self.attempt)
     }

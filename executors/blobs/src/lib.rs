@@ -1,6 +1,6 @@
 //! Programs that the cluster keeps in its store, each under the digest of its content.
 //!
-//! Place: between the store and `quorate-images`, whose source of `blob://` images this is.
+//! This is where `quorate-images` finds `blob://` images.
 //!
 //! A blob is stored in chunks, because requests have a size limit. Its entry is written last: a blob without an entry
 //! does not exist. If two processes store the same content, they write the same keys and values.

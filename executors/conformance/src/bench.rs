@@ -2,7 +2,7 @@
 
 use crate::failure::{Failure, holds};
 use crate::log::{self, Line};
-use crate::{Subject, Verdict};
+use crate::{Quirks, Subject, Verdict};
 use quorate_executor::{
     Error, ExitRecord, Mount, Observed, SharedExecutor, Started, Stop, TaskId, TaskSpec,
 };
@@ -21,6 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 #[derive(Debug)]
 pub struct Bench<'s> {
     subject: &'s Subject,
+    pub(crate) quirks: Quirks,
     executor: Mutex<SharedExecutor>,
     pod: Uid,
     token: String,
@@ -29,7 +30,7 @@ pub struct Bench<'s> {
 }
 
 impl<'s> Bench<'s> {
-    pub(crate) async fn open(subject: &'s Subject) -> Result<Self, Failure> {
+    pub(crate) async fn open(subject: &'s Subject, quirks: Quirks) -> Result<Self, Failure> {
         let executor = (subject.open)().await.map_err(Failure::call("opening the executor"))?;
         let token = format!("token={:032x}", OsRandom.next_u128());
         let dir = subject.dir.join(token.trim_start_matches("token="));
@@ -37,7 +38,7 @@ impl<'s> Bench<'s> {
             .map_err(Failure::kit(format!("make the directory {}", dir.display())))?;
         let pod = Uid::from_random(OsRandom.next_u128());
         let executor = Mutex::new(executor);
-        Ok(Self { subject, executor, pod, token, dir, tasks: Mutex::default() })
+        Ok(Self { subject, quirks, executor, pod, token, dir, tasks: Mutex::default() })
     }
 
     pub(crate) fn subject(&self) -> &'s Subject {
@@ -217,7 +218,11 @@ impl<'s> Bench<'s> {
 
     /// The text of all lines in a task's log.
     pub(crate) fn texts(&self, spec: &TaskSpec) -> Result<Vec<String>, Failure> {
-        Ok(log::texts(self.lines(spec)?))
+        let lines = self.lines(spec)?;
+        if self.quirks.splits_lines {
+            return Ok(log::texts(lines));
+        }
+        Ok(lines.into_iter().map(|line| line.text).collect())
     }
 
     /// Polls until `look` returns a result.
@@ -263,7 +268,7 @@ impl<'s> Bench<'s> {
     }
 
     /// Fails if a process of this case is left.
-    pub(crate) fn deserted(&self, when: &str) -> Verdict {
+    pub(crate) fn no_process_left(&self, when: &str) -> Verdict {
         let processes = self.processes();
         if processes.is_empty() {
             return Ok(());

@@ -46,5 +46,5 @@ pub use failure::{Failure, Verdict};
 pub use log::{Line, read as read_log};
 pub use probe::{Probe, ProbeError, Wasi};
 pub use report::{Outcome, Report, Row};
-pub use run::{run, run_side_by_side};
-pub use subject::{Cut, Opener, Subject};
+pub use run::{run, run_side_by_side, run_with_quirks};
+pub use subject::{Cut, Opener, Quirks, Subject};

@@ -1,9 +1,10 @@
 //! Runs the cases: one at a time per subject.
 
-use crate::{Bench, Case, Failure, Outcome, Report, Row, Subject, Verdict};
+use crate::{Bench, Case, Failure, Outcome, Quirks, Report, Row, Subject, Verdict};
 use futures::future::{FutureExt, join_all};
-use quorate_seams::timeout;
-use std::cell::RefCell;
+use quorate_seams::{panic_message, timeout};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::slice;
 
@@ -13,38 +14,36 @@ const CASE_TIMEOUT_FACTOR: u32 = 6;
 /// Runs cases on a subject. The tasks of a case are removed before the next case starts; if that
 /// fails, so does the case.
 pub async fn run(subject: &Subject, cases: &[Case]) -> Report {
-    let mut report = Report { kind: "unknown", rows: Vec::new() };
-    for case in cases {
-        let begin = subject.clock.now();
-        let outcome = match Bench::open(subject).await {
-            Err(failure) => Outcome::Failed(failure),
-            Ok(bench) => {
-                report.kind = bench.executor().kind();
-                attempt(case, &bench).await
-            }
-        };
-        let took = subject.clock.now() - begin;
-        report.rows.push(Row { case: case.name, outcome, took });
-    }
-    report
+    run_side_by_side(slice::from_ref(subject), cases).await
 }
 
 /// Distributes the cases over several identical subjects that share no state. This is faster,
 /// because cases spend most of their time waiting for tasks.
 pub async fn run_side_by_side(subjects: &[Subject], cases: &[Case]) -> Report {
-    let left = &RefCell::new(cases.iter().enumerate());
+    run_with_quirks(subjects, Quirks::default(), cases).await
+}
+
+/// Like [`run_side_by_side`], for subjects that have quirks.
+pub async fn run_with_quirks(subjects: &[Subject], quirks: Quirks, cases: &[Case]) -> Report {
+    let (left, kind) = (&RefCell::new(cases.iter().enumerate()), &Cell::new("unknown"));
     let lanes = subjects.iter().map(|subject| async move {
-        let mut reports = Vec::new();
+        let mut rows = Vec::new();
         let next = || left.borrow_mut().next();
         while let Some((place, case)) = next() {
-            reports.push((place, run(subject, slice::from_ref(case)).await));
+            let begin = subject.clock.now();
+            let outcome = match Bench::open(subject, quirks).await {
+                Err(failure) => Outcome::Failed(failure),
+                Ok(bench) => {
+                    kind.set(bench.executor().kind());
+                    attempt(case, &bench).await
+                }
+            };
+            rows.push((place, Row { case: case.name, outcome, took: subject.clock.now() - begin }));
         }
-        reports
+        rows
     });
-    let mut reports: Vec<(usize, Report)> = join_all(lanes).await.into_iter().flatten().collect();
-    reports.sort_by_key(|(place, _)| *place);
-    let kind = reports.first().map_or("unknown", |(_, report)| report.kind);
-    Report { kind, rows: reports.into_iter().flat_map(|(_, report)| report.rows).collect() }
+    let rows: BTreeMap<usize, Row> = join_all(lanes).await.into_iter().flatten().collect();
+    Report { kind: kind.get(), rows: rows.into_values().collect() }
 }
 
 async fn attempt(case: &Case, bench: &Bench<'_>) -> Outcome {
@@ -66,11 +65,7 @@ async fn bounded(case: &Case, bench: &Bench<'_>) -> Verdict {
     let caught = AssertUnwindSafe((case.action)(bench)).catch_unwind();
     match timeout(&*subject.clock, patience, caught).await {
         Some(Ok(verdict)) => verdict,
-        Some(Err(panic)) => {
-            let text = panic.downcast_ref::<String>().cloned();
-            let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-            Err(Failure::Panicked(text.unwrap_or_default()))
-        }
+        Some(Err(panic)) => Err(Failure::Panicked(panic_message(&*panic).to_owned())),
         None => {
             let what = "every call is answered".to_owned();
             Err(Failure::Never { what, patience, last: "a call that hangs".to_owned() })

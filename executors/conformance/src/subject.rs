@@ -84,6 +84,17 @@ impl Subject {
     }
 }
 
+/// Harmless ways in which a subject's backend deviates, for [`run_with_quirks`](crate::run_with_quirks).
+/// By default there are none.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Quirks {
+    /// Variables that it sets by itself besides `PATH`, `HOSTNAME`, `HOME` and `TERM`, such as Podman's `container`.
+    pub variables: &'static [&'static str],
+    /// Whether it splits even short lines into partial records of the log, as Podman's `conmon` does.
+    pub splits_lines: bool,
+}
+
 impl fmt::Debug for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (image, dir) = (&self.image, &self.dir);

@@ -15,7 +15,7 @@ pub(crate) const KIND: &str = "docker";
 pub(crate) struct Calls {
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) clock: SharedClock,
-    pub(crate) patience: Duration,
+    pub(crate) time_limit: Duration,
 }
 
 impl Calls {
@@ -24,17 +24,17 @@ impl Calls {
         &self,
         call: impl Future<Output = EngineResult<T>>,
     ) -> EngineResult<T> {
-        self.ask_for(self.patience, call).await
+        self.ask_for(self.time_limit, call).await
     }
 
     /// The same with another time limit.
     pub(crate) async fn ask_for<T>(
         &self,
-        patience: Duration,
+        time_limit: Duration,
         call: impl Future<Output = EngineResult<T>>,
     ) -> EngineResult<T> {
-        let answer = timeout(&*self.clock, patience, call).await;
-        answer.unwrap_or_else(|| Err(EngineError::Lost(format!("timed out after {patience:?}"))))
+        let answer = timeout(&*self.clock, time_limit, call).await;
+        answer.unwrap_or_else(|| Err(EngineError::Lost(format!("timed out after {time_limit:?}"))))
     }
 }
 

@@ -102,7 +102,7 @@ impl DockerExecutor {
         seams: Seams,
     ) -> Result<Arc<Self>, Error> {
         let journal = Journal::open(&options.dir)?;
-        let calls = Calls { engine, clock: seams.clock, patience: options.call_timeout };
+        let calls = Calls { engine, clock: seams.clock, time_limit: options.call_timeout };
         let info = calls.ask(calls.engine.probe()).await.unwrap_or_default();
         let feed = Feed::start(calls.clone(), options.node.clone());
         let shared = Shared {
@@ -196,12 +196,12 @@ impl Shared {
         match self.find(task).await {
             Err(fault) => Observed::Unreachable(fault.to_string()),
             Ok(None) => Observed::Absent,
-            Ok(Some(container)) => self.told(task, &container).await,
+            Ok(Some(container)) => self.observe_flushed(task, &container).await,
         }
     }
 
     /// The state of a container. An exit is reported only after the output is in the log file.
-    async fn told(&self, task: &TaskId, container: &Container) -> Observed {
+    async fn observe_flushed(&self, task: &TaskId, container: &Container) -> Observed {
         if container.phase == Phase::Exited
             && let Err(fault) = self.drain(task, container).await
         {
@@ -221,7 +221,7 @@ impl Shared {
 
     /// Continues what an earlier agent began: following the output and waiting for the end of a
     /// grace period.
-    async fn take_up(&self, name: &str) -> Result<Option<Found>, Error> {
+    async fn adopt_container(&self, name: &str) -> Result<Option<Found>, Error> {
         let failed =
             |fault: EngineError| unreachable(&format!("inspecting container {name}"), &fault);
         let found = self.calls.ask(self.calls.engine.inspect(name)).await.map_err(failed)?;
@@ -236,7 +236,7 @@ impl Shared {
             }
             self.stopper.resume(&task);
         }
-        let observed = self.told(&task, &self.journal.complete(&task, container)).await;
+        let observed = self.observe_flushed(&task, &self.journal.complete(&task, container)).await;
         Ok((observed != Observed::Absent).then_some(Found { task, observed }))
     }
 }
@@ -380,7 +380,7 @@ impl Executor for DockerExecutor {
         let labels = [(names::NODE.to_owned(), shared.options.node.clone())];
         let listed = shared.calls.ask(shared.calls.engine.list(&labels)).await;
         let listed = listed.map_err(|fault| unreachable("listing containers", &fault))?;
-        let looks = listed.into_iter().map(async |name| shared.take_up(&name).await);
+        let looks = listed.into_iter().map(async |name| shared.adopt_container(&name).await);
         let found: Vec<_> = iter(looks).buffered(INSPECT_CONCURRENCY).collect().await;
         found.into_iter().filter_map(Result::transpose).collect()
     }

@@ -11,14 +11,14 @@ pub(crate) async fn prepare(
     calls: &Calls,
     image: &str,
     how: &Pull,
-    patience: Duration,
+    time_limit: Duration,
 ) -> Result<bool, Error> {
     if image.is_empty() {
         return Err(artifact(image, "is empty; name an image"));
     }
     if how.policy != PullPolicy::Always {
         let there = calls.ask(calls.engine.image(image)).await;
-        if there.map_err(|fault| looked(image, &fault))?.is_some() {
+        if there.map_err(|fault| inspect_error(image, &fault))?.is_some() {
             return Ok(false);
         }
     }
@@ -35,7 +35,7 @@ pub(crate) async fn prepare(
     let logins: Vec<Option<&Login>> = logins.map(Some).chain([None]).collect();
     let mut refusal = None;
     for login in logins {
-        match finish(calls, patience, calls.engine.pull(image, login)).await {
+        match finish(calls, time_limit, calls.engine.pull(image, login)).await {
             Ok(()) => return Ok(true),
             Err(lost @ EngineError::Lost(_)) => return Err(pulled(image, &lost)),
             // Why a login has failed says more than why the lack of one has.
@@ -50,14 +50,14 @@ pub(crate) async fn prepare(
 /// limited.
 async fn finish(
     calls: &Calls,
-    patience: Duration,
+    time_limit: Duration,
     mut progress: BoxStream<'static, EngineResult<()>>,
 ) -> EngineResult<()> {
-    while calls.ask_for(patience, progress.try_next()).await?.is_some() {}
+    while calls.ask_for(time_limit, progress.try_next()).await?.is_some() {}
     Ok(())
 }
 
-fn looked(image: &str, fault: &EngineError) -> Error {
+fn inspect_error(image: &str, fault: &EngineError) -> Error {
     match fault {
         EngineError::Refused(reason) => artifact(image, reason),
         other => unreachable(&format!("looking for image {image}"), other),
@@ -125,18 +125,18 @@ mod tests {
 
     #[tokio::test]
     async fn a_pull_times_out_only_without_progress() {
-        let (clock, patience) = (ManualClock::new(), Duration::from_secs(60));
+        let (clock, time_limit) = (ManualClock::new(), Duration::from_secs(60));
         let engine = Arc::new(FakeEngine::default());
-        let calls = Calls { engine, clock: clock.clone(), patience };
+        let calls = Calls { engine, clock: clock.clone(), time_limit };
         let (registry, progress) = mpsc::unbounded();
-        let mut pulling = pin!(finish(&calls, patience, progress.boxed()));
+        let mut pulling = pin!(finish(&calls, time_limit, progress.boxed()));
         for _ in 0..5 {
             assert!(poll!(&mut pulling).is_pending());
-            clock.advance(patience / 2);
+            clock.advance(time_limit / 2);
             registry.unbounded_send(Ok(())).unwrap();
         }
         assert!(poll!(&mut pulling).is_pending());
-        clock.advance(patience);
+        clock.advance(time_limit);
         assert!(matches!(poll!(&mut pulling), Poll::Ready(Err(EngineError::Lost(_)))));
     }
 

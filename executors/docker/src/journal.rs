@@ -6,10 +6,12 @@
 
 use crate::engine::{Container, Phase};
 use quorate_executor::{Error, TaskId, record};
+use quorate_seams::sync::Mutex;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// The signals sent to a container.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +43,8 @@ struct FailedStart {
 #[derive(Clone, Debug)]
 pub(crate) struct Journal {
     dir: PathBuf,
+    /// The timer of a grace period and a request to stop may update one record at the same time.
+    updating: Arc<Mutex<()>>,
 }
 
 impl Journal {
@@ -50,7 +54,7 @@ impl Journal {
         made.map_err(|error| {
             Error::io(format!("creating the directory {}", dir.display()), error)
         })?;
-        Ok(Self { dir: dir.to_owned() })
+        Ok(Self { dir: dir.to_owned(), updating: Arc::default() })
     }
 
     /// The record of a task, if there is one.
@@ -64,6 +68,7 @@ impl Journal {
         task: &TaskId,
         change: impl FnOnce(&mut StopRecord),
     ) -> Result<StopRecord, Error> {
+        let _turn = self.updating.lock();
         let mut note = self.read(task).unwrap_or_default();
         change(&mut note);
         let path = self.path(task);
@@ -112,6 +117,19 @@ impl Journal {
 mod tests {
     use super::*;
     use crate::tests::support::spec;
+
+    #[test]
+    fn concurrent_updates_all_count() {
+        let dir = tempfile::tempdir().unwrap();
+        let (journal, task) = (Journal::open(dir.path()).unwrap(), spec("web").id);
+        let count = || {
+            for _ in 0..100 {
+                journal.note(&task, |note| *note.grace_ends_ms.get_or_insert(0) += 1).unwrap();
+            }
+        };
+        std::thread::scope(|scope| drop([scope.spawn(count), scope.spawn(count)]));
+        assert_eq!(journal.read(&task).unwrap().grace_ends_ms, Some(200));
+    }
 
     #[test]
     fn stop_records_merge_persist_and_are_removed() {

@@ -93,7 +93,7 @@ impl Shared {
             true => None,
             false => Some(self.turns.take(&name).await),
         };
-        if self.calls_it_ours(&spec.id).await? {
+        if self.owns_container(&spec.id).await? {
             return Ok(());
         }
         self.pins.pin(spec, extras, &mut blueprint).await?;
@@ -136,7 +136,7 @@ impl Shared {
     async fn has_appeared(&self, task: &TaskId, fault: &EngineError) -> Result<bool, Error> {
         let looks = if matches!(fault, EngineError::Conflict(_)) { REMOVAL_POLLS } else { 1 };
         for look in 0..looks {
-            if self.calls_it_ours(task).await? {
+            if self.owns_container(task).await? {
                 return Ok(true);
             }
             if look + 1 < looks {
@@ -148,7 +148,7 @@ impl Shared {
 
     /// Whether the container with this name belongs to the task. If it belongs to somebody else,
     /// this is an error.
-    async fn calls_it_ours(&self, task: &TaskId) -> Result<bool, Error> {
+    async fn owns_container(&self, task: &TaskId) -> Result<bool, Error> {
         let name = names::container(task);
         let failed =
             |fault: EngineError| unreachable(&format!("looking for container {name}"), &fault);

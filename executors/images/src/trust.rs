@@ -41,11 +41,11 @@ impl Trust {
     /// # Errors
     /// The server's certificate is not valid for this host, or the connection failed.
     pub async fn shake(&self, host: &str, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
-        self.shake_over(host, stream).await
+        self.handshake_over(host, stream).await
     }
 
     /// The same over any stream, such as a tunnel.
-    pub(crate) async fn shake_over<S: Io>(
+    pub(crate) async fn handshake_over<S: Io>(
         &self,
         host: &str,
         stream: S,

@@ -5,6 +5,7 @@ use quorate_executor::{
     Error, Mount, MountPropagation, NamespaceMode, Seccomp, TaskExtras, TaskSpec, in_user_namespace,
 };
 use quorate_images::layers::ImageConfig;
+use quorate_types::ContextError;
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
@@ -105,7 +106,8 @@ pub(crate) fn of(
     image: &ImageConfig,
     layers: &[PathBuf],
 ) -> Result<Value, Error> {
-    let (security, invalid) = (&spec.security, |reason: String| spec.invalid("security", reason));
+    let (security, invalid) =
+        (&spec.security, |error: ContextError| spec.invalid("security", error.message()));
     let (user, home) =
         user::resolve(security, image.user.as_deref().unwrap_or(""), layers).map_err(invalid)?;
     let capabilities = privileges::capabilities(security).map_err(invalid)?;
@@ -136,7 +138,8 @@ pub(crate) fn of(
         }
     }
     for device in &extras.devices {
-        privileges::assign(&mut linux, device).map_err(|why| spec.invalid("devices", why))?;
+        privileges::assign(&mut linux, device)
+            .map_err(|why| spec.invalid("devices", why.message()))?;
     }
     let mut hooks = json!({});
     for hook in &extras.hooks {

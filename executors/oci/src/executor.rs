@@ -11,7 +11,7 @@ use quorate_executor::{
 use quorate_images::layers::LayerStore;
 use quorate_process::{Container, ProcessExecutor, ProcessOptions, ShimCommand};
 use quorate_seams::{OsDisk, Seams, spawn_blocking};
-use quorate_types::Uid;
+use quorate_types::{ContextError, Uid};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
@@ -45,7 +45,10 @@ impl OciExecutor {
         seams: Seams,
     ) -> Result<Arc<Self>, Error> {
         let (dir, handler) = (dir.as_ref(), options.handler);
-        let unfit = |reason| Error::Unreachable { executor: handler, reason };
+        let unfit = |error: ContextError| Error::Unreachable {
+            executor: handler,
+            reason: error.to_string(),
+        };
         requirements::check_user().map_err(unfit)?;
         let runtime = options.find_runtime().map_err(unfit)?;
         let failed = |error| Error::io(format!("opening {}", dir.display()), error);

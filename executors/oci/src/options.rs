@@ -2,6 +2,7 @@
 
 use quorate_executor::in_user_namespace;
 use quorate_images::layers::ImageSources;
+use quorate_types::ContextError;
 use std::path::{Path, PathBuf, absolute};
 use std::{env, fs};
 
@@ -35,10 +36,11 @@ impl Default for OciOptions {
 }
 
 impl OciOptions {
-    pub(crate) fn find_runtime(&self) -> Result<PathBuf, String> {
+    pub(crate) fn find_runtime(&self) -> Result<PathBuf, ContextError> {
         if let Some(named) = &self.runtime {
             let found = absolute(named).ok().filter(|path| path.is_file());
-            return found.ok_or_else(|| format!("the runtime {} does not exist", named.display()));
+            return found
+                .ok_or_else(|| format!("the runtime {} does not exist", named.display()).into());
         }
         // crun refuses controllers in both versions of cgroups. Only the machine's root can hide one from it.
         let hybrid =
@@ -53,7 +55,8 @@ impl OciOptions {
             files.find(|file| file.is_absolute() && file.is_file())
         };
         let found = find(beside.as_slice()).or_else(|| find(&path));
-        found
-            .ok_or_else(|| format!("install {}, or put it beside this program", names.join(" or ")))
+        found.ok_or_else(|| {
+            format!("install {}, or put it beside this program", names.join(" or ")).into()
+        })
     }
 }

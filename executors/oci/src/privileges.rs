@@ -1,6 +1,7 @@
 //! The capabilities and devices of a container.
 
 use quorate_executor::{DeviceNode, Security};
+use quorate_types::{ContextError, ErrorContext};
 use rustix::fs::{major, minor};
 use rustix::thread::{CapabilitySet, capability_is_in_bounding_set};
 use serde_json::{Value, json};
@@ -13,7 +14,7 @@ const DEFAULT: &str = "AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD N
                        NET_RAW SETFCAP SETGID SETPCAP SETUID SYS_CHROOT";
 
 /// The container's capabilities, as far as this process can pass them on.
-pub(crate) fn capabilities(security: &Security) -> Result<CapabilitySet, String> {
+pub(crate) fn capabilities(security: &Security) -> Result<CapabilitySet, ContextError> {
     let (adds_all, added) = parse(security.add_capabilities.iter().map(String::as_str))?;
     let (drops_all, dropped) = parse(security.drop_capabilities.iter().map(String::as_str))?;
     let wanted = match (drops_all, adds_all) {
@@ -27,7 +28,7 @@ pub(crate) fn capabilities(security: &Security) -> Result<CapabilitySet, String>
 }
 
 /// Whether the names include `ALL`, and the others.
-fn parse<'a>(names: impl Iterator<Item = &'a str>) -> Result<(bool, CapabilitySet), String> {
+fn parse<'a>(names: impl Iterator<Item = &'a str>) -> Result<(bool, CapabilitySet), ContextError> {
     let (mut all, mut set) = (false, CapabilitySet::empty());
     for name in names {
         let unknown = || format!("capabilities: {name:?} is unknown; use a name such as NET_ADMIN");
@@ -65,11 +66,11 @@ fn device(path: &Path, meta: &Metadata) -> Value {
 }
 
 /// Adds an assigned device to the section `linux` of a configuration: its file, and the rule that allows it.
-pub(crate) fn assign(linux: &mut Value, node: &DeviceNode) -> Result<(), String> {
+pub(crate) fn assign(linux: &mut Value, node: &DeviceNode) -> Result<(), ContextError> {
     let path = node.host_path.display();
-    let meta = node.host_path.metadata().map_err(|error| format!("{path}: {error}"))?;
+    let meta = node.host_path.metadata().context(&path)?;
     if !meta.file_type().is_char_device() && !meta.file_type().is_block_device() {
-        return Err(format!("{path} is not a device"));
+        return Err(format!("{path} is not a device").into());
     }
     let file = device(&node.task_path, &meta);
     let rule = json!({ "allow": true, "access": node.permissions,

@@ -1,6 +1,7 @@
 //! What containers need of the machine. Each error names the remedy.
 
 use quorate_executor::{Capabilities, in_user_namespace};
+use quorate_types::ContextError;
 use rustix::thread::move_into_link_name_space;
 use std::fs::File;
 use std::os::fd::AsFd;
@@ -8,7 +9,7 @@ use std::path::Path;
 
 const OVERLAYFS_MAGIC: i128 = 0x794c_7630;
 
-pub(crate) fn check_user() -> Result<(), String> {
+pub(crate) fn check_user() -> Result<(), ContextError> {
     // A shim returns to this namespace after it has created a pod's.
     let owns_ipc = || {
         let own = File::open("/proc/thread-self/ns/ipc");
@@ -17,22 +18,23 @@ pub(crate) fn check_user() -> Result<(), String> {
     if rustix::process::geteuid().is_root() && (!in_user_namespace() || owns_ipc()) {
         return Ok(());
     }
-    Err("containers need root; or start this program with `unshare --map-auto --map-root-user --mount --ipc`".to_owned())
+    Err("containers need root; or start this program with `unshare --map-auto --map-root-user --mount --ipc`".into())
 }
 
-pub(crate) fn check_directory(dir: &Path) -> Result<(), String> {
+pub(crate) fn check_directory(dir: &Path) -> Result<(), ContextError> {
     if rustix::fs::statfs(dir).is_ok_and(|found| i128::from(found.f_type) == OVERLAYFS_MAGIC) {
         return Err(format!(
             "{} is on overlayfs, which cannot hold layers; use a volume",
             dir.display()
-        ));
+        )
+        .into());
     }
     Ok(())
 }
 
-pub(crate) fn check_shims(can: Capabilities) -> Result<(), String> {
+pub(crate) fn check_shims(can: Capabilities) -> Result<(), ContextError> {
     if can.file_mounts && (can.limits_pids || in_user_namespace()) {
         return Ok(());
     }
-    Err("containers need Linux 5.12, CAP_SYS_ADMIN and writable cgroups".to_owned())
+    Err("containers need Linux 5.12, CAP_SYS_ADMIN and writable cgroups".into())
 }

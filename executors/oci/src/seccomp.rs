@@ -1,6 +1,7 @@
 //! Seccomp profiles. The default one refuses the calls that affect or observe the whole machine, unless
 //! the container has the capability that they belong to.
 
+use quorate_types::{ContextError, ErrorContext};
 use rustix::io::Errno;
 use rustix::thread::{CapabilitySet, UnshareFlags};
 use serde_json::{Value, json};
@@ -30,18 +31,18 @@ const WITHOUT: [(CapabilitySet, &str); 9] = [
 const AF_VSOCK: u32 = 40;
 
 /// Reads a profile of the node, in the format of the OCI runtime specification.
-pub(crate) fn read(path: &Path) -> Result<Value, String> {
-    let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
+pub(crate) fn read(path: &Path) -> Result<Value, ContextError> {
+    let text = std::fs::read_to_string(path).map_err(ContextError::wrap);
     text.and_then(|text| parse(&text))
-        .map_err(|why| format!("seccomp profile {}: {why}", path.display()))
+        .with_context(|| format!("seccomp profile {}", path.display()))
 }
 
-fn parse(text: &str) -> Result<Value, String> {
-    let profile: Value = serde_json::from_str(text.trim_start_matches('\u{feff}'))
-        .map_err(|error| error.to_string())?;
+fn parse(text: &str) -> Result<Value, ContextError> {
+    let profile: Value =
+        serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(ContextError::wrap)?;
     // runc takes an empty profile for none.
     if profile["defaultAction"].as_str().is_none_or(str::is_empty) {
-        return Err("it has no defaultAction".to_owned());
+        return Err("it has no defaultAction".into());
     }
     // A runtime would ignore the conditions, and allow more than was meant.
     let rules = profile["syscalls"].as_array().into_iter().flatten();
@@ -49,7 +50,7 @@ fn parse(text: &str) -> Result<Value, String> {
     if conditions.filter_map(Value::as_object).any(|it| !it.is_empty()) {
         return Err(
             "only Docker knows `includes` and `excludes`; remove those rules or their conditions"
-                .to_owned(),
+                .into(),
         );
     }
     Ok(profile)

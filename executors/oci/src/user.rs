@@ -2,6 +2,7 @@
 
 use quorate_executor::Security;
 use quorate_images::layers::open_in_image;
+use quorate_types::ContextError;
 use serde_json::{Value, json};
 use std::io::{self, Read};
 use std::path::PathBuf;
@@ -13,7 +14,7 @@ pub(crate) fn resolve(
     security: &Security,
     named: &str,
     layers: &[PathBuf],
-) -> Result<(Value, String), String> {
+) -> Result<(Value, String), ContextError> {
     let [users, groups] =
         ["etc/passwd", "etc/group"].map(|path| read(layers, path).unwrap_or_default());
     let (users, groups) = (rows(&users), rows(&groups));
@@ -36,10 +37,10 @@ pub(crate) fn resolve(
     all.dedup();
     // Runtimes have taken larger numbers for root.
     if let Some(id) = all.iter().chain([&uid]).find(|id| i32::try_from(**id).is_err()) {
-        return Err(format!("{id} is not the number of a user or group"));
+        return Err(format!("{id} is not the number of a user or group").into());
     }
     if security.non_root && uid == 0 {
-        return Err("runAsNonRoot is set, but it would run as root; set runAsUser".to_owned());
+        return Err("runAsNonRoot is set, but it would run as root; set runAsUser".into());
     }
     let home = row.and_then(|row| row.get(5)).filter(|home| !home.is_empty()).unwrap_or(&"/");
     Ok((json!({ "uid": uid, "gid": gid, "additionalGids": all }), (*home).to_owned()))
@@ -53,12 +54,12 @@ fn rows(table: &str) -> Vec<Vec<&str>> {
         .collect()
 }
 
-fn id(rows: &[Vec<&str>], name: &str) -> Result<u32, String> {
+fn id(rows: &[Vec<&str>], name: &str) -> Result<u32, ContextError> {
     let listed = || rows.iter().find(|row| row[0] == name)?[2].parse().ok();
     name.parse()
         .ok()
         .or_else(listed)
-        .ok_or_else(|| format!("the image has no user or group {name:?}"))
+        .ok_or_else(|| format!("the image has no user or group {name:?}").into())
 }
 
 fn read(layers: &[PathBuf], path: &str) -> io::Result<String> {

@@ -51,7 +51,7 @@ pub(crate) enum ExecStatus {
 
 impl ExecStatus {
     /// Reports the outcome. Only the first report counts.
-    pub(crate) fn tell(&self, pipe: &OwnedFd) {
+    pub(crate) fn send(&self, pipe: &OwnedFd) {
         let Ok(mut line) = serde_json::to_vec(self) else { return };
         line.push(b'\n');
         // The line is short enough to be written atomically. The receiver may be gone.
@@ -59,8 +59,8 @@ impl ExecStatus {
     }
 
     /// Reads the report from everything that was received on the pipe; `None` if there is none.
-    pub(crate) fn read(told: &[u8]) -> io::Result<Option<Self>> {
-        let first = told.split(|byte| *byte == b'\n').next().filter(|line| !line.is_empty());
+    pub(crate) fn read(reported: &[u8]) -> io::Result<Option<Self>> {
+        let first = reported.split(|byte| *byte == b'\n').next().filter(|line| !line.is_empty());
         Ok(first.map(serde_json::from_slice).transpose()?)
     }
 }
@@ -74,13 +74,13 @@ mod tests {
     fn only_the_first_exec_status_counts() {
         let (mut reading, writing) = io::pipe().unwrap();
         let writing = OwnedFd::from(writing);
-        ExecStatus::Failed("no such file".to_owned()).tell(&writing);
-        ExecStatus::Exited(127).tell(&writing);
+        ExecStatus::Failed("no such file".to_owned()).send(&writing);
+        ExecStatus::Exited(127).send(&writing);
         drop(writing);
-        let mut told = Vec::new();
-        reading.read_to_end(&mut told).unwrap();
+        let mut reported = Vec::new();
+        reading.read_to_end(&mut reported).unwrap();
         assert_eq!(
-            ExecStatus::read(&told).unwrap(),
+            ExecStatus::read(&reported).unwrap(),
             Some(ExecStatus::Failed("no such file".to_owned()))
         );
         assert_eq!(ExecStatus::read(b"").unwrap(), None);

@@ -204,7 +204,7 @@ impl ProcessExecutor {
         Ok(launch)
     }
 
-    fn ill(&self) -> Option<String> {
+    fn health_problem(&self) -> Option<String> {
         let dir = &self.shared.options.dir;
         if let Err(error) = self.shared.options.shim.is_ready() {
             return Some(error.to_string());
@@ -252,7 +252,7 @@ impl Executor for ProcessExecutor {
     }
 
     async fn health(&self) -> Health {
-        self.ill().map_or(Health::Healthy, Health::Unhealthy)
+        self.health_problem().map_or(Health::Healthy, Health::Unhealthy)
     }
 
     async fn prepare(&self, image: &str) -> Result<(), Error> {

@@ -304,7 +304,7 @@ fn check_mounts(spec: &TaskSpec, own_mounts: bool, fenced: bool) -> Result<(), E
 fn security(spec: &TaskSpec, features: &HostFeatures) -> Result<Security, Error> {
     let own = rustix::process::geteuid().as_raw();
     let mut security = spec.security.clone();
-    check_security(&security).map_err(|reason| spec.invalid("security", reason))?;
+    check_security(&security).map_err(|error| spec.invalid("security", error.message()))?;
     if let Seccomp::Localhost(path) = &security.seccomp {
         let what = format!("the seccomp profile {}; use RuntimeDefault", path.display());
         return Err(unsupported(what));
@@ -315,7 +315,7 @@ fn security(spec: &TaskSpec, features: &HostFeatures) -> Result<Security, Error>
     }
     if features.privileged {
         if security.seccomp == Seccomp::RuntimeDefault && !security.privileged {
-            withhold(&mut security);
+            drop_dangerous_capabilities(&mut security);
         }
         return Ok(security);
     }
@@ -340,7 +340,7 @@ fn security(spec: &TaskSpec, features: &HostFeatures) -> Result<Security, Error>
 
 /// Drops the capabilities that make some system calls dangerous. Container engines allow these
 /// calls, but their containers do not have the capabilities unless they request them.
-fn withhold(security: &mut Security) {
+fn drop_dangerous_capabilities(security: &mut Security) {
     for name in ["SYS_TIME", "SYS_PTRACE"] {
         let added = |given: &String| given.eq_ignore_ascii_case("ALL") || given.ends_with(name);
         if !security.add_capabilities.iter().any(added) {

@@ -84,7 +84,7 @@ impl Pod {
                 Err(CallError::NoShim) => self.revive().await?,
             }
         }
-        Err(self.undead())
+        Err(self.orphaned_error())
     }
 
     pub(crate) async fn start(
@@ -277,7 +277,7 @@ impl Pod {
                 Err(CallError::NoShim) => self.revive().await?,
             }
         }
-        Err(self.undead())
+        Err(self.orphaned_error())
     }
 
     /// Starts a shim, or waits briefly while processes of a dead one are still being killed.
@@ -288,7 +288,7 @@ impl Pod {
         Ok(())
     }
 
-    fn undead(&self) -> Error {
+    fn orphaned_error(&self) -> Error {
         unreachable(format!("pod {}: its shim has died, but its tasks have not ended", self.uid))
     }
 
@@ -333,7 +333,7 @@ impl Pod {
     /// Sends a request together with descriptors.
     async fn ask_with(&self, op: Op, descriptors: &[OwnedFd]) -> Result<Reply, CallError> {
         let limit = self.shared.options.call_timeout;
-        let answer = timeout(&*self.shared.seams.clock, limit, self.converse(op, descriptors));
+        let answer = timeout(&*self.shared.seams.clock, limit, self.round_trip(op, descriptors));
         answer.await.unwrap_or_else(|| Err(self.silent(limit)))
     }
 
@@ -341,7 +341,7 @@ impl Pod {
         CallError::Broken(format!("pod {}'s shim did not answer in {limit:?}", self.uid))
     }
 
-    async fn converse(&self, op: Op, descriptors: &[OwnedFd]) -> Result<Reply, CallError> {
+    async fn round_trip(&self, op: Op, descriptors: &[OwnedFd]) -> Result<Reply, CallError> {
         let shutdown = matches!(op, Op::Shutdown);
         let mut stream = self.connect().await?;
         let frame = encode(&Request::new(op)).map_err(broken)?;

@@ -44,7 +44,7 @@ impl ShimCommand {
     /// once for all nodes in this process. Blocks until it has finished.
     pub(crate) fn can_mount_unprivileged(&self) -> bool {
         static SUPPORTED: OnceLock<bool> = OnceLock::new();
-        let rehearse = || {
+        let try_unprivileged = || {
             let answer = ask(&self.program(), USERNS_PROBE);
             let (can, said) = answer.unwrap_or_else(|error| (false, error.to_string()));
             if !can {
@@ -56,7 +56,7 @@ impl ShimCommand {
             }
             can
         };
-        is_unprivileged() && *SUPPORTED.get_or_init(rehearse)
+        is_unprivileged() && *SUPPORTED.get_or_init(try_unprivileged)
     }
 
     /// The checks that do not require running the program.

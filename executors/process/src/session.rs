@@ -117,7 +117,7 @@ struct AgentEnds {
 /// Creates the streams of a command. The command's ends are standard input, output and error, and
 /// the pipe for the report about its exit.
 fn streams(spec: &ExecSpec) -> io::Result<(AgentEnds, [OwnedFd; 4])> {
-    let (status, told) = pipe_with(PipeFlags::CLOEXEC)?;
+    let (status, reported) = pipe_with(PipeFlags::CLOEXEC)?;
     let status = End::new(status)?;
     if spec.tty {
         let (ours, theirs) = terminal::open()?;
@@ -125,7 +125,7 @@ fn streams(spec: &ExecSpec) -> io::Result<(AgentEnds, [OwnedFd; 4])> {
             terminal::resize(&ours, size)?;
         }
         let ours = End::new(ours)?;
-        let theirs = [theirs.try_clone()?, theirs.try_clone()?, theirs, told];
+        let theirs = [theirs.try_clone()?, theirs.try_clone()?, theirs, reported];
         let (input, terminal) = (spec.stdin.then(|| ours.clone()), Some(ours.clone()));
         return Ok((AgentEnds { input, stdout: ours, stderr: None, terminal, status }, theirs));
     }
@@ -138,7 +138,7 @@ fn streams(spec: &ExecSpec) -> io::Result<(AgentEnds, [OwnedFd; 4])> {
     let (stdout, out) = pipe_with(PipeFlags::CLOEXEC)?;
     let (stderr, err) = pipe_with(PipeFlags::CLOEXEC)?;
     let (stdout, stderr) = (End::new(stdout)?, Some(End::new(stderr)?));
-    Ok((AgentEnds { input, stdout, stderr, terminal: None, status }, [stdin, out, err, told]))
+    Ok((AgentEnds { input, stdout, stderr, terminal: None, status }, [stdin, out, err, reported]))
 }
 
 /// A sink for input, and the task that writes it to the pipe. Closing the sink ends the input.
@@ -179,12 +179,12 @@ fn none(never: Infallible) -> Error {
 /// Reads the report about a command's exit; `None` if its task ended before the exit could be
 /// reported.
 async fn status(end: End) -> io::Result<Option<ExecStatus>> {
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     loop {
         let bytes = end.read().await?;
-        told.extend_from_slice(&bytes);
+        reported.extend_from_slice(&bytes);
         if bytes.is_empty() || bytes.ends_with(b"\n") {
-            return ExecStatus::read(&told);
+            return ExecStatus::read(&reported);
         }
     }
 }
@@ -216,8 +216,8 @@ impl Listening {
                     self.phase = Phase::Ended(status, MAX_DRAIN_BYTES);
                     break;
                 }
-                piece = hear(stdout.as_ref()) => (0, piece),
-                piece = hear(stderr.as_ref()) => (1, piece),
+                piece = read_chunk(stdout.as_ref()) => (0, piece),
+                piece = read_chunk(stderr.as_ref()) => (1, piece),
             };
             match piece {
                 Ok(bytes) if !bytes.is_empty() => return Some((Ok(said(at, bytes)), self)),
@@ -254,7 +254,7 @@ impl Listening {
     }
 }
 
-async fn hear(end: Option<&End>) -> io::Result<Bytes> {
+async fn read_chunk(end: Option<&End>) -> io::Result<Bytes> {
     match end {
         Some(end) => end.read().await,
         None => pending().await,
@@ -281,12 +281,12 @@ pub(crate) async fn attach(pod: &Pod, task: &TaskId, stdin: bool) -> Result<Exec
     let end = end.map(End::new).transpose().map_err(failed)?;
     let terminal = end.clone().filter(|end| rustix::termios::isatty(end.0.get_ref()));
     let (input, writing) = input(end.filter(|_| stdin));
-    let told =
+    let reported =
         try_unfold((stream, inbox, writing), |(mut stream, mut inbox, writing)| async move {
             let event = next_output(&mut stream, &mut inbox).await.map_err(lost)?;
             Ok(event.map(|event| (event, (stream, inbox, writing))))
         });
-    Ok(ExecSession { input, resize: resize(terminal), events: told.boxed() })
+    Ok(ExecSession { input, resize: resize(terminal), events: reported.boxed() })
 }
 
 /// The next chunk of output; `None` when the task has ended.

@@ -13,7 +13,7 @@ use crate::output::{Log, Sink};
 use crate::program::{Entry, Program};
 use crate::programs::Programs;
 use crate::quota::{Bucket, Meter};
-use crate::run::{End, Guest, attend};
+use crate::run::{End, Guest, run_until_stopped};
 use crate::serve::{Service, listen};
 use crate::tasks::{Running, Tasks};
 use crate::{image, mounts};
@@ -101,9 +101,9 @@ impl Launcher {
         self.shared.tasks.launch(task, now_ms, |spec| {
             let program = program.map_err(|failure| {
                 let named = spec.command.first().unwrap_or(&spec.image);
-                format!("{named:?}: {failure}")
+                wasmtime::Error::msg(format!("{named:?}: {failure}"))
             })?;
-            self.run(spec, &program, now_ms).map_err(|error| format!("{error:#}"))
+            self.run(spec, &program, now_ms)
         })
     }
 
@@ -206,7 +206,7 @@ impl Launcher {
         let shared = Arc::clone(&self.shared);
         self.runs.spawn(async move {
             let clock = shared.seams.clock.clone();
-            let end = attend(run, running.control, clock).await;
+            let end = run_until_stopped(run, running.control, clock).await;
             tasks.stop().await;
             log.close();
             let started_ms = running.started.started_ms;

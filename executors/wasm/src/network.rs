@@ -5,6 +5,7 @@
 //! moment and by the machine's resolver, so that the names of the guest's pod have no influence.
 
 use crate::names::{Resolver, Unresolved};
+use ipnet::IpNet;
 use quorate_seams::SharedClock;
 use serde::{Deserialize, Serialize};
 use std::net::{IpAddr, SocketAddr};
@@ -54,7 +55,7 @@ impl FromStr for Endpoint {
         let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
         let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_');
         let host = match subnet(bare) {
-            Some((address, bits)) => Host::Subnet(address, bits),
+            Some(net) => Host::Subnet(net.addr(), net.prefix_len().into()),
             None if !host.is_empty() && host.chars().all(allowed) => Host::Name(host.to_owned()),
             None => return Err(form()),
         };
@@ -63,28 +64,11 @@ impl FromStr for Endpoint {
 }
 
 /// Parses `address` or `address/bits`.
-fn subnet(text: &str) -> Option<(IpAddr, u32)> {
-    let (address, bits) = match text.split_once('/') {
-        Some((address, bits)) => (address.parse().ok()?, Some(bits.parse().ok()?)),
-        None => (text.parse().ok()?, None),
-    };
-    let most = width(address);
-    let bits = bits.unwrap_or(most);
-    (bits <= most).then_some((address, bits))
-}
-
-/// The number of bits in an address.
-fn width(address: IpAddr) -> u32 {
-    if address.is_ipv4() { 32 } else { 128 }
-}
-
-/// The first `bits` bits of an address.
-fn head(address: IpAddr, bits: u32) -> u128 {
-    let number = match address {
-        IpAddr::V4(address) => u128::from(u32::from(address)),
-        IpAddr::V6(address) => u128::from(address),
-    };
-    number.checked_shr(width(address) - bits).unwrap_or(0)
+fn subnet(text: &str) -> Option<IpNet> {
+    match text.split_once('/') {
+        Some((address, bits)) => IpNet::new(address.parse().ok()?, bits.parse().ok()?).ok(),
+        None => text.parse::<IpAddr>().ok().map(IpNet::from),
+    }
 }
 
 impl Endpoint {
@@ -94,8 +78,8 @@ impl Endpoint {
         }
         match &self.host {
             Host::Subnet(net, bits) => {
-                let (net, bits, ip) = (*net, *bits, address.ip());
-                net.is_ipv4() == ip.is_ipv4() && head(net, bits) == head(ip, bits)
+                let net = u8::try_from(*bits).ok().and_then(|bits| IpNet::new(*net, bits).ok());
+                net.is_some_and(|net| net.contains(&address.ip()))
             }
             Host::Name(name) => {
                 let found = tokio::net::lookup_host((name.as_str(), address.port())).await;

@@ -58,12 +58,12 @@ async fn send(
     let connect = connect(reach, &host, port);
     let stream = timeout(&*reach.clock, limit, connect).await.ok_or(Error::ConnectionTimeout)??;
     if !secure {
-        return talk(&reach.clock, stream, request, options).await;
+        return round_trip(&reach.clock, stream, request, options).await;
     }
     let trust = Trust::of_system().map_err(Error::Tls)?;
     let shaken = timeout(&*reach.clock, limit, trust.shake(&host, stream)).await;
     let stream = shaken.ok_or(Error::ConnectionTimeout)?.map_err(Error::Tls)?;
-    talk(&reach.clock, stream, request, options).await
+    round_trip(&reach.clock, stream, request, options).await
 }
 
 /// Connects to the first address of a host that is permitted and accepts the connection.
@@ -94,7 +94,7 @@ fn without_address(reason: Unresolved) -> Error {
     Error::DnsError { rcode, info_code: None }
 }
 
-async fn talk(
+async fn round_trip(
     clock: &SharedClock,
     stream: impl Io,
     mut request: Request<WasiBody>,

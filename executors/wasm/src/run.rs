@@ -145,7 +145,7 @@ pub(crate) fn end_of(error: &wasmtime::Error) -> End {
 }
 
 /// Runs a future until it ends or a stop request ends it.
-pub(crate) async fn attend(
+pub(crate) async fn run_until_stopped(
     run: impl Future<Output = End> + Send,
     control: Arc<Control>,
     clock: SharedClock,

@@ -139,7 +139,7 @@ impl Service {
             };
             match accepted {
                 Ok((stream, _)) => {
-                    self.spawn(Arc::clone(&self).converse(stream, place, busy.clone()));
+                    self.spawn(Arc::clone(&self).serve_connection(stream, place, busy.clone()));
                 }
                 Err(_) => self.clock.sleep(ACCEPT_RETRY_DELAY).await,
             }
@@ -147,7 +147,7 @@ impl Service {
     }
 
     /// Serves one connection, which holds its permit until it closes.
-    async fn converse(
+    async fn serve_connection(
         self: Arc<Self>,
         stream: TcpStream,
         _place: OwnedSemaphorePermit,

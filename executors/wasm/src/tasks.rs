@@ -121,7 +121,7 @@ impl Tasks {
         &self,
         task: &TaskId,
         now_ms: i64,
-        launch: impl FnOnce(&TaskSpec) -> Result<Running, String>,
+        launch: impl FnOnce(&TaskSpec) -> wasmtime::Result<Running>,
     ) -> Result<Started, Error> {
         let mut table = self.table.lock();
         let spec = match start_of(table.get(task), task)? {
@@ -135,7 +135,8 @@ impl Tasks {
                 let started = running.started.clone();
                 (State::Running(running), Ok(started))
             }
-            Err(reason) => {
+            Err(error) => {
+                let reason = format!("{error:#}");
                 let record = ExitRecord::ended(ExitCause::StartFailed(reason.clone()), 0, now_ms);
                 let noted = self.records.exit(task, &record);
                 noted.map_err(|error| Error::io(format!("recording the end of {task}"), error))?;

@@ -32,16 +32,16 @@ pub(crate) async fn open(inner: Arc<Inner>, request: WatchRequest) -> Result<Wat
         let gone = Error::Compacted { requested: request.from, compacted };
         return Ok(once(async { Err(gone) }).boxed());
     }
-    let bell = request.bell.as_ref().map(quorate_store::ProgressBell::listen);
+    let progress_requests = request.bell.as_ref().map(quorate_store::ProgressRequester::listen);
     let (from, stream, begun) = begin(&inner, &request).await?;
     let reached = from.prev();
     let follow = ActiveWatch {
         inner,
         request,
         stream,
-        bell,
+        progress_requests,
         reached,
-        owed: None,
+        progress_due: None,
         ready: VecDeque::new(),
         over: false,
     };
@@ -101,12 +101,12 @@ struct ActiveWatch {
     inner: Arc<Inner>,
     request: WatchRequest,
     stream: etcd::WatchStream,
-    bell: Option<Receiver<u64>>,
+    progress_requests: Option<Receiver<u64>>,
     /// The revision up to which everything has been delivered or filtered; only used when the watch
     /// covers every key.
     reached: Revision,
     /// A progress request is answered once this revision has been reached.
-    owed: Option<Revision>,
+    progress_due: Option<Revision>,
     ready: VecDeque<Result<WatchBatch, Error>>,
     over: bool,
 }
@@ -129,14 +129,14 @@ impl ActiveWatch {
                 return None;
             }
             self.wait().await;
-            self.answer_ring();
+            self.report_progress();
         }
     }
 
     async fn wait(&mut self) {
-        let ring = async {
-            match &mut self.bell {
-                Some(bell) => bell.changed().await.is_ok(),
+        let requested = async {
+            match &mut self.progress_requests {
+                Some(progress_requests) => progress_requests.changed().await.is_ok(),
                 None => std::future::pending().await,
             }
         };
@@ -146,7 +146,7 @@ impl ActiveWatch {
                 Ok(None) => self.end(lost()),
                 Err(error) => self.end(refusal(error).into()),
             },
-            heard = ring => if heard { self.owe().await } else { self.bell = None },
+            is_open = requested => if is_open { self.request_progress().await } else { self.progress_requests = None },
         }
     }
 
@@ -156,24 +156,24 @@ impl ActiveWatch {
     }
 
     /// Requests progress up to the current revision.
-    async fn owe(&mut self) {
+    async fn request_progress(&mut self) {
         let ask = RangeRequest::key("now").count_only();
         match self.inner.read(&ask).await {
-            Ok(found) => self.owed = self.owed.max(Some(found.revision)),
+            Ok(found) => self.progress_due = self.progress_due.max(Some(found.revision)),
             Err(error) => self.end(error),
         }
     }
 
-    fn answer_ring(&mut self) {
-        if self.owed.is_some_and(|owed| self.reached >= owed) {
-            self.owed = None;
+    fn report_progress(&mut self) {
+        if self.progress_due.is_some_and(|progress_due| self.reached >= progress_due) {
+            self.progress_due = None;
             self.ready.push_back(Ok(WatchBatch::progress(self.reached)));
         }
     }
 
     fn take(&mut self, message: &etcd::WatchResponse) {
         if !message.events().is_empty() {
-            self.tell(message.events());
+            self.deliver(message.events());
         }
         if message.canceled() {
             let compacted = Revision(message.compact_revision());
@@ -190,7 +190,7 @@ impl ActiveWatch {
         }
     }
 
-    fn tell(&mut self, events: &[etcd::Event]) {
+    fn deliver(&mut self, events: &[etcd::Event]) {
         let Some(last) = events.last().and_then(|event| event.kv()) else { return };
         self.reached = Revision(last.mod_revision());
         self.inner.last_status.saw(self.reached);

@@ -47,13 +47,14 @@ struct Members {
     is_closed: bool,
 }
 
-/// When it is dropped, its store refuses new watches for good, so that nobody waits for a member to return.
+/// When it is dropped, its store refuses new watches and retries no request, so that nobody waits for a member to return.
 #[derive(Debug)]
 pub struct CloseOnDrop(pub Arc<FailoverStore>);
 
 impl Drop for CloseOnDrop {
     fn drop(&mut self) {
         self.0.members.lock().is_closed = true;
+        self.0.status.send_modify(|_| {});
     }
 }
 
@@ -111,21 +112,14 @@ impl FailoverStore {
         F: Fn(Term) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = ()> + Send,
     {
-        let (store, mut status) = (Arc::clone(self), self.status.subscribe());
-        spawn(async move {
-            let leads = |status: &Status| status.leader.is_some_and(|id| store.contains(id));
-            while let Ok(term) = status.wait_for(leads).await.map(|status| status.term) {
-                let once = async {
-                    work(term).await;
-                    std::future::pending::<()>().await;
-                };
-                tokio::select! {
-                    biased;
-                    _ = status.wait_for(|status| !leads(status) || status.term != term) => {}
-                    () = once => {}
-                }
-            }
-        })
+        let store = Arc::clone(self);
+        let leads = move |status: &Status| status.leader.is_some_and(|id| store.contains(id));
+        quorate_coordination::for_each_term(self.clone(), leads, work)
+    }
+
+    /// Whether no member will run again. Watchers of the status are notified of that.
+    pub fn is_closed(&self) -> bool {
+        self.members.lock().is_closed
     }
 
     /// Whether this member runs in this process.
@@ -198,7 +192,15 @@ impl FailoverStore {
                 },
                 None => Error::unavailable("no member of the store runs in this process"),
             };
+            self.check_open()?;
             self.pause(give_up).await.ok_or_else(|| self.explain(error))?;
+        }
+    }
+
+    fn check_open(&self) -> Result<(), Error> {
+        match self.is_closed() {
+            true => Err(Error::Fatal { reason: "the cluster has shut down".to_owned() }),
+            false => Ok(()),
         }
     }
 
@@ -282,9 +284,7 @@ impl Store for FailoverStore {
     async fn watch(&self, request: WatchRequest) -> Result<WatchStream, Error> {
         let request = &request;
         let watch = |store: SharedStore| async move {
-            if self.members.lock().is_closed {
-                return Err(Error::Fatal { reason: "the cluster has shut down".to_owned() });
-            }
+            self.check_open()?;
             store.watch(request.clone()).await
         };
         self.read(watch).await

@@ -1,8 +1,9 @@
 //! The store members that run in an application's process: in memory, all on disk in one process, or one of several
 //! that have a process each.
 //!
-//! Place: between `quorate-member` and the façade. A [`MemberLauncher`] starts members in a data directory with a
-//! [`Layout`], and a [`FailoverStore`] sends requests to any of them that answers. Nothing here knows objects or nodes.
+//! A [`MemberLauncher`] starts members in a data directory with a [`Layout`], and a
+//! [`FailoverStore`] sends requests to any of them that answers. Nothing here knows objects or
+//! nodes.
 
 // The future that starts a member contains the futures of every layer below it.
 #![recursion_limit = "256"]

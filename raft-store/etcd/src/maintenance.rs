@@ -26,7 +26,7 @@ pub(crate) fn wire_alarm(alarm: &Alarm) -> pb::AlarmMember {
 }
 
 /// An alarm in Go's text format, including the trailing space.
-fn told(alarm: &Alarm) -> String {
+fn alarm_text(alarm: &Alarm) -> String {
     let kind = match alarm.kind {
         AlarmKind::NoSpace => "NOSPACE",
         _ => "NONE",
@@ -125,7 +125,7 @@ impl Maintenance for MaintenanceService {
         let leader = now.leader.filter(|_| self.0.rules.has_leader());
         let leaderless = leader.is_none().then(|| crate::errors::NO_LEADER.to_owned());
         let alarms = member.raised_alarms().into_iter();
-        let errors = leaderless.into_iter().chain(alarms.map(|alarm| told(&alarm))).collect();
+        let errors = leaderless.into_iter().chain(alarms.map(|alarm| alarm_text(&alarm))).collect();
         Ok(Response::new(pb::StatusResponse {
             header: Some(self.0.header(now.revision)),
             version: self.0.options.version.clone(),

@@ -8,9 +8,10 @@ use crate::requests::Requests;
 use crate::state::{Draft, Source, Writes};
 use crate::wire::{Envelope, Kind, Outcome};
 use crate::{State, StateMachine, versions};
+use quorate_seams::panic_message;
 use quorate_store::Op;
 use quorate_types::limits::REQUEST_WINDOW;
-use std::any::{Any, TypeId};
+use std::any::TypeId;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -87,7 +88,7 @@ impl Registered {
             // `since` was wrong: members of the sender's release apply this command.
             Ok(Err(_)) if command.sender > self.version => Err(Unsupported(command.sender)),
             Ok(Err(error)) => Ok(Effects::none(Kind::Refused, format!("invalid command: {error}"))),
-            Err(panic) => Ok(Effects::none(Kind::Panicked, message(&*panic))),
+            Err(panic) => Ok(Effects::none(Kind::Panicked, panic_message(&*panic))),
         }
     }
 }
@@ -122,7 +123,7 @@ fn run<M: StateMachine>(machine: &M, draft: Draft<'_>, json: &[u8]) -> serde_jso
         (Err((key, error)), _) => {
             return Ok(Effects::none(Kind::Refused, format!("invalid value of {key:?}: {error}")));
         }
-        (Ok(_), Err(panic)) => return Ok(Effects::none(Kind::Panicked, message(&*panic))),
+        (Ok(_), Err(panic)) => return Ok(Effects::none(Kind::Panicked, panic_message(&*panic))),
         (Ok(writes), Ok(Ok(response))) => (Kind::Response, serde_json::to_vec(&response), writes),
         (Ok(_), Ok(Err(why))) => (Kind::Rejection, serde_json::to_vec(&why), Writes::new()),
     };
@@ -130,10 +131,4 @@ fn run<M: StateMachine>(machine: &M, draft: Draft<'_>, json: &[u8]) -> serde_jso
         Ok(json) => Effects { outcome: Outcome::new(kind, json), writes },
         Err(error) => Effects::none(Kind::Refused, format!("invalid answer: {error}")),
     })
-}
-
-/// The message of a panic.
-fn message(panic: &(dyn Any + Send)) -> &str {
-    let formatted = panic.downcast_ref::<String>().map(String::as_str);
-    formatted.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message")
 }

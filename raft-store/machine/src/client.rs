@@ -4,7 +4,7 @@ use crate::apply::Registered;
 use crate::versions::{self, Versions};
 use crate::wire::{self, Envelope, Outcome};
 use crate::{Error, Event, Proposer, RequestId, StateMachine};
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use quorate_coordination::Map;
 use quorate_seams::{Backoff, Seams, SharedClock, SharedRandom, timeout};
@@ -65,6 +65,16 @@ impl<M: StateMachine> Client<M> {
         RequestId { random: random.next_u128(), created: store.status().revision }
     }
 
+    /// The id for a key that the application's own client has chosen, such as HTTP's `Idempotency-Key`. Equal keys are the
+    /// same request on every member, whatever their commands are, so include the user in the key.
+    ///
+    /// A key does not tell its age: after 65,536 later requests it counts as new, instead of failing with [`Error::Forgotten`].
+    #[must_use]
+    pub fn idempotency_key(&self, key: impl AsRef<[u8]>) -> RequestId {
+        let hash = ring::digest::digest(&ring::digest::SHA256, key.as_ref());
+        RequestId { random: hash.as_ref().get_u128(), created: self.inner.store.status().revision }
+    }
+
     /// As [`Client::execute`], but safe to repeat: all calls with one id, on any member, apply the
     /// command once and get the same answer. It retries by itself for up to 15 seconds, which
     /// covers the election of a leader.
@@ -102,6 +112,12 @@ impl<M: StateMachine> Client<M> {
             failures += 1;
             clock.sleep(BACKOFF.delay(failures, random.next_u64())).await;
         }
+    }
+
+    /// The same client with [serializable reads](Map::serializable), which work without a majority and may be stale.
+    #[must_use]
+    pub fn serializable(&self) -> Self {
+        Self { state: self.state.serializable(), ..self.clone() }
     }
 
     /// The value of a key.

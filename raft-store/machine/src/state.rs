@@ -1,5 +1,6 @@
 //! The state as a command sees it.
 
+use crate::versions::all_read_back;
 use bytes::Bytes;
 use quorate_types::Revision;
 use serde::Serialize;
@@ -88,9 +89,13 @@ impl<'a, V: Serialize + DeserializeOwned> State<'a, V> {
         self.draft.first(prefix, limit).into_iter().filter_map(decode).collect()
     }
 
-    /// Writes a key.
+    /// Writes a key. A value that could not be read back, such as a NaN, counts as one that cannot be encoded.
     pub fn put(&mut self, key: &str, value: &V) {
-        if let Some(json) = self.draft.check(key, serde_json::to_vec(value)) {
+        let read_back = |json: Vec<u8>| match serde_json::from_slice::<V>(&json) {
+            Err(error) if all_read_back(self.draft.source) => Err(error),
+            _ => Ok(json),
+        };
+        if let Some(json) = self.draft.check(key, serde_json::to_vec(value).and_then(read_back)) {
             self.draft.write(key, Some(json.into()));
         }
     }

@@ -5,6 +5,7 @@
 
 use crate::Error;
 use crate::keys::{ACTIVE, MEMBERS, VERSIONS};
+use crate::state::Source;
 use futures::StreamExt;
 use quorate_store::{
     Compare, CompareOp, CompareTarget, KeyRange, KeyValue, RangeRequest, SharedStore, Store,
@@ -12,6 +13,19 @@ use quorate_store::{
 };
 use quorate_types::Revision;
 use std::collections::BTreeMap;
+
+/// Published among the versions of a member that refuses values which cannot be read back. No machine can have this name,
+/// and its version is 0, so it never becomes active and does not prevent a rollback.
+pub(crate) const READ_BACK: &str = "/read-back";
+
+/// Whether all members refuse such values. Earlier releases store them, and a command must have the same result on every
+/// member and in every replay of the log.
+pub(crate) fn all_read_back(source: &dyn Source) -> bool {
+    source.first(MEMBERS, usize::MAX).iter().all(|(_, json)| {
+        serde_json::from_slice::<BTreeMap<String, u32>>(json)
+            .is_ok_and(|it| it.contains_key(READ_BACK))
+    })
+}
 
 /// Checks that a server with these versions of machines, by name, can run in the cluster; see
 /// [`crate::Machines::versions`].

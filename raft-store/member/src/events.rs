@@ -244,7 +244,7 @@ mod tests {
         ClusterState { leadership, ..three() }
     }
 
-    fn told(before: &ClusterState, now: &ClusterState) -> String {
+    fn logged(before: &ClusterState, now: &ClusterState) -> String {
         let text = |line| match line {
             Line::Info(text) => format!("I {text}"),
             Line::Warning(text) => format!("W {text}"),
@@ -256,12 +256,12 @@ mod tests {
     #[test]
     fn leader_changes_are_logged_with_etcds_messages() {
         let (none, b, c) = (led(None, 2), led(Some(0xb), 2), led(Some(0xc), 3));
-        assert_eq!(told(&none, &b), "I raft.node: a elected leader b at term 2");
-        assert_eq!(told(&b, &b), "");
-        assert_eq!(told(&b, &none), "W raft.node: a lost leader b at term 2");
-        assert_eq!(told(&b, &c), "I raft.node: a changed leader from b to c at term 3");
+        assert_eq!(logged(&none, &b), "I raft.node: a elected leader b at term 2");
+        assert_eq!(logged(&b, &b), "");
+        assert_eq!(logged(&b, &none), "W raft.node: a lost leader b at term 2");
+        assert_eq!(logged(&b, &c), "I raft.node: a changed leader from b to c at term 3");
         let again = led(Some(0xb), 4);
-        assert_eq!(told(&b, &again), "I raft.node: a elected leader b at term 4");
+        assert_eq!(logged(&b, &again), "I raft.node: a elected leader b at term 4");
     }
 
     #[test]
@@ -271,18 +271,18 @@ mod tests {
         let learner = ClusterMember::new(MemberId(0xd), "d:1", Role::Learner);
         four.members.insert(learner.id, learner.clone());
         assert_eq!(
-            told(&ClusterState::default(), &four),
+            logged(&ClusterState::default(), &four),
             "",
             "what is there at the start is no change"
         );
-        assert_eq!(told(&three, &four), "I added member d [d:1]");
-        assert_eq!(told(&four, &three), "W removed member d");
+        assert_eq!(logged(&three, &four), "I added member d [d:1]");
+        assert_eq!(logged(&four, &three), "W removed member d");
         let mut votes = four.clone();
         votes.members.insert(learner.id, ClusterMember { role: Role::Voter, ..learner.clone() });
-        assert_eq!(told(&four, &votes), "I promoted member d: it has a vote");
+        assert_eq!(logged(&four, &votes), "I promoted member d: it has a vote");
         let mut moved = four.clone();
         moved.members.insert(learner.id, ClusterMember { addr: "d:2".into(), ..learner });
-        assert_eq!(told(&four, &moved), "I updated member d to [d:2]");
+        assert_eq!(logged(&four, &moved), "I updated member d to [d:2]");
     }
 
     #[test]
@@ -292,11 +292,11 @@ mod tests {
             ..led(Some(0xa), 2)
         };
         let (all, two, one) = (without(&[]), without(&[0xb]), without(&[0xb, 0xc]));
-        assert_eq!(told(&all, &two), "W peer b became inactive: it does not respond");
-        let lost = told(&two, &one);
+        assert_eq!(logged(&all, &two), "W peer b became inactive: it does not respond");
+        let lost = logged(&two, &one);
         assert!(lost.starts_with("W peer c became inactive") && lost.contains("E lost the quorum"));
-        assert_eq!(told(&one, &two), "I peer c became active; I the quorum is back");
-        let deposed = told(&one, &led(Some(0xb), 3));
+        assert_eq!(logged(&one, &two), "I peer c became active; I the quorum is back");
+        let deposed = logged(&one, &led(Some(0xb), 3));
         assert!(!deposed.contains("peer"), "others know better: {deposed}");
     }
 
@@ -308,11 +308,11 @@ mod tests {
         }
         let mut without = ClusterState { silent: [MemberId(0xb)].into(), ..all.clone() };
         assert_eq!(
-            told(&all, &without),
+            logged(&all, &without),
             "W peer b became inactive: it does not respond (b is east)"
         );
         without.leadership.failed = Some("its disk broke".to_owned());
-        let failed = told(&all, &without);
+        let failed = logged(&all, &without);
         assert!(failed.starts_with("E member a (north) no longer takes part"), "{failed}");
     }
 
@@ -320,7 +320,7 @@ mod tests {
     fn alarms_are_logged() {
         let alarm = Alarm { member: OWN, kind: AlarmKind::NoSpace };
         let full = ClusterState { alarms: [alarm].into(), ..three() };
-        assert_eq!(told(&three(), &full), "W alarm NOSPACE raised by member a");
-        assert_eq!(told(&full, &three()), "I alarm NOSPACE of member a disarmed");
+        assert_eq!(logged(&three(), &full), "W alarm NOSPACE raised by member a");
+        assert_eq!(logged(&full, &three()), "I alarm NOSPACE of member a disarmed");
     }
 }

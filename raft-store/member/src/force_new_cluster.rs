@@ -29,7 +29,7 @@ pub async fn force_new_cluster(
 
 fn force(options: &MemberOptions, addr: String, seams: &Seams) -> Result<(), Error> {
     if !seams.disk.exists(&options.data_dir.join("identity")) {
-        // Opening it would make it a member's.
+        // `DataDir::open` would initialize the directory for a new member.
         let missing = std::io::Error::other("it has no file `identity`: no member has run there");
         return Err(Error::io(&options.data_dir)(missing));
     }

@@ -35,7 +35,7 @@ impl LeaderContact {
     }
 
     /// Records a message from the leader.
-    pub(crate) fn hear(&self) {
+    pub(crate) fn record_message(&self) {
         *self.heard.lock() = self.clock.now();
         self.lost.send_if_modified(|lost| lost.take().is_some());
     }
@@ -87,7 +87,7 @@ mod tests {
         let mut losing = Box::pin(contact.lose(&followed));
         clock.advance(timing.election_max);
         assert!(losing.as_mut().now_or_never().is_none());
-        contact.hear();
+        contact.record_message();
         clock.advance(timing.election_max);
         assert!(losing.as_mut().now_or_never().is_none(), "it was heard meanwhile");
         assert_eq!(contact.leader(&followed), Some(MemberId(2)));
@@ -98,7 +98,7 @@ mod tests {
         assert_eq!(contact.leader(&led(1, 3)), Some(MemberId(1)), "itself");
         assert_eq!(contact.leader(&led(3, 4)), Some(MemberId(3)), "the next one");
         assert!(contact.lose(&followed).now_or_never().is_none(), "it is lost once");
-        contact.hear();
+        contact.record_message();
         assert_eq!(contact.leader(&followed), Some(MemberId(2)));
     }
 }

@@ -17,7 +17,7 @@ use quorate_mvcc::{Command, LeaseChange, LeaseChanges, LeaseUpdate, Mvcc};
 use quorate_raft::{Attempt, Consensus, Method};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock, bug};
-use quorate_types::{LeaseId, MemberId, Term};
+use quorate_types::{ContextError, LeaseId, MemberId, Term};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -130,9 +130,9 @@ impl Leases {
         };
         let id = LeaseId(id);
         if method == Method::LeaseKeepAlive
-            && let Err(reason) = self.take_back(consensus, id, term).await
+            && let Err(reason) = self.clear_checkpoint(consensus, id, term).await
         {
-            return Attempt::Unknown(reason);
+            return Attempt::Unknown(reason.to_string());
         }
         self.answer(method, id, term).map(|left| Attempt::Done(encode_left(left)))
     }
@@ -166,13 +166,13 @@ impl Leases {
 
     /// Clears the checkpoint of a lease in the replicated state, if it has one. Concurrent callers
     /// share a log entry.
-    async fn take_back(
+    async fn clear_checkpoint(
         &self,
         consensus: &Consensus,
         id: LeaseId,
         term: Term,
-    ) -> Result<(), String> {
-        if !self.wait_for_take_back(id, term) {
+    ) -> Result<(), ContextError> {
+        if !self.queue_for_clearing(id, term) {
             return Ok(());
         }
         let _one = self.checkpointing.lock().await;
@@ -188,12 +188,12 @@ impl Leases {
         // Another caller may have cleared it, or tried and failed.
         match self.with_leading(term, |leading| leading.keeper.is_checkpointed(id)) {
             Some(false) | None => Ok(()),
-            Some(true) => Err("cannot clear the checkpoint of the lease".to_owned()),
+            Some(true) => Err("cannot clear the checkpoint of the lease".into()),
         }
     }
 
     /// Queues a lease for clearing if it has a checkpoint.
-    fn wait_for_take_back(&self, id: LeaseId, term: Term) -> bool {
+    fn queue_for_clearing(&self, id: LeaseId, term: Term) -> bool {
         let waits = self.with_leading(term, |leading| {
             let waits = leading.keeper.is_checkpointed(id);
             if waits {
@@ -210,13 +210,13 @@ impl Leases {
         consensus: &Consensus,
         remaining: Vec<(LeaseId, i64)>,
         term: Term,
-    ) -> Result<(), String> {
+    ) -> Result<(), ContextError> {
         let command = Command::LeaseCheckpoint { remaining };
-        let command = command.encode().map_err(|error| error.to_string())?;
+        let command = command.encode().map_err(ContextError::wrap)?;
         match consensus.propose_in_term(command, term).await {
             Attempt::Done(Ok(_)) => Ok(()),
-            Attempt::Done(Err(error)) => Err(error.to_string()),
-            Attempt::Refused(reason) | Attempt::Unknown(reason) => Err(reason),
+            Attempt::Done(Err(error)) => Err(ContextError::wrap(error)),
+            Attempt::Refused(reason) | Attempt::Unknown(reason) => Err(reason.into()),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::data_dir::DataDir;
 use crate::error::Error;
-use crate::measured::{Durations, MeasuredDisk, MeasuredState, MeasuredTransport, Stopwatches};
+use crate::measured::{Durations, Histograms, MeasuredDisk, MeasuredState, MeasuredTransport};
 use crate::member_store::MemberStore;
 use crate::options::MemberOptions;
 use crate::peer_network::{Bound, Serving};
@@ -42,7 +42,7 @@ pub(crate) struct Inner {
     options: MemberOptions,
     addr: SocketAddr,
     state_dir: PathBuf,
-    times: Arc<Stopwatches>,
+    times: Arc<Histograms>,
     running: Mutex<Option<Running>>,
 }
 
@@ -208,17 +208,17 @@ impl Member {
         self.inner.core.hash_kv(revision).await
     }
 
-    /// Calls `tell` on a blocking thread with a consistent view of everything that this member has
-    /// applied; the member keeps serving meanwhile. [`Member::shutdown`] does not wait for `tell`:
+    /// Calls `visit` on a blocking thread with a consistent view of everything that this member has
+    /// applied; the member keeps serving meanwhile. [`Member::shutdown`] does not wait for `visit`:
     /// let it return first.
     ///
     /// # Errors
-    /// The state cannot be read, `tell` failed, or the member has stopped.
+    /// The state cannot be read, `visit` failed, or the member has stopped.
     pub async fn history<T: Send + 'static>(
         &self,
-        tell: impl FnOnce(&History<'_>) -> Result<T, quorate_mvcc::Error> + Send + 'static,
+        visit: impl FnOnce(&History<'_>) -> Result<T, quorate_mvcc::Error> + Send + 'static,
     ) -> Result<T, quorate_store::Error> {
-        self.inner.core.history(tell).await
+        self.inner.core.history(visit).await
     }
 
     /// Checkpoints the leases and hands leadership to another voter. Does nothing if this member
@@ -344,7 +344,7 @@ async fn blocking<T: Send + 'static>(
 /// A locked data directory and its opened log.
 struct Opened {
     log: RaftLog,
-    times: Arc<Stopwatches>,
+    times: Arc<Histograms>,
     /// Last, so that a start that is given up unlocks the directory only once all else is closed.
     dir: DataDir,
 }
@@ -352,7 +352,7 @@ struct Opened {
 impl Opened {
     /// Opens the directory and the log, and inspects the state if it is RocksDB's.
     fn open(options: &MemberOptions, seams: &Seams) -> Result<(Self, Option<Inspection>), Error> {
-        let times = Arc::<Stopwatches>::default();
+        let times = Arc::<Histograms>::default();
         let disk = Arc::clone(&seams.disk);
         let (cluster, member) = (options.cluster, options.id);
         let mut dir = DataDir::open(&disk, &options.data_dir, cluster, member, !options.join)?;

@@ -250,19 +250,20 @@ impl MemberStore {
         hash.unwrap_or_else(|| Err(Error::Fatal { reason: "hashing the state panicked".into() }))
     }
 
-    /// Calls `tell` on a blocking thread with a consistent view of everything that this member has
+    /// Calls `visit` on a blocking thread with a consistent view of everything that this member has
     /// applied; the member keeps serving meanwhile.
     ///
     /// # Errors
-    /// The state cannot be read, `tell` failed, or the member has stopped.
+    /// The state cannot be read, `visit` failed, or the member has stopped.
     pub async fn history<T: Send + 'static>(
         &self,
-        tell: impl FnOnce(&History<'_>) -> Result<T, quorate_mvcc::Error> + Send + 'static,
+        visit: impl FnOnce(&History<'_>) -> Result<T, quorate_mvcc::Error> + Send + 'static,
     ) -> Result<T, Error> {
         let state = self.inner.state()?;
-        let told = spawn_blocking(move || state.history(tell)).await;
-        let told = told.ok_or_else(|| Error::Fatal { reason: "reading the state panicked".into() });
-        Ok(told??)
+        let visited = spawn_blocking(move || state.history(visit)).await;
+        let visited =
+            visited.ok_or_else(|| Error::Fatal { reason: "reading the state panicked".into() });
+        Ok(visited??)
     }
 
     /// Checkpoints the leases and hands leadership to another voter. Does nothing if this member
@@ -281,8 +282,8 @@ impl MemberStore {
         }
         let own = self.id();
         let others = inner.consensus.voters().into_keys().filter(|id| *id != own);
-        let Some(heir) = heir(others, &inner.consensus.followers()) else { return };
-        self.transfer_leadership(heir).await;
+        let Some(transferee) = transferee(others, &inner.consensus.followers()) else { return };
+        self.transfer_leadership(transferee).await;
         let mut leadership = inner.consensus.leadership();
         let moved = leadership.wait_for(|view| view.leader.is_some() && view.leader != Some(own));
         let limit = inner.options.timing.election_max;
@@ -329,7 +330,7 @@ impl MemberStore {
 
 /// The voter that can take over soonest: writes pause while one that is down or behind is waited
 /// for.
-fn heir(voters: impl Iterator<Item = MemberId>, followers: &[Follower]) -> Option<MemberId> {
+fn transferee(voters: impl Iterator<Item = MemberId>, followers: &[Follower]) -> Option<MemberId> {
     voters.max_by_key(|id| {
         let follower = followers.iter().find(|follower| follower.id == *id)?;
         Some((follower.matched, Reverse(follower.silent.unwrap_or(Duration::MAX))))
@@ -384,9 +385,10 @@ mod tests {
             follower(4, 100, None),
             follower(5, 100, Some(10)),
         ];
-        let heir = |voters: &[u64]| heir(voters.iter().copied().map(MemberId), &followers);
-        assert_eq!(heir(&[1, 2, 3, 4]), Some(MemberId(3)), "the last one has no vote");
-        assert_eq!(heir(&[6, 1]), Some(MemberId(1)), "nothing is known of the first");
-        assert_eq!(heir(&[]), None);
+        let transferee =
+            |voters: &[u64]| transferee(voters.iter().copied().map(MemberId), &followers);
+        assert_eq!(transferee(&[1, 2, 3, 4]), Some(MemberId(3)), "the last one has no vote");
+        assert_eq!(transferee(&[6, 1]), Some(MemberId(1)), "nothing is known of the first");
+        assert_eq!(transferee(&[]), None);
     }
 }

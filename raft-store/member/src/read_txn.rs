@@ -40,7 +40,7 @@ fn count(txn: &Txn, reads: &mut usize, stale: &mut usize) {
 }
 
 /// Whether it reads so little that it may be answered on the async threads.
-fn is_brief(txn: &Txn) -> bool {
+fn is_cheap(txn: &Txn) -> bool {
     let brief = |op: &Op| matches!(op, Op::Range(request) if is_short(request));
     txn.compares.iter().all(|compare| matches!(compare.range, KeyRange::Key(_)))
         && txn.ops_of_both_branches().count() <= 8
@@ -64,7 +64,7 @@ impl Inner {
             Consistency::Serializable => tokio::task::coop::consume_budget().await,
         }
         let state = self.state()?;
-        if is_brief(&txn) {
+        if is_cheap(&txn) {
             return state.read_txn(txn);
         }
         let found = spawn_blocking(move || state.read_txn(txn)).await;

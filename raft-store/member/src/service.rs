@@ -31,7 +31,7 @@ impl Inbound for Service {
             // A heartbeat. Its response waits for the disk, and the sender may time out before
             // that.
             Method::Append => {
-                self.contact.hear();
+                self.contact.record_message();
                 self.consensus.call(method, body).await
             }
             other => self.consensus.call(other, body).await,

@@ -31,7 +31,7 @@ pub(crate) fn follow(
                 biased;
                 changed = leadership.changed() => match changed {
                     // A new leader has been heard from a moment ago.
-                    Ok(()) => contact.hear(),
+                    Ok(()) => contact.record_message(),
                     Err(_) => return,
                 },
                 _ = heard.changed() => {}

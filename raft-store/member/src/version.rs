@@ -6,7 +6,7 @@
 
 use crate::member_store::MemberStore;
 use bytes::Bytes;
-use quorate_mvcc::{FIRST_RELEASE, Mvcc, begin_version, spoken_version};
+use quorate_mvcc::{FIRST_RELEASE, Mvcc, begin_version, supported_version};
 use quorate_raft::{Attempt, Consensus};
 use quorate_seams::SharedClock;
 use quorate_store::Error;
@@ -56,7 +56,7 @@ impl VersionMonitor {
     pub(crate) async fn run(self, state: Weak<Mvcc>) {
         let mut leadership = self.consensus.leadership();
         while let Some(version) = state.upgrade().map(|state| state.version())
-            && version < spoken_version()
+            && version < supported_version()
         {
             let view = leadership.borrow_and_update().clone();
             if view.leader == Some(self.member)

@@ -57,7 +57,7 @@ impl MemberStore {
 impl WatchSet {
     /// Opens a watch for the application itself, without permission checks, under an id that no
     /// other watch of the set uses. A request that cannot be watched ends at once with an error. A
-    /// `ProgressBell` in the request is ignored: use [`WatchSet::ask`].
+    /// `ProgressRequester` in the request is ignored: use [`WatchSet::ask`].
     pub fn add(&mut self, number: i64, request: WatchRequest) {
         self.watches.add(number, request);
     }
@@ -85,8 +85,8 @@ impl WatchSet {
         if let Some((number, refusal)) = self.refused.pop_front() {
             return (number, Err(refusal));
         }
-        let told = self.watches.next().await;
-        self.check(told)
+        let delivery = self.watches.next().await;
+        self.check(delivery)
     }
 
     /// The next batch or error of any watch, if it is available without waiting.
@@ -94,8 +94,8 @@ impl WatchSet {
         if let Some((number, refusal)) = self.refused.pop_front() {
             return Some((number, Err(refusal)));
         }
-        let told = self.watches.next_now()?;
-        Some(self.check(told))
+        let delivery = self.watches.next_now()?;
+        Some(self.check(delivery))
     }
 
     /// As [`WatchSet::next`], for all watches at once that deliver the same: their ids, and a
@@ -105,9 +105,9 @@ impl WatchSet {
             if let Some((number, refusal)) = self.refused.pop_front() {
                 return ([number].into(), Err(refusal));
             }
-            let told = self.watches.next_alike().await;
-            if let Some(told) = self.check_alike(told) {
-                return told;
+            let delivery = self.watches.next_alike().await;
+            if let Some(delivery) = self.check_alike(delivery) {
+                return delivery;
             }
         }
     }
@@ -118,27 +118,27 @@ impl WatchSet {
             if let Some((number, refusal)) = self.refused.pop_front() {
                 return Some(([number].into(), Err(refusal)));
             }
-            let told = self.watches.next_alike_now()?;
-            if let Some(told) = self.check_alike(told) {
-                return Some(told);
+            let delivery = self.watches.next_alike_now()?;
+            if let Some(delivery) = self.check_alike(delivery) {
+                return Some(delivery);
             }
         }
     }
 
-    fn check(&mut self, (number, told): WatchItem) -> WatchItem {
-        if told.is_err() {
+    fn check(&mut self, (number, delivery): WatchItem) -> WatchItem {
+        if delivery.is_err() {
             self.readers.remove(&number);
-            return (number, told);
+            return (number, delivery);
         }
         match self.refuse(number) {
             Some(refusal) => (number, Err(refusal)),
-            None => (number, told),
+            None => (number, delivery),
         }
     }
 
     /// Leaves out the watches whose callers have lost permission; `None` if none is left.
-    fn check_alike(&mut self, (mut numbers, told): SharedDelivery) -> Option<SharedDelivery> {
-        if told.is_err() {
+    fn check_alike(&mut self, (mut numbers, delivery): SharedDelivery) -> Option<SharedDelivery> {
+        if delivery.is_err() {
             numbers.iter().for_each(|number| drop(self.readers.remove(number)));
         } else if self.gate.revision() != 0 {
             numbers.retain(|number| match self.refuse(*number) {
@@ -149,7 +149,7 @@ impl WatchSet {
                 None => true,
             });
         }
-        (!numbers.is_empty()).then_some((numbers, told))
+        (!numbers.is_empty()).then_some((numbers, delivery))
     }
 
     /// Ends a watch whose caller has lost read permission, and returns the reason. Checks only once

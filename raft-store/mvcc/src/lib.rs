@@ -87,9 +87,16 @@ pub use machine::{Machine, MachineEffects, MachineError, MachineView, Machines};
 pub use mvcc::{Announcement, Mvcc, Prepared, ScrubPosition};
 pub use operations::Operations;
 pub use options::Options;
-pub use version::{FIRST_RELEASE, begin_version, spoken_version};
+pub use version::{FIRST_RELEASE, begin_version, supported_version};
 pub use watch::{WatchItem, WatchSet};
 
 /// The former name of [`WatchItem`].
 #[deprecated(note = "renamed to `WatchItem`")]
 pub type Told = WatchItem;
+
+/// The former name of [`supported_version`].
+#[deprecated(note = "renamed to `supported_version`")]
+#[must_use]
+pub fn spoken_version() -> u8 {
+    supported_version()
+}

@@ -7,7 +7,7 @@
 use crate::codec::AlarmMessage;
 use crate::db::{Batch, Family, View};
 use crate::layout::{Change, damaged};
-use crate::{Alarm, AlarmKind, Applied, Error, FIRST_RELEASE, spoken_version};
+use crate::{Alarm, AlarmKind, Applied, Error, FIRST_RELEASE, supported_version};
 use bytes::Bytes;
 use prost::Message;
 use quorate_types::{ClusterId, LogIndex, Revision, Term};
@@ -91,11 +91,11 @@ impl Meta {
         let alarms = message.alarms.into_iter().map(Alarm::try_from);
         let alarms = alarms.collect::<Result<_, _>>().map_err(|_| broken())?;
         let version = u8::try_from(message.version).unwrap_or(u8::MAX).max(FIRST_RELEASE);
-        if version > spoken_version() {
+        if version > supported_version() {
             return Err(Error::Format {
                 path: "state database".into(),
                 found: format!("has formats of version {version}"),
-                expected: format!("those up to {}", spoken_version()),
+                expected: format!("those up to {}", supported_version()),
             });
         }
         Ok(Self {

@@ -24,7 +24,6 @@ const KEY_BYTES: usize = 200;
 /// Larger values are not cached.
 const MAX_VALUE_BYTES: usize = PART_BYTES / 8;
 
-/// See the module documentation.
 pub(crate) struct RecentKeys {
     parts: Vec<Part>,
     hashes: RandomState,

@@ -29,14 +29,16 @@ const VERSION_VARIABLE: &str = "QUORATE_CLUSTER_VERSION";
 /// members then act as members of that release. A value that is not a number stands for the first
 /// release.
 #[must_use]
-pub fn spoken_version() -> u8 {
+pub fn supported_version() -> u8 {
     static MAX_VERSION: OnceLock<u8> = OnceLock::new();
     *MAX_VERSION.get_or_init(|| {
-        held_to(&std::env::var_os(VERSION_VARIABLE).unwrap_or_default().to_string_lossy())
+        parse_version_limit(
+            &std::env::var_os(VERSION_VARIABLE).unwrap_or_default().to_string_lossy(),
+        )
     })
 }
 
-fn held_to(text: &str) -> u8 {
+fn parse_version_limit(text: &str) -> u8 {
     match text.trim() {
         "" => NEWEST,
         text => {
@@ -68,7 +70,7 @@ mod tests {
             ("999", NEWEST),
             ("0.1.0", FIRST_RELEASE),
         ] {
-            assert_eq!(held_to(text), version, "{text:?}");
+            assert_eq!(parse_version_limit(text), version, "{text:?}");
         }
     }
 }

@@ -1,7 +1,6 @@
 //! Addresses and log incarnations of the members, from the newest membership that this member
 //! knows.
 //!
-//! Place: updated by the task that follows the membership, read with every call to another member.
 //! openraft creates a connection once for each term of leadership and never updates the node that
 //! it was created for. Without this, a member whose address changed, or whose incarnation was
 //! recorded later, would still be called with the old values.

@@ -26,7 +26,7 @@ impl Consensus {
             incarnation: self.inner.incarnation.own(),
             addr: addr.to_owned(),
         });
-        // The receiver tries two addresses.
+        // Long enough for the receiver to try two addresses before it replies.
         let limit = 3 * node.options.timing.election_max;
         let mut calls = Vec::new();
         for member in self.members().into_iter().filter(|member| member.id != node.id()) {

@@ -1,8 +1,7 @@
 //! Applies committed entries to the state in a two-stage pipeline: while one batch is written and
 //! its callers are answered, the next one is computed.
 //!
-//! Place: the apply half of the state machine; the stages are [`Mvcc::prepare`] and
-//! [`Mvcc::write`].
+//! The stages are [`Mvcc::prepare`] and [`Mvcc::write`].
 //!
 //! Invariants: the committed entries of one call are applied in large batches; a batch is answered
 //! after it has been written, and announced to watchers before the next one is written. Long work,
@@ -45,7 +44,6 @@ const SPAWN_FROM_COMMANDS: usize = 32;
 /// machine is gone, or ends together with it.
 pub(crate) type Fault = Arc<OnceLock<String>>;
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Applier {
     state: StateHandle,

@@ -1,9 +1,9 @@
 //! Back-pressure on the log. Its backlog is the part that cannot be purged, because the state does
 //! not hold it durably yet.
 //!
-//! Place: the log store reports what it appends, and [`crate::retention`] decides whether the
-//! backlog is full. While it is, a leader holds writes in [`crate::proposals`], and a follower
-//! refuses entries in [`crate::inbound`], which makes it lag like a member that is down.
+//! The log store reports what it appends, and [`crate::retention`] decides whether the backlog is
+//! full. While it is, a leader holds writes in [`crate::proposals`], and a follower refuses entries
+//! in [`crate::inbound`], which makes it lag like a member that is down.
 //!
 //! Invariant: a full backlog waits for nothing but this member's own state. It is full only while
 //! it begins with a committed entry, and applying and flushing such entries takes no further one.
@@ -12,7 +12,6 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::Notify;
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Backlog {
     /// Bytes after which the backlog is measured again.

@@ -1,9 +1,9 @@
 //! Compares the results of the application's commands among members, because nothing but the
 //! application makes them deterministic.
 //!
-//! Place: between the two stages of [`crate::applier`]. A member computes an entry, and writes it
-//! only if its result counts, see [`tally`]. Otherwise it fetches the state of another member, and
-//! meanwhile goes on voting and appending like any member that lags.
+//! This happens between the two stages of [`crate::applier`]. A member computes an entry, and
+//! writes it only if its result counts, see [`tally`]. Otherwise it fetches the state of another
+//! member, and meanwhile goes on voting and appending like any member that lags.
 //!
 //! Invariants: no reader, watcher or caller sees a result that was outvoted. A member computes an
 //! entry only after the one before was decided, so all digests of an entry start from one state.
@@ -36,10 +36,9 @@ const LEADER_DELAY: Duration = Duration::from_millis(5);
 /// Election timeouts for which members that disagree wait for the remaining ones.
 const DISPUTE_TIMEOUTS: u32 = 3;
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Comparison {
-    surroundings: Surroundings,
+    surroundings: ComparisonContext,
     /// Set once the log is replayed.
     node: OnceLock<Weak<RaftNode>>,
     exchange: Exchange,
@@ -51,7 +50,7 @@ pub(crate) struct Comparison {
 
 /// What a comparison needs before openraft runs.
 #[derive(Debug)]
-pub(crate) struct Surroundings {
+pub(crate) struct ComparisonContext {
     pub(crate) options: Options,
     /// That of this member's log.
     pub(crate) incarnation: u64,
@@ -67,7 +66,7 @@ fn stopping() -> io::Error {
 }
 
 impl Comparison {
-    pub(crate) fn new(surroundings: Surroundings) -> Arc<Self> {
+    pub(crate) fn new(surroundings: ComparisonContext) -> Arc<Self> {
         let (node, exchange, is_stopped, divergences, fetched) = Default::default();
         Arc::new(Self { surroundings, node, exchange, is_stopped, divergences, fetched })
     }
@@ -134,7 +133,7 @@ impl Comparison {
         entry: &Bytes,
         state: &Mvcc,
     ) -> Result<Option<ReceivedSnapshot>, io::Error> {
-        let Surroundings { options, clock, .. } = &self.surroundings;
+        let ComparisonContext { options, clock, .. } = &self.surroundings;
         let (index, mut limit) = (own.index, options.request_timeout);
         let (mut is_reported, mut attempts) = (false, 0_u32);
         loop {
@@ -184,7 +183,8 @@ impl Comparison {
     }
 
     async fn verdict(&self, own: EntryDigest) -> Result<Verdict, io::Error> {
-        let Surroundings { options: Options { id, timing, .. }, clock, .. } = &self.surroundings;
+        let ComparisonContext { options: Options { id, timing, .. }, clock, .. } =
+            &self.surroundings;
         let mut others = self.exchange.others.subscribe();
         let (mut next_call, mut dispute_ends) = (None, None);
         loop {
@@ -234,7 +234,7 @@ impl Comparison {
     }
 
     fn call_others(&self, members: &StoredMembership, own: EntryDigest, with_learners: bool) {
-        let Surroundings { options, incarnation, transport, .. } = &self.surroundings;
+        let ComparisonContext { options, incarnation, transport, .. } = &self.surroundings;
         let (member, incarnation) = (options.id.0, *incarnation);
         let request = Digests { member, incarnation, written: 0, entries: vec![own] };
         let request = (own.index, wire::encode_message(&request));
@@ -254,7 +254,7 @@ impl Comparison {
         index: u64,
         limit: Duration,
     ) -> Result<ReceivedSnapshot, io::Error> {
-        let Surroundings { options, incarnation, transport, scratch, .. } = &self.surroundings;
+        let ComparisonContext { options, incarnation, transport, scratch, .. } = &self.surroundings;
         let (member, (members, leader)) = (options.id.0, self.view()?);
         let node = members.get_node(&from).ok_or_else(|| io::Error::other("it was removed"))?;
         if leader == Some(member)

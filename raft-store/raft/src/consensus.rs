@@ -20,7 +20,7 @@
 use crate::applier::Fault;
 use crate::backlog::Backlog;
 use crate::bootstrap::bootstrap;
-use crate::comparison::{Comparison, Surroundings};
+use crate::comparison::{Comparison, ComparisonContext};
 use crate::error::{Error, start_error};
 use crate::incarnation::LogIncarnation;
 use crate::leader_client::LeaderClient;
@@ -132,7 +132,7 @@ impl Consensus {
         let members =
             rollback::refuse_rolled_back_log(&options, &mut store, &mut machine, &*transport)
                 .await?;
-        let comparison = Comparison::new(Surroundings {
+        let comparison = Comparison::new(ComparisonContext {
             options: options.clone(),
             incarnation: log.incarnation(),
             members,

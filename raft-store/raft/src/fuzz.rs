@@ -1,8 +1,7 @@
 //! Entry points of the fuzz targets for messages between members; the ordinary tests run them on
 //! the committed corpora and on random bytes.
 //!
-//! Place: behind the feature `fuzzing`, for the package `fuzz/`. They accept any bytes and panic
-//! only if an invariant is broken.
+//! They accept any bytes and panic only if an invariant is broken.
 
 #![allow(clippy::missing_panics_doc, reason = "a panic is what a fuzz target reports")]
 

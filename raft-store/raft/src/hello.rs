@@ -1,9 +1,9 @@
 //! The first request between members: which log the other one has, whether it has been part of a
 //! cluster, what it remembers of the caller's log, and which version of the formats it supports.
 //!
-//! Place: behind [`Method::Hello`]; used when a cluster forms, when incarnations are recorded, when
-//! a member starts, and to decide whether the cluster's version may rise. Members that do not
-//! answer in time are left out.
+//! [`Method::Hello`] is sent when a cluster forms, when incarnations are recorded, when a member
+//! starts, and to decide whether the cluster's version may rise. Members that do not answer in time
+//! are left out.
 
 use crate::consensus::Consensus;
 use crate::transport::{Lane, Method, Peer, Transport};
@@ -11,7 +11,7 @@ use crate::wire::{self, HelloRequest, HelloResponse};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use quorate_mvcc::spoken_version;
+use quorate_mvcc::supported_version;
 use quorate_types::MemberId;
 use std::time::Duration;
 
@@ -48,6 +48,6 @@ impl Consensus {
         let (count, limit) = (others.len(), node.options.timing.election_min);
         let answers = ask(&*node.transport, &HelloRequest::default(), others, limit).await;
         let versions = answers.iter().map(|(_, hello)| hello.version());
-        (answers.len() == count).then(|| versions.fold(spoken_version(), u8::min))
+        (answers.len() == count).then(|| versions.fold(supported_version(), u8::min))
     }
 }

@@ -30,7 +30,7 @@ pub(crate) struct LeaderRequest<'a, T> {
     pub(crate) decode: fn(wire::Reply) -> Result<T, String>,
 }
 
-/// See the module. Clones share everything.
+/// Clones share everything.
 #[derive(Clone, Debug)]
 pub(crate) struct LeaderClient {
     node: Arc<RaftNode>,

@@ -1,8 +1,8 @@
 //! The current leader, as far as this member knows, and whether this member still takes part.
 //!
-//! Place: a task follows only those metrics of openraft that change with leaders, votes and
-//! members, not with every entry, and publishes every change. Requests read the leader here, and
-//! the member's owner the reason why it ended.
+//! A task follows only those metrics of openraft that change with leaders, votes and members, not
+//! with every entry, and publishes every change. Requests read the leader here, and the member's
+//! owner the reason why it ended.
 
 use crate::address_book::AddressBook;
 use crate::applier::Fault;

@@ -1,7 +1,7 @@
 //! Consensus: adapts openraft to the log, the state and the wire formats of this workspace.
 //!
-//! Place: between `quorate-log` and `quorate-mvcc` below and `quorate-member` above; the only crate
-//! that depends on openraft. Network crates implement [`Transport`] and serve [`Inbound`].
+//! This is the only crate that depends on openraft. Network crates implement [`Transport`] and
+//! serve [`Inbound`].
 //!
 //! Invariants: no openraft type in the public interface, on disk or on the wire; nothing is
 //! acknowledged before it is durable on a quorum; nothing is purged from the log before the state

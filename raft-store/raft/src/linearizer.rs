@@ -19,7 +19,6 @@ use quorate_types::{LogIndex, Term};
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Linearizer {
     node: Arc<RaftNode>,

@@ -1,7 +1,7 @@
 //! Recognizes lone entries: everything before them is applied, so no other request waits for this
 //! member meanwhile.
 //!
-//! Place: tells the log store when to write and sync an entry inline. Handing it to the writer
+//! This tells the log store when to write and sync an entry inline. Handing it to the writer
 //! thread of the log takes longer than a sync on many disks. This affects only speed: nothing is
 //! acknowledged before it is durable either way.
 

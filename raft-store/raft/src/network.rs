@@ -1,7 +1,7 @@
 //! openraft's network over [`Transport`].
 //!
-//! Place: sends every request of openraft. Records the replies as evidence for linearizable reads
-//! ([`crate::quorum_acks`]) and for the detection of rolled back disks ([`crate::rollback`]).
+//! Replies are recorded as evidence for linearizable reads ([`crate::quorum_acks`]) and for the
+//! detection of rolled back disks ([`crate::rollback`]).
 
 use crate::address_book::AddressBook;
 use crate::log_store::from_log;

@@ -24,7 +24,6 @@ const MIN_SPLIT_COMMANDS: usize = 16;
 /// From this many commands on, an entry is worth applying in two stages.
 const TWO_STAGE_COMMANDS: usize = 40;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Pace {
     under_way: BTreeMap<u64, InFlight>,

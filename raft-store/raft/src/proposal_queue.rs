@@ -1,7 +1,7 @@
 //! The queue in which commands wait for the entry that will carry them.
 //!
-//! Place: in front of [`crate::proposals`], which drains it as fast as openraft accepts entries.
-//! Commands accumulate here when openraft or the state cannot keep up.
+//! [`crate::proposals`] drains it as fast as openraft accepts entries. Commands accumulate here
+//! when openraft or the state cannot keep up.
 //!
 //! Invariants: the queue is bounded, so that a slow member does not run out of memory; a command
 //! that is rejected here, or whose caller has given up, is never proposed.

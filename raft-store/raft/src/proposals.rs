@@ -1,8 +1,7 @@
 //! Batches proposals into log entries: many commands per entry, few entries in flight.
 //!
-//! Place: between openraft and the requests of this member's callers, or of members that forward
-//! theirs. While one entry is on its way to disk and to the followers, new commands gather for the
-//! next one: under load, an entry carries hundreds of commands, which share the cost of consensus.
+//! While one entry is on its way to disk and to the followers, new commands gather for the next
+//! one: under load, an entry carries hundreds of commands, which share the cost of consensus.
 //! [`crate::pace`] decides when an entry is proposed and how many commands it takes. If nothing
 //! else is in flight, a command skips the queue and goes directly to openraft. While the
 //! [`crate::backlog`] is full, writes stay in the queue, and all other commands skip it.

@@ -1,7 +1,7 @@
 //! Records which requests the followers have acknowledged: the proof that this member still leads.
 //!
-//! Place: the leader assigns a number to every append request and heartbeat before sending it, and
-//! records the reply; linearizable reads and leases wait here for a majority.
+//! The leader assigns a number to every append request and heartbeat before sending it, and records
+//! the reply; linearizable reads and leases wait here for a majority.
 //!
 //! openraft keeps the times of acknowledgements, too, but counts an acknowledgement for every
 //! request that ends at the same entry, even for one that was sent later. A leader that was paused,

@@ -11,7 +11,6 @@ use quorate_seams::{Monotonic, SharedClock, timeout};
 use quorate_types::MemberId;
 use std::sync::Arc;
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct RaftNode {
     pub(crate) options: Options,

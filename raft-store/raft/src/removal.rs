@@ -35,8 +35,8 @@ impl Consensus {
             // Asking one of them in turn is enough to learn that nothing has changed.
             let at = usize::try_from(node.clock.now().0.as_millis()).unwrap_or_default();
             let one = known.get(at % known.len().max(1)).cloned();
-            let told = self.describe(one.into_iter().collect()).await;
-            let suspects = told.values().any(|members| is_left_out(node.id(), members));
+            let descriptions = self.describe(one.into_iter().collect()).await;
+            let suspects = descriptions.values().any(|members| is_left_out(node.id(), members));
             if suspects && was_removed(node.id(), &self.describe(known).await) {
                 return;
             }
@@ -72,11 +72,11 @@ fn is_left_out(own: MemberId, members: &[ClusterMember]) -> bool {
 }
 
 /// Whether a majority of the voters of a membership without this member report that membership.
-fn was_removed(own: MemberId, told: &Descriptions) -> bool {
-    told.values().filter(|members| is_left_out(own, members)).any(|members| {
+fn was_removed(own: MemberId, descriptions: &Descriptions) -> bool {
+    descriptions.values().filter(|members| is_left_out(own, members)).any(|members| {
         let voters: Vec<_> = members.iter().filter(|member| member.role == Role::Voter).collect();
         let agrees = |voter: &&&ClusterMember| {
-            told.get(&voter.id).is_some_and(|members| is_left_out(own, members))
+            descriptions.get(&voter.id).is_some_and(|members| is_left_out(own, members))
         };
         voters.iter().filter(agrees).count() * 2 > voters.len()
     })
@@ -86,7 +86,7 @@ fn was_removed(own: MemberId, told: &Descriptions) -> bool {
 mod tests {
     use super::*;
 
-    fn told(answers: &[(u64, &[u64])]) -> Descriptions {
+    fn descriptions(answers: &[(u64, &[u64])]) -> Descriptions {
         let voter = |id: &u64| ClusterMember::new(MemberId(*id), "", Role::Voter);
         let members = |ids: &[u64]| ids.iter().map(voter).collect();
         answers.iter().map(|(id, ids)| (MemberId(*id), members(ids))).collect()
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn removal_must_be_confirmed_by_a_majority_of_the_remaining_members() {
-        let removed = |answers: &[(u64, &[u64])]| was_removed(MemberId(3), &told(answers));
+        let removed = |answers: &[(u64, &[u64])]| was_removed(MemberId(3), &descriptions(answers));
         assert!(removed(&[(1, &[1, 2]), (2, &[1, 2])]));
         assert!(removed(&[(1, &[1])]), "one of two was removed");
         assert!(!removed(&[(1, &[1, 2])]), "the change may still be lost");

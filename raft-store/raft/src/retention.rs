@@ -1,7 +1,7 @@
 //! Purges the log, so that neither its size on disk nor the time of a restart grows without limit.
 //!
-//! Place: replaces openraft's own rule, which counts only entries, although one entry may carry a
-//! thousand commands. Also measures the [`crate::backlog`], for when the state does not keep up.
+//! This replaces openraft's own rule, which counts only entries, although one entry may carry a
+//! thousand commands. It also measures the [`crate::backlog`], for when the state does not keep up.
 //!
 //! Invariant: only entries that the state holds durably are purged; the log store checks that.
 
@@ -103,7 +103,7 @@ pub(crate) async fn drive(
             stopped |= raft.trigger().snapshot().await.is_err();
         }
         if stopped {
-            // Writes that are held learn the reason.
+            // Releases the held writes, so that they fail with the reason for the stop.
             return backlog.set_full(false);
         }
     }

@@ -1,8 +1,7 @@
 //! Coalesces concurrent requests: one request serves all callers that wait for its answer.
 //!
-//! Place: between the linearizable reads of this member and the leader, which is asked for a read
-//! index; and between callers that need to know whether this member leads, such as lease renewals,
-//! and the majority that confirms it. Callers that arrive while a request is running wait for the
+//! Linearizable reads share a request for the read index, and lease renewals a majority's
+//! confirmation that this member leads. Callers that arrive while a request is running wait for the
 //! next one, which serves all of them.
 //!
 //! Invariants: a caller is always served by a request that began after its call: otherwise, a
@@ -140,11 +139,11 @@ mod tests {
     async fn callers_during_a_request_share_the_next_one() {
         let asked = Arc::new(AtomicU64::new(0));
         let gates = Arc::new(Mutex::new(Vec::new()));
-        let (count, doors) = (Arc::clone(&asked), Arc::clone(&gates));
+        let (count, pending) = (Arc::clone(&asked), Arc::clone(&gates));
         let (reads, drive) = SharedRequest::new(ManualClock::new(), move || {
             let number = count.fetch_add(1, Ordering::Relaxed) + 1;
             let (open, opened) = oneshot::channel::<()>();
-            doors.lock().push(open);
+            pending.lock().push(open);
             opened.map(move |_| Some(Ok(LogIndex(number))))
         });
         let open = |number: usize| gates.lock().remove(number).send(()).unwrap();

@@ -1,8 +1,8 @@
 //! Whether this member leads as the only voter of its cluster. Then nobody else can lead, and
 //! linearizable reads and lease renewals are answered at once: there is no other member to ask.
 //!
-//! Place: the log store reports each vote and each change of the membership before others can learn
-//! of it; reads and leases check here before they request a confirmation.
+//! The log store reports each vote and each change of the membership before others can learn of it;
+//! reads and leases check here before they request a confirmation.
 //!
 //! Invariant: while this returns a term, this member has applied every write that was acknowledged
 //! before, and every other member needs this one's vote, or an entry from its log, before it can
@@ -14,18 +14,17 @@ use quorate_seams::sync::Mutex;
 use quorate_types::Term;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct SoleLeader {
     own: u64,
-    known: Mutex<Known>,
-    /// The term that follows from `known`, readable without the lock; 0 if this member does not
+    state: Mutex<State>,
+    /// The term that follows from `state`, readable without the lock; 0 if this member does not
     /// lead alone.
     term: AtomicU64,
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct State {
     /// Whether this member is the only voter in the newest membership in the log.
     is_alone: bool,
     /// The term in which this member leads, according to its own vote, or 0.
@@ -36,7 +35,7 @@ struct Known {
 
 impl SoleLeader {
     pub(crate) fn new(own: u64) -> Self {
-        Self { own, known: Mutex::default(), term: AtomicU64::default() }
+        Self { own, state: Mutex::default(), term: AtomicU64::default() }
     }
 
     /// The term, if this member leads alone.
@@ -56,34 +55,34 @@ impl SoleLeader {
         } else {
             voters.eq([self.own])
         };
-        self.learn(|known| known.is_alone = is_alone);
+        self.update(|state| state.is_alone = is_alone);
     }
 
     /// The newest membership in the log is unknown until the next one is recorded.
     pub(crate) fn forget_members(&self) {
-        self.learn(|known| known.is_alone = false);
+        self.update(|state| state.is_alone = false);
     }
 
     /// This member is about to save a vote: until it has, it does not count as leader.
     pub(crate) fn votes(&self) {
-        self.learn(|known| known.leads = 0);
+        self.update(|state| state.leads = 0);
     }
 
     /// This member has saved a vote durably.
     pub(crate) fn voted(&self, vote: &Vote) {
         let leads = vote.committed && vote.leader_id.voted_for == self.own;
-        self.learn(|known| known.leads = if leads { vote.leader_id.term } else { 0 });
+        self.update(|state| state.leads = if leads { vote.leader_id.term } else { 0 });
     }
 
     /// This member has led in this term and has applied everything that was committed before.
     pub(crate) fn caught_up(&self, term: Term) {
-        self.learn(|known| known.caught_up = known.caught_up.max(term.0));
+        self.update(|state| state.caught_up = state.caught_up.max(term.0));
     }
 
-    fn learn(&self, change: impl FnOnce(&mut Known)) {
-        let mut known = self.known.lock();
-        change(&mut known);
-        let Known { is_alone, leads, caught_up } = *known;
+    fn update(&self, change: impl FnOnce(&mut State)) {
+        let mut state = self.state.lock();
+        change(&mut state);
+        let State { is_alone, leads, caught_up } = *state;
         let term = if is_alone && leads == caught_up { leads } else { 0 };
         self.term.store(term, Ordering::SeqCst);
     }

@@ -1,7 +1,7 @@
 //! Runs several tasks as one: when one of them wakes another, that one runs next on the same
 //! thread.
 //!
-//! Place: openraft's core, its state machine and the tasks around them pass each command back and
+//! openraft's core, its state machine and the tasks around them pass each command back and
 //! forth several times. As separate tasks, they would go through the scheduler each time, which
 //! often wakes another processor for them.
 //!

@@ -1,7 +1,7 @@
 //! The callers that wait for the outcomes of one entry's commands.
 //!
-//! Place: shared by the task that applies the entry, which answers all of them, and the task that
-//! watches their deadlines.
+//! The list is shared by the task that applies the entry, which answers all of them, and the task
+//! that watches their deadlines.
 //!
 //! Invariant: every caller is answered exactly once, with the outcome of its own command.
 
@@ -12,7 +12,6 @@ use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
 use std::collections::VecDeque;
 
-/// See the module.
 pub(crate) struct Waiting {
     /// Commands in the entry.
     count: usize,

@@ -1,9 +1,9 @@
 //! Simulation of the store: one member, or three to seven, with the production code of log, openraft, state and leases,
 //! in one thread with virtual time. A seed determines everything.
 //!
-//! Place: on top of the crates of the store; not published. The harness simulates what machines provide: disks that lose
-//! unsynced data ([`quorate_seams::SimDisk`]), an unreliable network (`net`), and clocks that drift. The simulation of a
-//! whole cluster builds on [`Simulation`].
+//! The harness simulates what machines provide: disks that lose unsynced data
+//! ([`quorate_seams::SimDisk`]), an unreliable network (`net`), and clocks that drift. The
+//! simulation of a whole cluster builds on [`Simulation`].
 //!
 //! Invariants: a run is a pure function of its seed, so that one command replays a failure; all faults are legal, so
 //! that every violation is a bug of the store. Unsynced bytes may be lost on any member, durable ones only on a
@@ -24,7 +24,6 @@ mod cluster;
 mod history;
 mod leases;
 mod machine;
-mod members;
 mod model;
 mod mutants;
 mod net;
@@ -35,7 +34,6 @@ mod run;
 mod simulation;
 mod watchers;
 
-pub use members::Members;
 pub use report::{Counts, Report};
 pub use run::{STORE, run};
 pub use simulation::{Mutant, Simulation, mutant};

@@ -19,8 +19,8 @@ pub(crate) struct Puts {
 }
 
 impl Puts {
-    /// The checkers know only the right result. So it is the member that loses a tie, and not while it replays its log,
-    /// which it also does if it reaches nobody.
+    /// Whether to compute a wrong result. The checkers need the right one to win, so only the member that loses a tie
+    /// deviates, and not while it replays its log, when no other member may be there to compare with.
     fn deviates(&self) -> bool {
         self.cluster.upgrade().is_some_and(|cluster| {
             cluster.plan.faults.nondeterminism

@@ -82,7 +82,7 @@ fn run_here(seed: u64) -> Report {
 }
 
 /// A directory for snapshots in transfer; in memory if the machine has such a file system.
-pub(crate) fn scratch() -> std::io::Result<tempfile::TempDir> {
+fn scratch() -> std::io::Result<tempfile::TempDir> {
     let memory = Path::new("/dev/shm");
     let mut builder = tempfile::Builder::new();
     let builder = builder.prefix("quorate-sim-");

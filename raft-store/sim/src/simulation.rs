@@ -57,8 +57,7 @@ impl<C: Default + Send> Simulation<C> {
             thread.join()
         });
         ran.unwrap_or_else(|panic| {
-            let text = panic.downcast_ref::<&str>().map(ToString::to_string);
-            let text = text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default();
+            let text = quorate_seams::panic_message(&*panic);
             let violations = vec![format!("the run itself panicked: {text}")];
             Report { seed, violations, ..Report::default() }
         })

@@ -13,7 +13,6 @@ pub(crate) use scenarios::{SCENARIOS, Scenario};
 
 use super::Bench;
 use super::options::Size;
-use super::table::{Row, Unit, number};
 use super::world::{Elapsed, PodTarget, World, is_bound};
 use crate::Outcome;
 use quorate::json;
@@ -34,16 +33,7 @@ pub(crate) async fn measure(bench: &Bench, scenario: &Scenario) -> Outcome<()> {
         passed = bind(&world, scenario, size.pods) => passed?,
         error = churn::run(&world, scenario.churn) => return Err(error),
     };
-    let (pods, nodes) = (number(passed.pods.into()), number(size.nodes.into()));
-    bench.row(&Row {
-        kubernetes: scenario.floor.filter(|_| size.is_usual),
-        cpu: passed.cpu_per_pod(),
-        ..Row::new(
-            format!("{}, {pods} pods on {nodes} nodes", scenario.name),
-            Unit::PerSecond,
-            passed.rate(),
-        )
-    });
+    passed.print(&format!("{}, {} pods on {} nodes", scenario.name, passed.pods, size.nodes));
     Ok(())
 }
 

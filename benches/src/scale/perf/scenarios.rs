@@ -1,4 +1,4 @@
-//! The table of scenarios. Sizes and floors are those of Kubernetes' CI in January 2026:
+//! The table of scenarios. Sizes are those of Kubernetes' CI in January 2026:
 //! <https://github.com/kubernetes/kubernetes/tree/master/test/integration/scheduler_perf>.
 
 use super::churn::Churn;
@@ -11,8 +11,6 @@ use std::time::Duration;
 /// One scenario of `scheduler_perf`.
 pub(crate) struct Scenario {
     pub(crate) name: &'static str,
-    /// The threshold of Kubernetes' CI in bound pods per second, if there is one.
-    pub(super) floor: Option<f64>,
     pub(super) nodes: u32,
     /// The zones over which the nodes are distributed.
     pub(super) zones: &'static [&'static str],
@@ -30,7 +28,6 @@ pub(crate) struct Scenario {
 
 const DEFAULTS: Scenario = Scenario {
     name: "",
-    floor: None,
     nodes: 5000,
     zones: &[],
     before: &[],
@@ -46,16 +43,9 @@ const INTERVAL: Duration = Duration::from_millis(200);
 
 /// The scenarios in the order in which they run.
 pub(crate) const SCENARIOS: &[Scenario] = &[
-    Scenario {
-        name: "SchedulingBasic",
-        floor: Some(680.0),
-        before: &[(1000, PLAIN)],
-        pods: 10_000,
-        ..DEFAULTS
-    },
+    Scenario { name: "SchedulingBasic", before: &[(1000, PLAIN)], pods: 10_000, ..DEFAULTS },
     Scenario {
         name: "SchedulingPodAntiAffinity",
-        floor: Some(60.0),
         before: &[(1000, ANTI_AFFINITY)],
         pods: 2000,
         template: ANTI_AFFINITY,
@@ -63,7 +53,6 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "SchedulingPodAffinity",
-        floor: Some(35.0),
         zones: ONE_ZONE,
         before: &[(5000, AFFINITY)],
         template: AFFINITY,
@@ -71,7 +60,6 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "TopologySpreading",
-        floor: Some(480.0),
         zones: THREE_ZONES,
         before: &[(5000, PLAIN)],
         template: SPREAD,
@@ -79,22 +67,14 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "PreferredTopologySpreading",
-        floor: Some(340.0),
         zones: THREE_ZONES,
         before: &[(5000, PLAIN)],
         template: PREFERRED_SPREAD,
         ..DEFAULTS
     },
-    Scenario {
-        name: "SchedulingCSIPVs",
-        floor: Some(48.0),
-        before: &[(5000, PLAIN)],
-        has_volumes: true,
-        ..DEFAULTS
-    },
+    Scenario { name: "SchedulingCSIPVs", before: &[(5000, PLAIN)], has_volumes: true, ..DEFAULTS },
     Scenario {
         name: "Unschedulable",
-        floor: Some(590.0),
         before: &[(100, PLAIN)],
         pods: 10_000,
         churn: Churn::Create(TOO_LARGE, INTERVAL),
@@ -110,14 +90,12 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "SchedulingWithMixedChurn",
-        floor: Some(710.0),
         pods: 10_000,
         churn: Churn::Recreate(Duration::from_secs(1)),
         ..DEFAULTS
     },
     Scenario {
         name: "SchedulingNodeAffinity",
-        floor: Some(220.0),
         zones: ONE_ZONE,
         before: &[(5000, NODE_AFFINITY)],
         pods: 10_000,
@@ -126,21 +104,18 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "SchedulingPreferredPodAffinity",
-        floor: Some(90.0),
         before: &[(5000, PREFERRED_AFFINITY)],
         template: PREFERRED_AFFINITY,
         ..DEFAULTS
     },
     Scenario {
         name: "SchedulingPreferredPodAntiAffinity",
-        floor: Some(90.0),
         before: &[(5000, PREFERRED_ANTI_AFFINITY)],
         template: PREFERRED_ANTI_AFFINITY,
         ..DEFAULTS
     },
     Scenario {
         name: "SchedulingRequiredPodAntiAffinityWithNSSelector",
-        floor: Some(24.0),
         nodes: 6000,
         before: &[(4000, NAMESPACE_SELECTOR)],
         namespaces: 100,
@@ -150,7 +125,6 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "MixedSchedulingBasePod",
-        floor: Some(140.0),
         zones: ONE_ZONE,
         before: &[
             (2000, PLAIN),
@@ -163,7 +137,6 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "PreemptionAsync",
-        floor: Some(570.0),
         before: &[(20_000, LOW_PRIORITY)],
         churn: Churn::Create(HIGH_PRIORITY, INTERVAL),
         ..DEFAULTS

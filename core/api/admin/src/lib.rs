@@ -1,7 +1,6 @@
 //! Maintenance of a cluster's store over its API, for administrators on other machines.
 //!
-//! Place: beside `quorate-server` and `quorate-api-client`. A [`Connection`] sends each [`Request`], and
-//! [`MaintenancePaths`] has a [`Maintainer`] carry it out.
+//! A [`Connection`] sends each [`Request`], and [`MaintenancePaths`] has a [`Maintainer`] carry it out.
 //!
 //! ```text
 //! GET  /maintenance/members   who belongs to the store            GET  /maintenance/store    space and alarms

@@ -1,6 +1,7 @@
 //! The requests, as the client writes and the server reads them.
 
 use quorate_api_client::Call;
+use quorate_types::{ContextError, ErrorContext};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -71,11 +72,15 @@ impl<'a> Request<'a> {
     }
 
     /// The request at a path below [`ROOT`]; `None` if there is none. The error is the message for the client.
-    pub(crate) fn parse(method: &str, path: &str, body: &'a Value) -> Result<Option<Self>, String> {
+    pub(crate) fn parse(
+        method: &str,
+        path: &str,
+        body: &'a Value,
+    ) -> Result<Option<Self>, ContextError> {
         let text = |field: &str| body.get(field).and_then(Value::as_str);
         let name = text("name").unwrap_or_default();
         let address = text("address").map(str::parse::<SocketAddr>).transpose();
-        let address = address.map_err(|error| format!("address: {error}"));
+        let address = address.context("address");
         Ok(Some(match (method, path) {
             ("GET", "members") => Self::Members,
             ("GET", "store") => Self::Status,

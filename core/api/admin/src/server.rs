@@ -59,7 +59,7 @@ impl<M: Maintainer> Paths for MaintenancePaths<M> {
                 checked.map(|()| PathReply::try_stream(backup(self.0.clone())))
             }
             Ok(None) => return PathReply::refused(404, format!("there is no {ROOT}{path}")),
-            Err(reason) => return PathReply::refused(409, reason),
+            Err(reason) => return PathReply::refused(409, reason.message()),
         };
         reply.unwrap_or_else(|error| {
             PathReply::refused(if M::is_transient(&error) { 503 } else { 409 }, error.to_string())

@@ -12,10 +12,10 @@ use std::sync::Arc;
 /// A client certificate that can be replaced at any time: the next request uses the new one, and
 /// requests in progress continue. Clones share the certificate.
 #[derive(Clone, Default)]
-pub struct ClientIdentity(Arc<RwLock<Shown>>);
+pub struct ClientIdentity(Arc<RwLock<State>>);
 
 #[derive(Default)]
-struct Shown {
+struct State {
     /// `None` until a certificate is set; requests are sent without one until then.
     certificate: Option<Arc<CertifiedKey>>,
     changes: u64,

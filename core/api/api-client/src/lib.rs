@@ -1,8 +1,7 @@
 //! A client of the Kubernetes-shaped HTTP API: reads, writes and watches objects from another process.
 //!
-//! Place: the client side of `quorate-server`. [`Client`] has the methods and the errors of
-//! `quorate_resources::Objects`, for programs that have no store in their process. [`Reflector`]
-//! lists the objects of a kind and follows their changes.
+//! [`Client`] has the methods and the errors of `quorate_resources::Objects`, for programs that have no store in their
+//! process. [`Reflector`] lists the objects of a kind and follows their changes.
 //!
 //! Invariants: requests go to one server, and to the next one when it fails; a write that may have been executed is never
 //! sent again; a reflector reports the latest state of every object, whichever servers and connections fail.

@@ -28,7 +28,7 @@ pub struct Reflector {
     client: Client,
     selection: Selection,
     /// Everything up to this revision has been reported.
-    told: Option<Revision>,
+    last_synced: Option<Revision>,
     watch: Option<Watch>,
     wait: Duration,
 }
@@ -37,7 +37,7 @@ impl Reflector {
     /// A reflector that sends its first request in [`Reflector::next`].
     #[must_use]
     pub fn new(client: Client, selection: Selection) -> Self {
-        Self { client, selection, told: None, watch: None, wait: RETRY.base }
+        Self { client, selection, last_synced: None, watch: None, wait: RETRY.base }
     }
 
     /// Waits for the next change, however long it takes. Dropping the future loses nothing.
@@ -53,7 +53,7 @@ impl Reflector {
                 Ok(None) => self.back_off().await,
                 Err(Error::Store(quorate_store::Error::Compacted { .. })) => {
                     tracing::debug!(selection = ?self.selection, "history compacted, relisting");
-                    (self.told, self.watch) = (None, None);
+                    (self.last_synced, self.watch) = (None, None);
                 }
                 Err(error) => {
                     tracing::debug!(%error, selection = ?self.selection, "watch failed, retrying");
@@ -70,20 +70,20 @@ impl Reflector {
     }
 
     async fn step(&mut self) -> Result<Option<Reflected>, Error> {
-        let Some(told) = self.told else {
+        let Some(last_synced) = self.last_synced else {
             let list = self.client.list(&self.selection).await?;
-            self.told = Some(list.revision);
+            self.last_synced = Some(list.revision);
             return Ok(Some(Reflected::Listed(list)));
         };
         let watch = match &mut self.watch {
             Some(watch) => watch,
-            None => self.watch.insert(self.client.watch(&self.selection, told).await?),
+            None => self.watch.insert(self.client.watch(&self.selection, last_synced).await?),
         };
         let Some(event) = watch.next().await? else {
             self.watch = None;
             return Ok(None);
         };
-        self.told = event.revision().max(self.told);
+        self.last_synced = event.revision().max(self.last_synced);
         Ok(match event {
             WatchEvent::Put(object) => Some(Reflected::Put(object)),
             WatchEvent::Deleted(object) => Some(Reflected::Deleted(object)),

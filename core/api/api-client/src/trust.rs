@@ -79,7 +79,7 @@ impl Trust {
             Self::Authority(text) => {
                 Arc::new(Verifier::of_pem(text.as_bytes()).map_err(|error| fault(&error))?)
             }
-            Self::Certificate(known) => Arc::new(Known { known: *known }),
+            Self::Certificate(known) => Arc::new(PinnedCertificate { known: *known }),
         };
         client_config(verifier, &[HTTP2, HTTP1]).map_err(|error| fault(&error))
     }
@@ -87,11 +87,11 @@ impl Trust {
 
 /// Accepts a certificate by its fingerprint.
 #[derive(Debug)]
-struct Known {
+struct PinnedCertificate {
     known: Fingerprint,
 }
 
-impl ServerCertVerifier for Known {
+impl ServerCertVerifier for PinnedCertificate {
     fn verify_server_cert(
         &self,
         own: &CertificateDer<'_>,

@@ -1,51 +1,22 @@
 //! The requests and limits in the spec of a pod: their sums, and its quality of service class.
 
 use crate::json::Fields;
+use quorate_resources::pod::{Amounts, aggregate};
+pub(crate) use quorate_resources::pod::{is_pod_level, quantity};
 use quorate_types::Quantity;
 use serde_json::Value;
-use std::collections::BTreeMap;
 
 /// The resources that determine the class, and that can be resized.
 pub(crate) const COMPUTE: [&str; 2] = ["cpu", "memory"];
 /// The start of the names of huge pages, which end with the size of a page.
 pub(crate) const HUGE_PAGES: &str = "hugepages-";
 
-/// Amounts by the name of their resource.
-pub(crate) type Sums<'v> = BTreeMap<&'v str, Quantity>;
-
-/// A quantity, which may be a text or a number.
-pub(crate) fn quantity(value: &Value) -> Option<Quantity> {
-    match value {
-        Value::String(text) => text.parse().ok(),
-        Value::Number(number) => number.to_string().parse().ok(),
-        _ => None,
-    }
-}
-
-/// Whether a pod can have a request or a limit of this resource for all its containers together.
-pub(crate) fn is_pod_level(name: &str) -> bool {
-    COMPUTE.contains(&name) || name.starts_with(HUGE_PAGES)
-}
-
 /// The most that the containers request at any time, or the same for another `list`: `limits`.
-pub(crate) fn of_containers<'v>(spec: &'v Fields, list: &str) -> Sums<'v> {
-    let amounts = |container: &'v Value| {
+pub(crate) fn of_containers<'v>(spec: &'v Fields, list: &str) -> Amounts<'v> {
+    aggregate(spec, |container| {
         let amounts = container["resources"][list].as_object().into_iter().flatten();
         amounts.filter_map(|(name, amount)| Some((name.as_str(), quantity(amount)?)))
-    };
-    let (mut running, mut most) = (Sums::new(), Sums::new());
-    for (kind, container) in containers(spec) {
-        let stays = kind == "containers" || container["restartPolicy"] == "Always";
-        for (name, amount) in amounts(container) {
-            let sum = running.get(name).map_or(amount, |sum| sum.plus(amount));
-            if stays {
-                running.insert(name, sum);
-            }
-            let most = most.entry(name).or_insert(sum);
-            *most = sum.max(*most);
-        }
-    }
-    most
+    })
 }
 
 /// The containers in the order in which they start, each with the name of its list.
@@ -62,7 +33,7 @@ pub(crate) fn containers(spec: &Fields) -> impl Iterator<Item = (&'static str, &
 pub(crate) fn qos_class(spec: &Fields) -> &'static str {
     let own = spec.get("resources").filter(|own| !own.is_null());
     let others = containers(spec).filter(|_| own.is_none()).map(|(_, it)| &it["resources"]);
-    let (mut requests, mut limits, mut bounded) = (Sums::new(), Sums::new(), true);
+    let (mut requests, mut limits, mut bounded) = (Amounts::new(), Amounts::new(), true);
     for resources in own.into_iter().chain(others) {
         add(&resources["requests"], &mut requests);
         bounded &= add(&resources["limits"], &mut limits) == COMPUTE.len();
@@ -75,7 +46,7 @@ pub(crate) fn qos_class(spec: &Fields) -> &'static str {
 }
 
 /// Adds amounts above zero to the sums, and returns how many there are.
-fn add(amounts: &Value, sums: &mut Sums<'_>) -> usize {
+fn add(amounts: &Value, sums: &mut Amounts<'_>) -> usize {
     let mut count = 0;
     for name in COMPUTE {
         if let Some(amount) = quantity(&amounts[name]).filter(|it| *it > Quantity::ZERO) {

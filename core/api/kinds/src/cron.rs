@@ -1,10 +1,9 @@
 //! The schedules of cron jobs: five fields or a name, in a time zone.
 //!
-//! Place: validation rejects what cannot be parsed here; the controller calculates the next time. The syntax
-//! is the one that Kubernetes documents for `spec.schedule`: minute, hour, day of the month, month and day of
-//! the week with lists, ranges, steps and English names, the names `@hourly` and so on, and `@every 1h30m`.
-//! If both days are restricted, one of them has to match. The time zone database is built in, so that every
-//! member calculates the same times.
+//! Validation rejects what cannot be parsed here; the controller calculates the next time. The syntax is the one that
+//! Kubernetes documents for `spec.schedule`: minute, hour, day of the month, month and day of the week with lists,
+//! ranges, steps and English names, the names `@hourly` and so on, and `@every 1h30m`. If both days are restricted, one
+//! of them has to match. The time zone database is built in, so that every member calculates the same times.
 //!
 //! ```
 //! use quorate_kinds::cron::Schedule;
@@ -19,6 +18,7 @@ use field::{Field, Names};
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
+use quorate_types::go_duration;
 use thiserror::Error;
 
 /// How many days are searched for a match: the 29th of February occurs at least every eight years.
@@ -169,7 +169,8 @@ fn zone(name: &str) -> Result<TimeZone, ScheduleError> {
 
 fn times(text: &str) -> Result<Times, ScheduleError> {
     if let Some(interval) = text.strip_prefix("@every ") {
-        let seconds = field::duration(interval.trim());
+        let nanos = go_duration::parse_nanos(interval.trim());
+        let seconds = nanos.map(|nanos| (nanos / 1_000_000_000).max(1));
         return seconds.map(Times::Every).ok_or_else(|| ScheduleError::Name(text.to_owned()));
     }
     let text = match text {

@@ -1,6 +1,7 @@
 //! What the attach/detach controller and the nodes agree on about the volumes of CSI drivers.
 
 use quorate_resources::{Object, ObjectKey};
+use quorate_types::fnv;
 use serde_json::Value;
 
 /// The name of a volume in `status.volumesInUse` of nodes.
@@ -19,10 +20,8 @@ pub fn volumes_in_use(node: &Object) -> impl Iterator<Item = &str> {
 /// The first is the same for all nodes, so that the store cannot hold two.
 #[must_use]
 pub fn attachments(volume: &str, node: &str) -> [ObjectKey; 2] {
-    // FNV-1a. Only administrators and drivers choose what goes in.
-    const BASIS: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
-    let step = |hash: u128, byte| (hash ^ u128::from(byte)).wrapping_mul((1 << 88) | 0x13b);
-    let hash = |text: &str| text.bytes().fold(BASIS, step);
+    // FNV suffices: only administrators and drivers choose what goes in.
+    let hash = |text: &str| fnv::hash128(text.bytes());
     let exclusive = format!("csi-{:032x}", hash(volume));
     [exclusive.clone(), format!("{exclusive}{:032x}", hash(node))].map(ObjectKey::cluster)
 }

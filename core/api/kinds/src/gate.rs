@@ -28,7 +28,7 @@
 //! assert_eq!(connect([127, 0, 0, 1]), Err(Refusal::Loopback));
 //! ```
 
-use crate::address::{Cidr, parse_ip};
+use crate::address::{parse_cidr, parse_ip};
 use quorate_resources::Object;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -110,16 +110,21 @@ pub struct Gate {
 struct Cidrs(BTreeMap<u8, BTreeSet<IpAddr>>);
 
 impl Cidrs {
-    fn add(&mut self, range: Cidr) {
-        self.0.entry(range.length).or_default().insert(range.network().address);
+    fn add(&mut self, address: IpAddr, length: u8) {
+        self.0.entry(length).or_default().insert(network(address, length));
     }
 
     fn contains(&self, address: IpAddr) -> bool {
         let has = |(length, firsts): (&u8, &BTreeSet<IpAddr>)| {
-            firsts.contains(&Cidr { address, length: *length }.network().address)
+            firsts.contains(&network(address, *length))
         };
         self.0.iter().any(has)
     }
+}
+
+/// The first address of a range. A prefix that is too long covers the whole address.
+fn network(address: IpAddr, length: u8) -> IpAddr {
+    ipnet::IpNet::new(address, length).map_or(address, |range| range.network())
 }
 
 impl Gate {
@@ -146,18 +151,18 @@ impl Gate {
 
     /// Adds a range of the cluster's pods.
     pub fn add_pod_range(&mut self, first: IpAddr, prefix: u8) {
-        self.pod_ranges.add(Cidr { address: first, length: prefix });
+        self.pod_ranges.add(first, prefix);
     }
 
     /// Adds a range of the cluster's Services.
     pub fn add_service_range(&mut self, first: IpAddr, prefix: u8) {
-        self.service_ranges.add(Cidr { address: first, length: prefix });
+        self.service_ranges.add(first, prefix);
     }
 
     /// Notes a node's own address, which is the first one of its `podCIDR`.
     pub fn add_node(&mut self, node: &Object) {
-        let range = node.pointer("/spec/podCIDR").and_then(Value::as_str).and_then(Cidr::parse);
-        let Some(IpAddr::V4(first)) = range.map(|range| range.network().address) else { return };
+        let range = node.pointer("/spec/podCIDR").and_then(Value::as_str).and_then(parse_cidr);
+        let Some(IpAddr::V4(first)) = range.map(|range| range.network()) else { return };
         let own = IpAddr::from(Ipv4Addr::from_bits(first.to_bits().saturating_add(1)));
         let published = node.pointer("/status/addresses").and_then(Value::as_array);
         let mut published = published.into_iter().flatten();

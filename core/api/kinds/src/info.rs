@@ -10,7 +10,7 @@ mod storage;
 mod stored;
 mod workload;
 
-use quorate_resources::{Registry, ScalePaths};
+use quorate_resources::{Kind, KindInfo, Registry, ScalePaths, canonical};
 use std::borrow::Cow;
 
 /// All built-in kinds.
@@ -32,6 +32,10 @@ pub fn registry() -> Registry {
         registry.register(info).expect("the built-in kinds have different names");
     }
     registry
+}
+
+fn built_in<K: Kind>() -> KindInfo {
+    KindInfo { check: canonical::check::<K>, ..KindInfo::of::<K>() }
 }
 
 /// The scale subresource of workloads.

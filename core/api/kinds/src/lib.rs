@@ -1,7 +1,6 @@
 //! The built-in kinds: Kubernetes' types with their defaults and validation.
 //!
-//! Place: above `quorate-resources`, whose generic code works with the data in this crate: [`registry`] lists
-//! the kinds. The types are those of `k8s-openapi`. All other crates import them from here.
+//! [`registry`] lists the kinds. The types are those of `k8s-openapi`. All other crates import them from here.
 //!
 //! Invariants: defaults are idempotent and never replace what was set; validation errors name the field and
 //! say what to do; there is no I/O.

@@ -1,7 +1,7 @@
 //! Matching rules for selectors and claims: objects by their labels, and volumes for claims. Pure.
 //!
-//! Place: the scheduler and the controllers both bind volumes to claims. They share these rules, so
-//! that neither undoes what the other has done.
+//! The scheduler and the controllers both bind volumes to claims. They share these rules, so that neither undoes what
+//! the other has done.
 
 use crate::{LabelSelector, PersistentVolume, PersistentVolumeClaim, QuantityText};
 use quorate_resources::{Object, Typed};

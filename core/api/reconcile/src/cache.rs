@@ -1,7 +1,7 @@
 //! The shared cache: one watch over `/registry/` covers every kind, in revision order.
 //!
-//! Place: one per process and store, shared by everything that reads objects. It also runs on members that do
-//! not lead, so that a new leader can start at once.
+//! All readers of a store in a process share one cache. It also runs on members that do not lead, so that a new leader
+//! can start at once.
 //!
 //! Invariants: a snapshot is published for each batch of whole revisions, before subscribers
 //! receive the batch; revisions never go back. If history was lost (compaction), the cache lists

@@ -38,6 +38,7 @@ impl Context {
 
     /// The same context with a value of the program that runs the reconciler, such as the handle of its cluster.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_extension(self, value: Arc<dyn Any + Send + Sync>) -> Self {
         Self { extension: Some(value), ..self }
     }
@@ -152,6 +153,7 @@ impl Context {
     }
 
     /// The write that [`Context::event`] makes, to be committed together with others.
+    #[doc(hidden)]
     pub fn event_change(
         &self,
         regarding: &Object,

@@ -36,6 +36,7 @@ impl Error {
 
     /// Whether a write was rejected because another leader has been elected.
     #[must_use]
+    #[doc(hidden)]
     pub fn is_fenced(&self) -> bool {
         matches!(self.store(), Some(quorate_store::Error::Fenced { .. }))
     }
@@ -43,6 +44,7 @@ impl Error {
     /// Whether a write was rejected because objects have changed since the snapshot. The next call sees the
     /// changes.
     #[must_use]
+    #[doc(hidden)]
     pub fn is_stale(&self) -> bool {
         use quorate_resources::Error as Object;
         let Self::Object(error) = self else { return false };

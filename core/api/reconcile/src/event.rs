@@ -5,7 +5,7 @@
 
 use crate::Snapshot;
 use quorate_resources::{Change, Metadata, Object};
-use quorate_types::{GroupKind, ObjectKey};
+use quorate_types::{GroupKind, ObjectKey, fnv};
 use serde_json::{Map, Value, json};
 
 /// The most bytes of an event's message. The rest is cut off.
@@ -73,7 +73,7 @@ impl EventBuilder<'_> {
         parts.extend((!self.part.is_empty()).then_some(self.part));
         // Normal events with different messages are kept apart. Messages of warnings often differ only in numbers.
         parts.extend((self.kind == EventType::Normal).then_some(self.message.as_str()));
-        let hash = fnv1a(&parts);
+        let hash = fnv::hash64(parts.iter().flat_map(|part| part.bytes().chain([0])));
         // Events of cluster-scoped objects lie in the default namespace, as in Kubernetes.
         let namespace = metadata.namespace.as_deref().unwrap_or("default");
         // The suffix takes 17 of the 253 characters of a name.
@@ -144,14 +144,6 @@ fn without_nulls(mut value: Value) -> Value {
         fields.retain(|_, field| !field.is_null());
     }
     value
-}
-
-/// FNV-1a over 64 bits, with a separator. It is the same in every release and on every machine.
-fn fnv1a(parts: &[&str]) -> u64 {
-    let bytes = parts.iter().flat_map(|part| part.bytes().chain([0]));
-    bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
-        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
-    })
 }
 
 #[cfg(test)]

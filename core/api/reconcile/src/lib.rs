@@ -1,9 +1,6 @@
 //! The reconcile runtime: a cache of all objects, a work queue, and reconcilers whose writes are rejected
 //! once another leader is elected.
 //!
-//! Place: between the objects (`quorate-resources`) and everything that acts on them: the built-in
-//! controllers, the scheduler, the node agent, the service proxy, and the reconcilers of applications.
-//!
 //! Invariants:
 //! - A [`Snapshot`] holds every object of every kind at one revision; a later snapshot is never older.
 //! - A [`Cache`] has synced. One that may not have is a [`SyncingCache`], which cannot be read until it has.
@@ -14,26 +11,42 @@
 //! - Nothing polls: without changes and deadlines the runtime is idle.
 //!
 //! ```
-//! use quorate_reconcile::{Cache, Context, Error, Next, Reconciler, Watch};
-//! use quorate_types::{GroupKind, ObjectKey};
+//! use quorate_kinds::{ConfigMap, Namespace};
+//! use quorate_reconcile::{Cache, Context, Error, Next, Reconciler, Runtime, Watch};
+//! use quorate_resources::{Kind, Object, ObjectKey, Objects};
+//! # use std::{sync::Arc, time::Duration};
 //!
-//! #[derive(Debug)]
-//! struct Greeter;
+//! /// Gives every namespace a ConfigMap.
+//! struct Settings;
 //!
 //! #[async_trait::async_trait]
-//! impl Reconciler for Greeter {
+//! impl Reconciler for Settings {
 //!     fn name(&self) -> &'static str {
-//!         "greeter"
+//!         "settings"
 //!     }
 //!     fn watches(&self) -> Vec<Watch> {
-//!         vec![Watch::own(GroupKind::new("", "ConfigMap"))]
+//!         vec![Watch::own(Namespace::group_kind())]
 //!     }
 //!     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
-//!         let kind = GroupKind::new("", "ConfigMap");
-//!         let Some(_map) = cx.snapshot().object(&kind, key) else { return Ok(Next::Done) };
+//!         let (snapshot, map) = (cx.snapshot(), ObjectKey::namespaced(&key.name, "settings"));
+//!         if snapshot.get::<Namespace>(key).is_some() && snapshot.get::<ConfigMap>(&map).is_none() {
+//!             cx.objects().create(Object::new::<ConfigMap>(map)).await?;
+//!         }
 //!         Ok(Next::Done)
 //!     }
 //! }
+//!
+//! # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let seams = quorate_seams::Seams::system();
+//! # let (clock, store) = (seams.clock.clone(), quorate_store::MemoryStore::new(seams.clock.clone()));
+//! let objects = Objects::new(store, quorate_kinds::registry().into(), seams);
+//! let cache = Cache::start(objects.clone()).await?;
+//! let _running = Runtime::builder(objects.clone(), cache.clone()).reconciler(Arc::new(Settings)).start();
+//!
+//! objects.create(Object::new::<Namespace>(ObjectKey::cluster("shop"))).await?;
+//! let map = ObjectKey::namespaced("shop", "settings");
+//! assert!(cache.until(&clock, Duration::from_secs(60), |it| it.get::<ConfigMap>(&map)).await.is_some());
+//! # Ok(()) }
 //! ```
 
 mod cache;
@@ -65,7 +78,7 @@ pub use event_recorder::EventRecorder;
 pub use event_recorder::{News, Recorder};
 pub use leading::while_leading;
 pub use quorate_seams::Backoff;
-pub use reconciler::{Next, Reconciler};
+pub use reconciler::{Next, Reconciler, Triggers};
 pub use runtime::{Running, Runtime, RuntimeBuilder, RuntimeMetrics};
 pub use snapshot::{CacheChange, Snapshot};
 pub use watch::Watch;

@@ -1,7 +1,5 @@
 //! The work queue: a deduplicating delay queue as a pure state machine, to which time is passed.
 //!
-//! Place: part of every reconciler's loop; it can also be used on its own.
-//!
 //! Invariants: a key is processed by at most one worker at a time; if it is added meanwhile, however often,
 //! it is processed once more afterwards; no key is processed before it is due, nor while it rests; ready keys are
 //! processed in the order in which they became ready. Memory is bounded by the number of distinct keys.

@@ -2,6 +2,7 @@
 
 use crate::{Context, Error, Watch};
 use async_trait::async_trait;
+use futures::stream::{self, BoxStream};
 use quorate_types::ObjectKey;
 use std::time::Duration;
 
@@ -41,7 +42,30 @@ pub trait Reconciler: Send + Sync + 'static {
     /// # Errors
     /// The key is retried with exponential back-off, 5 ms to 30 s, or as soon as it changes.
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error>;
+
+    /// How many keys are reconciled at the same time: at least one. By default as for the whole runtime, which is 8.
+    fn max_concurrent_reconciles(&self) -> Option<usize> {
+        None
+    }
+
+    /// How long a call may take; by default for ever. After that it is dropped at its next await point, and has failed.
+    fn reconcile_timeout(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Further keys to reconcile, from a channel, a state machine or any other source. It is called whenever the
+    /// reconciler is started, and the stream is dropped when leadership is lost.
+    ///
+    /// # Errors
+    /// It is called again with back-off, as it is after an error or a panic of the stream. The wait grows from 1 s
+    /// to 30 s, and is reset once a stream has lasted a minute.
+    fn reconcile_on(&self, _cx: &Context) -> Result<Triggers, Error> {
+        Ok(Box::pin(stream::empty()))
+    }
 }
+
+/// The keys of [`Reconciler::reconcile_on`].
+pub type Triggers = BoxStream<'static, Result<ObjectKey, Error>>;
 
 /// When to reconcile the key again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

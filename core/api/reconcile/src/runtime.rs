@@ -1,7 +1,6 @@
 //! Runs reconcilers on the Raft leader.
 //!
-//! Place: one per control plane. The cache runs on every member, the reconcilers only on the Raft leader;
-//! they need no lock or lease of their own.
+//! The cache runs on every member, the reconcilers only on the Raft leader; they need no lock or lease of their own.
 //!
 //! Invariants: no reconciler starts before the cache contains every write that was acknowledged by the
 //! previous leader; once another leader is elected, reconcilers stop and their writes are rejected; if this member leads
@@ -128,7 +127,7 @@ impl Runtime {
     pub fn start(self) -> Running {
         for reconciler in &self.reconcilers {
             let counters = self.metrics.counters(reconciler.name());
-            counters.workers.store(self.workers, Ordering::Relaxed);
+            counters.workers.store(self.workers_of(&**reconciler), Ordering::Relaxed);
         }
         let metrics = self.metrics.clone();
         let active = self.active.subscribe();
@@ -195,6 +194,10 @@ impl Runtime {
         }
     }
 
+    fn workers_of(&self, reconciler: &dyn Reconciler) -> usize {
+        reconciler.max_concurrent_reconciles().unwrap_or(self.workers).max(1)
+    }
+
     fn driver(&self, reconciler: &Arc<dyn Reconciler>, term: Option<Term>, alive: Alive) -> Driver {
         let term = term.filter(|_| !bug("controllers-are-not-fenced"));
         let writes = Arc::new(OwnWrites::new(Arc::clone(self.objects.store())));
@@ -203,7 +206,7 @@ impl Runtime {
             objects: self.objects.over(writes.clone()).fenced(term),
             writes,
             cache: Arc::clone(&self.cache),
-            workers: self.workers,
+            workers: self.workers_of(&**reconciler),
             counters: self.metrics.counters(reconciler.name()),
             _alive: alive,
         }

@@ -1,7 +1,7 @@
 //! All objects at one revision, including those of custom resources.
 //!
-//! Place: what reconcilers, the scheduler, agents and the proxy read. The cache derives each snapshot from
-//! the last one by changing persistent maps; readers can keep a snapshot for as long as they like.
+//! The cache derives each snapshot from the last one by changing persistent maps; readers can keep a snapshot for as
+//! long as they like.
 //!
 //! Invariants: a snapshot never changes; it holds exactly what the store held at its revision,
 //! except for damaged objects, of which it knows only the error; the owner and field indexes always
@@ -74,6 +74,7 @@ impl Snapshot {
     /// Whether the objects of a kind are known, even if there are none. In a cache over a store they
     /// always are; in a cache that a [`Feeder`](crate::Feeder) fills, once the kind was listed.
     #[must_use]
+    #[doc(hidden)]
     pub fn is_listed(&self, kind: &GroupKind) -> bool {
         self.listed.as_ref().is_none_or(|listed| listed.contains(kind))
     }
@@ -93,6 +94,7 @@ impl Snapshot {
 
     /// The known kinds: the registered ones and those of CustomResourceDefinitions.
     #[must_use]
+    #[doc(hidden)]
     pub fn registry(&self) -> &Arc<Registry> {
         &self.registry
     }
@@ -112,6 +114,7 @@ impl Snapshot {
     /// The revision at which an object was changed last; `None` if there is none. This never
     /// decodes the object.
     #[must_use]
+    #[doc(hidden)]
     pub fn version(&self, kind: &GroupKind, key: &ObjectKey) -> Option<Revision> {
         self.tables.entry(kind, key)?.version()
     }
@@ -129,6 +132,7 @@ impl Snapshot {
 
     /// Like [`Snapshot::objects`], for a single pass over very many objects: those that are not in
     /// use are decoded, but not kept in memory for the next access.
+    #[doc(hidden)]
     pub fn scan(&self, kind: &GroupKind) -> impl Iterator<Item = Arc<Object>> + use<'_> {
         self.tables.of_kind(kind).map(|entry| entry.once())
     }
@@ -143,6 +147,7 @@ impl Snapshot {
     }
 
     /// [`Snapshot::scan`] for one namespace, sorted by name.
+    #[doc(hidden)]
     pub fn scan_in(
         &self,
         kind: &GroupKind,
@@ -152,6 +157,7 @@ impl Snapshot {
     }
 
     /// The keys of the objects of a kind in one namespace, sorted by name. This never decodes an object.
+    #[doc(hidden)]
     pub fn keys_in(
         &self,
         kind: &GroupKind,
@@ -161,6 +167,7 @@ impl Snapshot {
     }
 
     /// Like [`Snapshot::owned_objects`], as an iterator, for callers that may not need all of them.
+    #[doc(hidden)]
     pub fn dependents(&self, owner: &Uid) -> impl Iterator<Item = Arc<Object>> + use<'_> {
         self.tables.owned(owner).map(CachedObject::object)
     }
@@ -168,12 +175,14 @@ impl Snapshot {
     /// Every object with this owner in its owner references, whether or not it is the controller; sorted by
     /// kind and key. This includes objects of other namespaces, whose references are not valid.
     #[must_use]
+    #[doc(hidden)]
     pub fn owned_objects(&self, owner: &Uid) -> Vec<Arc<Object>> {
         self.tables.owned(owner).map(CachedObject::object).collect()
     }
 
     /// The objects with this value in an index; sorted by kind and key.
     #[must_use]
+    #[doc(hidden)]
     pub fn objects_by(&self, index: &'static str, value: &str) -> Vec<Arc<Object>> {
         self.tables.by(index, value).map(CachedObject::object).collect()
     }
@@ -181,6 +190,7 @@ impl Snapshot {
     /// The keys of the objects with this value in an index, sorted by kind and key. This never
     /// decodes an object.
     #[must_use]
+    #[doc(hidden)]
     pub fn keys_by(&self, index: &'static str, value: &str) -> Vec<ObjectKey> {
         self.tables.by(index, value).map(|entry| entry.key().clone()).collect()
     }
@@ -211,6 +221,7 @@ impl Snapshot {
 
     /// The objects of a kind in one namespace whose labels match, sorted by name.
     #[must_use]
+    #[doc(hidden)]
     pub fn select_objects(
         &self,
         kind: &GroupKind,
@@ -272,6 +283,7 @@ impl Snapshot {
     /// The changes from this snapshot to a newer one, in revision order. States between the two are skipped;
     /// deletions have the revision of the newer snapshot.
     #[must_use]
+    #[doc(hidden)]
     pub fn changes_to(&self, newer: &Self) -> Vec<CacheChange> {
         change::between(self, newer)
     }

@@ -68,12 +68,14 @@ impl Watch {
 
     /// Whether changes of this kind are watched.
     #[must_use]
+    #[doc(hidden)]
     pub fn concerns(&self, kind: &GroupKind) -> bool {
         self.kind.as_ref().is_none_or(|own| own == kind)
     }
 
     /// The keys to reconcile after a change; none if its kind is not watched.
     #[must_use]
+    #[doc(hidden)]
     pub fn keys(&self, snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
         if !self.concerns(&change.kind) {
             return Vec::new();

@@ -1,8 +1,6 @@
 //! Kinds, and objects over a store: defaults, validation, patches and admission.
 //!
-//! Place: above [`quorate_store`], below everything that works with objects: controllers, scheduler, agents,
-//! the façade. Kinds are data in a [`Registry`]; the built-in ones come from `quorate-kinds`, and
-//! applications add their own.
+//! Kinds are data in a [`Registry`]; the built-in ones come from `quorate-kinds`, and applications add their own.
 //!
 //! Invariants: every stored object was checked against its kind, and has its defaults set. The resource
 //! version is the store's revision. Every change is one transaction with compares, so that no write is based

@@ -129,6 +129,7 @@ impl KindInfo {
     }
 
     /// Sets all defaults. Objects of built-in kinds also get their [canonical form](crate::canonical).
+    #[doc(hidden)]
     pub fn fill(&self, object: &mut Object) {
         (self.default)(object);
         if let Some(custom) = self.schema_of(object) {
@@ -139,6 +140,7 @@ impl KindInfo {
     }
 
     /// Gives an object the form and the defaults with which it would be stored now. It need not be valid.
+    #[doc(hidden)]
     pub fn normalize(&self, object: &mut Object) {
         if let Some(message) = canonical::message(self, object) {
             if list_items::check(object).is_err() {
@@ -166,6 +168,7 @@ impl KindInfo {
     /// Whether null can be a value, as in objects of CustomResourceDefinitions: where the schema allows it,
     /// or does not describe the field. For Rust types, null stands for a missing field.
     #[must_use]
+    #[doc(hidden)]
     pub fn keeps_nulls(&self) -> bool {
         self.custom.as_ref().is_some_and(|custom| custom.is_defined)
     }
@@ -173,6 +176,7 @@ impl KindInfo {
     /// Validates a new object, or a changed one together with the former one. Errors that the former
     /// object had already are ignored, so that new rules do not block changes of old objects.
     #[must_use]
+    #[doc(hidden)]
     pub fn faults(&self, object: &Object, old: Option<&Object>) -> Vec<FieldError> {
         let mut faults = (self.validate)(object, old);
         if let Some(old) = old.filter(|_| !faults.is_empty()) {
@@ -201,6 +205,7 @@ impl KindInfo {
 
     /// Whether a field can be used in field selectors, besides name and namespace.
     #[must_use]
+    #[doc(hidden)]
     pub fn is_selectable(&self, field: &str) -> bool {
         let custom = self.custom.iter().flat_map(|custom| &custom.selectable);
         self.selectable.contains(&field) || custom.into_iter().any(|own| own == field)
@@ -208,6 +213,7 @@ impl KindInfo {
 
     /// Whether the kind is served in a version besides the one in which it is stored.
     #[must_use]
+    #[doc(hidden)]
     pub fn is_served_in(&self, version: &str) -> bool {
         let versions = self.custom.iter().flat_map(|custom| &custom.versions);
         versions.into_iter().any(|further| further.name == version)
@@ -220,6 +226,7 @@ impl KindInfo {
     ///
     /// # Errors
     /// It is damaged.
+    #[doc(hidden)]
     pub fn decode_stored(&self, kv: &KeyValue) -> Result<Object, Error> {
         let mut object = storage::decode_stored(kv)?;
         if self.evolves() {
@@ -240,6 +247,7 @@ impl KindInfo {
     ///
     /// # Errors
     /// It is damaged, and of a built-in kind: admission must not overlook a quota, for example.
+    #[doc(hidden)]
     pub fn decode_listed(&self, kv: &KeyValue) -> Result<Option<Object>, Error> {
         match self.decode_stored(kv) {
             Err(error) if !self.is_built_in() => {
@@ -253,6 +261,7 @@ impl KindInfo {
     /// The result of [`KindInfo::decode_stored`] as stored bytes, for caches that keep this form; `None` if they
     /// are the same, or the object is damaged.
     #[must_use]
+    #[doc(hidden)]
     pub fn renewed(&self, kv: &KeyValue) -> Option<KeyValue> {
         let custom = self.custom.as_ref();
         if !self.evolves() && !custom.is_some_and(|it| it.has_defaults || it.is_multiversion) {
@@ -264,12 +273,14 @@ impl KindInfo {
 
     /// The singular name in lower case.
     #[must_use]
+    #[doc(hidden)]
     pub fn singular(&self) -> String {
         self.kind.to_lowercase()
     }
 
     /// Plural name and group: `deployments.apps`.
     #[must_use]
+    #[doc(hidden)]
     pub fn qualified_plural(&self) -> String {
         if self.group.is_empty() {
             self.plural.clone()
@@ -280,6 +291,7 @@ impl KindInfo {
 
     /// The prefix of the store's keys for the kind: `/registry/apps/deployments/`.
     #[must_use]
+    #[doc(hidden)]
     pub fn storage_prefix(&self) -> String {
         let group = if self.group.is_empty() { "core" } else { &self.group };
         format!("{}{group}/{}/", storage::ROOT, self.plural)
@@ -287,6 +299,7 @@ impl KindInfo {
 
     /// The store's key of an object.
     #[must_use]
+    #[doc(hidden)]
     pub fn storage_key(&self, key: &ObjectKey) -> String {
         let prefix = self.storage_prefix();
         match &key.namespace {

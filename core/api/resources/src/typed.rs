@@ -46,10 +46,26 @@ impl<K> Deref for Typed<K> {
 ///
 /// ```
 /// # use quorate_resources::*;
-/// # async fn example<Site: Kind>(objects: Objects, site: Site) -> Result<(), Error> {
-/// let sites = Api::<Site>::new(objects, Some("shop"));
-/// let created = sites.create(&site).await?;
-/// sites.delete(&created.metadata().name, DeleteOptions::default()).await?;
+/// #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+/// struct Site { metadata: Metadata, domain: String }
+/// # impl Kind for Site {
+/// #     const GROUP: &'static str = "example.com";
+/// #     const VERSION: &'static str = "v1";
+/// #     const KIND: &'static str = "Site";
+/// #     const PLURAL: &'static str = "sites";
+/// #     const NAMESPACED: bool = false;
+/// # }
+/// # #[tokio::main] async fn main() -> Result<(), Error> {
+/// # let (mut registry, seams) = (Registry::new(), quorate_seams::Seams::system());
+/// # registry.register(KindInfo::of::<Site>())?;
+/// # let objects = Objects::new(quorate_store::MemoryStore::new(seams.clock.clone()), registry.into(), seams);
+///
+/// let sites = Api::<Site>::new(objects, None);
+/// let mut site = Site { metadata: Metadata::default(), domain: "example.com".into() };
+/// site.metadata.name = "home".into();
+/// sites.create(&site).await?;
+/// assert_eq!(sites.get("home").await?.domain, "example.com");
+/// sites.delete("home", DeleteOptions::default()).await?;
 /// # Ok(()) }
 /// ```
 #[derive(Debug)]

@@ -1,9 +1,8 @@
 //! The functions behind the fuzz targets of the API. Ordinary tests also run them on the committed corpora and on
 //! similar input.
 //!
-//! Place: behind the feature `fuzzing`, for the package `fuzz/`. Every function accepts any bytes and panics only if
-//! an invariant is broken. Nothing here reaches a network: there are no kinds that contain an address, and no runtime
-//! that could connect.
+//! Needs the feature `fuzzing`. Every function accepts any bytes and panics only if an invariant is broken. Nothing
+//! here reaches a network: there are no kinds that contain an address, and no runtime that could connect.
 
 #![allow(clippy::missing_panics_doc, reason = "a panic is what a fuzz target reports")]
 

@@ -1,11 +1,9 @@
 //! An HTTP server for the Kubernetes API, over any store and any registry of kinds.
 //!
-//! Place: above `quorate-resources`, which validates and stores the objects of every request, and beside the
-//! controllers. [`Api`] handles requests without a socket; [`Server`] listens on one. Kinds are data: only a
-//! few are known here, namely those with requests of their own (binding and eviction of pods, service account
-//! tokens, reviews), and roles with their bindings. [`Api::new`] alone allows every request; [`access`] adds
-//! authentication and authorization, [`pki`] creates certificates.
-//! With the feature `dashboard`, [`Server`] also answers browsers at `/dashboard/`.
+//! [`Api`] handles requests without a socket; [`Server`] listens on one. Kinds are data: only a few are known here,
+//! namely those with requests of their own (binding and eviction of pods, service account tokens, reviews), and roles
+//! with their bindings. [`Api::new`] alone allows every request; [`access`] adds authentication and authorization,
+//! [`pki`] creates certificates. With the feature `dashboard`, [`Server`] also answers browsers at `/dashboard/`.
 //!
 //! Invariants: every error is reported as a `Status` that names the object and the field; a failed request
 //! has written nothing; all pages of a list are read at one revision; a watch reports every change exactly

@@ -1,7 +1,6 @@
 //! Reads the identity in a certificate: the names in its subject.
 //!
-//! Place: for listeners that take the names of users and groups from certificates, as Kubernetes does.
-//! They must verify the certificate themselves: a subject is only as trustworthy as its signer.
+//! The caller must verify the certificate: a subject is only as trustworthy as its signer.
 //!
 //! Invariant: no input causes a panic; unreadable input gives `None`.
 

@@ -1,8 +1,8 @@
 //! Encryption at rest: values are encrypted before they reach the store, with keys that the store does not have.
 //!
-//! Place: between the code that encodes objects and the store, so log, state, snapshots and backups contain only
-//! ciphertext. The configuration is Kubernetes' `EncryptionConfiguration`: it lists providers for some resources; the
-//! first one encrypts, and all of them can decrypt. Pure; the application reads the files and rewrites old values.
+//! Values are encrypted before they reach the store, so log, state, snapshots and backups contain only ciphertext. The
+//! configuration is Kubernetes' `EncryptionConfiguration`: it lists providers for some resources; the first one
+//! encrypts, and all of them can decrypt. Pure; the application reads the files and rewrites old values.
 //!
 //! ```text
 //! quorate:enc:1:aesgcm:key1:<24 bytes of salt><ciphertext><16 bytes of tag>

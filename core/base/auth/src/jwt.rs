@@ -1,8 +1,7 @@
 //! Signed tokens: JSON Web Tokens with the same claims as etcd's.
 //!
-//! Place: for a listener that issues or accepts tokens which no member has to remember. A token signs
-//! the user and the revision of users and roles. The state decides whether that revision is still
-//! current, so every change of users or roles invalidates all of these tokens.
+//! No member has to remember these tokens. A token signs the user and the revision of users and roles. The state
+//! decides whether that revision is still current, so every change of users or roles invalidates all of these tokens.
 //!
 //! Invariants: the listener chooses the algorithm, never the token. A claim of the wrong type makes a
 //! token invalid; it never counts as missing. Secrets are never printed.

@@ -1,10 +1,8 @@
 //! Access control for a store, with the rules and terms of etcd: users, roles and permissions as
 //! pure decisions, and the credentials that prove who a caller is.
 //!
-//! Place: above the store's contract, below everything that replicates or serves it. The replicated
-//! state machine holds one [`AuthState`], applies [`AuthChange`]s from the log to it and checks each
-//! command that carries a [`Caller`] against it. A listener turns tokens, passwords and certificates
-//! into callers.
+//! The replicated state machine holds one [`AuthState`], applies [`AuthChange`]s from the log to it and checks each
+//! command that carries a [`Caller`] against it. A listener turns tokens, passwords and certificates into callers.
 //!
 //! Invariants: [`AuthState`] is a plain value: no clock, no randomness, no I/O. While authentication
 //! is disabled, everything is allowed. Every decision uses the current state only, never anything

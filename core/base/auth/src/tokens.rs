@@ -1,9 +1,8 @@
 //! Simple tokens: random secrets that a member issues and every member remembers for a while.
 //!
-//! Place: the replicated state machine reports tokens as it applies entries; a listener looks up the
-//! user of a token. The table lives in each member's memory: it is empty after a restart, and each
-//! member expires a token that has not been used there for its time to live. Clients then
-//! authenticate again.
+//! The replicated state machine reports tokens as it applies entries; a listener looks up the user of a token. The
+//! table lives in each member's memory: it is empty after a restart, and each member expires a token that has not been
+//! used there for its time to live. Clients then authenticate again.
 //!
 //! A token consists of its secret part, a dot, and the index of the log entry that assigned it, so a
 //! member that has not applied that entry yet knows that it has to wait.

@@ -15,6 +15,21 @@ use std::sync::Arc;
 ///
 /// Any process with a store can take part, and the leader has nothing to do with Raft's. For work
 /// that follows that one, see [`crate::while_leading`].
+///
+/// ```
+/// use quorate_coordination::{Election, Session};
+/// # use quorate_store::{MemoryStore, SharedStore};
+/// # use std::time::Duration;
+/// # #[tokio::main] async fn main() -> Result<(), quorate_coordination::Error> {
+/// # let store: SharedStore = MemoryStore::new(quorate_seams::SystemClock::shared());
+/// let session = Session::start(store.clone(), Duration::from_secs(10)).await?;
+/// let election = Election::new(store, "/elections/indexer");
+/// let leadership = election.campaign(&session, "node-1").await?;
+/// assert_eq!(election.leader().await?.unwrap().value, "node-1");
+/// leadership.resign().await?;
+/// assert_eq!(election.leader().await?, None);
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Election {
     store: SharedStore,

@@ -18,7 +18,7 @@ pub enum Error {
         /// What is wrong with the value.
         source: serde_json::Error,
     },
-    /// A value cannot be written as JSON.
+    /// A value cannot be written as JSON and read back.
     #[error("cannot encode the value for {key:?} as JSON: {source}")]
     Encode {
         /// The key in the store.

@@ -41,7 +41,7 @@ mod session;
 
 pub use election::{Election, Leader, Leadership};
 pub use error::Error;
-pub use leading::while_leading;
+pub use leading::{for_each_term, while_leading};
 pub use lock::LockGuard;
 pub use map::{Entry, Event, Map};
 pub use session::Session;

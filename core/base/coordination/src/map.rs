@@ -5,7 +5,8 @@ use crate::follower::{Changes, Follower};
 use crate::retry::{commit, retry};
 use futures::stream::{self, BoxStream, StreamExt};
 use quorate_store::{
-    Compare, EventKind, KeyRange, KeyValue, Op, OpResponse, RangeRequest, SharedStore, Txn,
+    Compare, Consistency, EventKind, KeyRange, KeyValue, Op, OpResponse, RangeRequest, SharedStore,
+    Txn,
 };
 use quorate_types::Revision;
 use serde::Serialize;
@@ -21,6 +22,7 @@ use std::sync::Arc;
 pub struct Map<V> {
     store: SharedStore,
     prefix: Arc<str>,
+    consistency: Consistency,
     value: PhantomData<fn(V) -> V>,
 }
 
@@ -53,7 +55,19 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
     /// The map whose keys begin with `prefix` in the store. End the prefix with a slash, so that it
     /// does not include the keys of a map with a longer name.
     pub fn new(store: SharedStore, prefix: impl Into<Arc<str>>) -> Self {
-        Self { store, prefix: prefix.into(), value: PhantomData }
+        Self {
+            store,
+            prefix: prefix.into(),
+            consistency: Consistency::Linearizable,
+            value: PhantomData,
+        }
+    }
+
+    /// The same map with etcd's *serializable* reads: `get`, `get_many` and `list` are answered from this member's own
+    /// state. They work without a majority, and may miss any number of acknowledged writes.
+    #[must_use]
+    pub fn serializable(&self) -> Self {
+        Self { consistency: Consistency::Serializable, ..self.clone() }
     }
 
     /// Reads a key.
@@ -61,7 +75,7 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
     /// # Errors
     /// [`Error::Decode`], or the store failed.
     pub async fn get(&self, key: &str) -> Result<Option<Entry<V>>, Error> {
-        let found = retry(|| self.store.range(RangeRequest::key(self.key(key)))).await?;
+        let found = retry(|| self.store.range(self.read(RangeRequest::key(self.key(key))))).await?;
         found.kvs.first().map(|kv| self.decode(kv)).transpose()
     }
 
@@ -70,7 +84,8 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
     /// # Errors
     /// As [`Map::get`], or there are more keys than a transaction may have operations.
     pub async fn get_many(&self, keys: &[&str]) -> Result<Vec<Option<Entry<V>>>, Error> {
-        let txn = Txn::ops(keys.iter().map(|key| Op::Range(RangeRequest::key(self.key(key)))));
+        let txn =
+            Txn::ops(keys.iter().map(|key| Op::Range(self.read(RangeRequest::key(self.key(key))))));
         let done = retry(|| self.store.txn(txn.clone())).await?;
         let found = done.responses.iter().map(first);
         found.map(|kv| kv.map(|kv| self.decode(kv)).transpose()).collect()
@@ -81,7 +96,8 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
     /// # Errors
     /// As [`Map::get`].
     pub async fn list(&self, prefix: &str) -> Result<Vec<Entry<V>>, Error> {
-        let found = retry(|| self.store.range(RangeRequest::prefix(self.key(prefix)))).await?;
+        let found =
+            retry(|| self.store.range(self.read(RangeRequest::prefix(self.key(prefix))))).await?;
         found.kvs.iter().map(|kv| self.decode(kv)).collect()
     }
 
@@ -130,8 +146,10 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
         key: &str,
         mut change: impl FnMut(Option<V>) -> Option<V>,
     ) -> Result<Option<V>, Error> {
+        // A stale read would fail the comparison again and again.
+        let latest = Self { consistency: Consistency::Linearizable, ..self.clone() };
         loop {
-            let found = self.get(key).await?;
+            let found = latest.get(key).await?;
             let expected = found.as_ref().map_or(Revision::NONE, |entry| entry.revision);
             let value = change(found.map(|entry| entry.value));
             let txn = self.swap(key, expected, value.as_ref())?;
@@ -165,7 +183,9 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
     /// # Errors
     /// [`Error::Encode`].
     pub fn put_op(&self, key: &str, value: &V) -> Result<Op, Error> {
-        match serde_json::to_vec(value) {
+        // JSON has no NaN, for example: it would be stored as null, and fail every later read.
+        let read_back = |json: Vec<u8>| serde_json::from_slice::<V>(&json).map(|_| json);
+        match serde_json::to_vec(value).and_then(read_back) {
             Ok(json) => Ok(Op::put(self.key(key), json)),
             Err(source) => Err(Error::Encode { key: self.key(key), source }),
         }
@@ -175,6 +195,11 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
     #[must_use]
     pub fn delete_op(&self, key: &str) -> Op {
         Op::delete(self.key(key))
+    }
+
+    fn read(&self, mut request: RangeRequest) -> RangeRequest {
+        request.consistency = self.consistency;
+        request
     }
 
     fn swap(&self, key: &str, expected: Revision, value: Option<&V>) -> Result<Txn, Error> {
@@ -210,7 +235,7 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
 impl<V> Clone for Map<V> {
     fn clone(&self) -> Self {
         let (store, prefix) = (Arc::clone(&self.store), Arc::clone(&self.prefix));
-        Self { store, prefix, value: PhantomData }
+        Self { store, prefix, ..*self }
     }
 }
 

@@ -53,6 +53,7 @@ impl Session {
     ///
     /// # Errors
     /// As [`Session::start`].
+    #[doc(hidden)]
     pub async fn start_with_clock(
         store: SharedStore,
         ttl: Duration,

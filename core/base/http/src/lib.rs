@@ -1,7 +1,6 @@
 //! Opens the connections of all HTTP clients: TLS, ALPN, and the task that runs each.
 //!
-//! Place: above `quorate-tls`. The caller brings the stream, because some lead through a tunnel or
-//! into a pod, and sets the time limit.
+//! The caller brings the stream, because some lead through a tunnel or into a pod, and sets the time limit.
 
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::{http1, http2};

@@ -1,7 +1,6 @@
 //! The attribute `#[quorate::main]`, and the derives `Kind` and `Schema`.
 //!
-//! Place: below the façade `quorate`, which re-exports them. The macros only generate calls: `quorate::run`
-//! and `quorate-resources` do the work.
+//! `quorate` re-exports them. The macros only generate calls: `quorate::run` and `quorate-resources` do the work.
 
 mod attributes;
 mod case;

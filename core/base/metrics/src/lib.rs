@@ -1,7 +1,6 @@
 //! Metrics in Prometheus' text format, and the progress of long-running work.
 //!
-//! Place: below everything that serves a page of metrics. Counting never blocks and keeps nothing
-//! but numbers; metrics get their names when a page is written.
+//! Counting never blocks and keeps nothing but numbers; metrics get their names when a page is written.
 //!
 //! ```
 //! use quorate_metrics::{Histogram, Page, Type};

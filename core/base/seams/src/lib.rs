@@ -1,8 +1,7 @@
 //! Clock, tasks, randomness and disk: the one crate that may touch them.
 //!
-//! Place: directly above `quorate-types`. Every other crate receives clock, randomness and disk as
-//! values, so that a simulation controls time, every random number and every unsynced byte.
-//! `clippy.toml` bans the functions of the standard library and tokio everywhere else.
+//! Every other crate receives clock, randomness and disk as values, so that a simulation controls time, every random
+//! number and every unsynced byte. `clippy.toml` bans the functions of the standard library and tokio everywhere else.
 //!
 //! Invariants: production implementations are thin and independent of the product; nothing is
 //! global, except that a thread knows which [`World`] runs on it.
@@ -40,8 +39,8 @@ pub use ports::unused_loopback;
 pub use random::{OsRandom, Random, SeededRandom, SharedRandom};
 pub use runtime_clock::RuntimeClock;
 pub use task::{
-    Detached, JoinError, Task, TaskSet, may_block, spawn, spawn_blocking, spawn_detached,
-    start_blocking, start_blocking_from_runtime,
+    Detached, JoinError, Task, TaskSet, may_block, panic_message, spawn, spawn_blocking,
+    spawn_detached, start_blocking, start_blocking_from_runtime,
 };
 pub use thread::{Thread, park_for};
 pub use world::{Choice, Control, Host, Latency, Panicked, Stuck, World};

@@ -1,8 +1,7 @@
 //! Time for code that cannot take a [`crate::Clock`], such as the async runtime of a consensus
 //! library.
 //!
-//! Place: beside [`crate::Clock`], which everything else uses. Reads the machine's clock, or in a
-//! world the clock of the running host.
+//! Reads the machine's clock, or in a simulation that of the running host. Prefer a [`crate::Clock`].
 
 use crate::world::{self, WorldSleep};
 use std::future::Future;

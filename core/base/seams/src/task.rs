@@ -3,6 +3,7 @@
 use crate::sync::Mutex;
 use crate::world::{self, WorldHandle, WorldSleep};
 use futures::future::BoxFuture;
+use std::any::Any;
 use std::cell::Cell;
 use std::fmt;
 use std::future::Future;
@@ -22,6 +23,13 @@ pub enum JoinError {
     /// It was stopped, or its runtime was.
     #[error("the task was stopped")]
     Stopped,
+}
+
+/// The message of a caught panic. Pass the content of the box, `&*payload`: the box itself is an `Any`, too.
+#[must_use]
+pub fn panic_message(payload: &(dyn Any + Send)) -> &str {
+    let formatted = payload.downcast_ref::<String>().map(String::as_str);
+    formatted.or_else(|| payload.downcast_ref::<&str>().copied()).unwrap_or("no message")
 }
 
 /// A task that keeps running when this handle is dropped; awaiting the handle returns its result.

@@ -1,8 +1,7 @@
 //! A deterministic simulation in one thread: virtual time, scheduling by a seed, hosts that crash
 //! and pause.
 //!
-//! Place: the simulated implementation of tasks, timers and threads. Code that uses those of this
-//! crate runs in the simulation unchanged while [`World::block_on`] runs on its thread.
+//! Code that uses those of this crate runs in the simulation unchanged while [`World::block_on`] runs on its thread.
 //!
 //! Model: every task belongs to a [`Host`] and so do its children. The seed decides which of the
 //! runnable tasks is polled next; polling takes no time. When no task is runnable, time advances to

@@ -1,7 +1,6 @@
 //! Errors of authentication and of users, roles and permissions.
 //!
-//! Place: part of [`crate::Error`], so that a refusal that is decided when a command is applied
-//! reaches the caller, on whichever member. The texts are etcd's, because its clients compare them.
+//! The texts are etcd's, because its clients compare them.
 
 use thiserror::Error;
 

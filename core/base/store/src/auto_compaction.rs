@@ -1,7 +1,6 @@
 //! Auto compaction: removes history that is older than a time, or all but a number of revisions.
 //!
-//! Place: beside every member of a store. The rules are etcd's, and pure; only the loop waits and
-//! sends requests.
+//! Runs on every member. The rules are etcd's, and pure; only the loop waits and sends requests.
 //!
 //! Invariant: only the leader compacts, so that a history is compacted once however many members run this.
 

@@ -1,8 +1,7 @@
 //! The store contract: range, transaction, watch and lease over a revisioned key space.
 //!
-//! Place: the border between the control plane and any store. `raft-store/member` implements it
-//! in-process, [`MemoryStore`] is the reference implementation, and the suite in `conformance`
-//! compares every other one with it.
+//! `raft-store/member` implements it in-process, [`MemoryStore`] is the reference implementation, and the suite in
+//! `conformance` compares every other one with it.
 //!
 //! Invariants: the data model is etcd's (one revision per changing transaction, versions per key,
 //! compares evaluated on the state before the transaction). Every error reports whether the request
@@ -46,4 +45,6 @@ pub use store::{SharedStore, Status, Store};
 pub use txn::{
     Compare, CompareOp, CompareTarget, Op, OpResponse, PutOp, RequestId, Txn, TxnResponse,
 };
-pub use watch::{Event, EventKind, ProgressBell, WatchBatch, WatchRequest, WatchStream};
+#[expect(deprecated, reason = "the former name stays usable")]
+pub use watch::ProgressBell;
+pub use watch::{Event, EventKind, ProgressRequester, WatchBatch, WatchRequest, WatchStream};

@@ -59,6 +59,7 @@ impl KeyRange {
 
     /// Length in bytes of the keys that define it.
     #[must_use]
+    #[doc(hidden)]
     pub fn bytes(&self) -> usize {
         match self {
             Self::Key(start) | Self::From(start) => start.len(),
@@ -70,6 +71,7 @@ impl KeyRange {
     ///
     /// # Errors
     /// [`Error::EmptyKey`].
+    #[doc(hidden)]
     pub fn check(&self) -> Result<(), Error> {
         match self {
             Self::Key(key) if key.is_empty() => Err(Error::EmptyKey),

@@ -1,9 +1,9 @@
 //! The validity of transactions independent of the state: etcd's rules, checked before anything is
 //! read. Pure.
 //!
-//! Place: every implementation of a store calls [`Txn::check`], or [`Txn::check_within`] if it is
-//! configured for larger transactions, so that all refuse the same ones; the etcd service calls it
-//! once more with etcd's own limit of operations.
+//! Every implementation of a store calls [`Txn::check`], or [`Txn::check_within`] if it is configured for larger
+//! transactions, so that all refuse the same ones; the etcd service calls it once more with etcd's own limit of
+//! operations.
 
 use crate::{Error, KeyRange, Op, PutOp, Txn};
 use bytes::Bytes;
@@ -19,6 +19,7 @@ impl Txn {
     /// # Errors
     /// [`Error::TooManyOps`], [`Error::TooLarge`], [`Error::EmptyKey`], [`Error::ValueProvided`],
     /// [`Error::LeaseProvided`], [`Error::DuplicateKey`], or [`Error::Invalid`].
+    #[doc(hidden)]
     pub fn check(&self, max_ops: usize) -> Result<(), Error> {
         self.check_within(max_ops, MAX_REQUEST_BYTES)
     }
@@ -27,6 +28,7 @@ impl Txn {
     ///
     /// # Errors
     /// As [`Txn::check`].
+    #[doc(hidden)]
     pub fn check_within(&self, max_ops: usize, max_bytes: usize) -> Result<(), Error> {
         check_steps(self, max_ops, 1)?;
         let bytes = self.payload_bytes();

@@ -204,18 +204,21 @@ impl Txn {
 
     /// Sets the request's id, see [`Txn::request_id`].
     #[must_use]
+    #[doc(hidden)]
     pub fn identified(mut self, id: RequestId) -> Self {
         self.request_id = Some(id);
         self
     }
 
     /// The operations that may run: those of both branches, nested ones not entered.
+    #[doc(hidden)]
     pub fn ops_of_both_branches(&self) -> impl Iterator<Item = &Op> {
         self.success.iter().chain(&self.failure)
     }
 
     /// Whether it puts a key in any branch, nested ones included: what a full store refuses.
     #[must_use]
+    #[doc(hidden)]
     pub fn has_puts(&self) -> bool {
         self.ops_of_both_branches().any(|op| match op {
             Op::Put(_) => true,
@@ -226,6 +229,7 @@ impl Txn {
 
     /// Whether nothing in it can change the store, in whichever branch.
     #[must_use]
+    #[doc(hidden)]
     pub fn is_read_only(&self) -> bool {
         self.ops_of_both_branches().all(|op| match op {
             Op::Range(_) => true,
@@ -238,6 +242,7 @@ impl Txn {
     /// each compare and operation beyond the first: what
     /// [`quorate_types::limits::MAX_REQUEST_BYTES`], or the store's own limit, bounds.
     #[must_use]
+    #[doc(hidden)]
     pub fn payload_bytes(&self) -> usize {
         let (steps, bytes) = self.weigh();
         bytes + steps.saturating_sub(1) * Self::STEP_BYTES

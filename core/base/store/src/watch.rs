@@ -124,46 +124,56 @@ impl WatchBatch {
     }
 }
 
-/// Requests progress reports. Every watcher that was opened with the bell answers a ring with one
-/// batch without events, once it has delivered everything up to that batch's revision. Rings before
-/// the answer share it. Clones ring for the same watchers.
+/// Requests progress reports, like etcd's `WatchProgressRequest`. Every watcher that was opened with
+/// this handle answers with one batch without events, once it has delivered everything up to that
+/// batch's revision. Requests before the answer share it. Clones address the same watchers.
 #[derive(Clone, Debug)]
-pub struct ProgressBell {
-    rings: watch::Sender<u64>,
+pub struct ProgressRequester {
+    requests: watch::Sender<u64>,
 }
 
-impl ProgressBell {
-    /// A bell without watchers.
+/// The former name of [`ProgressRequester`].
+#[deprecated(note = "renamed to `ProgressRequester`")]
+pub type ProgressBell = ProgressRequester;
+
+impl ProgressRequester {
+    /// A handle without watchers.
     #[must_use]
     pub fn new() -> Self {
-        Self { rings: watch::Sender::new(0) }
+        Self { requests: watch::Sender::new(0) }
     }
 
-    /// Asks every watcher that was opened with this bell.
+    /// Requests a report from every watcher that was opened with this handle.
+    pub fn request(&self) {
+        self.requests.send_modify(|requests| *requests += 1);
+    }
+
+    /// The former name of [`Self::request`].
+    #[deprecated(note = "renamed to `request`")]
     pub fn ring(&self) {
-        self.rings.send_modify(|rings| *rings += 1);
+        self.request();
     }
 
-    /// For implementations of stores: the number of rings, from now on.
+    /// For implementations of stores: the number of requests, from now on.
     #[must_use]
     pub fn listen(&self) -> watch::Receiver<u64> {
-        self.rings.subscribe()
+        self.requests.subscribe()
     }
 }
 
-impl Default for ProgressBell {
+impl Default for ProgressRequester {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl PartialEq for ProgressBell {
+impl PartialEq for ProgressRequester {
     fn eq(&self, other: &Self) -> bool {
-        self.rings.same_channel(&other.rings)
+        self.requests.same_channel(&other.requests)
     }
 }
 
-impl Eq for ProgressBell {}
+impl Eq for ProgressRequester {}
 
 /// What to watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -181,8 +191,8 @@ pub struct WatchRequest {
     pub without: Vec<EventKind>,
     /// Split a batch into fragments of at most this many bytes of keys and values; zero for never.
     pub fragment: usize,
-    /// A bell that requests progress reports.
-    pub bell: Option<ProgressBell>,
+    /// The handle that requests progress reports.
+    pub bell: Option<ProgressRequester>,
 }
 
 impl WatchRequest {
@@ -230,20 +240,30 @@ impl WatchRequest {
 
     /// Splits batches of more than this many bytes.
     #[must_use]
+    #[doc(hidden)]
     pub fn fragmented(mut self, most_bytes: usize) -> Self {
         self.fragment = most_bytes;
         self
     }
 
-    /// Also reports progress whenever the bell rings.
+    /// Also reports progress whenever this handle requests it.
     #[must_use]
-    pub fn with_bell(mut self, bell: &ProgressBell) -> Self {
-        self.bell = Some(bell.clone());
+    pub fn with_progress_requester(mut self, requester: &ProgressRequester) -> Self {
+        self.bell = Some(requester.clone());
         self
+    }
+
+    /// The former name of [`Self::with_progress_requester`].
+    #[deprecated(note = "renamed to `with_progress_requester`")]
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_bell(self, requester: &ProgressRequester) -> Self {
+        self.with_progress_requester(requester)
     }
 
     /// Whether an event is to be delivered.
     #[must_use]
+    #[doc(hidden)]
     pub fn admits(&self, event: &Event) -> bool {
         self.range.contains(&event.kv.key) && !self.without.contains(&event.kind)
     }

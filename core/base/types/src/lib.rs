@@ -1,8 +1,7 @@
 //! Identifiers, names, revisions, quantities and selectors: the basic values that all other crates
 //! use.
 //!
-//! Place: the bottom of the workspace. Every crate may depend on this one; it depends on no other
-//! crate of the workspace.
+//! Every crate may depend on this one; it depends on no other crate of the workspace.
 //!
 //! Invariants: no I/O, no async, no clock, no randomness. A [`Quantity`] and the text of a
 //! [`Selector`] are validated when they are parsed; names and labels by the functions in [`name`].
@@ -16,16 +15,24 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod context;
+#[doc(hidden)]
+pub mod fnv;
+#[doc(hidden)]
+pub mod go_duration;
 mod id;
 mod key;
 pub mod limits;
 pub mod name;
 mod quantity;
 #[doc(hidden)]
+pub mod quantity_syntax;
+#[doc(hidden)]
 pub mod re2;
 mod selector;
 mod terminal;
 
+pub use context::{ContextError, ErrorContext};
 pub use id::{ClusterId, LeaseId, LogIndex, MemberId, Revision, Term, Uid};
 pub use key::{GroupKind, ObjectKey};
 pub use quantity::{Quantity, QuantityError};

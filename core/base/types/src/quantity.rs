@@ -4,6 +4,7 @@
 //! `i128`; finer input rounds up, as Kubernetes does below nano, and larger input than Kubernetes
 //! allows counts as the largest amount. The original text is not kept: `0.5` is written as `500m`.
 
+use crate::quantity_syntax::{Suffix, split};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
 use std::str::FromStr;
@@ -69,31 +70,6 @@ impl Quantity {
     }
 }
 
-/// The factor of a suffix in thousandths, as numerator and denominator: `m` is 1/1, `n` is 1/1_000_000.
-fn suffix_factor(suffix: &str) -> Option<(i128, i128)> {
-    const K: i128 = 1000;
-    let two = |power: u32| Some((K << (10 * power), 1));
-    match suffix {
-        "n" => Some((1, 1_000_000)),
-        "u" => Some((1, 1000)),
-        "m" => Some((1, 1)),
-        "" => Some((K, 1)),
-        "k" => Some((K * K, 1)),
-        "M" => Some((K.pow(3), 1)),
-        "G" => Some((K.pow(4), 1)),
-        "T" => Some((K.pow(5), 1)),
-        "P" => Some((K.pow(6), 1)),
-        "E" => Some((K.pow(7), 1)),
-        "Ki" => two(1),
-        "Mi" => two(2),
-        "Gi" => two(3),
-        "Ti" => two(4),
-        "Pi" => two(5),
-        "Ei" => two(6),
-        _ => None,
-    }
-}
-
 /// A number times a power of ten, in thousandths; `None` if that overflows.
 fn with_exponent(whole: &str, fraction: &str, power: i32) -> Option<i128> {
     let digits = format!("{whole}{fraction}");
@@ -110,8 +86,8 @@ fn with_exponent(whole: &str, fraction: &str, power: i32) -> Option<i128> {
     milli.checked_add(finer.bytes().any(|digit| digit != b'0').into())
 }
 
-/// A number times the factor of a suffix; `None` if that overflows.
-fn with_factor(whole: &str, fraction: &str, (factor, divisor): (i128, i128)) -> Option<i128> {
+/// A number times `factor / divisor`; `None` if that overflows.
+fn with_factor(whole: &str, fraction: &str, factor: i128, divisor: i128) -> Option<i128> {
     // Programs that calculate with floating-point numbers write `0.30000000000000004`.
     let (fraction, finer) = fraction.split_at(fraction.len().min(DECIMALS));
     let is_finer = finer.bytes().any(|digit| digit != b'0');
@@ -125,32 +101,28 @@ impl FromStr for Quantity {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let fail = |reason| QuantityError { text: text.to_owned(), reason };
-        let (negative, rest) = match text.as_bytes().first() {
-            Some(b'-') => (true, &text[1..]),
-            Some(b'+') => (false, &text[1..]),
-            _ => (false, text),
-        };
-        let end = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
-        let (number, suffix) = rest.split_at(end);
-        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+        let (whole, fraction, suffix) = split(text);
         if whole.is_empty() && fraction.is_empty() {
             return Err(fail("no digits"));
         }
         if fraction.contains('.') {
             return Err(fail("not a number"));
         }
-        let power = suffix.strip_prefix(['e', 'E']).and_then(|digits| digits.parse().ok());
-        let milli = match (power, suffix_factor(suffix)) {
-            (Some(power), _) => with_exponent(whole, fraction, power),
-            (None, Some(factor)) => with_factor(whole, fraction, factor),
-            (None, None) => {
+        let ten = |power: i32| 10i128.pow(power.max(0).unsigned_abs());
+        let milli = match suffix {
+            Some(Suffix::Exponent(power)) => with_exponent(whole, fraction, power),
+            Some(Suffix::Decimal(power)) => {
+                with_factor(whole, fraction, ten(power + 3), ten(-power - 3))
+            }
+            Some(Suffix::Binary(power)) => with_factor(whole, fraction, 1000 << (10 * power), 1),
+            None => {
                 return Err(fail(
                     "unknown suffix, use n u m k M G T P E Ki Mi Gi Ti Pi Ei or e<n>",
                 ));
             }
         };
         let milli = milli.unwrap_or(MAX_MILLIS).min(MAX_MILLIS);
-        Ok(Self { milli: if negative { -milli } else { milli } })
+        Ok(Self { milli: if text.starts_with('-') { -milli } else { milli } })
     }
 }
 

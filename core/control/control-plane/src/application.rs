@@ -1,10 +1,11 @@
 //! The reconcilers of an application.
 
 use async_trait::async_trait;
-use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
+use quorate_reconcile::{Context, Error, Next, Reconciler, Triggers, Watch};
 use quorate_types::{GroupKind, ObjectKey};
 use std::any::Any;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The same reconciler, whose contexts have this extension.
 pub fn with_extension(
@@ -44,5 +45,17 @@ impl Reconciler for Extended {
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
         let cx = cx.clone().with_extension(Arc::clone(&self.extension));
         self.reconciler.reconcile(&cx, key).await
+    }
+
+    fn max_concurrent_reconciles(&self) -> Option<usize> {
+        self.reconciler.max_concurrent_reconciles()
+    }
+
+    fn reconcile_timeout(&self) -> Option<Duration> {
+        self.reconciler.reconcile_timeout()
+    }
+
+    fn reconcile_on(&self, cx: &Context) -> Result<Triggers, Error> {
+        self.reconciler.reconcile_on(&cx.clone().with_extension(Arc::clone(&self.extension)))
     }
 }

@@ -1,6 +1,6 @@
 //! The control plane beside each store member: a warm cache, the controllers and the scheduler.
 //!
-//! Place: on top of `quorate-controllers` and `quorate-scheduler`; the façade starts one for each member.
+//! `quorate` starts one for each member.
 //!
 //! Invariant: every member has a control plane, but only the one beside the leader is active. A write of a deposed one
 //! carries the old term, and the store rejects it.

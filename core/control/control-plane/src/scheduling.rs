@@ -26,7 +26,8 @@ impl Scheduling {
         let found = snapshot.get::<Pod>(pod)?;
         let name = found.spec.as_ref().and_then(|spec| spec.scheduler_name.as_deref());
         let name = name.unwrap_or("default-scheduler");
-        let profile = self.profiles.iter().find(|profile| profile.name() == name)?;
+        // As in the scheduler, a later profile replaces an earlier one of the same name.
+        let profile = self.profiles.iter().rfind(|profile| profile.name() == name)?;
         explain(snapshot, pod, profile)
     }
 

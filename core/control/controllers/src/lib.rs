@@ -1,6 +1,6 @@
 //! The built-in controllers: each reconciles one kind of object towards its desired state.
 //!
-//! Place: reconcilers in a `quorate_reconcile::Runtime`; they run on the Raft leader.
+//! They are reconcilers in a `quorate_reconcile::Runtime`, and run on the Raft leader.
 //!
 //! Each controller has a folder: `mod.rs` states its guarantees and connects it to the runtime, the
 //! other files are pure. What several share is in `objects`, `workload` and `admission`.

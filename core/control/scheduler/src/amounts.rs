@@ -73,3 +73,9 @@ pub(crate) const MAX_AMOUNT: i64 = i64::MAX >> 14;
 pub(crate) fn narrow(value: i128) -> i64 {
     i64::try_from(value).unwrap_or(MAX_AMOUNT).clamp(0, MAX_AMOUNT)
 }
+
+/// `part` as a percentage of `whole`, rounded down; 0 if there is no whole.
+#[inline]
+pub(crate) fn share(part: i64, whole: i64) -> i64 {
+    part.clamp(0, whole.max(0)).saturating_mul(100) / whole.max(1)
+}

@@ -8,7 +8,6 @@ use crate::amounts::narrow;
 use crate::placement::{PodTerm, SpreadRule};
 use quorate_kinds::{Affinity, TopologySpreadConstraint, WeightedPodAffinityTerm};
 use quorate_resources::{Object, pod};
-use quorate_types::Quantity;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -169,22 +168,19 @@ fn preferred_pods(pod: &Object, affinity: &Value) -> Vec<(i64, PodTerm)> {
 
 /// The requests that [`PodInfo`](crate::PodInfo) has no fields for.
 fn requests(spec: &Value) -> Resources {
-    let requests = pod::requests(spec, is_further).into_iter();
+    let requests = pod::requests(spec, is_scalar).into_iter();
     requests.map(|(name, amount)| (name.to_owned(), narrow(amount.units()))).collect()
 }
 
-fn is_further(name: &str) -> bool {
+fn is_scalar(name: &str) -> bool {
     !matches!(name, "cpu" | "memory" | "pods")
 }
 
 /// The entries of a resource list other than CPU, memory and pods.
-pub(crate) fn further(list: &Value) -> Resources {
+pub(crate) fn scalar_resources(list: &Value) -> Resources {
     let entries = list.as_object().into_iter().flatten();
-    let others = entries.filter(|(name, _)| is_further(name));
-    let amount = |value: &Value| -> Option<i64> {
-        let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        Some(narrow(text.parse::<Quantity>().ok()?.units()))
-    };
+    let others = entries.filter(|(name, _)| is_scalar(name));
+    let amount = |value| Some(narrow(pod::quantity(value)?.units()));
     others.filter_map(|(name, value)| Some((name.clone(), amount(value)?))).collect()
 }
 

@@ -29,7 +29,7 @@ pub(crate) struct PodEntry {
     /// The gang that the pod counts towards, if any.
     pub(crate) gang: Option<GangMember>,
     /// The version of the pod, if only the part is kept that matters to other pods.
-    settled: Option<Signature>,
+    trimmed: Option<Signature>,
 }
 
 /// The place of a pod in a gang.
@@ -49,7 +49,7 @@ impl PodEntry {
         let class = class(&mut signer, &info, &demand);
         let group = group(&mut signer, &info, &demand, [shape, class]);
         let started = started(&info.object);
-        Self { info, demand, shape, class, group, started, gang: None, settled: None }
+        Self { info, demand, shape, class, group, started, gang: None, trimmed: None }
     }
 
     /// The same pod as a member of a gang. A pod that is being deleted does not count towards its
@@ -74,9 +74,9 @@ impl PodEntry {
     /// The pod reduced to what matters to other pods on its node, without what only its own
     /// scheduling needs. `object` is that of another pod of the same class, if there is one; it
     /// holds only what the class has in common.
-    pub(crate) fn settle(&self, object: Option<Arc<Object>>) -> Self {
+    pub(crate) fn trim(&self, object: Option<Arc<Object>>) -> Self {
         let (info, demand) = (&self.info, &self.demand);
-        let settled = Some(version(&info.object));
+        let trimmed = Some(version(&info.object));
         let placement = Placement {
             near: info.placement.near.clone(),
             apart: info.placement.apart.clone(),
@@ -101,18 +101,18 @@ impl PodEntry {
             preferred_pods: demand.preferred_pods.clone(),
             ..Demand::default()
         };
-        Self { info: Arc::new(info), demand, gang: self.gang.clone(), settled, ..*self }
+        Self { info: Arc::new(info), demand, gang: self.gang.clone(), trimmed, ..*self }
     }
 
-    pub(crate) fn is_settled(&self) -> bool {
-        self.settled.is_some()
+    pub(crate) fn is_trimmed(&self) -> bool {
+        self.trimmed.is_some()
     }
 
     /// Whether another version of the pod is the same to the scheduler and its plugins, because at
     /// most its status differs, and not in what it says about a resize.
     pub(crate) fn is_like(&self, object: &Object) -> bool {
-        if let Some(settled) = self.settled {
-            return settled == version(object);
+        if let Some(trimmed) = self.trimmed {
+            return trimmed == version(object);
         }
         let (known, new) = (&self.info.object.metadata, &object.metadata);
         known.uid == new.uid
@@ -127,8 +127,8 @@ impl PodEntry {
     /// Replaces the pod by a version that [`PodEntry::is_like`] considers the same.
     pub(crate) fn refresh(&mut self, object: &Arc<Object>) {
         self.started = started(object);
-        if self.is_settled() {
-            self.settled = Some(version(object));
+        if self.is_trimmed() {
+            self.trimmed = Some(version(object));
         } else {
             let object = Arc::clone(object);
             self.info = Arc::new(PodInfo { object, ..PodInfo::clone(&self.info) });

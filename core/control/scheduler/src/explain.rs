@@ -3,7 +3,7 @@
 
 use crate::cluster::Cluster;
 use crate::entry::PodEntry;
-use crate::planner::{Group, POINT, Planner, free_points, node_points};
+use crate::planner::{Group, POINT, Planner};
 use crate::set_aside::SetAside;
 use crate::{PodInfo, SchedulerProfile};
 use quorate_kinds::Pod;
@@ -66,7 +66,7 @@ pub fn explain(
     }
     cluster.remove_pod(&pod.info.key);
     let mut planner = Planner::new(profile.clone());
-    let group = planner.examine(&mut cluster, &pod);
+    let group = planner.examine(&cluster, &pod);
     let mut found = Explanation {
         nodes: cluster.state.nodes.len(),
         gated: profile.gate(&pod),
@@ -101,11 +101,9 @@ fn best(
         nodes.filter_map(|at| Some((group.total(at)?, at))).collect();
     feasible.sort_by_key(|&(total, at)| (Reverse(total), at));
     let points = |(total, at): (i64, usize)| {
-        let (node, extra) = (&cluster.state.nodes[at], &cluster.extras[at]);
-        let own = node_points(profile, pod, node, extra).into_iter();
-        let own = own.chain(free_points(profile, pod, node, extra));
+        let node = &cluster.state.nodes[at];
         let mut plugins = BTreeMap::new();
-        for (plugin, points) in own.chain(group.more_points(cluster, at)) {
+        for (plugin, points) in group.points(cluster, profile, pod, at) {
             *plugins.entry(plugin.to_owned()).or_insert(0) += points;
         }
         plugins.values_mut().for_each(|points| *points /= POINT);

@@ -1,12 +1,10 @@
 //! The scheduler: pure functions that place pods on nodes, and a loop that writes the bindings.
 //!
-//! Place: above the reconcile runtime, beside the controllers. [`plan`] knows nothing of stores,
-//! clocks or tasks; [`Scheduler`] connects it to the cache and commits a batch of bindings in one
-//! transaction, fenced with the leader's term.
+//! [`SchedulerProfile::plan`] knows nothing of stores, clocks or tasks; [`Scheduler`] connects it to
+//! the cache and commits a batch of bindings in one transaction, fenced with the leader's term.
 //!
-//! Applications add a [`Plugin`] to a [`SchedulerProfile`]. A plugin that only excludes or ranks
-//! nodes can also be a [`Filter`], [`PreFilter`] or [`Score`] in a [`Profile`], which lists the
-//! built-in ones in public fields and converts into a [`SchedulerProfile`].
+//! Applications add a [`Plugin`] to a [`SchedulerProfile`], or wrap a [`BuiltIn`] one. The narrower
+//! [`Filter`], [`PreFilter`], [`Score`] and [`Profile`] convert into these.
 //!
 //! Invariants: a plan never over-commits a node, not even within one batch; the same state and pods
 //! lead to the same plan; for every pod that is not placed, the reason of every node is reported.
@@ -38,7 +36,10 @@ pub use amounts::Amounts;
 pub use driver::{Scheduler, SchedulerOptions};
 pub use error::Error;
 pub use explain::{Explanation, NodePoints, explain};
-pub use framework::{Gang, NodeView, Permit, Plugin, PodView, SchedulerProfile, ScoringStrategy};
+pub use framework::{
+    BuiltIn, BuiltInState, Gang, NodeView, Permit, Plugin, PodView, SchedulerProfile,
+    ScoringStrategy,
+};
 pub use node::NodeInfo;
 pub use nomination::Nomination;
 #[expect(deprecated, reason = "the former name stays usable")]

@@ -50,24 +50,30 @@ impl fmt::Display for Unschedulable {
     }
 }
 
-/// Decides for every pod, in the given order. Each placed pod is added to the state, so that the
-/// pods of one batch cannot over-commit a node together.
-pub fn plan(state: &mut ClusterState, pods: Vec<PodInfo>, profile: &Profile) -> Vec<Decision> {
-    let mut cluster = Cluster::new(std::mem::take(state));
-    let profile = SchedulerProfile::from(profile.clone());
-    let mut planner = Planner::new(profile.clone());
-    let mut decisions = Vec::with_capacity(pods.len());
-    let mut pods = pods.into_iter().map(|pod| Arc::new(profile.read(pod))).peekable();
-    while let Some(first) = pods.next() {
-        let mut group = vec![first];
-        while let Some(alike) = pods.next_if(|next| next.group == group[0].group) {
-            group.push(alike);
+impl SchedulerProfile {
+    /// Decides for every pod, in the given order. Each placed pod is added to the state, so that the
+    /// pods of one batch cannot over-commit a node together.
+    pub fn plan(&self, state: &mut ClusterState, pods: Vec<PodInfo>) -> Vec<Decision> {
+        let mut cluster = Cluster::new(std::mem::take(state));
+        let mut planner = Planner::new(self.clone());
+        let mut decisions = Vec::with_capacity(pods.len());
+        let mut pods = pods.into_iter().map(|pod| Arc::new(self.read(pod))).peekable();
+        while let Some(first) = pods.next() {
+            let mut group = vec![first];
+            while let Some(alike) = pods.next_if(|next| next.group == group[0].group) {
+                group.push(alike);
+            }
+            let decided = planner.place(&mut cluster, group);
+            decisions.extend(decided.into_iter().map(|(pod, outcome)| decision(&pod, outcome)));
         }
-        let decided = planner.place(&mut cluster, group);
-        decisions.extend(decided.into_iter().map(|(pod, outcome)| decision(&pod, outcome)));
+        *state = cluster.state;
+        decisions
     }
-    *state = cluster.state;
-    decisions
+}
+
+/// [`SchedulerProfile::plan`] for a [`Profile`].
+pub fn plan(state: &mut ClusterState, pods: Vec<PodInfo>, profile: &Profile) -> Vec<Decision> {
+    SchedulerProfile::from(profile.clone()).plan(state, pods)
 }
 
 fn decision(pod: &PodEntry, outcome: Outcome) -> Decision {
@@ -81,6 +87,10 @@ fn decision(pod: &PodEntry, outcome: Outcome) -> Decision {
 }
 
 #[cfg(test)]
+mod oracle;
+#[cfg(test)]
 mod random_tests;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod wrapper_tests;

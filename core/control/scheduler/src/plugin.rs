@@ -1,6 +1,6 @@
-//! The extension points: filters exclude nodes, scores rank the remaining ones.
+//! Plugins with a single extension point. [`Plugin`](crate::Plugin) can do all that they can.
 
-use crate::{ClusterState, NodeInfo, PodInfo, filters, scores};
+use crate::{ClusterState, NodeInfo, PodInfo, SchedulerProfile, filters, scores};
 use std::any::{TypeId, type_name};
 use std::cell::Cell;
 use std::fmt;
@@ -38,7 +38,12 @@ pub trait Filter: Send + Sync + fmt::Debug {
     /// # Errors
     /// The reason why the node cannot take the pod.
     fn filter(&self, pod: &PodInfo, node: &NodeInfo) -> Result<(), Refusal>;
-    /// Identifies built-in plugins. `Any` as a supertrait would exclude plugins that borrow.
+    /// Lets a built-in plugin run on the scheduler's indexes. With `false`, it is called for every pod.
+    #[doc(hidden)]
+    fn enable_in(&self, _profile: &mut SchedulerProfile) -> bool {
+        false
+    }
+    #[deprecated(note = "the scheduler does not call it")]
     #[doc(hidden)]
     fn plugin_type(&self) -> TypeId
     where
@@ -107,7 +112,12 @@ pub trait PreFilter: Send + Sync + fmt::Debug {
         assert!(!has_neither, "plugin {} must implement PreFilter::pre_filter", self.name());
         self.pre_filter(pod, state)
     }
-    /// Identifies built-in plugins. `Any` as a supertrait would exclude plugins that borrow.
+    /// Lets a built-in plugin run on the scheduler's indexes. With `false`, it is called for every pod.
+    #[doc(hidden)]
+    fn enable_in(&self, _profile: &mut SchedulerProfile) -> bool {
+        false
+    }
+    #[deprecated(note = "the scheduler does not call it")]
     #[doc(hidden)]
     fn plugin_type(&self) -> TypeId
     where
@@ -141,7 +151,12 @@ pub trait Score: Send + Sync + fmt::Debug {
     fn name(&self) -> &'static str;
     /// A score from 0 (worst) to 100 (best); `feasible` are all nodes that passed the filters.
     fn score(&self, pod: &PodInfo, node: &NodeInfo, feasible: &[&NodeInfo]) -> i64;
-    /// Identifies built-in plugins. `Any` as a supertrait would exclude plugins that borrow.
+    /// Lets a built-in plugin run on the scheduler's indexes. With `false`, it is called for every pod.
+    #[doc(hidden)]
+    fn enable_in(&self, _profile: &mut SchedulerProfile, _weight: i64) -> bool {
+        false
+    }
+    #[deprecated(note = "the scheduler does not call it")]
     #[doc(hidden)]
     fn plugin_type(&self) -> TypeId
     where
@@ -152,7 +167,7 @@ pub trait Score: Send + Sync + fmt::Debug {
 }
 
 /// The filters and scores of one scheduler; by default the built-in ones. A
-/// [`SchedulerProfile`](crate::SchedulerProfile) has all further settings and can be made from
+/// [`SchedulerProfile`] has all further settings and can be made from
 /// this.
 #[derive(Clone, Debug)]
 pub struct Profile {

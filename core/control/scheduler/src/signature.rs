@@ -1,7 +1,7 @@
 //! Signatures of pods: pods with equal signatures are scheduled alike.
 //!
-//! Place: computed once when a pod is read. Results of filters and scores are cached by signature,
-//! so that a thousand pods of one ReplicaSet cost little more than one.
+//! Results of filters and scores are cached by signature, so that a thousand pods of one ReplicaSet
+//! cost little more than one.
 
 use std::fmt::{self, Write};
 use std::hash::{DefaultHasher, Hasher};

@@ -1,6 +1,6 @@
 //! Serves the Kubernetes API of a cluster over HTTP, for `kubectl`, nodes and pods.
 //!
-//! Place: between the façade and `quorate-server`, which knows neither certificates on disk nor data directories.
+//! `quorate-server` itself knows neither certificates on disk nor data directories.
 //!
 //! ```text
 //! ServeOptions

@@ -19,8 +19,8 @@ pub(crate) struct Answers(Mutex<Entries>);
 
 #[derive(Debug, Default)]
 struct Entries {
-    /// The edition of the zone for which the responses hold.
-    edition: u64,
+    /// The generation of the zone for which the responses hold.
+    generation: u64,
     bytes: usize,
     /// Responses by request, both without the message ID, which a response copies from its request.
     answers: HashMap<Box<[u8]>, Box<[u8]>>,
@@ -28,10 +28,10 @@ struct Entries {
 
 impl Answers {
     /// Writes the cached response to a request into `answer`. Returns `false` if there is none.
-    pub(crate) fn find(&self, edition: u64, request: &[u8], answer: &mut Vec<u8>) -> bool {
+    pub(crate) fn find(&self, generation: u64, request: &[u8], answer: &mut Vec<u8>) -> bool {
         let Some((number, question)) = request.split_first_chunk::<2>() else { return false };
         let kept = self.0.lock();
-        if kept.edition != edition {
+        if kept.generation != generation {
             return false;
         }
         let Some(rest) = kept.answers.get(question) else { return false };
@@ -41,8 +41,8 @@ impl Answers {
         true
     }
 
-    /// Caches a response that holds for this edition of the zone, unless it is too long or has several records.
-    pub(crate) fn keep(&self, edition: u64, request: &[u8], answer: &[u8]) {
+    /// Caches a response that holds for this generation of the zone, unless it is too long or has several records.
+    pub(crate) fn keep(&self, generation: u64, request: &[u8], answer: &[u8]) {
         let (Some((_, question)), Some((_, rest))) =
             (request.split_first_chunk::<2>(), answer.split_first_chunk::<2>())
         else {
@@ -52,8 +52,8 @@ impl Answers {
             return;
         }
         let (mut kept, bytes) = (self.0.lock(), question.len() + rest.len() + ENTRY_OVERHEAD);
-        if kept.edition != edition || kept.bytes + bytes > MAX_CACHE_BYTES {
-            *kept = Entries { edition, ..Entries::default() };
+        if kept.generation != generation || kept.bytes + bytes > MAX_CACHE_BYTES {
+            *kept = Entries { generation, ..Entries::default() };
         }
         if kept.answers.insert(question.into(), rest.into()).is_none() {
             kept.bytes += bytes;

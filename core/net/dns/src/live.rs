@@ -44,8 +44,8 @@ impl LiveZone {
     }
 
     /// A number that changes with every change of the zone.
-    pub(crate) fn edition(&self) -> u64 {
-        self.shared.edition.load(Ordering::Acquire)
+    pub(crate) fn generation(&self) -> u64 {
+        self.shared.generation.load(Ordering::Acquire)
     }
 
     /// Calls `look` with the current zone, which is locked for reading meanwhile.
@@ -58,12 +58,12 @@ impl LiveZone {
 struct Shared {
     zone: RwLock<Zone>,
     /// Incremented with each change of the zone.
-    edition: AtomicU64,
+    generation: AtomicU64,
 }
 
 impl Shared {
     fn new(zone: Zone) -> Arc<Self> {
-        Arc::new(Self { zone: RwLock::new(zone), edition: AtomicU64::new(0) })
+        Arc::new(Self { zone: RwLock::new(zone), generation: AtomicU64::new(0) })
     }
 
     async fn follow(self: Arc<Self>, mut changes: Changes) {
@@ -81,7 +81,7 @@ impl Shared {
     fn change(&self, change: impl FnOnce(&mut Zone)) {
         let mut zone = self.zone.write();
         change(&mut zone);
-        // Incremented before the write lock is released: a reader of the new names sees the new edition, too.
-        self.edition.fetch_add(1, Ordering::Release);
+        // Incremented before the write lock is released: a reader of the new names sees the new generation, too.
+        self.generation.fetch_add(1, Ordering::Release);
     }
 }

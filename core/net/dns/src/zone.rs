@@ -114,7 +114,7 @@ impl Zone {
         let after = addresses(service.as_ref());
         let entry = self.entry(namespace, name);
         let before = addresses(std::mem::replace(&mut entry.service, service).as_ref());
-        self.tidy(namespace, name);
+        self.prune(namespace, name);
         let called = service_name(namespace, name);
         before.into_iter().for_each(|address| self.forget(address, &called));
         after.into_iter().for_each(|address| self.call(address, called.clone()));
@@ -124,7 +124,7 @@ impl Zone {
         let namespace = key.namespace.as_deref().unwrap_or_default();
         if let Some(service) = self.slices.remove(key) {
             let former = self.entry(namespace, &service).slices.remove(&key.name);
-            self.tidy(namespace, &service);
+            self.prune(namespace, &service);
             for (address, called) in former.iter().flat_map(|it| it.names(namespace, &service)) {
                 self.forget(address, &called);
             }
@@ -144,7 +144,7 @@ impl Zone {
     }
 
     /// Drops the entry of a Service that has neither a Service object nor slices left.
-    fn tidy(&mut self, namespace: &str, name: &str) {
+    fn prune(&mut self, namespace: &str, name: &str) {
         let Some(services) = self.services.get_mut(namespace) else { return };
         if services.get(name) == Some(&Entry::default()) {
             services.remove(name);

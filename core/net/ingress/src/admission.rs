@@ -3,7 +3,7 @@
 use crate::annotations::{STRICT, is_strict, restrictions};
 use crate::class::class_of;
 use crate::hosts::{Hosts, named};
-use crate::routes::suiting;
+use crate::routes::host_patterns;
 use async_trait::async_trait;
 use quorate_kinds::gate::Tenant;
 use quorate_kinds::{Ingress, Namespace};
@@ -90,7 +90,7 @@ async fn check_hosts(
     }
     let mut trusted = BTreeSet::from([namespace]);
     for host in added {
-        let [_, wildcard, _] = suiting(host);
+        let [_, wildcard, _] = host_patterns(host);
         let is_foreign = match (hosts.owner(host), hosts.owner(&wildcard)) {
             (Some(owner), _) => owner != namespace,
             (None, Some(owner)) => trusted.insert(owner) && is_confined(objects, owner).await?,

@@ -35,9 +35,9 @@ impl Alarm {
             self.0 = self.0.take().filter(|set| set.at <= due);
             let set = self.0.get_or_insert_with(|| Set { at: due, timer: clock.sleep_until(due) });
             ready!(set.timer.as_mut().poll(cx));
-            let rung = set.at;
+            let fired_at = set.at;
             self.0 = None;
-            if rung >= due {
+            if fired_at >= due {
                 return Poll::Ready(());
             }
         }

@@ -87,7 +87,7 @@ pub(crate) fn restricts(key: &str, value: &str) -> bool {
     let Some((domain, name)) = key.split_once('/') else { return false };
     let (name, value) = (name.to_ascii_lowercase().replace(['.', '_'], "-"), value.trim());
     let is_meant = match name.as_str() {
-        // Traefik's entry points for everybody.
+        // By Traefik's convention, only the entry points `web` and `websecure` are public.
         "router-entrypoints" => {
             !value.split(',').all(|it| ["web", "websecure"].contains(&it.trim()))
         }

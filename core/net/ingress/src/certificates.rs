@@ -1,7 +1,8 @@
 //! The certificates of hosts, from Secrets of the type `kubernetes.io/tls`.
 
-use crate::routes::{suiting, without_port};
+use crate::routes::{host_patterns, without_port};
 use quorate_kinds::Secret;
+use quorate_types::{ContextError, ErrorContext};
 use rustls::sign::CertifiedKey;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ impl Certificates {
     /// The certificate for the host that a client names in the TLS handshake (SNI).
     pub(crate) fn find(&self, host: Option<&str>) -> Option<Arc<CertifiedKey>> {
         let host = without_port(host.unwrap_or_default());
-        suiting(&host).iter().find_map(|host| self.0.get(&**host)).cloned()
+        host_patterns(&host).iter().find_map(|host| self.0.get(&**host)).cloned()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -32,15 +33,15 @@ impl Certificates {
 }
 
 /// Parses the certificate in a Secret. The error says what is wrong with it.
-pub(crate) fn certificate(secret: &Secret) -> Result<Arc<CertifiedKey>, String> {
+pub(crate) fn certificate(secret: &Secret) -> Result<Arc<CertifiedKey>, ContextError> {
     let part = |name: &str| {
         let data = secret.data.as_ref().and_then(|data| data.get(name));
         data.map(|bytes| bytes.0.as_slice()).ok_or_else(|| format!("has no {name:?}"))
     };
     let chain = quorate_tls::certificates_in_pem(part("tls.crt")?);
-    let chain = chain.map_err(|error| format!("has no valid PEM in \"tls.crt\": {error}"))?;
+    let chain = chain.context("has no valid PEM in \"tls.crt\"")?;
     let certified = quorate_tls::certified_key(chain, part("tls.key")?, &quorate_tls::provider());
-    certified.map(Arc::new).map_err(|error| format!("cannot be used: {error}"))
+    certified.map(Arc::new).context("cannot be used")
 }
 
 #[cfg(test)]
@@ -84,7 +85,7 @@ mod tests {
             (secret(&pem, &key), "does not belong"),
         ] {
             let error = certificate(&secret).unwrap_err();
-            assert!(error.contains(words), "{error}");
+            assert!(error.message().contains(words), "{error}");
         }
     }
 }

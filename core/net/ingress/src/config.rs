@@ -10,7 +10,7 @@ use quorate_kinds::k8s_openapi::api::networking::v1::{IngressBackend, IngressTLS
 use quorate_kinds::{Ingress, Namespace, Secret};
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Kind, Object, Typed};
-use quorate_types::ObjectKey;
+use quorate_types::{ContextError, ObjectKey};
 use rustls::sign::CertifiedKey;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,7 +44,7 @@ struct Served<'i> {
 }
 
 /// The certificate in each Secret, or what is wrong with it.
-type Parsed = BTreeMap<ObjectKey, Result<Arc<CertifiedKey>, String>>;
+type Parsed = BTreeMap<ObjectKey, Result<Arc<CertifiedKey>, ContextError>>;
 
 /// A port of a Service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -186,7 +186,7 @@ impl Config {
             return;
         };
         let read = parsed.entry(beside(served.ingress, name)).or_insert_with_key(|key| {
-            let secret = all.get::<Secret>(key).ok_or_else(|| "does not exist".to_owned());
+            let secret = all.get::<Secret>(key).ok_or_else(|| ContextError::new("does not exist"));
             secret.and_then(|secret| certificate(&secret))
         });
         match read {

@@ -147,7 +147,7 @@ enum Reports {
 }
 
 /// For each address whether the proxy listens on it or, if not yet, why not.
-type Listening = watch::Sender<BTreeMap<SocketAddr, Result<(), String>>>;
+type Listening = watch::Sender<BTreeMap<SocketAddr, std::io::Result<()>>>;
 
 struct Follower {
     reports: Reports,
@@ -223,7 +223,7 @@ impl Follower {
                 let pods = self.refresh(&snapshot);
                 self.server.workers.keep(&pods);
             }
-            self.tell();
+            self.report_problems();
             let written = self.write_statuses().await;
             concerns = Affected::default();
             tokio::select! {
@@ -279,7 +279,7 @@ impl Follower {
         // New upstreams get their pods before the first request.
         self.refresh(snapshot);
         self.server.replace(Live { routes, certificates });
-        self.upstreams.tidy();
+        self.upstreams.prune();
         let addresses = match config.ingresses.is_empty() {
             true => BTreeSet::new(),
             false => self.addresses(snapshot),
@@ -341,7 +341,7 @@ impl Follower {
     }
 
     /// Reports problems that are new.
-    fn tell(&mut self) {
+    fn report_problems(&mut self) {
         let closed: Vec<String> = self
             .listening
             .borrow()
@@ -351,7 +351,9 @@ impl Follower {
             })
             .collect();
         let events = match &self.reports {
-            Reports::Node(tell) => return tell((!closed.is_empty()).then(|| closed.join("; "))),
+            Reports::Node(report_problems) => {
+                return report_problems((!closed.is_empty()).then(|| closed.join("; ")));
+            }
             Reports::Objects { events, .. } => events,
         };
         let unreached = self.config.ingresses.iter().flat_map(|ingress| {
@@ -408,7 +410,7 @@ async fn serve(
     let clock = Arc::clone(&server.seams.clock);
     let failed = |error: std::io::Error| {
         tracing::warn!(%address, %error, "cannot listen for Ingress traffic, retrying");
-        listening.send_modify(|all| drop(all.insert(address, Err(error.to_string()))));
+        listening.send_modify(|all| drop(all.insert(address, Err(error))));
     };
     let bind = || ports.bind(address, server.seams.random.next_u64());
     let listener = bind_when_free(bind, &clock, RETRY, failed).await;

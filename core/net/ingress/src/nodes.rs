@@ -38,7 +38,7 @@ impl Reconciler for NodeReporter {
         let Some(ingress) = cx.snapshot().get::<Ingress>(key) else { return Ok(Next::Done) };
         let is_served = serves(cx.snapshot())(&ingress.object);
         let (mut reached, mut faults) = (BTreeSet::new(), Vec::new());
-        for node in cx.snapshot().list::<Node>().filter(|_| is_served) {
+        for node in cx.snapshot().list::<Node>().take_while(|_| is_served) {
             match condition(&node) {
                 Some(condition) if condition.status == "True" => reached.extend(internal_ip(&node)),
                 Some(condition) => {

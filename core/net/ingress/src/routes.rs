@@ -99,7 +99,7 @@ impl<T> Routes<T> {
     /// The target of a request. `host` may include a port.
     pub(crate) fn find(&self, host: &str, path: &str) -> Option<&T> {
         let (host, path) = (without_port(host), normal(path));
-        let named = suiting(&host).map(|host| self.hosts.get(&*host));
+        let named = host_patterns(&host).map(|host| self.hosts.get(&*host));
         let owner = named.iter().flatten().find_map(|paths| paths.owner.as_ref());
         let suits = |(_, confined): &&Target<T>| {
             confined.as_ref().zip(owner).is_none_or(|(namespace, owner)| namespace == owner)
@@ -128,7 +128,7 @@ impl<T> Paths<T> {
 }
 
 /// The keys of all rules that may match a host, the most specific one first.
-pub(crate) fn suiting(host: &str) -> [Cow<'_, str>; 3] {
+pub(crate) fn host_patterns(host: &str) -> [Cow<'_, str>; 3] {
     let wildcard = host.split_once('.').map(|(_, rest)| Cow::Owned(["*.", rest].concat()));
     [Cow::Borrowed(host), wildcard.unwrap_or_default(), Cow::Borrowed("")]
 }

@@ -44,7 +44,7 @@ impl Upstreams {
     }
 
     /// Drops the upstreams that no route uses any more.
-    pub(crate) fn tidy(&mut self) {
+    pub(crate) fn prune(&mut self) {
         self.0.retain(|_, upstream| Arc::strong_count(upstream) > 1);
     }
 

@@ -17,6 +17,7 @@ use quorate_resources::{
     Admission, Claims, Error, FieldError, FieldReason, Object, Objects, Operation,
 };
 use quorate_store::{Compare, Op, RangeRequest, SharedStore, Txn};
+use quorate_types::fnv;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -113,7 +114,7 @@ async fn free(
     let name = service.key().to_string();
     let choices = || {
         let first = service_ranges::api_address(ranges).filter(|_| name == "default/kubernetes");
-        first.into_iter().chain(service_ranges::addresses(ranges, seed(&name)))
+        first.into_iter().chain(service_ranges::addresses(ranges, fnv::hash64(name.bytes())))
     };
     let Some(first) = choices().next() else { return Ok(None) };
     if !is_taken(objects, first).await? {
@@ -238,12 +239,6 @@ pub(crate) fn invalid(object: &Object, path: &str, message: String) -> Error {
         key: object.key(),
         causes: vec![FieldError { path: path.to_owned(), reason: FieldReason::Invalid, message }],
     }
-}
-
-/// FNV-1a: the same name gives the same seed on every machine.
-fn seed(text: &str) -> u64 {
-    let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-    text.bytes().fold(0xcbf2_9ce4_8422_2325, step)
 }
 
 #[cfg(test)]

@@ -128,7 +128,7 @@ pub(crate) async fn admit_service_cidr(
     let agreed = AgreedRange::read(objects.store()).await?.get();
     let others = others.extend(others.first(agreed.unwrap_or(default)));
     let checked = match operation {
-        // It has no effect.
+        // A cluster with loopback addresses ignores ServiceCIDRs.
         _ if others.is_loopback() => Ok(()),
         Operation::Delete => {
             let mut taken = admission::taken(objects).await?.into_iter();

@@ -63,7 +63,7 @@ pub(crate) async fn follow(
     loop {
         let next = kernel.follow(&desired, &mut ports).await;
         if let Some(cidrs) = desired.cidrs.as_ref().filter(|it| Some(*it) != cleared.as_ref()) {
-            remove_abandoned(relatives(cidrs)).await;
+            remove_abandoned(former_ranges(cidrs)).await;
             cleared = Some(cidrs.clone());
         }
         let resync = async {
@@ -112,7 +112,7 @@ pub(crate) async fn yield_to_proxy(cache: Arc<Cache>, mut updates: UnboundedRece
         desired.set_declared(DeclaredCidrs::read(&cache.snapshot()));
         desired.change(changed);
         if let Some(cidrs) = desired.cidrs.take() {
-            let mut all = relatives(&cidrs);
+            let mut all = former_ranges(&cidrs);
             all.extend(Some(cidrs).filter(|cidrs| !cidrs.is_loopback()));
             return remove_abandoned(all).await;
         }
@@ -120,7 +120,7 @@ pub(crate) async fn yield_to_proxy(cache: Arc<Cache>, mut updates: UnboundedRece
 }
 
 /// The other private ranges that a cluster with default ranges may have had before.
-fn relatives(cidrs: &ClusterCidrs) -> Vec<ClusterCidrs> {
+fn former_ranges(cidrs: &ClusterCidrs) -> Vec<ClusterCidrs> {
     let around = |range: ClusterRange| ClusterCidrs::around(range.node_subnet(0));
     let own = cidrs.pods().first().and_then(|pods| ClusterRange::containing(pods.first()));
     let own = own.filter(|range| around(*range).id() == cidrs.id());

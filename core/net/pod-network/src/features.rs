@@ -55,7 +55,7 @@ impl KernelFeature {
         let used = Namespace::new()?.run(|| match self {
             Self::Nat => masquerade(),
             Self::Tun => OpenOptions::new().read(true).write(true).open("/dev/net/tun").map(drop),
-            _ => Socket::route()?.tell(&link::of_kind(NAME, self.modules(), 1400)),
+            _ => Socket::route()?.execute(&link::of_kind(NAME, self.modules(), 1400)),
         });
         used.map_err(Error::doing(format!("using {}", self.modules())))
     }
@@ -63,7 +63,7 @@ impl KernelFeature {
 
 fn masquerade() -> io::Result<()> {
     let (made, family) = (NLM_F_CREATE | NLM_F_ACK, head(AF_INET, 0));
-    Socket::filter()?.tell(&transaction(|batch| {
+    Socket::filter()?.execute(&transaction(|batch| {
         batch
             .add(NFT_MSG_NEWTABLE, made, &family, |of| of.text(TABLE, NAME))
             .add(NFT_MSG_NEWCHAIN, made, &family, |of| {

@@ -183,7 +183,7 @@ pub(crate) fn all(socket: &Socket) -> io::Result<Vec<Link>> {
 pub(crate) fn get(socket: &Socket, index: u32) -> io::Result<Link> {
     let mut found = None;
     let wanted = Batch::default().add(RTM_GETLINK, 0, &head(index, 0), |_| {});
-    socket.ask(&wanted, |_, body| found = read(body))?;
+    socket.query(&wanted, |_, body| found = read(body))?;
     found.ok_or_else(|| Errno::NODEV.into())
 }
 

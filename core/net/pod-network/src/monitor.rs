@@ -96,8 +96,8 @@ fn matters(kind: u16, body: &[u8], links: &mut BTreeMap<u32, Link>) -> bool {
 fn generation() -> Option<Vec<u8>> {
     let mut found = None;
     let wanted = Batch::default().add(GET_GENERATION, NLM_F_ACK, &head(0, 0), |_| {});
-    let hear =
+    let on_message =
         |_, body: &[u8]| found = body.get(4..).and_then(|it| part(it, 1)).map(<[u8]>::to_vec);
-    Socket::filter().ok()?.ask(&wanted, hear).ok()?;
+    Socket::filter().ok()?.query(&wanted, on_message).ok()?;
     found
 }

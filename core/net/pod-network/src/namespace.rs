@@ -51,7 +51,7 @@ impl Namespace {
     /// # Errors
     /// The kernel refuses.
     pub fn disconnect(&self) -> Result<(), Error> {
-        unless(Errno::NODEV, self.inside.tell(&link::remove("eth0")))
+        unless(Errno::NODEV, self.inside.execute(&link::remove("eth0")))
             .map_err(Error::doing("disconnecting a network namespace"))
     }
 }

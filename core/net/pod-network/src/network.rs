@@ -204,7 +204,7 @@ impl PodNetwork {
         let hold = || {
             let socket = Socket::route()?;
             let bridge = self.index(&socket)?;
-            socket.tell(&route::add_local(Batch::default(), Subnet::new(address, 32), bridge))
+            socket.execute(&route::add_local(Batch::default(), Subnet::new(address, 32), bridge))
         };
         hold().map_err(Error::doing(format!("reserving the address {address}")))
     }
@@ -216,8 +216,8 @@ impl PodNetwork {
     pub fn release(&self, address: Ipv4Addr) -> Result<(), Error> {
         let release = || {
             let socket = Socket::route()?;
-            unless(Errno::NODEV, socket.tell(&link::remove(&port(address))))?;
-            unless(Errno::SRCH, socket.tell(&route::remove_local(Subnet::new(address, 32))))
+            unless(Errno::NODEV, socket.execute(&link::remove(&port(address))))?;
+            unless(Errno::SRCH, socket.execute(&route::remove_local(Subnet::new(address, 32))))
         };
         release().map_err(Error::doing(format!("releasing the address {address}")))
     }
@@ -260,7 +260,7 @@ impl PodNetwork {
         let inside = Socket::route()?;
         let port = port(address);
         let pair = link::pair(&port, &bridge, Inner { namespace, name: POD_INTERFACE, address });
-        match outside.tell(&pair) {
+        match outside.execute(&pair) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 // Do not look this up earlier: for a missing interface, the kernel starts programs that search for a
                 // module.
@@ -268,11 +268,11 @@ impl PodNetwork {
                     if route::addresses(&inside, index)?.contains(&address) {
                         return Ok(());
                     }
-                    inside.tell(&link::remove(POD_INTERFACE))?;
+                    inside.execute(&link::remove(POD_INTERFACE))?;
                 }
                 // The port of a former namespace with this address, which the kernel has not cleaned up yet.
-                unless(Errno::NODEV, outside.tell(&link::remove(&port)))?;
-                outside.tell(&pair)?;
+                unless(Errno::NODEV, outside.execute(&link::remove(&port)))?;
+                outside.execute(&pair)?;
             }
             made => made?,
         }
@@ -282,7 +282,7 @@ impl PodNetwork {
         let range = self.cidrs().pod_range_of(address).unwrap_or(self.pods);
         let addressed = route::add_address(up, device, address, range.prefix());
         let everywhere = Subnet::new(Ipv4Addr::UNSPECIFIED, 0);
-        inside.tell(&route::add_gateway(addressed, everywhere, self.gateway()))?;
+        inside.execute(&route::add_gateway(addressed, everywhere, self.gateway()))?;
         POD_SYSCTLS.iter().try_for_each(|(name, value)| sysctl::set(name, value))
     }
 }

@@ -134,7 +134,7 @@ impl<'n> OwnTable<'n> {
         };
         // Deleting a table that does not exist fails: create it first.
         let steps = [NFT_MSG_NEWTABLE, NFT_MSG_DELTABLE, NFT_MSG_NEWTABLE];
-        socket.tell(&transaction(|it| steps.into_iter().fold(it, of_table).join(&self.content)))
+        socket.execute(&transaction(|it| steps.into_iter().fold(it, of_table).join(&self.content)))
     }
 }
 
@@ -147,7 +147,7 @@ pub(crate) fn remove(is_meant: impl Fn(&str) -> bool) -> io::Result<()> {
             let gone = transaction(|batch| {
                 batch.add(NFT_MSG_DELTABLE, 0, &head(family, 0), |of| of.text(TABLE, &name))
             });
-            unless(Errno::NOENT, socket.tell(&gone))?;
+            unless(Errno::NOENT, socket.execute(&gone))?;
         }
     }
     Ok(())
@@ -165,7 +165,7 @@ pub(crate) fn dump(
     });
     let mut found = Vec::new();
     // The type of each response is the one before that of its request.
-    let heard = socket.ask(&all, |kind, body| match body {
+    let heard = socket.query(&all, |kind, body| match body {
         [family, _, _, _, rest @ ..] if kind + 1 == request => found.push((*family, rest.to_vec())),
         _ => {}
     });

@@ -95,7 +95,7 @@ pub(crate) fn set(rules: &Restrictions) -> io::Result<()> {
 
 /// Deletes the table of a family, and adds other content in the same transaction.
 fn replace(family: u8, content: impl FnOnce(Batch) -> Batch) -> io::Result<()> {
-    Socket::filter()?.tell(&transaction(|batch| {
+    Socket::filter()?.execute(&transaction(|batch| {
         // Deleting a table that does not exist fails: create it first.
         let batch = table(batch, family, NFT_MSG_NEWTABLE);
         content(table(batch, family, NFT_MSG_DELTABLE))

@@ -31,7 +31,7 @@ mod claim;
 mod detour;
 mod dns;
 mod flows;
-mod known;
+mod installed;
 mod machine;
 mod redirects;
 mod rules;
@@ -48,7 +48,7 @@ use crate::{ClusterCidrs, Error, Subnet};
 use claim::{Claim, remove};
 use detour::Detour;
 pub use dns::DnsRedirect;
-use known::{Change, Known};
+use installed::{Change, Installed};
 use machine::Machine;
 use rules::Layout;
 use rustix::io::Errno;
@@ -107,7 +107,7 @@ pub struct ServiceRules {
     machine: Machine,
     /// Addresses of this machine, outside the cluster's range, at which Services are or were reached.
     outer: BTreeSet<Ipv4Addr>,
-    known: Known,
+    installed: Installed,
     passed_over: BTreeSet<Ipv4Addr>,
     redirects: BTreeMap<ServicePort, u16>,
     /// The redirections that the next update makes.
@@ -151,7 +151,7 @@ impl ServiceRules {
                 detour,
                 machine,
                 outer: BTreeSet::new(),
-                known: Known::default(),
+                installed: Installed::default(),
                 passed_over: BTreeSet::new(),
                 redirects: BTreeMap::new(),
                 next_redirects: None,
@@ -240,7 +240,7 @@ impl ServiceRules {
     /// The number of ports that are served.
     #[must_use]
     pub fn ports(&self) -> usize {
-        self.known.ports().len()
+        self.installed.ports().len()
     }
 
     /// How many connections each port has had since the number of its pods last changed.
@@ -279,7 +279,7 @@ impl ServiceRules {
         for (port, endpoints) in changed {
             let endpoints =
                 if endpoints.only_for_pods && !self.keeps_sources() { &nobody } else { endpoints };
-            for change in self.known.set(*port, endpoints) {
+            for change in self.installed.set(*port, endpoints) {
                 if let Change::Pod { pod, there: false, .. } = change
                     && port.protocol == UDP
                     && !endpoints.pods.contains(&pod)
@@ -291,7 +291,7 @@ impl ServiceRules {
             }
             batch = self.carry_out(batch, least.max(TRANSACTION_BYTES))?;
         }
-        for change in self.known.tidy() {
+        for change in self.installed.prune() {
             batch = rules::write(batch, &self.layout.table, change);
         }
         self.carry_out(batch, 0)?;
@@ -355,7 +355,7 @@ impl ServiceRules {
         if batch.bytes().len() <= most {
             return Ok(batch);
         }
-        self.socket.tell(&transaction(|bounds| bounds.join(&batch)))?;
+        self.socket.execute(&transaction(|bounds| bounds.join(&batch)))?;
         Ok(Batch::default())
     }
 }

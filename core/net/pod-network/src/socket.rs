@@ -64,14 +64,18 @@ impl Socket {
     }
 
     /// Sends messages to the kernel. Returns the first error that any of them causes.
-    pub(crate) fn tell(&self, batch: &Batch) -> io::Result<()> {
-        self.ask(batch, |_, _| {})
+    pub(crate) fn execute(&self, batch: &Batch) -> io::Result<()> {
+        self.query(batch, |_, _| {})
     }
 
-    /// The same, and passes the type and body of each response to `hear`.
-    pub(crate) fn ask(&self, batch: &Batch, hear: impl FnMut(u16, &[u8])) -> io::Result<()> {
+    /// The same, and passes the type and body of each response to `on_message`.
+    pub(crate) fn query(
+        &self,
+        batch: &Batch,
+        on_message: impl FnMut(u16, &[u8]),
+    ) -> io::Result<()> {
         send(&self.0, batch.bytes(), SendFlags::empty())?;
-        self.receive(hear)
+        self.receive(on_message)
     }
 
     /// Collects what `read` finds in the responses to a request for a dump. One that a change has interrupted may lack
@@ -92,13 +96,13 @@ impl Socket {
         Ok(found)
     }
 
-    /// Passes the messages that have arrived to `hear`.
-    pub(crate) fn receive(&self, hear: impl FnMut(u16, &[u8])) -> io::Result<()> {
-        self.drain(hear).map(drop)
+    /// Passes the messages that have arrived to `on_message`.
+    pub(crate) fn receive(&self, on_message: impl FnMut(u16, &[u8])) -> io::Result<()> {
+        self.drain(on_message).map(drop)
     }
 
     /// The same. Returns `false` if they belong to an interrupted dump.
-    fn drain(&self, mut hear: impl FnMut(u16, &[u8])) -> io::Result<bool> {
+    fn drain(&self, mut on_message: impl FnMut(u16, &[u8])) -> io::Result<bool> {
         let (mut outcome, mut buffer) = (Ok(true), Vec::<u8>::with_capacity(BUFFER));
         loop {
             buffer.clear();
@@ -111,7 +115,7 @@ impl Socket {
             outcome = outcome.map(|is_whole| is_whole && !is_interrupted(&buffer));
             for (kind, body) in messages(&buffer) {
                 if kind != NLMSG_ERROR {
-                    hear(kind, body);
+                    on_message(kind, body);
                 } else if let Some(errno) = failure(body) {
                     outcome = outcome.and(Err(io::Error::from_raw_os_error(errno)));
                 }

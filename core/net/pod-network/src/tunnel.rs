@@ -65,7 +65,7 @@ impl Tunnel {
     pub fn keep(packets: &File, pods: Subnet) -> Result<(), Error> {
         let name = name(pods);
         let keep = || attach(packets, &name).and_then(|()| switch_on(&name));
-        // The file still has its interface.
+        // `EEXIST` means that the file is still attached to its interface.
         unless(Errno::EXIST, keep()).map_err(Error::doing(format!("recreating {name}")))
     }
 
@@ -86,7 +86,7 @@ impl Tunnel {
 fn switch_on(name: &str) -> io::Result<()> {
     let socket = Socket::route()?;
     let index = socket.index(name)?.ok_or(Errno::NODEV)?;
-    socket.tell(&link::up(Batch::default(), index))
+    socket.execute(&link::up(Batch::default(), index))
 }
 
 /// Attaches a device without an interface to the interface of this name, which is created if there is none.

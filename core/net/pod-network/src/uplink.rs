@@ -52,7 +52,7 @@ pub(crate) fn follow_mtu(
     let uplinks = links.iter().filter(|link| uplinks.contains(&link.index) && !link.is_loopback());
     let mtu = uplinks.map(|link| link.mtu).min().unwrap_or(bridge.mtu).min(MAX_MTU);
     if bridge.mtu != mtu {
-        socket.tell(&link::set_mtu(bridge.index, mtu))?;
+        socket.execute(&link::set_mtu(bridge.index, mtu))?;
     }
     let ports = links.iter().filter(|link| link.master == Some(bridge.index) && link.mtu != mtu);
     let mut ports: BTreeMap<u32, (u32, u32)> = ports
@@ -69,8 +69,8 @@ pub(crate) fn follow_mtu(
         };
         let inside = on_own_thread(|| enter(namespace.as_fd()).and_then(|()| Socket::route()))?;
         // The pod may have ended.
-        unless(Errno::NODEV, inside.tell(&link::set_mtu(inner, mtu)))?;
-        unless(Errno::NODEV, socket.tell(&link::set_mtu(port, mtu)))?;
+        unless(Errno::NODEV, inside.execute(&link::set_mtu(inner, mtu)))?;
+        unless(Errno::NODEV, socket.execute(&link::set_mtu(port, mtu)))?;
     }
     Ok(())
 }
@@ -92,10 +92,10 @@ fn number(socket: &Socket, namespace: &File) -> Option<u32> {
         of.put(NETNSA_FD, &namespace.as_raw_fd().to_ne_bytes());
     });
     let mut found = None;
-    let hear = |_, body: &[u8]| {
+    let on_message = |_, body: &[u8]| {
         found =
             body.get(4..).and_then(|it| array(part(it, NETNSA_NSID)?, 0)).map(u32::from_ne_bytes);
     };
-    socket.ask(&wanted, hear).ok()?;
+    socket.query(&wanted, on_message).ok()?;
     found
 }

@@ -189,7 +189,7 @@ impl WireGuard {
                     peer.write(of, !present.contains_key(key));
                 })
             });
-            if batch.bytes().is_empty() { Ok(()) } else { socket.tell(&batch) }
+            if batch.bytes().is_empty() { Ok(()) } else { socket.execute(&batch) }
         };
         set().map_err(Error::doing(format!("setting the peers of {}", self.name)))
     }
@@ -237,14 +237,14 @@ fn open(name: &str, address: Ipv4Addr, secret: &Key, ports: &[u16]) -> io::Resul
         // Another node of this machine may be creating it at the same time.
         unless(
             Errno::EXIST,
-            links.tell(&link::of_kind(name, "wireguard", DEFAULT_MTU - OVERHEAD)),
+            links.execute(&link::of_kind(name, "wireguard", DEFAULT_MTU - OVERHEAD)),
         )?;
     }
     let index = links.index(name)?.ok_or(Errno::NODEV)?;
     follow_mtu(&links, index, address)?;
     let (socket, family) = socket()?;
     let change = |kind, value: &[u8]| {
-        socket.tell(&set(Batch::default(), family, name, |of| of.put(kind, value)))
+        socket.execute(&set(Batch::default(), family, name, |of| of.put(kind, value)))
     };
     let present = read(&socket, family, name)?;
     if present.public_key.is_none() {
@@ -255,7 +255,7 @@ fn open(name: &str, address: Ipv4Addr, secret: &Key, ports: &[u16]) -> io::Resul
     for port in kept.iter().chain(ports) {
         // An interface takes its port when it is brought up.
         let changed = change(DEVICE_PORT, &port.to_ne_bytes());
-        match changed.and_then(|()| links.tell(&link::up(Batch::default(), index))) {
+        match changed.and_then(|()| links.execute(&link::up(Batch::default(), index))) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
             outcome => return outcome.and_then(|()| read(&socket, family, name)),
         }
@@ -273,7 +273,7 @@ fn follow_mtu(links: &Socket, index: u32, address: Ipv4Addr) -> io::Result<()> {
     if below == index || link::get(links, index)?.mtu == mtu {
         return Ok(());
     }
-    links.tell(&link::set_mtu(index, mtu))
+    links.execute(&link::set_mtu(index, mtu))
 }
 
 /// A socket, and the kernel's number for the WireGuard family.
@@ -282,7 +282,7 @@ fn socket() -> io::Result<(Socket, u16)> {
     let wanted = Batch::default().add(CONTROL, NLM_F_ACK, &head(GET_FAMILY), |of| {
         of.text(FAMILY_NAME, "wireguard");
     });
-    socket.ask(&wanted, |kind, body| {
+    socket.query(&wanted, |kind, body| {
         if kind == CONTROL {
             let mut parts = attributes(body.get(4..).unwrap_or_default());
             let id = parts.find(|(kind, _)| *kind == FAMILY_ID);
@@ -327,7 +327,7 @@ fn read(socket: &Socket, family: u16, name: &str) -> io::Result<Device> {
     let wanted = Batch::default().add(family, NLM_F_DUMP, &head(GET_DEVICE), |of| {
         of.text(DEVICE_NAME, name);
     });
-    socket.ask(&wanted, |kind, body| {
+    socket.query(&wanted, |kind, body| {
         if kind == family {
             device.take(body.get(4..).unwrap_or_default());
         }

@@ -62,6 +62,9 @@ pub enum StopMode {
         /// Grace period of critical pods, which starts after that of the others.
         critical_grace: Duration,
     },
+    /// They keep running, but the node becomes `NotReady`, so that Services stop sending to its pods.
+    /// For a caller that goes on to [`stop_pods`](crate::stop_pods).
+    NotReady,
 }
 
 #[derive(Debug)]
@@ -239,8 +242,7 @@ impl Agent {
     /// nothing.
     ///
     /// # Errors
-    /// With any mode but [`StopMode::LeaveTasks`], an executor could not stop its
-    /// tasks. The agent has stopped nevertheless.
+    /// An executor could not stop its tasks. The agent has stopped nevertheless.
     pub async fn stop(&self, mode: StopMode) -> Result<(), Error> {
         let Some(running) = self.running.lock().take() else { return Ok(()) };
         running.heartbeat.stop().await;
@@ -263,7 +265,7 @@ impl Agent {
         }
         running.status_manager.stop().await;
         let stopped = match mode {
-            StopMode::LeaveTasks => Ok(()),
+            StopMode::LeaveTasks | StopMode::NotReady => Ok(()),
             StopMode::StopTasks { grace }
             | StopMode::ShutDown { critical_grace: grace, .. }
             | StopMode::Reboot { critical_grace: grace, .. } => {

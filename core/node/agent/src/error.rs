@@ -61,18 +61,6 @@ pub enum Error {
 /// A failure inside the agent. It ends as a message in a status, an event or the log.
 pub(crate) type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-#[derive(Debug, thiserror::Error)]
-#[error("{subject}: {source}")]
-struct WithSubject {
-    subject: String,
-    source: BoxError,
-}
-
-/// Prefixes an error with what it is about.
-pub(crate) fn about(subject: impl Into<String>, source: impl Into<BoxError>) -> BoxError {
-    Box::new(WithSubject { subject: subject.into(), source: source.into() })
-}
-
 /// Treats a missing file or directory as removed.
 pub(crate) fn ignore_not_found(removed: io::Result<()>) -> io::Result<()> {
     match removed {

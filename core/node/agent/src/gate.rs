@@ -15,7 +15,7 @@ use quorate_reconcile::{Snapshot, SyncingCache};
 use quorate_resources::Object;
 use quorate_resources::pod::security::{Level, Policy};
 use quorate_seams::timeout;
-use quorate_types::{GroupKind, ObjectKey};
+use quorate_types::{ContextError, GroupKind, ObjectKey};
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -78,10 +78,10 @@ impl Gate {
     }
 
     /// Lets only a pod that is entitled to the machine do something to which there is this objection.
-    pub(crate) async fn overrule(&self, objection: &str) -> Result<(), String> {
+    pub(crate) async fn overrule(&self, objection: &str) -> Result<(), ContextError> {
         let Some(tenant) = &self.0 else { return Ok(()) };
         let entitled = tenant.check_entitled().await;
-        entitled.map_err(|why| format!("refused by the node: {objection}, and {why}"))
+        entitled.map_err(|why| format!("refused by the node: {objection}, and {why}").into())
     }
 
     /// Connects to a port of `host`, by default of the pod. If the pod is not entitled to the machine,
@@ -128,12 +128,12 @@ impl Tenant {
         }
     }
 
-    async fn check_entitled(&self) -> Result<(), String> {
+    async fn check_entitled(&self) -> Result<(), ContextError> {
         let name = &self.namespace.name;
         match self.level().await {
             Some(Level::Privileged) => Ok(()),
-            Some(level) => Err(format!("namespace {name:?} enforces {level}")),
-            None => Err(format!("it is not known what namespace {name:?} enforces")),
+            Some(level) => Err(format!("namespace {name:?} enforces {level}").into()),
+            None => Err(format!("it is not known what namespace {name:?} enforces").into()),
         }
     }
 

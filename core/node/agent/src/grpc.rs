@@ -8,6 +8,7 @@ use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HeaderMap, TE, USER_AGENT};
 use prost::Message;
 use quorate_http::{Connection, Io};
+use quorate_types::ContextError;
 
 /// Length of the header of a message: a compression flag and the message's length.
 const HEADER: usize = 5;
@@ -74,10 +75,10 @@ pub(crate) fn take_message(buffer: &mut BytesMut, limit: usize) -> Result<Option
         .then(|| buffer.split_to(HEADER + length).freeze().slice(HEADER..)))
 }
 
-fn check_status(headers: &HeaderMap) -> Result<(), String> {
+fn check_status(headers: &HeaderMap) -> Result<(), ContextError> {
     let text = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     match text("grpc-status") {
         "" | "0" => Ok(()),
-        code => Err(format!("gRPC status {code} {}", text("grpc-message"))),
+        code => Err(format!("gRPC status {code} {}", text("grpc-message")).into()),
     }
 }

@@ -8,6 +8,7 @@ use crate::probe::{ProbeAction, Subject, execute, read_handler};
 use quorate_executor::{Stop, signal_number};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, LifecycleHandler};
 use quorate_seams::{SharedClock, timeout};
+use quorate_types::{ContextError, ErrorContext};
 use std::time::Duration;
 
 /// Minimum grace period that a container gets after its `preStop` hook, as with a kubelet.
@@ -36,21 +37,17 @@ pub struct Hooks {
 ///
 /// # Errors
 /// The field of a hook that this agent does not support, and what to use instead.
-pub(crate) fn read_hooks(container: &Container) -> Result<Hooks, String> {
+pub(crate) fn read_hooks(container: &Container) -> Result<Hooks, ContextError> {
     let Some(lifecycle) = &container.lifecycle else { return Ok(Hooks::default()) };
-    let failed = |field: &str, reason: &str| {
-        format!("container {:?}: lifecycle.{field}: {reason}", container.name)
-    };
+    let path = |field: &str| format!("container {:?}: lifecycle.{field}", container.name);
     let unknown = lifecycle.stop_signal.as_ref().filter(|signal| signal_number(signal).is_none());
     if let Some(unknown) = unknown {
-        return Err(failed(
-            "stopSignal",
-            &format!("{unknown:?} is not a signal, use a name such as SIGUSR1"),
-        ));
+        return Err(format!("{unknown:?} is not a signal, use a name such as SIGUSR1"))
+            .context(path("stopSignal"));
     }
     let one = |field: &str, handler: &Option<LifecycleHandler>| {
         let hook = handler.as_ref().map(|handler| read_hook(container, handler)).transpose();
-        hook.map_err(|reason| failed(field, &reason))
+        hook.with_context(|| path(field))
     };
     Ok(Hooks {
         post_start: one("postStart", &lifecycle.post_start)?,
@@ -58,7 +55,7 @@ pub(crate) fn read_hooks(container: &Container) -> Result<Hooks, String> {
     })
 }
 
-fn read_hook(container: &Container, handler: &LifecycleHandler) -> Result<Hook, String> {
+fn read_hook(container: &Container, handler: &LifecycleHandler) -> Result<Hook, ContextError> {
     if let Some(action) = read_handler(container, handler)? {
         return Ok(Hook::Act(action));
     }
@@ -76,7 +73,7 @@ impl Hook {
         gate: &Gate,
         subject: &Subject,
         clock: &SharedClock,
-    ) -> Result<(), String> {
+    ) -> Result<(), ContextError> {
         match self {
             Self::Act(action) => execute(gate, action, subject).await,
             Self::Sleep(time) => {
@@ -103,9 +100,9 @@ pub(crate) struct GracefulStop {
 #[derive(Debug)]
 pub(crate) struct StopOutcome {
     /// Why the hook failed.
-    pub(crate) hook: Result<(), String>,
+    pub(crate) hook: Result<(), ContextError>,
     /// Why the executor did not accept the stop.
-    pub(crate) stop: Result<(), String>,
+    pub(crate) stop: Result<(), quorate_executor::Error>,
 }
 
 impl GracefulStop {
@@ -121,7 +118,7 @@ impl GracefulStop {
             done
         };
         let hook = timeout(&*self.clock, self.grace, running).await;
-        let hook = hook.unwrap_or_else(|| Err(format!("timed out after {:?}", self.grace)));
+        let hook = hook.unwrap_or_else(|| Err(format!("timed out after {:?}", self.grace).into()));
         let left = self.grace.saturating_sub(self.clock.now() - began).max(MIN_GRACE);
         let stop = match &self.target.executor {
             Some(executor) => {
@@ -129,7 +126,7 @@ impl GracefulStop {
             }
             None => Ok(()),
         };
-        StopOutcome { hook, stop: stop.map_err(|error| error.to_string()) }
+        StopOutcome { hook, stop }
     }
 }
 
@@ -142,7 +139,7 @@ mod tests {
     use serde_json::{Value, json};
     use std::net::Ipv4Addr;
 
-    fn hooks(lifecycle: Value) -> Result<Hooks, String> {
+    fn hooks(lifecycle: Value) -> Result<Hooks, ContextError> {
         let container = json!({ "name": "web", "lifecycle": lifecycle });
         read_hooks(&serde_json::from_value(container).unwrap())
     }
@@ -168,7 +165,10 @@ mod tests {
             (json!({"stopSignal": "SIGNAL"}), "lifecycle.stopSignal: \"SIGNAL\" is not a signal"),
         ] {
             let error = hooks(lifecycle).unwrap_err();
-            assert!(error.contains("container \"web\": ") && error.contains(wanted), "{error}");
+            assert!(
+                error.message().contains("container \"web\": ") && error.message().contains(wanted),
+                "{error}"
+            );
         }
     }
 

@@ -78,7 +78,8 @@ impl Signals {
 ///
 /// systemd sends the same SIGTERM for a restart of the service and for one of the machine.
 pub async fn stop_mode(wanted: StopMode) -> StopMode {
-    if wanted != StopMode::LeaveTasks || !Path::new("/run/systemd/system").exists() {
+    let leaves_tasks = matches!(wanted, StopMode::LeaveTasks | StopMode::NotReady);
+    if !leaves_tasks || !Path::new("/run/systemd/system").exists() {
         return wanted;
     }
     let answer =

@@ -18,6 +18,7 @@
 //! agent does not start on a record of another format: it would take the pod for lost.
 
 use crate::Error;
+use crate::error::ignore_not_found;
 use crate::machine::{Notes, PodRecord};
 use quorate_executor::record;
 use quorate_seams::disk::{self, Open};
@@ -163,12 +164,8 @@ impl Journal {
         let files = [BACKUP, RECORD].map(|kind| self.path(pod.as_str(), kind));
         let paths = files.into_iter().flat_map(|path| [record::damaged_path(&path), path]);
         let (disk, paths) = (self.disk.clone(), paths.collect::<Vec<_>>());
-        let remove = move || {
-            paths.iter().try_for_each(|path| match disk.remove_file(path) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-                removed => removed,
-            })
-        };
+        let remove =
+            move || paths.iter().try_for_each(|path| ignore_not_found(disk.remove_file(path)));
         spawn_blocking(remove).await.unwrap_or(Ok(()))
     }
 

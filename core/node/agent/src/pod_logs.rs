@@ -24,7 +24,7 @@ const LOGS: &str = "logs";
 const OWNER: &str = ".owner";
 
 /// The directory with a pod's logs, if it is outside the pod's own.
-fn outside(pod_dir: &Path) -> Option<PathBuf> {
+pub(crate) fn outside(pod_dir: &Path) -> Option<PathBuf> {
     let (dir, uid) = (fs::read_link(pod_dir.join(LOGS)).ok()?, pod_dir.file_name()?);
     dir.as_os_str().as_bytes().ends_with(uid.as_bytes()).then_some(dir)
 }

@@ -6,6 +6,7 @@ use quorate_network::{AgreedRange, CidrOptions, ClusterRange, DeclaredCidrs};
 use quorate_pod_network::PodNetwork;
 use quorate_resources::{Error, Kind, ObjectKey, Objects, Selector};
 use quorate_seams::spawn_blocking;
+use quorate_types::ContextError;
 
 /// The reason why private addresses have to wait.
 const SERVERS_TOO_OLD: &str = "a server does not respond or runs a release that supports loopback addresses only: upgrade \
@@ -81,7 +82,7 @@ impl PodRange {
         let mut is_fixed = DeclaredCidrs::load(objects).await?.is_fixed();
         let has_nodes = users == AddressUsers::Nodes;
         if own == PodNetworks::Never && (!chosen.is_empty() || is_fixed && has_nodes) {
-            return Err(rejected(NETWORKS_DISABLED.to_owned()));
+            return Err(rejected(NETWORKS_DISABLED));
         }
         if !is_fixed && !chosen.is_empty() && CidrOptions::is_new(objects).await? {
             let candidates = chosen.candidates(loopback).map_err(rejected)?;
@@ -108,7 +109,8 @@ impl PodRange {
         if is_fixed && has_nodes {
             // There are no loopback addresses to fall back to.
             let (pods, declared) = (settled.node(0).map_err(rejected)?, settled.declared.clone());
-            checked(move || permitted().and_then(|()| pods.try_networks_in(&declared))).await?;
+            checked(move || permitted().and_then(|()| Ok(pods.try_networks_in(&declared)?)))
+                .await?;
         }
         Ok(settled)
     }
@@ -137,7 +139,8 @@ impl PodRange {
             (PodNetworks::Never, _) => Ok(loopback),
             (_, AddressUsers::Nodes) => {
                 let ranges: Vec<ClusterRange> = wanted.collect();
-                let tried = spawn_blocking(move || possible(&ranges)).await;
+                let tried =
+                    spawn_blocking(move || possible(&ranges).map_err(|it| it.to_string())).await;
                 tried.unwrap_or_else(|| Err("the check panicked, see the log".to_owned()))
             }
             (PodNetworks::IfPossible, AddressUsers::Services) if agreed.is_none() => Ok(loopback),
@@ -165,23 +168,23 @@ impl PodRange {
     }
 }
 
-fn rejected(message: String) -> Error {
+fn rejected(message: impl std::fmt::Display) -> Error {
     let (kind, key) = (Namespace::group_kind(), ObjectKey::cluster("default"));
     Error::Rejected { kind, key, code: 422, message: format!("address ranges: {message}") }
 }
 
 /// Runs a check that blocks.
 async fn checked<T: Send + 'static>(
-    check: impl FnOnce() -> Result<T, String> + Send + 'static,
+    check: impl FnOnce() -> Result<T, ContextError> + Send + 'static,
 ) -> Result<T, Error> {
     let outcome = spawn_blocking(check).await;
-    outcome.unwrap_or_else(|| Err("the check panicked, see the log".to_owned())).map_err(rejected)
+    outcome.unwrap_or_else(|| Err("the check panicked, see the log".into())).map_err(rejected)
 }
 
-fn permitted() -> Result<(), String> {
+fn permitted() -> Result<(), ContextError> {
     match PodAddresses::may_have_networks() {
         true => Ok(()),
-        false => Err(format!("chosen ranges need pod networks, and {PRIVILEGES_MISSING}")),
+        false => Err(format!("chosen ranges need pod networks, and {PRIVILEGES_MISSING}").into()),
     }
 }
 
@@ -191,7 +194,7 @@ fn vacant(
     candidates: Vec<DeclaredCidrs>,
     loopback: ClusterRange,
     has_nodes: bool,
-) -> Result<DeclaredCidrs, String> {
+) -> Result<DeclaredCidrs, ContextError> {
     if has_nodes {
         permitted()?;
     }
@@ -207,11 +210,11 @@ fn vacant(
             Err(error @ quorate_pod_network::Error::Routed { .. }) => {
                 refused = format!("{error}: choose other addresses");
             }
-            Err(error) if has_nodes => return Err(error.to_string()),
+            Err(error) if has_nodes => return Err(ContextError::wrap(error)),
             _ => return Ok(declared),
         }
     }
-    Err(refused)
+    Err(refused.into())
 }
 
 /// Why a cluster without nodes in this process keeps loopback addresses, unless private ones were explicitly requested.
@@ -225,9 +228,9 @@ async fn reason_for_loopback(objects: &Objects) -> Result<Option<&'static str>, 
 }
 
 /// The first range for which this machine allows network namespaces, or the reason why it allows none.
-fn possible(ranges: &[ClusterRange]) -> Result<ClusterRange, String> {
+fn possible(ranges: &[ClusterRange]) -> Result<ClusterRange, ContextError> {
     if !PodAddresses::may_have_networks() {
-        return Err(PRIVILEGES_MISSING.to_owned());
+        return Err(PRIVILEGES_MISSING.into());
     }
     let mut refused = String::new();
     for range in ranges {
@@ -237,7 +240,7 @@ fn possible(ranges: &[ClusterRange]) -> Result<ClusterRange, String> {
             Err(reason) => refused = reason,
         }
     }
-    Err(refused)
+    Err(refused.into())
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! What several parts of the agent read from a pod's specification.
 
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
+use quorate_types::ContextError;
 
 /// The grace period that Kubernetes gives a pod by default.
 pub(crate) const DEFAULT_GRACE_SECONDS: u64 = 30;
@@ -25,7 +26,7 @@ pub(crate) fn on_host_network(pod: &Pod) -> bool {
 
 /// The host name of a pod, truncated to the length that the kernel accepts; `None` for pods on the
 /// node's network, which use the node's.
-pub(crate) fn host_name(pod: &Pod) -> Result<Option<String>, String> {
+pub(crate) fn host_name(pod: &Pod) -> Result<Option<String>, ContextError> {
     const MAX_LENGTH: usize = 63;
     let Some(spec) = pod.spec.as_ref().filter(|_| !on_host_network(pod)) else { return Ok(None) };
     let given =
@@ -43,7 +44,8 @@ pub(crate) fn host_name(pod: &Pod) -> Result<Option<String>, String> {
         return Err(format!(
             "setHostnameAsFQDN: {full} is longer than the {} characters of a host name",
             MAX_LENGTH + 1
-        ));
+        )
+        .into());
     }
     Ok(Some(full))
 }
@@ -53,7 +55,7 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    fn named(spec: Value) -> Result<Option<String>, String> {
+    fn named(spec: Value) -> Result<Option<String>, ContextError> {
         let mut spec = spec;
         spec["containers"] = json!([]);
         let metadata = json!({ "name": "web-0", "namespace": "shop" });
@@ -68,6 +70,6 @@ mod tests {
         assert_eq!(named(json!({ "hostNetwork": true })), Ok(None));
         let full = |domain: &str| json!({ "subdomain": domain, "setHostnameAsFQDN": true });
         assert_eq!(named(full("pair")), name("web-0.pair.shop.svc.cluster.local"));
-        assert!(named(full(&"x".repeat(40))).unwrap_err().contains("longer than the 64"));
+        assert!(named(full(&"x".repeat(40))).unwrap_err().message().contains("longer than the 64"));
     }
 }

@@ -4,7 +4,7 @@ use crate::journal::{Entry, Journal};
 use crate::machine::ContainerRecord;
 use crate::pod_spec::DEFAULT_GRACE_SECONDS;
 use crate::workloads::{StopTasks, stop_found};
-use crate::{AgentOptions, Error};
+use crate::{AgentOptions, Error, network};
 use futures::future::join_all;
 use quorate_executor::{Found, Observed, SharedExecutor, TaskId};
 use quorate_seams::{Clock, Seams};
@@ -12,9 +12,9 @@ use quorate_types::Uid;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Stops all pods in the directory of a node, and frees what their executors hold for them. Returns
-/// the number of pods that were running. No agent may be using the directory; no control plane is
-/// needed.
+/// Stops all pods in the directory of a node, and frees their network and what their executors hold
+/// for them. Returns the number of pods that were running. No agent may be using the directory; no
+/// control plane is needed.
 ///
 /// All containers get their stop signal at once, without `preStop` hooks, and are killed after
 /// their pod's grace period. The next agent reports how they ended, and restarts them unless their
@@ -30,7 +30,14 @@ pub async fn stop_pods(options: &AgentOptions, seams: &Seams) -> Result<usize, E
     let stopped = join_all(options.executors.iter().map(|it| node.stop_executor(it))).await;
     join_all(options.executors.iter().map(|executor| executor.close())).await;
     let stopped = stopped.into_iter().sum::<Result<usize, Error>>()?;
-    node.check_executors().map(|()| stopped)
+    node.check_executors()?;
+    // Without running pods, the recorded addresses may belong to another node by now.
+    if stopped > 0
+        && let Err(error) = network::record::remove(&options.dir)
+    {
+        tracing::warn!(%error, "cannot remove the pod network");
+    }
+    Ok(stopped)
 }
 
 struct Stopping<'a> {

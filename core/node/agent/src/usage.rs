@@ -108,7 +108,7 @@ impl UsageReporter {
                     }
                 }
                 Err(error @ ExecutorError::Unreachable { .. }) => {
-                    self.note_silence(&pod, task, &error, now);
+                    self.record_failure(&pod, task, &error, now);
                 }
                 // The task is not running.
                 Err(_) => {}
@@ -130,7 +130,7 @@ impl UsageReporter {
         *self.samples.lock() = samples.collect();
     }
 
-    fn note_silence(
+    fn record_failure(
         &mut self,
         pod: &ObjectKey,
         task: TaskId,

@@ -8,6 +8,7 @@ use rustls::server::ResolvesServerCert;
 use rustls::server::danger::ClientCertVerifier;
 use std::fmt;
 use std::sync::Arc;
+use subtle::ConstantTimeEq;
 use tokio_rustls::TlsAcceptor;
 
 /// How a node recognizes certificates of its cluster.
@@ -68,7 +69,7 @@ impl Authenticator {
         self.trust.verifier().is_none()
             && shown
                 .zip(self.authorization.as_ref())
-                .is_some_and(|(shown, own)| is_same(shown, own.as_bytes()))
+                .is_some_and(|(shown, own)| shown.ct_eq(own.as_bytes()).into())
     }
 }
 
@@ -89,10 +90,4 @@ impl fmt::Debug for Authenticator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Authenticator").finish_non_exhaustive()
     }
-}
-
-/// Compares in constant time.
-fn is_same(one: &[u8], other: &[u8]) -> bool {
-    let differences = one.iter().zip(other).fold(0, |all, (one, other)| all | (one ^ other));
-    one.len() == other.len() && differences == 0
 }

@@ -5,7 +5,7 @@ use quorate_api_client::Trust;
 use quorate_kinds::Node;
 use quorate_kinds::gate::{Gate, Tenant};
 use quorate_reconcile::Snapshot;
-use quorate_types::ObjectKey;
+use quorate_types::{ContextError, ObjectKey};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::LazyLock;
 
@@ -21,7 +21,7 @@ pub(crate) fn of(
     snapshot: &Snapshot,
     node: &str,
     share_secret: bool,
-) -> Result<(String, Trust), String> {
+) -> Result<(String, Trust), ContextError> {
     let missing = || "has not published the address that serves its pods' logs".to_owned();
     let node = snapshot.get::<Node>(&ObjectKey::cluster(node)).ok_or_else(missing)?;
     let certificate = node.metadata().annotations.get(CERTIFICATE).and_then(|it| it.parse().ok());
@@ -43,14 +43,14 @@ fn published(node: &Node) -> Option<(&str, u16)> {
 }
 
 /// The address to dial. A name is refused, because it could resolve to anything.
-fn check(host: &str, is_here: bool) -> Result<IpAddr, String> {
+fn check(host: &str, is_here: bool) -> Result<IpAddr, ContextError> {
     let address = Gate::parse(host).ok_or("its InternalIP is not an IP address")?.to_canonical();
     let verdict = Gate::default().connect(Tenant::privileged(""), address, &|_| false);
     verdict.map_err(|refusal| format!("its address {address} {refusal}"))?;
     if address.is_loopback() && !is_here {
         return Err(format!(
             "runs on another machine, but has the loopback address {address}: start it with an address that servers can reach"
-        ));
+        ).into());
     }
     Ok(address)
 }

@@ -1,7 +1,7 @@
 //! The requests that API servers send to nodes about their pods, as to a kubelet: logs, exec, attach and port-forward.
 //! Monitoring reads metrics from the same port.
 //!
-//! Place: on top of `quorate-agent`. A node with a process of its own runs a [`NodeServer`], and API servers call it with
+//! A node with a process of its own runs a [`NodeServer`], and API servers call it with
 //! a [`NodeClient`].
 
 mod authentication;

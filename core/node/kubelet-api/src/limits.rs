@@ -8,6 +8,7 @@
 //! of what others leave, and the last quarter is for those that have only a few.
 
 use quorate_seams::sync::Mutex;
+use quorate_types::ContextError;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -60,14 +61,14 @@ pub(crate) struct StreamPermit(Arc<Streams>, String);
 
 impl Streams {
     /// A permit for a stream to a pod of a namespace; the error is the message for the user.
-    pub(crate) fn acquire(self: &Arc<Self>, namespace: &str) -> Result<StreamPermit, String> {
+    pub(crate) fn acquire(self: &Arc<Self>, namespace: &str) -> Result<StreamPermit, ContextError> {
         let (total, namespaces) = &mut *self.open.lock();
         let held = namespaces.get(namespace).copied().unwrap_or(0);
         if *total >= self.limit || (held >= FEW && *total + held >= self.limit - self.limit / 4) {
             return Err(format!(
                 "too many open streams: namespace {namespace:?} has {held}, which is its share of the node's limit of {}",
                 self.limit
-            ));
+            ).into());
         }
         *total += 1;
         namespaces.insert(namespace.to_owned(), held + 1);

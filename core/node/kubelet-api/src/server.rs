@@ -4,7 +4,8 @@
 //! recognize the node by it. The node in turn answers servers of its cluster, and shows its metrics to those whom
 //! they permit it: see [`Authenticator`].
 //!
-//! Invariant: a connection carries one request, and everything that belongs to that ends with the connection.
+//! Invariant: besides the pages of a permitted scraper, a connection carries one request,
+//! and everything that belongs to that ends with the connection.
 
 use crate::limits::{Arrival, Limits, StreamPermit};
 use crate::request::{EXTENSION, NODE, Request as PodRequest, parameter};
@@ -32,6 +33,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::AsFd;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Interest, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
@@ -43,6 +45,8 @@ const MAX_HEADER_BYTES: usize = 128 << 10;
 const MAX_REFUSED_HEADER_BYTES: usize = 8 << 10;
 /// The time limit of the TLS handshake, and after it of the request header.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a scraper's connection waits for the next scrape, which then needs no handshake.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// A listening socket, with the certificate for its connections.
 #[derive(Debug)]
@@ -156,8 +160,10 @@ impl Handler {
         let may_be_server = is_server || self.authenticator.trust.verifier().is_none();
         let errors = may_be_server.then(|| watch_errors(socket)).transpose()?;
         let admitted: Mutex<Option<(StreamPermit, Option<Session>)>> = Mutex::default();
+        let has_asked = AtomicBool::new(false);
         let service = service_fn(|mut request: Request<Incoming>| {
             let admitted = &admitted;
+            has_asked.store(true, Ordering::Relaxed);
             async move {
                 if let Some(page) =
                     NodePage::at(request.uri().path()).filter(|_| request.method() == Method::GET)
@@ -169,7 +175,7 @@ impl Handler {
                     Ok(found) => found,
                     Err((status, text)) => return Ok::<_, Infallible>(reply(status, text)),
                 };
-                let done = self.carry_out(wanted, hyper::upgrade::on(&mut request)).await;
+                let done = self.dispatch(wanted, hyper::upgrade::on(&mut request)).await;
                 let (reply, session) = done.unwrap_or_else(|error| {
                     (reply(StatusCode::BAD_REQUEST, error.to_string()), None)
                 });
@@ -179,11 +185,17 @@ impl Handler {
         });
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(HANDSHAKE_TIMEOUT)
+            .header_read_timeout(IDLE_TIMEOUT)
             .max_buf_size(if may_be_server { MAX_HEADER_BYTES } else { MAX_REFUSED_HEADER_BYTES })
             .serve_connection(TokioIo::new(stream), service)
             .with_upgrades();
-        if let Err(error) = connection.await {
+        let mut connection = Box::pin(connection);
+        let ended = match timeout(&*self.clock, HANDSHAKE_TIMEOUT, &mut connection).await {
+            Some(ended) => ended,
+            None if has_asked.load(Ordering::Relaxed) => connection.await,
+            None => return Ok(()),
+        };
+        if let Err(error) = ended {
             tracing::debug!(%error, "a server's connection ended");
         }
         let admitted = admitted.lock().take();
@@ -228,6 +240,10 @@ impl Handler {
         self.check_node(request.uri().query().unwrap_or_default())?;
         let mut reply = reply(StatusCode::OK, self.agent.page(page).await);
         reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(page.media_type()));
+        // A token is checked for each request, but a certificate only once.
+        if !is_server {
+            reply.headers_mut().remove(CONNECTION);
+        }
         Ok(reply)
     }
 
@@ -249,12 +265,12 @@ impl Handler {
         let is_extension = parameter(query, EXTENSION) == Some("true");
         let streams = if is_extension { &self.limits.extensions } else { &self.limits.users };
         let permit = streams.acquire(wanted.namespace());
-        let permit = permit.map_err(|text| (StatusCode::TOO_MANY_REQUESTS, text))?;
+        let permit = permit.map_err(|error| (StatusCode::TOO_MANY_REQUESTS, error.to_string()))?;
         arrival.leave();
         Ok((wanted, permit))
     }
 
-    async fn carry_out(
+    async fn dispatch(
         &self,
         wanted: PodRequest,
         upgrade: OnUpgrade,

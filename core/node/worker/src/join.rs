@@ -288,8 +288,8 @@ async fn run_proxy(
 ) {
     let (cache, policies) = (cache.wait_for_sync().await, policies.wait_for_sync().await);
     let proxy = Proxy::start_with_dir(Some(&dir), Arc::clone(&cache), policies, seams, options);
-    let tell = move |service: Arc<Object>, reason, message| agent.warn(&service, reason, message);
-    network::activate(proxy.with_event_sink(cache, tell).activator(), &client).await;
+    let report = move |service: Arc<Object>, reason, message| agent.warn(&service, reason, message);
+    network::activate(proxy.with_event_sink(cache, report).activator(), &client).await;
 }
 
 /// The address of a node for which none was configured: the first one of its pod range if this machine has it or may

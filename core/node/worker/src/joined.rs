@@ -2,6 +2,7 @@
 
 use quorate_api_client::Fingerprint;
 use quorate_seams::disk::{self, Disk};
+use quorate_types::ContextError;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
@@ -24,14 +25,14 @@ impl Joined {
     }
 
     /// Refuses the directory of another node of this cluster: its certificate and its pods belong to that name.
-    pub(crate) fn check_name(&self, disk: &dyn Disk, dir: &Path) -> Result<(), String> {
+    pub(crate) fn check_name(&self, disk: &dyn Disk, dir: &Path) -> Result<(), ContextError> {
         match Self::read(disk, dir) {
             Some(Self { name, authority }) if authority == self.authority && name != self.name => {
                 Err(format!(
                     "{0} belongs to the node {name}: keep that name; or, for a new node or a cloned machine, run \
                      `mini-kube stop-pods --data-dir {0}` and start with an empty directory",
                     dir.display()
-                ))
+                ).into())
             }
             _ => Ok(()),
         }

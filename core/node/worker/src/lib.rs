@@ -1,6 +1,6 @@
 //! A node with a process of its own: an ordinary client of the HTTP API.
 //!
-//! Place: around `quorate-agent`. The nodes of a cluster's own process read its store; here the same agent and service
+//! The nodes of a cluster's own process read its store; here the same agent and service
 //! proxy use the API instead: reflectors fill their cache, and writes are requests with the node's own credentials. A
 //! node first gets a [`Registration`], and then starts with the executors that the caller has made for it.
 //!

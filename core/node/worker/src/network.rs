@@ -52,8 +52,9 @@ pub(crate) async fn serve(
     // Without an IngressClass, Ingresses belong to another controller.
     let has_class = |known: &Snapshot| known.list::<IngressClass>().next().map(drop);
     while cache.until(&seams.clock, WAIT_TIMEOUT, has_class).await.is_none() {}
-    let tell = move |fault| agent.set_condition(CONDITION, fault);
-    activate(IngressProxy::start_for_node(&cache, seams, options, tell).activator(), &client).await;
+    let report = move |fault| agent.set_condition(CONDITION, fault);
+    activate(IngressProxy::start_for_node(&cache, seams, options, report).activator(), &client)
+        .await;
 }
 
 /// Reports the connections of a proxy to Services that are scaled to zero when they are idle. Never returns.

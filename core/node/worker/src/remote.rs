@@ -130,8 +130,8 @@ pub(crate) async fn ask<T: Serialize + DeserializeOwned>(
     if status.is_success() {
         return serde_json::from_slice(&answer).map_err(malformed);
     }
-    let told: Value = serde_json::from_slice(&answer).unwrap_or_default();
-    let reason = told.get("message").and_then(Value::as_str).map(str::to_owned);
+    let details: Value = serde_json::from_slice(&answer).unwrap_or_default();
+    let reason = details.get("message").and_then(Value::as_str).map(str::to_owned);
     let reason = reason.unwrap_or_else(|| format!("the server responded with status {status}"));
     Err(match status.as_u16() {
         404 => Error::NotFound { kind, key },

@@ -45,10 +45,26 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 /// Configures a [`Cluster`]. Nothing runs before [`ClusterBuilder::start`].
+///
+/// | a cluster | settings |
+/// |---|---|
+/// | in memory, without nodes | none |
+/// | on one machine | [`data_dir`](Self::data_dir) and [`agents`](Self::agents) |
+/// | on several machines | also `join_from_env`, of the feature `server`, in the same program on each |
+///
+/// ```
+/// # #[tokio::main] async fn main() -> quorate::Result<()> {
+/// # let data = tempfile::tempdir()?;
+/// let cluster = quorate::Cluster::builder().data_dir(data.path()).agents(2).start().await?;
+/// cluster.ready(std::time::Duration::from_secs(60)).await?;
+/// assert_eq!(cluster.snapshot().list::<quorate::kinds::Node>().count(), 2);
+/// # cluster.shutdown().await }
+/// ```
 pub struct ClusterBuilder {
     data_dir: Option<PathBuf>,
     members: u64,
     agents: u8,
+    stops_pods: bool,
     pub(crate) node: NodeOptions,
     #[cfg(feature = "simulated")]
     simulated: Option<quorate_simulated::SimulatedNodes>,
@@ -100,6 +116,7 @@ impl Default for ClusterBuilder {
             data_dir: None,
             members: 1,
             agents: 0,
+            stops_pods: false,
             node: NodeOptions::default(),
             #[cfg(feature = "simulated")]
             simulated: None,
@@ -192,7 +209,7 @@ impl ClusterBuilder {
         self
     }
 
-    /// Adds a reconciler. It runs in the process of the store's leader. [`Self::start`] fails if it watches a kind that
+    /// Adds a reconciler. It runs in the process of the store's leader. [`Self::start`] warns if it watches a kind that
     /// does not exist.
     ///
     /// ```
@@ -206,7 +223,7 @@ impl ClusterBuilder {
         self
     }
 
-    /// Allows reconcilers to watch a kind that a CustomResourceDefinition will define after the start.
+    /// Announces a kind that a CustomResourceDefinition will define after the start, so that watching it causes no warning.
     #[must_use]
     pub fn expect_kind(mut self, kind: GroupKind) -> Self {
         self.expected_kinds.push(kind);
@@ -228,7 +245,7 @@ impl ClusterBuilder {
         self
     }
 
-    /// The name and plugins of the scheduler; [`Self::filter`] and [`Self::score`] add further plugins. `None` disables
+    /// The name and plugins of the scheduler; [`Self::plugin`] adds further ones. `None` disables
     /// the scheduler, for applications that bind pods themselves.
     #[must_use]
     pub fn scheduler(mut self, options: Option<SchedulerOptions>) -> Self {

@@ -6,7 +6,7 @@ use crate::{Error, NodeTiming};
 use async_trait::async_trait;
 use quorate_reconcile::{Cache, Context, Reconciler};
 use quorate_resources::Objects;
-use quorate_simulated::{Fate, SimulatedNodes};
+use quorate_simulated::{PodBehavior, SimulatedNodes};
 use std::sync::Arc;
 
 impl ClusterBuilder {
@@ -35,9 +35,10 @@ impl ClusterBuilder {
     #[must_use]
     pub fn simulated_pods(
         mut self,
-        fate: impl Fn(&quorate_kinds::Pod) -> Fate + Send + Sync + 'static,
+        behavior: impl Fn(&quorate_kinds::Pod) -> PodBehavior + Send + Sync + 'static,
     ) -> Self {
-        self.simulated = Some(self.simulated.unwrap_or_else(|| SimulatedNodes::new(0)).pods(fate));
+        self.simulated =
+            Some(self.simulated.unwrap_or_else(|| SimulatedNodes::new(0)).pods(behavior));
         self
     }
 }

@@ -20,8 +20,8 @@ impl ClusterBuilder {
     /// Creates the cluster, or restarts it from its data directory. Returns once the store has a leader and everything
     /// runs. Nodes become ready a little later, see [`Cluster::ready`].
     ///
-    /// ```no_run
-    /// # async fn example() -> quorate::Result<()> {
+    /// ```
+    /// # #[tokio::main] async fn main() -> quorate::Result<()> {
     /// let in_memory = quorate::Cluster::builder().start().await?;
     /// # Ok(()) }
     /// ```
@@ -68,6 +68,7 @@ impl ClusterBuilder {
         let server = self.bind_server(&*launcher, &seams).await?;
         let reconcilers = self.reconcilers(addons.clone());
         self.node.pod_networks = self.pod_networks.unwrap_or_default();
+        let stop_pods = (self.stops_pods && self.agents > 0).then(|| self.node.clone());
         let executors = self.node.factories(self.agents, self.data_dir.as_deref());
         let tolerations = DefaultTolerationSeconds::new(self.node_lifecycle());
         self.admission.insert(0, Arc::new(tolerations));
@@ -98,6 +99,7 @@ impl ClusterBuilder {
                 kubelet_ports: server.bound.is_some().then(Arc::default),
             },
             agents: self.agents,
+            stop_pods,
             // As an etcd client does: five seconds and two elections.
             retry_timeout: Duration::from_secs(5) + 4 * self.member_timing.election,
         };

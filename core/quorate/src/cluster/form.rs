@@ -106,7 +106,7 @@ impl Cluster {
             #[cfg(feature = "server")]
             remote: std::sync::OnceLock::new(),
         }));
-        parts.add_reconcilers(&handle)?;
+        parts.add_reconcilers(&handle);
         let agents = if clients { 0 } else { parts.agents };
         parts.populate(range.get(), &objects, &cache, agents, started).await?;
         let Started { members, mut control_planes, nodes: agents } = std::mem::take(started);
@@ -130,6 +130,7 @@ impl Cluster {
             handle,
             nodes,
             tasks: Default::default(),
+            drain: Default::default(),
             #[cfg(feature = "server")]
             server: None,
             parts,
@@ -154,22 +155,20 @@ impl Parts {
     }
 
     /// Checks the application's reconcilers, and gives them the handle.
-    fn add_reconcilers(&mut self, handle: &Handle) -> Result<(), Error> {
+    fn add_reconcilers(&mut self, handle: &Handle) {
         let snapshot = handle.snapshot();
         let is_known = |kind: &_| {
             snapshot.registry().kind(kind).is_some() || self.expected_kinds.contains(kind)
         };
         if let Some((name, kind)) = unknown_watch(&self.own_reconcilers, is_known) {
-            let reason = format!(
-                "{name:?} watches {kind}, which is not registered: call `register` with its type, or `expect_kind` \
+            tracing::warn!(
+                "the reconciler {name:?} watches {kind}, which is not registered: call `register` with its type, or `expect_kind` \
                  if a CustomResourceDefinition defines it later"
             );
-            return Err(Error::Builder { field: "reconciler", reason });
         }
         for reconciler in &mut self.own_reconcilers {
             *reconciler = with_extension(reconciler.clone(), Arc::new(handle.clone()));
         }
-        Ok(())
     }
 
     /// Registers the objects of addons, starts the control planes, and then the nodes that run pods.

@@ -12,8 +12,9 @@ impl Cluster {
     /// Namespaced objects without a namespace go into `default`, as with `kubectl apply`. A manifest may define a kind
     /// with a CustomResourceDefinition and use it in later documents.
     ///
-    /// ```no_run
-    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// ```
+    /// # #[tokio::main] async fn main() -> quorate::Result<()> {
+    /// # let cluster = quorate::Cluster::builder().start().await?;
     /// cluster.apply("shop.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: shop}}").await?;
     /// # Ok(()) }
     /// ```

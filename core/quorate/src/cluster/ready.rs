@@ -21,8 +21,9 @@ impl Cluster {
     /// Waits until the cluster is ready: the store answers, the controllers beside its leader run (if the leader is in
     /// this process), and every node of this process reports that it is ready.
     ///
-    /// ```no_run
-    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// ```
+    /// # #[tokio::main] async fn main() -> quorate::Result<()> {
+    /// # let cluster = quorate::Cluster::builder().start().await?;
     /// cluster.ready(std::time::Duration::from_secs(30)).await?;
     /// # Ok(()) }
     /// ```

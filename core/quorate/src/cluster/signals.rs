@@ -1,15 +1,24 @@
 //! Running until a signal ends the process.
 
 use crate::{Cluster, Error};
-use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use quorate_agent::StopMode;
 use quorate_agent::init::Signals;
+use quorate_seams::timeout;
+use std::pin::pin;
 use std::time::Duration;
 
 /// Interval of the checks that the data directory still exists.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The graceful shutdown of the application's own work.
+#[derive(Debug, Default)]
+pub(super) struct Drain {
+    grace: Duration,
+    has_begun: bool,
+}
 
 impl Cluster {
     /// Runs until the process receives SIGINT (Ctrl-C) or SIGTERM, then stops in order like [`Cluster::shutdown`]; pods
@@ -27,11 +36,12 @@ impl Cluster {
     /// # Errors
     /// As for [`Cluster::failed`], or something could not stop in order.
     pub async fn run_until_signal(self) -> Result<(), Error> {
-        self.run_until(std::future::pending::<Result<(), Error>>()).await
+        let stopping = self.shutdown_signal(Duration::ZERO);
+        self.run_until(stopping.map(Ok::<(), Error>)).await
     }
 
     /// Like [`Cluster::run_until_signal`], beside the application's own work, such as its HTTP server. When either of
-    /// the two ends, so does the other.
+    /// the two ends, so does the other. With [`Cluster::shutdown_signal`], the work first gets time to finish.
     ///
     /// # Errors
     /// The error of `work`, or as for [`Cluster::run_until_signal`].
@@ -40,15 +50,44 @@ impl Cluster {
         work: impl IntoFuture<Output = Result<(), E>>,
     ) -> Result<(), Error> {
         let mut signals = Signals::listen()?;
-        let (mode, failure) = tokio::select! {
-            biased;
-            mode = signals.next() => (mode, None),
-            failure = self.boxed_failed() => (StopMode::LeaveTasks, Some(failure)),
-            ended = work.into_future() => (StopMode::LeaveTasks, ended.err().map(Into::into)),
+        let (mode, failure, _exit) = {
+            let mut work =
+                pin!(work.into_future().map(|ended| ended.err().map(Into::<Error>::into)));
+            let (mode, mut failure, is_running) = tokio::select! {
+                biased;
+                mode = signals.next() => (mode, None, true),
+                failure = self.boxed_failed() => (StopMode::LeaveTasks, Some(failure), true),
+                failure = &mut work => (StopMode::LeaveTasks, failure, false),
+            };
+            let exit = signals.exit_on_next(mode);
+            self.drain.send_modify(|drain| drain.has_begun = true);
+            let grace = self.drain.borrow().grace;
+            if is_running && !grace.is_zero() {
+                match timeout(&*self.parts.seams.clock, grace, work).await {
+                    Some(ended) => failure = failure.or(ended),
+                    None => tracing::warn!(?grace, "the application has not drained in time"),
+                }
+            }
+            (mode, failure, exit)
         };
-        let _exit = signals.exit_on_next(mode);
         let stopped = self.stop(mode).await;
         failure.map_or(stopped, Err)
+    }
+
+    /// Completes when [`Cluster::run_until`] is about to stop the cluster, or the cluster is gone. `run_until` then waits
+    /// up to `grace` for its work to end, and the cluster serves meanwhile. Of several calls, the longest grace counts.
+    ///
+    /// ```no_run
+    /// # async fn serve_until(stop: impl Future) -> std::io::Result<()> { Ok(()) }
+    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// let stop = cluster.shutdown_signal(std::time::Duration::from_secs(10));
+    /// cluster.run_until(serve_until(stop)).await // with axum: `.with_graceful_shutdown(stop)`
+    /// # }
+    /// ```
+    pub fn shutdown_signal(&self, grace: Duration) -> impl Future<Output = ()> + Send + use<> {
+        self.drain.send_modify(|drain| drain.grace = drain.grace.max(grace));
+        let mut drain = self.drain.subscribe();
+        async move { drop(drain.wait_for(|drain| drain.has_begun).await) }
     }
 
     fn boxed_failed(&self) -> BoxFuture<'_, Error> {

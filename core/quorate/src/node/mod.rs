@@ -19,6 +19,7 @@ mod process;
 mod restored;
 #[cfg(feature = "server")]
 pub(crate) mod role;
+mod stop_pods;
 #[cfg(feature = "wasm")]
 mod wasm;
 

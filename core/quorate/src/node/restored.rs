@@ -24,7 +24,7 @@ impl Cluster {
         }
         if !self.parts.nodes.dir.join(name).join("journal").exists() {
             let uids = snapshot
-                .objects(&Pod::group_kind())
+                .scan(&Pod::group_kind())
                 .filter_map(|pod| Some(pod.metadata.uid.as_ref()?.to_string()))
                 .collect();
             if let Some(other) = running_from(name, &uids) {

@@ -41,6 +41,7 @@ impl Worker {
 
     /// The name under which the node in this directory has joined, if that is recorded.
     #[must_use]
+    #[doc(hidden)]
     pub fn name_in(dir: impl AsRef<Path>) -> Option<String> {
         quorate_worker::joined_name(dir.as_ref())
     }

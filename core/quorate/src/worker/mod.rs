@@ -17,11 +17,17 @@ use std::time::Duration;
 /// A node that has joined a cluster. Dropping it stops it as a crash would. Its pods keep running, and the next start
 /// from the same directory adopts them.
 ///
-/// ```no_run
-/// # async fn example(token: quorate::client::JoinToken) -> quorate::Result<()> {
-/// let worker = quorate::Worker::builder("edge", "data").label("zone", "a");
-/// worker.join(["https://10.0.0.1:6443"], &token).await?.run_until_signal().await?;
-/// # Ok(()) }
+/// ```
+/// # #[tokio::main] async fn main() -> quorate::Result<()> {
+/// # let dir = tempfile::tempdir()?;
+/// # let dir = dir.path();
+/// # let api = quorate::ServeOptions::new("127.0.0.1:0").tls();
+/// # let cluster = quorate::Cluster::builder().data_dir(dir.join("data")).serve(api).start().await?;
+/// # let (url, token) = cluster.api_url().zip(cluster.join_token()).ok_or("no API")?;
+/// let builder = quorate::Worker::builder("edge", dir.join("edge")).label("zone", "a");
+/// let worker = builder.join([url], token).await?;
+/// worker.stop().await?; // or `run_until_signal`
+/// # cluster.shutdown().await }
 /// ```
 pub struct Worker {
     node: RunningNode,

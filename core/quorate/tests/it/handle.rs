@@ -1,4 +1,4 @@
-//! The handle, and mistakes in setting up reconcilers.
+//! The handle, and the reconcilers of an application.
 
 use quorate::kinds::ConfigMap;
 use quorate::prelude::*;
@@ -40,12 +40,44 @@ async fn a_reconciler_has_the_handle() {
 }
 
 #[tokio::test]
-async fn a_reconciler_of_an_unregistered_kind_fails_the_start() {
-    let kind = GroupKind::new("example.dev", "Build");
-    let builder = || Cluster::builder().bare().reconciler(Notes(kind.clone(), mpsc::channel(1).0));
-    let error = builder().start().await.unwrap_err().to_string();
-    assert!(error.contains("\"notes\" watches Build") && error.contains("`register`"), "{error}");
-    builder().expect_kind(kind.clone()).start().await.unwrap().shutdown().await.unwrap();
+async fn a_reconciler_may_watch_a_kind_that_is_defined_later() {
+    let (sender, mut noted) = mpsc::channel(1);
+    let notes = Notes(GroupKind::new("example.dev", "Build"), sender);
+    let cluster = Cluster::builder().reconciler(notes).start().await.unwrap();
+    let manifest = "
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: { name: builds.example.dev }
+spec:
+  group: example.dev
+  scope: Cluster
+  names: { plural: builds, kind: Build }
+  versions: [{ name: v1, served: true, storage: true, schema: { openAPIV3Schema: { type: object } } }]
+---
+{ apiVersion: example.dev/v1, kind: Build, metadata: { name: one } }";
+    cluster.apply("builds", manifest).await.unwrap();
+    noted.recv().await.unwrap();
+    cluster.shutdown().await.unwrap();
+}
+
+#[cfg(feature = "raft")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_handle_follows_leaders_and_fails_for_good_with_its_cluster() {
+    use futures::StreamExt;
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = Cluster::builder().data_dir(dir.path()).members(3).bare().start().await.unwrap();
+    let handle = cluster.handle();
+    let mut leaders = handle.leader_changes().filter(|it| std::future::ready(it.is_local));
+    let first = leaders.next().await.unwrap();
+    cluster.kill_member(first.leader.unwrap()).await.unwrap();
+    let second = leaders.next().await.unwrap();
+    assert!(second.term > first.term && second.leader != first.leader, "{first:?} {second:?}");
+    let (stopped, _) = tokio::join!(cluster.shutdown(), leaders.count());
+    stopped.unwrap();
+    let map = quorate::coordination::Map::<u8>::new(handle.store(), "/m/");
+    for error in [map.get("a").await.unwrap_err(), map.put("a", &1).await.unwrap_err()] {
+        assert!(!error.is_transient() && error.to_string().contains("shut down"), "{error}");
+    }
 }
 
 #[cfg(feature = "raft")]

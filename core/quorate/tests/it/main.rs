@@ -9,6 +9,7 @@ mod autoscaling;
 mod builder;
 #[cfg(all(feature = "raft", feature = "server", feature = "worker"))]
 mod clock;
+mod drain;
 #[cfg(all(feature = "process", feature = "raft"))]
 mod drivers;
 mod error;

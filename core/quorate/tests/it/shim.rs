@@ -35,6 +35,29 @@ async fn a_test_is_its_own_shim() {
     Cluster::builder().data_dir(dir.path()).stop_pods().await.unwrap();
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shutdown_stops_pods_only_if_asked_to() {
+    let dir = tempfile::tempdir().unwrap();
+    let pod = "{apiVersion: v1, kind: Pod, metadata: {name: idle}, \
+               spec: {containers: [{name: main, image: 'file:///bin/sleep', args: ['600']}]}}";
+    let key = ObjectKey::namespaced("default", "idle");
+    for stop in [false, true] {
+        let builder = Cluster::builder().data_dir(dir.path()).agents(1);
+        let cluster = builder.stop_pods_on_shutdown(stop).start().await.unwrap();
+        cluster.apply("pod.yaml", pod).await.unwrap();
+        let process = cluster.until(Duration::from_secs(120), |objects| {
+            let pod = objects.get::<Pod>(&key)?;
+            let status = pod.status.as_ref()?.container_statuses.as_ref()?.first()?;
+            Some(status.container_id.as_ref()?.replace("process://", "/proc/"))
+        });
+        let process = process.await.expect("the pod runs");
+        cluster.shutdown().await.unwrap();
+        assert_eq!(std::fs::exists(process).unwrap(), !stop);
+    }
+    let without_nodes = Cluster::builder().stop_pods_on_shutdown(true).start().await.unwrap();
+    without_nodes.shutdown().await.unwrap();
+}
+
 #[tokio::test]
 async fn a_program_that_is_no_shim_is_an_error_before_anything_begins() {
     let dir = tempfile::tempdir().unwrap();

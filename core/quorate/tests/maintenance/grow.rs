@@ -134,11 +134,18 @@ async fn with_fixed_peers_a_cluster_grows_to_four_and_its_servers_run_pods() {
     }
     eventually("four voters", async || members(&a).await == ["a", "b", "c", "d"]).await;
     a.shutdown().await.unwrap();
-    let a = at("a").peers(peers("a")).agents(1).start().await.unwrap();
+    let a = at("a").peers(peers("a")).agents(1).stop_pods_on_shutdown(true).start().await.unwrap();
     assert_eq!(read(&a).await, "alone");
     a.apply("pod", &pod("web", "a")).await.unwrap();
     // That server has no API.
     logged(&others[0], "web").await;
-    shut_down([a].into_iter().chain(others)).await;
-    assert_eq!(at("a").stop_pods().await.unwrap(), 1);
+    a.shutdown().await.unwrap();
+    assert_eq!(at("a").stop_pods().await.unwrap(), 0);
+    // The others need not wait for the lease to expire.
+    let reason = others[0].until(LIMIT, |all| {
+        let node = all.list::<Node>().next()?.value.status.clone()?.conditions?;
+        node.into_iter().find(|it| it.type_ == "Ready" && it.status != "True")?.reason
+    });
+    assert_eq!(reason.await.unwrap(), "AgentStopping");
+    shut_down(others).await;
 }

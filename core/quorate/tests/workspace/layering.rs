@@ -28,7 +28,10 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("bcrypt", &["quorate-auth"]),
     ("bollard", &["quorate-docker"]),
     ("landlock", &["quorate-process"]),
-    ("ring", &["quorate-auth", "quorate-etcd", "quorate-images", "quorate-wasm"]),
+    (
+        "ring",
+        &["quorate-auth", "quorate-etcd", "quorate-images", "quorate-machine", "quorate-wasm"],
+    ),
     ("wasmtime", &["quorate-wasm"]),
     ("wasmtime-wasi", &["quorate-wasm"]),
     ("wasmtime-wasi-http", &["quorate-wasm"]),

@@ -27,6 +27,24 @@ fn make_install_finds_each_program_with_the_default_features() {
     }
 }
 
+/// An application does not have our lock file, and cargo takes any later pre-release for compatible.
+#[test]
+fn every_pre_release_is_pinned_for_applications() {
+    let metadata = metadata(&[]);
+    let packages = metadata["packages"].as_array().expect("packages");
+    let published = packages.iter().filter(|package| package["publish"].is_null());
+    let dependencies =
+        published.flat_map(|package| package["dependencies"].as_array().expect("dependencies"));
+    let dependencies: Vec<_> = dependencies.filter(|one| one["kind"].is_null()).collect();
+    for package in packages {
+        let name = &package["name"];
+        let version = package["version"].as_str().expect("a version");
+        let version = version.split('+').next().unwrap_or(version);
+        let pins = |one: &&Value| one["name"] == *name && one["req"] == format!("={version}");
+        assert!(!version.contains('-') || dependencies.iter().any(pins), "{name} {version}");
+    }
+}
+
 /// A program outside of this workspace that uses everything on which applications may depend.
 const MANIFEST: &str = r#"
 [package]
@@ -37,11 +55,11 @@ edition = "2024"
 [workspace]
 
 [dependencies]
-quorate = { version = "0.1", features = ["dashboard", "docker", "oci", "server", "simulated", "wasm", "worker"] }
-quorate-client = "0.1"
-quorate-conformance = "0.1"
-quorate-etcd = "0.1"
-quorate-testing = "0.1"
+quorate = { version = "0.2", features = ["dashboard", "docker", "oci", "server", "simulated", "wasm", "worker"] }
+quorate-client = "0.2"
+quorate-conformance = "0.2"
+quorate-etcd = "0.2"
+quorate-testing = "0.2"
 "#;
 
 /// The files that the sources in a directory include by name. Tests are left out, because users do not compile them.

@@ -1,7 +1,7 @@
 //! Simulation of a whole cluster: three servers and three or four nodes, with the production code of store,
 //! controllers, scheduler and agents, in one thread with virtual time. A seed determines everything.
 //!
-//! Place: on top of `quorate-sim`, which runs seeds; not published. The harness stands in for the HTTP API (`client`,
+//! `quorate-sim` runs the seeds. The harness stands in for the HTTP API (`client`,
 //! `reflector`), for sockets and RocksDB (`server`), and for the executor (`executor`), whose tasks outlive their agent.
 //!
 //! Invariants: a run is a pure function of its seed; all faults are legal, and the operator declares a node out of

@@ -1,6 +1,6 @@
 //! The simulated nodes of a cluster: how many, how often they report, and what becomes of their pods.
 
-use crate::fate::{Fate, Fates};
+use crate::behavior::{PodBehavior, PodBehaviors};
 use crate::inbox::Inbox;
 use crate::object::{self, LEASES};
 use crate::pods::Pods;
@@ -25,7 +25,7 @@ pub struct SimulatedNodes {
     scope: Scope,
     heartbeat: Duration,
     lease: Duration,
-    fates: Fates,
+    behaviors: PodBehaviors,
 }
 
 impl SimulatedNodes {
@@ -39,7 +39,7 @@ impl SimulatedNodes {
             scope: Scope::default(),
             heartbeat: Duration::from_secs(10),
             lease: Duration::from_secs(40),
-            fates: Fates::default(),
+            behaviors: PodBehaviors::default(),
         }
     }
 
@@ -71,10 +71,10 @@ impl SimulatedNodes {
         self
     }
 
-    /// Sets what becomes of each pod that is bound to one of the nodes; [`Fate::usual`] by default.
+    /// Sets what becomes of each pod that is bound to one of the nodes; [`PodBehavior::usual`] by default.
     #[must_use]
-    pub fn pods(mut self, fate: impl Fn(&Pod) -> Fate + Send + Sync + 'static) -> Self {
-        self.fates = Fates::Chosen(Arc::new(fate));
+    pub fn pods(mut self, behavior: impl Fn(&Pod) -> PodBehavior + Send + Sync + 'static) -> Self {
+        self.behaviors = PodBehaviors::Chosen(Arc::new(behavior));
         self
     }
 
@@ -116,7 +116,7 @@ impl SimulatedNodes {
             lease: self.lease,
             inbox: Inbox::default(),
         };
-        let pods = Pods::new(self.scope, self.fates.clone());
+        let pods = Pods::new(self.scope, self.behaviors.clone());
         [Arc::new(nodes), Arc::new(pods), Arc::new(Volumes::new(self.scope))]
     }
 }

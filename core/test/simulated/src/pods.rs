@@ -1,7 +1,7 @@
 //! Acts as the agents of simulated nodes: pods report that they run, and are removed when they are deleted.
 
 use crate::addresses::{Addresses, Range};
-use crate::fate::{Fate, Fates};
+use crate::behavior::{PodBehavior, PodBehaviors};
 use crate::inbox::Inbox;
 use crate::scope::{Scope, node_name};
 use crate::status::{self, PodAddresses};
@@ -21,7 +21,7 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(crate) struct Pods {
     scope: Scope,
-    fates: Fates,
+    behaviors: PodBehaviors,
     inbox: Inbox,
     addresses: Arc<Mutex<Addresses>>,
 }
@@ -41,8 +41,8 @@ enum Step {
 }
 
 impl Pods {
-    pub(crate) fn new(scope: Scope, fates: Fates) -> Self {
-        Self { scope, fates, inbox: Inbox::default(), addresses: Arc::default() }
+    pub(crate) fn new(scope: Scope, behaviors: PodBehaviors) -> Self {
+        Self { scope, behaviors, inbox: Inbox::default(), addresses: Arc::default() }
     }
 
     fn decide(&self, cx: &Context, key: &ObjectKey) -> (Option<Change>, Outcome) {
@@ -50,9 +50,9 @@ impl Pods {
             return (None, Outcome::Done);
         };
         let now = timestamp::format(cx.now());
-        let fate = || self.fates.of(cx.snapshot(), &pod);
+        let behavior = || self.behaviors.of(cx.snapshot(), &pod);
         // The write triggers the next call.
-        let change = match step(&pod, fate, cx.now().as_secs()) {
+        let change = match step(&pod, behavior, cx.now().as_secs()) {
             Step::Nothing => return (None, Outcome::Done),
             Step::Wait(time) => return (None, Outcome::After(time)),
             Step::Start => {
@@ -95,11 +95,11 @@ impl Reconciler for Pods {
         *self.addresses.lock() = Addresses::default();
         let (scope, inbox, addresses) =
             (self.scope, self.inbox.clone(), Arc::clone(&self.addresses));
-        let fates = self.fates.clone();
+        let behaviors = self.behaviors.clone();
         vec![Watch::map(Pod::group_kind(), move |snapshot, change| {
             let ours = notice(&mut addresses.lock(), scope, snapshot, change);
             let pod = change.new.as_deref().filter(|_| ours);
-            let due = pod.is_some_and(|pod| may_be_due(&fates, snapshot, pod));
+            let due = pod.is_some_and(|pod| may_be_due(&behaviors, snapshot, pod));
             if due {
                 inbox.add(change.key.clone());
             }
@@ -132,15 +132,15 @@ fn notice(
 }
 
 /// Whether a pod may need a step. In a large cluster most pods are running and need none, so they are not queued.
-fn may_be_due(fates: &Fates, snapshot: &Snapshot, pod: &Object) -> bool {
-    match fates {
-        Fates::Usual => step(pod, || fates.of(snapshot, pod), 0) != Step::Nothing,
-        Fates::Chosen(_) => true,
+fn may_be_due(behaviors: &PodBehaviors, snapshot: &Snapshot, pod: &Object) -> bool {
+    match behaviors {
+        PodBehaviors::Usual => step(pod, || behaviors.of(snapshot, pod), 0) != Step::Nothing,
+        PodBehaviors::Chosen(_) => true,
     }
 }
 
 /// Decides the next step from the state of the pod. The time is in seconds since the Unix epoch.
-fn step(pod: &Object, fate: impl FnOnce() -> Fate, now: i64) -> Step {
+fn step(pod: &Object, behavior: impl FnOnce() -> PodBehavior, now: i64) -> Step {
     if node_name(pod).is_none() {
         return Step::Nothing;
     }
@@ -157,9 +157,9 @@ fn step(pod: &Object, fate: impl FnOnce() -> Fate, now: i64) -> Step {
     if observed.is_some() && observed < pod.metadata.generation && phase == Some("Running") {
         return Step::Update;
     }
-    match (phase, fate()) {
-        (Some("Running"), Fate::Runs) | (_, Fate::Waits) => Step::Nothing,
-        (Some("Running"), Fate::Ends { after, code }) => {
+    match (phase, behavior()) {
+        (Some("Running"), PodBehavior::Runs) | (_, PodBehavior::Waits) => Step::Nothing,
+        (Some("Running"), PodBehavior::Ends { after, code }) => {
             let started = text("/status/startTime").and_then(timestamp::parse);
             let ran = started.map_or(0, |started| now.saturating_sub(started));
             let left = after.saturating_sub(Duration::from_secs(u64::try_from(ran).unwrap_or(0)));
@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn a_simulated_pod_starts_finishes_and_is_deleted() {
-        let ends = Fate::Ends { after: Duration::from_secs(5), code: 3 };
+        let ends = PodBehavior::Ends { after: Duration::from_secs(5), code: 3 };
         let (spec, start) = (json!({ "nodeName": "n", "containers": [] }), "1970-01-01T00:01:40Z");
         let running = json!({ "phase": "Running", "startTime": start });
         let deleted = json!({ "deletionTimestamp": start, "deletionGracePeriodSeconds": 30 });
@@ -219,21 +219,21 @@ mod tests {
         let cases = [
             (
                 json!({ "metadata": changed, "spec": spec, "status": observed }),
-                Fate::Runs,
+                PodBehavior::Runs,
                 Step::Update,
             ),
-            (json!({ "spec": { "containers": [] } }), Fate::Runs, Step::Nothing),
-            (json!({ "spec": spec }), Fate::Runs, Step::Start),
+            (json!({ "spec": { "containers": [] } }), PodBehavior::Runs, Step::Nothing),
+            (json!({ "spec": spec }), PodBehavior::Runs, Step::Start),
             (json!({ "spec": spec }), ends, Step::Start),
-            (json!({ "spec": spec }), Fate::Waits, Step::Nothing),
-            (json!({ "spec": spec, "status": running }), Fate::Runs, Step::Nothing),
+            (json!({ "spec": spec }), PodBehavior::Waits, Step::Nothing),
+            (json!({ "spec": spec, "status": running }), PodBehavior::Runs, Step::Nothing),
             (json!({ "spec": spec, "status": running }), ends, Step::Wait(Duration::from_secs(3))),
             (json!({ "spec": spec, "status": { "phase": "Failed" } }), ends, Step::Nothing),
-            (json!({ "spec": spec, "metadata": deleted }), Fate::Waits, Step::Remove),
-            (json!({ "spec": spec, "metadata": confirmed }), Fate::Runs, Step::Nothing),
+            (json!({ "spec": spec, "metadata": deleted }), PodBehavior::Waits, Step::Remove),
+            (json!({ "spec": spec, "metadata": confirmed }), PodBehavior::Runs, Step::Nothing),
         ];
-        for (value, fate, expected) in cases {
-            assert_eq!(step(&pod(value.clone()), || fate, 102), expected, "{value}");
+        for (value, behavior, expected) in cases {
+            assert_eq!(step(&pod(value.clone()), || behavior, 102), expected, "{value}");
         }
         let due = pod(json!({ "spec": spec, "status": running }));
         assert_eq!(step(&due, || ends, 105), Step::End(3));

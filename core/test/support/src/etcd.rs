@@ -2,6 +2,7 @@
 
 use crate::installed;
 use quorate_seams::{SystemClock, unused_loopback};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -83,8 +84,7 @@ impl Etcd {
 
     /// Stops it as an operator would.
     pub fn terminate(&mut self) -> ExitStatus {
-        let id = self.process.id().to_string();
-        assert!(Command::new("kill").args(["-TERM", &id]).status().unwrap().success());
+        kill_process(Pid::from_child(&self.process), Signal::TERM).unwrap();
         self.process.wait().unwrap()
     }
 

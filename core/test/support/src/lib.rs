@@ -1,6 +1,4 @@
 //! What the tests of many crates share: prerequisites, fixtures and seeded fuzzing.
-//!
-//! Place: only tests and benches depend on it.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 #![allow(clippy::print_stdout, reason = "this is the output of tests")]
 

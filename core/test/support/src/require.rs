@@ -5,6 +5,26 @@ use std::fs::File;
 use std::io::Write;
 use std::{env, thread};
 
+/// The needs of the kind [`Need::Platform`] that a machine may lack even with `QUORATE_REQUIRE`.
+const OPTIONAL: &[&str] = &[
+    // Targets that only rustup can add.
+    "the Rust target wasm32-wasip1",
+    "the Rust target wasm32-wasip2",
+    // Kernel modules.
+    "WireGuard",
+    "br_netfilter",
+    // Ubuntu 24.04 has Linux 6.8, and restricts user namespaces.
+    "Landlock ABI 6",
+    "Linux 6.9, which protects nftables tables",
+    "user namespaces",
+    // Which controllers are delegated depends on the version of cgroups and on the container.
+    "a writable pids cgroup",
+    "writable cgroups",
+    "writable memory cgroups",
+    // `make release-check` also upgrades from the first release.
+    "a release with `store backup`",
+];
+
 /// What a test needs, in words that complete "needs …".
 #[derive(Clone, Copy, Debug)]
 pub enum Need<'a> {
@@ -12,7 +32,8 @@ pub enum Need<'a> {
     Peer(&'a str),
     /// Root, or a capability. `.ci/run` has all of them, so there a test fails without it.
     Privilege(&'a str),
-    /// What only some kernels, file systems or toolchains have. No machine has everything.
+    /// What only some kernels, file systems or toolchains have. In `.ci/run` a test fails without it, unless this
+    /// module lists it as optional.
     Platform(&'a str),
 }
 
@@ -60,7 +81,7 @@ impl<T, E: Display> Found for Result<T, E> {
 /// ```
 ///
 /// # Panics
-/// A peer or a privilege is missing, and `QUORATE_REQUIRE` is set, as it is in `.ci/run`.
+/// What is missing is not optional, and `QUORATE_REQUIRE` is set, as it is in `.ci/run`.
 #[must_use = "without it, the test must return"]
 #[track_caller]
 pub fn require<F: Found>(need: Need<'_>, found: F) -> Option<F::Item> {
@@ -70,7 +91,8 @@ pub fn require<F: Found>(need: Need<'_>, found: F) -> Option<F::Item> {
     };
     let (Need::Peer(what) | Need::Privilege(what) | Need::Platform(what)) = need;
     let strict = env::var_os("QUORATE_REQUIRE").is_some_and(|value| !value.is_empty());
-    assert!(!strict || matches!(need, Need::Platform(_)), "this test needs {what}{reason}");
+    let is_optional = matches!(need, Need::Platform(_)) && OPTIONAL.contains(&what);
+    assert!(!strict || is_optional, "this test needs {what}{reason}");
     let test = thread::current();
     let line = format!("skipped {}: needs {what}{reason}\n", test.name().unwrap_or("a test"));
     // Not `eprintln!`, which the harness hides for a test that passes.
@@ -89,10 +111,10 @@ mod tests {
 
     /// Runs itself again, because the behaviour depends on the environment.
     #[test]
-    fn a_missing_peer_is_listed_and_fails_in_the_gate() {
-        let name = "require::tests::a_missing_peer_is_listed_and_fails_in_the_gate";
+    fn a_skip_is_listed_and_fails_in_the_gate_unless_optional() {
+        let name = "require::tests::a_skip_is_listed_and_fails_in_the_gate_unless_optional";
         if let Ok(kind) = env::var("NEED") {
-            let need = if kind == "peer" { Need::Peer("x") } else { Need::Platform("x") };
+            let need = if kind == "peer" { Need::Peer(&kind) } else { Need::Platform(&kind) };
             return assert_eq!(require(need, Err::<(), _>("gone")), None);
         }
         let run = |need: &str, strict: &str| {
@@ -100,10 +122,15 @@ mod tests {
             test.args(["--exact", name]).env("NEED", need).env("QUORATE_REQUIRE", strict);
             let output = test.env("QUORATE_SKIPPED", "/dev/stdout").output().unwrap();
             let text = String::from_utf8(output.stdout).unwrap();
-            (output.status.success(), text.contains(&format!("skipped {name}: needs x (gone)")))
+            (
+                output.status.success(),
+                text.contains(&format!("skipped {name}: needs {need} (gone)")),
+            )
         };
         assert_eq!(run("peer", ""), (true, true));
         assert_eq!(run("peer", "1"), (false, false));
-        assert_eq!(run("platform", "1"), (true, true));
+        assert_eq!(run("perl", ""), (true, true));
+        assert_eq!(run("perl", "1"), (false, false));
+        assert_eq!(run("WireGuard", "1"), (true, true));
     }
 }

@@ -1,6 +1,6 @@
 //! Setting up a control plane.
 
-use crate::{ControlPlane, Error, Fate};
+use crate::{ControlPlane, Error, PodBehavior};
 use kube::CustomResourceExt;
 use quorate_controllers::{ControllerOptions, DefaultTolerationSeconds, NodeLifecycleOptions};
 use quorate_kinds::{CustomResourceDefinition, Namespace, Pod};
@@ -21,8 +21,8 @@ use std::time::Duration;
 const NAMESPACES: [&str; 4] = ["default", "kube-system", "kube-public", "kube-node-lease"];
 /// How long a node's lease is valid. Simulated nodes never fall silent, so they renew it rarely;
 /// that makes it quick to advance the clock by days.
-const LEASE: Duration = Duration::from_secs(3600);
-const HEARTBEAT: Duration = Duration::from_secs(900);
+pub(crate) const LEASE: Duration = Duration::from_secs(3600);
+pub(crate) const HEARTBEAT: Duration = Duration::from_secs(900);
 /// The range for the addresses of services. Nothing listens there.
 const RANGE: LoopbackRange = LoopbackRange::new(1);
 
@@ -97,10 +97,10 @@ impl Builder {
         self
     }
 
-    /// Sets what becomes of each pod that is bound to a node; [`Fate::usual`] by default.
+    /// Sets what becomes of each pod that is bound to a node; [`PodBehavior::usual`] by default.
     #[must_use]
-    pub fn pods(mut self, fate: impl Fn(&Pod) -> Fate + Send + Sync + 'static) -> Self {
-        self.simulated = self.simulated.pods(fate);
+    pub fn pods(mut self, behavior: impl Fn(&Pod) -> PodBehavior + Send + Sync + 'static) -> Self {
+        self.simulated = self.simulated.pods(behavior);
         self
     }
 
@@ -135,7 +135,7 @@ impl Builder {
             spawn(Scheduler::new(objects.clone(), cache.clone(), options).run())
         });
         let api = Api::new(objects.clone());
-        Ok(ControlPlane { api, objects, cache, _controllers: controllers, _scheduler: scheduler })
+        Ok(ControlPlane { api, objects, cache, running: Box::new((controllers, scheduler)) })
     }
 
     fn registry(&self) -> Result<Registry, Error> {

@@ -1,10 +1,10 @@
 //! A control plane that lives as long as its test.
 
 use crate::{Builder, Error, time};
-use quorate_reconcile::{Cache, Running};
+use quorate_reconcile::Cache;
 use quorate_resources::Objects;
-use quorate_seams::Task;
 use quorate_server::Api;
+use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,8 +28,9 @@ pub struct ControlPlane {
     pub(crate) api: Api,
     pub(crate) objects: Objects,
     pub(crate) cache: Arc<Cache>,
-    pub(crate) _controllers: Running,
-    pub(crate) _scheduler: Option<Task<()>>,
+    /// The controllers and the scheduler, or a whole cluster. They stop when this is dropped.
+    #[cfg_attr(not(feature = "cluster"), expect(dead_code, reason = "it is only dropped"))]
+    pub(crate) running: Box<dyn Any + Send + Sync>,
 }
 
 impl ControlPlane {

@@ -34,6 +34,8 @@
 //! ```
 
 mod builder;
+#[cfg(feature = "cluster")]
+mod cluster;
 mod control_plane;
 mod error;
 mod time;
@@ -42,4 +44,6 @@ pub use builder::Builder;
 pub use control_plane::ControlPlane;
 pub use error::Error;
 pub use quorate_server::Server;
+#[doc(hidden)]
 pub use quorate_simulated::Fate;
+pub use quorate_simulated::PodBehavior;

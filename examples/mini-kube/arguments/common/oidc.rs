@@ -2,6 +2,7 @@
 
 use clap::Args;
 use quorate::server::access::OidcOptions;
+use quorate::types::{ContextError, ErrorContext};
 use std::path::PathBuf;
 
 #[derive(Debug, PartialEq, Eq, Args)]
@@ -37,7 +38,7 @@ pub(super) struct Oidc {
 }
 
 impl Oidc {
-    pub(super) fn options(&self) -> Result<Option<OidcOptions>, String> {
+    pub(super) fn options(&self) -> Result<Option<OidcOptions>, ContextError> {
         let Some((issuer, client)) =
             self.oidc_issuer_url.as_ref().zip(self.oidc_client_id.as_ref())
         else {
@@ -45,10 +46,10 @@ impl Oidc {
         };
         let mut options = OidcOptions::new(issuer, client);
         if let Some(file) = &self.oidc_ca_file {
-            let read = std::fs::read(file).map_err(|error| error.to_string());
-            let read = read
-                .and_then(|it| if it.is_empty() { Err("it is empty".to_owned()) } else { Ok(it) });
-            options.ca = read.map_err(|why| format!("--oidc-ca-file {}: {why}", file.display()))?;
+            let read = std::fs::read(file).map_err(ContextError::wrap);
+            let read =
+                read.and_then(|it| if it.is_empty() { Err("it is empty".into()) } else { Ok(it) });
+            options.ca = read.context(format!("--oidc-ca-file {}", file.display()))?;
         }
         options.username_claim.clone_from(&self.oidc_username_claim);
         options.username_prefix = self.oidc_username_prefix.clone().unwrap_or_default();

@@ -15,7 +15,6 @@ Usage: BIN=DIRECTORY run.py [--resume] [REGEX]    runs the tests whose names mat
 """
 
 import os
-import shutil
 import subprocess
 import sys
 import time
@@ -24,10 +23,12 @@ from pathlib import Path
 
 from harness import catalogue, results, suite
 from harness.cluster import EXECUTOR, Cluster, isolated
-from harness.paths import OUT, mini_kube
+from harness.paths import OUT
 from harness.scheduling import Queue
+from support.processes import require
 
 PROGRAMS = ("ip", "mount", "openssl", "tar", "timeout", "unshare")
+RUNTIMES = {"oci": "crun or runc", "docker": "dockerd"}
 PARALLEL = "parallel"
 
 
@@ -63,20 +64,6 @@ def run(pattern: str, resume: bool) -> bool:
     return results.summarize(chosen)
 
 
-def missing_prerequisites() -> list[str]:
-    missing = [program for program in PROGRAMS if not shutil.which(program)]
-    runtimes = ("dockerd",) if EXECUTOR == "docker" else ("crun", "runc")
-    if not any(map(shutil.which, runtimes)):
-        missing.append(" or ".join(runtimes))
-    if EXECUTOR not in ("oci", "docker"):
-        missing.append("EXECUTOR to be oci or docker")
-    if not mini_kube().is_file():
-        missing.append(str(mini_kube()))
-    if os.geteuid() != 0:
-        missing.append("root")
-    return missing
-
-
 def main(arguments: list[str]) -> int | str:
     """Returns the exit status, or a message to exit with."""
     match arguments:
@@ -93,8 +80,9 @@ def main(arguments: list[str]) -> int | str:
     patterns = [argument for argument in arguments if argument != "--resume"]
     if "BIN" not in os.environ or len(patterns) > 1 or "".join(patterns).startswith("-"):
         return str(__doc__)
-    if missing := missing_prerequisites():
-        return f"the conformance tests need {', '.join(missing)}"
+    if EXECUTOR not in RUNTIMES:
+        return "EXECUTOR must be oci or docker"
+    require(*PROGRAMS, RUNTIMES[EXECUTOR])
     suite.build()
     return 0 if run("".join(patterns), resume="--resume" in arguments) else 1
 

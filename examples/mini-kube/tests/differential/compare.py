@@ -6,7 +6,9 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Set
 from typing import TextIO
 
-from servers import Answer, Json, Server, T
+from servers import Server
+from support.api import Json, Response
+from support.waiting import T
 
 Difference = tuple[str, Json, Json]  # the path, and the values of Kubernetes and Quorate
 Known = Set[tuple[str, str]]
@@ -36,16 +38,16 @@ OWN_TEXTS = [
 
 def plain(value: Json) -> Json:
     """Without uids, times and addresses. Of a refusal, what programs read: code, reason, fields."""
-    if isinstance(value, Answer):
+    if isinstance(value, Response):
         warnings = sorted(
             re.sub(r"^299 - ", "", text) for text in value.headers.get_all("Warning", [])
         )
         if value.ok:
-            return {"code": value.code, "warnings": warnings, "body": plain(value.body)}
+            return {"code": value.status, "warnings": warnings, "body": plain(value.body)}
         status = value.body if isinstance(value.body, dict) else {}
         causes = (status.get("details") or {}).get("causes") or []
         return {
-            "code": value.code,
+            "code": value.status,
             "reason": status.get("reason"),
             "message": status.get("message", str(value.body)),
             "fields": sorted({cause.get("field", "") for cause in causes} - {"", "<nil>"}),

@@ -10,7 +10,9 @@ from collections.abc import Callable, Iterator
 from urllib.parse import quote
 
 from compare import Comparison
-from servers import APPLY, JSON_PATCH, STRATEGIC, Answer, Json, Object, Server, wait_until
+from servers import Server
+from support.api import APPLY, JSON_PATCH, STRATEGIC, Json, Object, Response
+from support.waiting import poll
 
 Observations = Iterator[tuple[str, object]]
 Probe = Callable[[Server], Observations]
@@ -29,9 +31,11 @@ def probe(function: Probe) -> Probe:
     return function
 
 
-def seen(answer: Answer, part: Callable[[Json], object] = lambda _: "accepted") -> Object | Answer:
+def seen(
+    answer: Response, part: Callable[[Json], object] = lambda _: "accepted"
+) -> Object | Response:
     """A part of an accepted answer, or the refusal."""
-    return {"code": answer.code, "value": part(answer.body)} if answer.ok else answer
+    return {"code": answer.status, "value": part(answer.body)} if answer.ok else answer
 
 
 def names(body: Object) -> list[str]:
@@ -204,10 +208,10 @@ def lists(server: Server) -> Observations:
 
 @probe
 def watches(server: Server) -> Observations:
-    def brief(events: list[Object] | Answer) -> list[str] | Answer:
+    def brief(events: list[Object] | Response) -> list[str] | Response:
         return (
             events
-            if isinstance(events, Answer)
+            if isinstance(events, Response)
             else [
                 f"{one['type']} {one['object']['kind']} {one['object']['metadata'].get('name')}"
                 for one in events
@@ -239,7 +243,7 @@ def representations(server: Server) -> Observations:
         "text/html",
     ]:
         answer = server.get(f"{MAPS}/a", accept=accept)
-        yield f"Accept: {accept}", {"code": answer.code, "type": answer.headers["Content-Type"]}
+        yield f"Accept: {accept}", {"code": answer.status, "type": answer.headers["Content-Type"]}
     yield "metadata of one", server.get(f"{MAPS}/a", accept=METADATA % "")
     yield "metadata of a list", server.get(f"{MAPS}?labelSelector=n%3Da", accept=METADATA % "List")
     yield (
@@ -340,7 +344,7 @@ def writes(server: Server) -> Observations:
 
 @probe
 def server_side_apply(server: Server) -> Observations:
-    def apply(manager: str, thing: Object, query: str = "") -> Object | Answer:
+    def apply(manager: str, thing: Object, query: str = "") -> Object | Response:
         def owned(body: Object) -> Object:
             entries = [
                 entry
@@ -501,7 +505,7 @@ def admission(server: Server) -> Observations:
             answer = server.post(f"/{path % mode}?dryRun=All", thing)
             yield (
                 f"{mode} restricted, {thing['kind']}",
-                {"code": answer.code, "warned": "Warning" in answer.headers},
+                {"code": answer.status, "warned": "Warning" in answer.headers},
             )
     server.post(
         f"{CORE}/serviceaccounts",
@@ -555,7 +559,7 @@ def admission(server: Server) -> Observations:
             },
         )
         if created.ok:
-            wait_until(functools.partial(is_refused, server, config_map(name, a="2")))
+            poll(functools.partial(is_refused, server, config_map(name, a="2")))
         yield (
             f"object under {text}",
             seen(server.post(f"{MAPS}?dryRun=All", config_map(name, a="1"))),
@@ -570,7 +574,7 @@ def compare(comparison: Comparison, suite: str, prefix: str, function: Probe) ->
         comparison.check(suite, prefix + name, answers.get)
 
 
-def succeeds(request: Callable[[], Answer]) -> bool:
+def succeeds(request: Callable[[], Response]) -> bool:
     return request().ok
 
 
@@ -581,6 +585,6 @@ def run(comparison: Comparison) -> None:
         # Admission reads the namespace and its account from caches.
         pod = {"metadata": {"name": "a"}, "spec": {"containers": [{"name": "a", "image": "a"}]}}
         attempt = functools.partial(server.post, f"{PODS}?dryRun=All", pod)
-        wait_until(functools.partial(succeeds, attempt))
+        poll(functools.partial(succeeds, attempt))
     for function in PROBES:
         compare(comparison, "machinery", f"{function.__name__}: ", function)

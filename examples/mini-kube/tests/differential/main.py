@@ -14,6 +14,7 @@ import machinery
 import objects
 import servers
 from compare import Comparison
+from support.processes import Launcher
 
 SUITES = ("machinery", "expressions", "samples", "manifests")
 
@@ -57,12 +58,10 @@ def main() -> int:
     differences = out / "differences.jsonl"
     print(f"each unequal answer becomes a line of {differences}", flush=True)
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    with (
-        tempfile.TemporaryDirectory() as data,
-        differences.open("w") as log,
-        servers.kubernetes(Path(data), out) as real,
-        servers.quorate(Path(data), out) as ours,
-    ):
+    for name in ("etcd", "kube-apiserver", "mini-kube"):
+        (out / f"{name}.log").unlink(missing_ok=True)
+    with tempfile.TemporaryDirectory() as data, differences.open("w") as log, Launcher(out) as both:
+        real, ours = servers.kubernetes(both, Path(data)), servers.quorate(both, Path(data))
         servers.copy_default_classes(ours, real)
         comparison = Comparison(real, ours, log)
         run(comparison, options)

@@ -14,21 +14,20 @@ refusal says. In the end, pods of the first and the last node must reach each ot
 import os
 import re
 import resource
-import shutil
-import signal
 import sys
-import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from harness.api import Client, Object, has_condition, path
-from harness.cluster import admin_tls
+from harness.api import Client, has_condition, path
 from harness.daemon import Daemon
 from harness.network import Network
-from harness.waiting import CheckError, now, wait_for
 from harness.workloads import PYTHON, PYTHON_OPTIONS
-from run import STOP_SIGNALS, interrupt, missing_prerequisites
+from run import PROGRAMS, temporary_network, verdict
+from support.api import Object
+from support.processes import require
+from support.tls import admin_tls
+from support.waiting import CheckError, now, wait_for
 
 MAX_NODES = 250
 DEFAULT_RANGE_NODES = 127
@@ -91,7 +90,7 @@ class Fleet:
         machine = network.add_machine("server")
         self.server = Daemon(machine, ["server", "--advertise", machine.address, "--disable-agent"])
         self.server.start()
-        wait_for("the server", lambda: self._runs(self.server) and "serves" in self.server.log())
+        self.server.wait_until_started()
         tls = admin_tls(self.server.data / "kubeconfig", network.dir)
         self.api = Client([machine.address], tls)
 
@@ -113,8 +112,9 @@ class Fleet:
 
     def wait_for_nodes(self) -> None:
         def are_ready() -> bool:
-            run = all(map(self._runs, [self.server, *self.agents]))
-            return run and len(self.api.ready_nodes()) == len(self.agents)
+            for daemon in (self.server, *self.agents):
+                daemon.check_running()
+            return len(self.api.ready_nodes()) == len(self.agents)
 
         wait_for(f"{len(self.agents)} ready nodes", are_ready)
         report(f"{len(self.agents)} nodes are ready")
@@ -150,12 +150,6 @@ class Fleet:
             return found if found["phase"] == phase else None
 
         return wait_for(f"pod {name} to be {phase}", status, 180)
-
-    @staticmethod
-    def _runs(daemon: Daemon) -> bool:
-        if not daemon.is_running():
-            raise CheckError(f"{daemon.name} has ended: {daemon.last_message()}")
-        return True
 
 
 def check_pods(fleet: Fleet) -> None:
@@ -206,34 +200,19 @@ def main(arguments: list[str]) -> int | str:
     count = arguments[0] if arguments else "200"
     if "BIN" not in os.environ or not count.isdigit() or not 2 <= int(count) <= MAX_NODES:
         return str(__doc__)
-    if missing := missing_prerequisites():
-        return f"this needs {', '.join(missing)}"
-    nodes, directory = int(count), Path(tempfile.mkdtemp(prefix="many-nodes-"))
-    for number in STOP_SIGNALS:
-        signal.signal(number, interrupt)
+    require(*PROGRAMS)
+    nodes, failures = int(count), list[str]()
     with ExitStack() as stack:
         raise_limits(stack, nodes)
-        network = Network(directory)
-        stack.callback(network.close)
-        try:
-            fleet = Fleet(network)
-            fleet.grow_to(min(nodes, DEFAULT_RANGE_NODES))
-            if nodes > DEFAULT_RANGE_NODES:
-                fleet.extend()
-            fleet.grow_to(nodes)
-            check_pods(fleet)
-            check_nodes(fleet)
-        except CheckError as error:
-            return f"FAILED: {error}; logs and data are in {directory}"
-        finally:
-            for number in STOP_SIGNALS:
-                signal.signal(number, signal.SIG_IGN)
-    report("ok")
-    if os.environ.get("KEEP"):
-        print(f"logs and data are in {directory}")
-    else:
-        shutil.rmtree(directory)
-    return 0
+        fleet = Fleet(stack.enter_context(temporary_network("many-nodes", failures)))
+        fleet.grow_to(min(nodes, DEFAULT_RANGE_NODES))
+        if nodes > DEFAULT_RANGE_NODES:
+            fleet.extend()
+        fleet.grow_to(nodes)
+        check_pods(fleet)
+        check_nodes(fleet)
+    report(verdict(failures))
+    return 1 if failures else 0
 
 
 if __name__ == "__main__":

@@ -11,14 +11,14 @@ import re
 import shutil
 import signal
 import sys
-import tempfile
 from pathlib import Path
 
-from harness.daemon import Daemon, mini_kube
+from harness.daemon import Daemon
 from harness.machine import Outcome
 from harness.network import Network
-from harness.waiting import CheckError, wait_for
-from run import STOP_SIGNALS, interrupt, missing_prerequisites
+from run import PROGRAMS, temporary_network, verdict
+from support.processes import mini_kube, require
+from support.waiting import CheckError, wait_for
 
 PAGE = Path(__file__).resolve().parents[4] / "docs/operations/recovery.md"
 # One pod with a volume on each node.
@@ -89,9 +89,7 @@ class Site:
         daemon = self.daemons[name]
         daemon.arguments, logged = line.split()[1:], len(daemon.log())
         daemon.start()
-        ready = re.compile(r"^mini-kube (serves|runs pods)", re.M)
-        wait_for(name, lambda: not daemon.is_running() or bool(ready.search(daemon.log(), logged)))
-        expect(daemon.is_running(), f"{line}: {daemon.last_message()}")
+        daemon.wait_until_started(logged)
 
     def attempt(self, name: str, line: str) -> Outcome:
         daemon, path = self.daemons[name], f"PATH={mini_kube().parent}:{os.environ['PATH']}"
@@ -191,20 +189,12 @@ def main() -> int | str:
     """Returns the exit status, or a message to exit with."""
     if "BIN" not in os.environ:
         return str(__doc__)
-    if missing := missing_prerequisites():
-        return f"this test needs {', '.join(missing)}"
-    for number in STOP_SIGNALS:
-        signal.signal(number, interrupt)
-    network = Network(Path(tempfile.mkdtemp(prefix="recovery-page-")))
-    try:
+    require(*PROGRAMS, "kubectl")
+    failures: list[str] = []
+    with temporary_network("recovery-page", failures) as network:
         check(Site(network))
-    except CheckError as error:
-        return f"recovery-page: FAILED: {error}; logs and data are in {network.dir}"
-    finally:
-        network.close()
-    shutil.rmtree(network.dir)
-    print("recovery-page: ok")
-    return 0
+    print(f"recovery-page: {verdict(failures)}")
+    return 1 if failures else 0
 
 
 if __name__ == "__main__":

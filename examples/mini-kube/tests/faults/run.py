@@ -16,16 +16,18 @@ import subprocess
 import sys
 import tempfile
 import traceback
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 from types import FrameType
 
 from harness.cluster import Cluster
-from harness.daemon import mini_kube
 from harness.network import Network
 from harness.testbed import Testbed
-from harness.waiting import CheckError
 from scenarios import SCENARIOS
+from support.processes import require
+from support.waiting import CheckError
 
 TIME_LIMIT = 1800
 PROGRAMS = ("ip", "kill", "mount", "nft", "nsenter", "openssl", "timeout", "unshare")
@@ -36,20 +38,14 @@ def interrupt(number: int, _: FrameType | None) -> None:
     raise RuntimeError(f"stopped by {signal.Signals(number).name}")
 
 
-def run_here(name: str) -> list[str]:
-    """Runs one scenario in this process, which moves into its network. Returns what has failed."""
-    base, *arguments = name.split(":")
-    scenario = SCENARIOS[base]
+@contextmanager
+def temporary_network(name: str, failures: list[str]) -> Iterator[Network]:
+    """Moves this process into a new network. An exception or a signal is added to `failures`."""
     for number in STOP_SIGNALS:
         signal.signal(number, interrupt)
-    signal.alarm(TIME_LIMIT)
-    network = Network(Path(tempfile.mkdtemp(prefix=f"{base}-")))
-    bed, failures = None, []
+    network = Network(Path(tempfile.mkdtemp(prefix=f"{name.split(':')[0]}-")))
     try:
-        bed = Testbed(name, Cluster(network), scenario.options)
-        bed.start()
-        scenario.function(bed, *arguments)
-        bed.finish()
+        yield network
     except CheckError as error:
         failures.append(str(error))
     except Exception as error:
@@ -58,15 +54,31 @@ def run_here(name: str) -> list[str]:
     finally:
         for number in STOP_SIGNALS:
             signal.signal(number, signal.SIG_IGN)
-        try:
-            failures = (bed.all_failures() if bed else []) + failures
-        finally:
-            network.close()
+        network.close()
     if failures or os.environ.get("KEEP"):
         print(f"    {name}: logs and data are in {network.dir}", file=sys.stderr)
     else:
         shutil.rmtree(network.dir)
-    return failures
+
+
+def verdict(failures: list[str]) -> str:
+    return "FAILED: " + "; ".join(failures) if failures else "ok"
+
+
+def run_here(name: str) -> str:
+    """Runs one scenario in this process. Returns its verdict."""
+    base, *arguments = name.split(":")
+    scenario, failures = SCENARIOS[base], list[str]()
+    signal.alarm(TIME_LIMIT)
+    with temporary_network(name, failures) as network:
+        bed = Testbed(name, Cluster(network), scenario.options)
+        try:
+            bed.start()
+            scenario.function(bed, *arguments)
+            bed.finish()
+        finally:
+            failures += bed.all_failures()
+    return verdict(failures)
 
 
 def run_in_child(name: str) -> bool:
@@ -78,20 +90,10 @@ def run_in_child(name: str) -> bool:
     return result == "ok"
 
 
-def missing_prerequisites() -> list[str]:
-    missing = [program for program in PROGRAMS if not shutil.which(program)]
-    if not mini_kube().is_file():
-        missing.append(str(mini_kube()))
-    if os.geteuid() != 0:
-        missing.append("root")
-    return missing
-
-
 def main(names: list[str]) -> int | str:
     """Returns the exit status, or a message to exit with."""
     if names[:1] == ["--child"]:
-        failures = run_here(names[1])
-        print("FAILED: " + "; ".join(failures) if failures else "ok")
+        print(run_here(names[1]))
         return 0
     if names == ["--list"]:
         for name, scenario in SCENARIOS.items():
@@ -99,8 +101,7 @@ def main(names: list[str]) -> int | str:
         return 0
     if "BIN" not in os.environ or any(name.split(":")[0] not in SCENARIOS for name in names):
         return str(__doc__)
-    if missing := missing_prerequisites():
-        return f"the fault scenarios need {', '.join(missing)}"
+    require(*PROGRAMS)
     with ThreadPoolExecutor(int(os.environ.get("JOBS", "1"))) as pool:
         passed = list(pool.map(run_in_child, names or SCENARIOS))
     print(f"{passed.count(True)} ok, {passed.count(False)} failed")

@@ -4,6 +4,7 @@
 //! process may create one.
 
 use quorate_test_support::netns;
+use rustix::process::{Pid, Signal, kill_process};
 use rustix::thread::{self, UnshareFlags};
 use std::cell::OnceCell;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -118,13 +119,12 @@ impl MiniKube {
 
     /// Stops the cluster with SIGTERM.
     pub(crate) fn stop(self) {
-        self.stop_with("-TERM");
+        self.stop_with(Signal::TERM);
     }
 
-    /// Stops the cluster with the signal that this option of `kill` names.
-    pub(crate) fn stop_with(mut self, signal: &str) {
-        let id = self.process.id().to_string();
-        assert!(Command::new("kill").args([signal, &id]).status().unwrap().success());
+    /// Stops the cluster with a signal.
+    pub(crate) fn stop_with(mut self, signal: Signal) {
+        kill_process(Pid::from_child(&self.process), signal).unwrap();
         assert!(self.process.wait().unwrap().success());
     }
 }

@@ -29,5 +29,6 @@ mod s3;
 mod secrets;
 mod shutdown;
 mod streaming;
+mod test_cluster;
 mod uninstall;
 mod upgrade;

@@ -2,6 +2,7 @@
 
 use super::harness::{client, finish, image, own_network, succeeded};
 use quorate_test_support::{built, installed};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
@@ -77,8 +78,7 @@ impl Program {
 
     /// Stops the program in order, and restarts it as another release with the same options.
     pub(crate) fn switch_to(&mut self, release: &Release) {
-        let id = self.process.id().to_string();
-        assert!(Command::new("kill").args(["-TERM", &id]).status().unwrap().success());
+        kill_process(Pid::from_child(&self.process), Signal::TERM).unwrap();
         let _ = self.process.wait();
         self.process = release.spawn(&self.arguments, &self.log);
         self.ready();
@@ -233,8 +233,8 @@ fn tail(log: &Path) -> String {
 
 /// Kills the [`processes`] of a directory.
 pub(crate) fn kill_all(root: &Path) {
-    for id in processes(root) {
-        let _ = Command::new("kill").args(["-KILL", &id]).status();
+    for pid in processes(root).iter().filter_map(|id| Pid::from_raw(id.parse().ok()?)) {
+        let _ = kill_process(pid, Signal::KILL);
     }
 }
 

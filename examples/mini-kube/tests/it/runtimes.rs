@@ -63,7 +63,9 @@ fn the_quickstart_runs_as_webassembly() {
     let kube = MiniKube::start(dir.path(), &kubectl, &[]);
     quickstart(&kube, "wasm", &format!("file://{}", service.display()), "hello from wasm");
     let hello = hello(dir.path(), &["--target", "wasm32-wasip2"]);
-    let Some(hello) = require(Need::Platform("the target wasm32-wasip2"), hello) else { return };
+    let Some(hello) = require(Need::Platform("the Rust target wasm32-wasip2"), hello) else {
+        return;
+    };
     quickstart(&kube, "wasm", &format!("file://{}", hello.display()), GREETING);
 }
 

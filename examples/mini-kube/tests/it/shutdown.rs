@@ -34,6 +34,6 @@ fn a_cluster_says_when_it_is_ready_and_stops_its_pods_in_order_at_sigpwr() {
     let critical = pod(dir, "critical", 0, "priorityClassName: system-node-critical");
     cluster.ok("create -f -", &(pod(dir, "ordinary", 1, "") + &critical));
     cluster.ok("wait --for=condition=Ready pod --all --timeout=120s", "");
-    cluster.stop_with("-PWR");
+    cluster.stop_with(rustix::process::Signal::POWER);
     assert_eq!(std::fs::read_to_string(dir.join("order")).unwrap(), "ordinary\ncritical\n");
 }

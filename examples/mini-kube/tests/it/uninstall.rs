@@ -116,6 +116,25 @@ fn uninstall_removes_one_cluster_and_spares_its_neighbour() {
 }
 
 #[test]
+fn the_pod_network_goes_with_the_pods_and_comes_back_with_them() {
+    let (Some(kubectl), Some(_)) = (installed("kubectl"), installed("nft")) else { return };
+    let Some(()) = require(Need::Privilege("root, for networks"), own_network()) else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
+    start(dir.path(), &kubectl).0.stop();
+    assert_ne!(network(), [""; 0]);
+    succeeded("stop-pods", &mini_kube(&format!("stop-pods --data-dir {}", data.display())));
+    assert_eq!(network(), [""; 0]);
+
+    let (kube, _) = start(dir.path(), &kubectl);
+    let restarted = "jsonpath={.status.containerStatuses[0].restartCount}=1";
+    kube.ok(&format!("wait --for={restarted} pod/idle --timeout=120s"), "");
+    kube.stop();
+    assert_ne!(network(), [""; 0]);
+    succeeded("uninstall", &uninstall(&data, "--delete-data"));
+}
+
+#[test]
 fn uninstall_deletes_no_directory_of_anything_else() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("cluster.json"), "{}").unwrap();

@@ -61,7 +61,7 @@ fn component() -> Option<PathBuf> {
     let rustc = |words: &[&str]| Command::new("rustc").args(words).output().unwrap();
     let library = rustc(&["--print", "target-libdir", "--target", TARGET]).stdout;
     let found = Path::new(String::from_utf8(library).unwrap().trim()).is_dir();
-    require(Need::Platform("the target wasm32-wasip2"), found)?;
+    require(Need::Platform("the Rust target wasm32-wasip2"), found)?;
     let to = Path::new(env!("CARGO_TARGET_TMPDIR")).join("guest");
     let mut cargo = Command::new("cargo");
     cargo.args(["build", "--release", "--target", TARGET, "--package", "movie-recommender-guest"]);

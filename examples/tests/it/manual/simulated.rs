@@ -3,18 +3,20 @@
 use super::LIMIT;
 use quorate::kinds::{Node, Pod};
 use quorate::prelude::*;
-use quorate::simulated::Fate;
+use quorate::simulated::PodBehavior;
 
 /// Pods of Jobs take a minute, all others run.
-fn fate(pod: &Pod) -> Fate {
-    match Fate::usual(pod) {
-        Fate::Ends { code, .. } => Fate::Ends { after: Duration::from_secs(60), code },
+fn behavior(pod: &Pod) -> PodBehavior {
+    match PodBehavior::usual(pod) {
+        PodBehavior::Ends { code, .. } => {
+            PodBehavior::Ends { after: Duration::from_secs(60), code }
+        }
         other => other,
     }
 }
 
 async fn start(nodes: u32) -> quorate::Result<Cluster> {
-    Cluster::builder().simulated_nodes(nodes).simulated_pods(fate).start().await
+    Cluster::builder().simulated_nodes(nodes).simulated_pods(behavior).start().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

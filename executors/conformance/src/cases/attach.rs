@@ -33,19 +33,23 @@ async fn say(session: &mut ExecSession, text: &'static str) -> Verdict {
 }
 
 /// The output until some text has appeared, or until the end.
-async fn hear(b: &Bench<'_>, session: &mut ExecSession, until: &str) -> Result<String, Failure> {
+async fn read_until(
+    b: &Bench<'_>,
+    session: &mut ExecSession,
+    until: &str,
+) -> Result<String, Failure> {
     b.answer("the task is heard", async {
-        let mut heard = String::new();
-        while !heard.contains(until) {
+        let mut output = String::new();
+        while !output.contains(until) {
             match session.events.next().await {
                 Some(Ok(ExecEvent::Stdout(bytes) | ExecEvent::Stderr(bytes))) => {
-                    heard.push_str(&String::from_utf8_lossy(&bytes));
+                    output.push_str(&String::from_utf8_lossy(&bytes));
                 }
                 None => break,
                 other => return Err(Failure::differs("an event", "output", other)),
             }
         }
-        Ok(heard)
+        Ok(output)
     })
     .await?
 }
@@ -54,9 +58,9 @@ async fn input(b: &Bench<'_>) -> Verdict {
     let console = Console { stdin: true, stdin_once: true, tty: false };
     let (spec, mut session) = running(b, console, &["out=up", "echo", "exit=5"]).await?;
     say(&mut session, "first\n").await?;
-    hear(b, &mut session, "first\n").await?;
+    read_until(b, &mut session, "first\n").await?;
     session.input.close().await.map_err(Failure::call("ending the input"))?;
-    same("what it says then", "end of input\n", &*hear(b, &mut session, "input\n").await?)?;
+    same("what it says then", "end of input\n", &*read_until(b, &mut session, "input\n").await?)?;
     same("its code", Some(5), b.exit(&spec.id).await?.code)?;
     let texts: Vec<String> = ["up", "first", "end of input"].map(str::to_owned).into();
     same("its log", texts, b.texts(&spec)?)
@@ -71,14 +75,14 @@ async fn terminal(b: &Bench<'_>) -> Verdict {
         b.executor().attach(&spec.id, console.stdin).await.map_err(Failure::call("attaching"))?;
     say(&mut session, "hello\n").await?;
     // The terminal echoes the input, then the task prints it.
-    let heard = hear(b, &mut session, "hello\r\nhello\r\n").await?;
-    holds("it is echoed", heard.contains("hello\r\nhello\r\n"), heard)
+    let output = read_until(b, &mut session, "hello\r\nhello\r\n").await?;
+    holds("it is echoed", output.contains("hello\r\nhello\r\n"), output)
 }
 
 async fn ends(b: &Bench<'_>) -> Verdict {
     let (spec, mut session) = running(b, Console::default(), &["out=up", "hang"]).await?;
     b.stop(&spec.id, Stop::Kill).await?;
-    same("what is heard", "", &*hear(b, &mut session, "never").await?)
+    same("what is heard", "", &*read_until(b, &mut session, "never").await?)
 }
 
 async fn leaving(b: &Bench<'_>) -> Verdict {

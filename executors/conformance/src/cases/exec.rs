@@ -139,7 +139,7 @@ async fn ends(b: &Bench<'_>) -> Verdict {
     let first = b.answer("the command says something", session.events.next()).await?;
     holds("it runs", matches!(first, Some(Ok(ExecEvent::Stdout(_)))), &first)?;
     b.kill(&spec.id).await?;
-    b.deserted("after its end")
+    b.no_process_left("after its end")
 }
 
 async fn ended(b: &Bench<'_>) -> Verdict {

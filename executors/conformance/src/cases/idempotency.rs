@@ -63,7 +63,7 @@ async fn ran_once(b: &Bench<'_>, spec: &quorate_executor::TaskSpec) -> Verdict {
     b.stop(&spec.id, Stop::Graceful { grace: Duration::from_secs(600) }).await?;
     same("the code", Some(7), b.exit(&spec.id).await?.code)?;
     same("its output", vec!["up".to_owned(), "trapped".to_owned()], b.texts(spec)?)?;
-    if b.subject().shares_processes { b.deserted("after its end") } else { Ok(()) }
+    if b.subject().shares_processes { b.no_process_left("after its end") } else { Ok(()) }
 }
 
 async fn create_running(b: &Bench<'_>) -> Verdict {

@@ -15,7 +15,7 @@ pub(super) const CASES: &[Case] = &[
 ];
 
 /// Variables that container engines set by themselves.
-const TOLERATED: [&str; 5] = ["PATH", "HOSTNAME", "HOME", "TERM", "container"];
+const TOLERATED: [&str; 4] = ["PATH", "HOSTNAME", "HOME", "TERM"];
 
 async fn arguments(b: &Bench<'_>) -> Verdict {
     let args = ["", "a b", "$HOME", "*", "'\"\\", "ü→", "--", "-x=1", "two\tparts"];
@@ -43,8 +43,8 @@ async fn no_leak(b: &Bench<'_>) -> Verdict {
     b.run_out(&spec).await?;
     let texts = b.texts(&spec)?;
     let names = texts.iter().filter_map(|text| text.strip_prefix("env ")?.split('=').next());
-    let foreign: Vec<_> =
-        names.filter(|name| *name != "GIVEN" && !TOLERATED.contains(name)).collect();
+    let expected = [&["GIVEN"][..], &TOLERATED, b.quirks.variables].concat();
+    let foreign: Vec<_> = names.filter(|name| !expected.contains(name)).collect();
     same("variables that nobody gave", Vec::<&str>::new(), foreign)
 }
 

@@ -160,5 +160,5 @@ async fn many(b: &Bench<'_>) -> Verdict {
     let found = executor.adopt().await.map_err(Failure::call("listing the tasks"))?;
     let left: Vec<_> = found.iter().filter(|found| pods.contains(&found.task.pod)).collect();
     holds("no removed task is listed", left.is_empty(), &left)?;
-    if b.subject().shares_processes { b.deserted("after their removal") } else { Ok(()) }
+    if b.subject().shares_processes { b.no_process_left("after their removal") } else { Ok(()) }
 }

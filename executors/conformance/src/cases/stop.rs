@@ -98,7 +98,7 @@ async fn created(b: &Bench<'_>) -> Verdict {
 async fn child(b: &Bench<'_>) -> Verdict {
     let spec = b.running(&["spawn=ignore=15 out=up hang", "ignore=15", "hang"]).await?;
     b.kill(&spec.id).await?;
-    b.deserted("after its end")
+    b.no_process_left("after its end")
 }
 
 async fn daemon(b: &Bench<'_>) -> Verdict {
@@ -109,7 +109,7 @@ async fn daemon(b: &Bench<'_>) -> Verdict {
         b.run_up(&spec).await?;
         b.stop(&spec.id, how).await?;
         b.exit(&spec.id).await?;
-        b.deserted("after its end")?;
+        b.no_process_left("after its end")?;
     }
     Ok(())
 }
@@ -117,7 +117,7 @@ async fn daemon(b: &Bench<'_>) -> Verdict {
 async fn outlived(b: &Bench<'_>) -> Verdict {
     let spec = b.task("main", &["daemon", "exit=5"]);
     same("the code", Some(5), b.run_out(&spec).await?.code)?;
-    b.deserted("after its end")
+    b.no_process_left("after its end")
 }
 
 async fn neighbour(b: &Bench<'_>) -> Verdict {

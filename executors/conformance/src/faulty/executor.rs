@@ -198,7 +198,7 @@ impl Executor for Faulty {
         let observed = self.inner.observe(task).await;
         if let (Observed::Exited(_), Some(spec)) = (&observed, self.spec(task)) {
             // If the log cannot be damaged it is correct, and the case reports that.
-            let _ = output::spoil(self.fault, &spec.log_path);
+            let _ = output::corrupt(self.fault, &spec.log_path);
         }
         alter::observed(self.fault, observed)
     }

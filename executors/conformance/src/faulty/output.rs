@@ -4,7 +4,7 @@ use super::Fault;
 use std::path::Path;
 
 /// Damages a complete log.
-pub(super) fn spoil(fault: Option<Fault>, log: &Path) -> std::io::Result<()> {
+pub(super) fn corrupt(fault: Option<Fault>, log: &Path) -> std::io::Result<()> {
     let spoiled = matches!(
         fault,
         Some(Fault::TruncatesOutput | Fault::MixesStreams | Fault::DropsPartialLines)

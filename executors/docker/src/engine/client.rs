@@ -58,11 +58,11 @@ const STDIN_BUFFER_CHUNKS: usize = 8;
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
     socket: PathBuf,
-    known: Arc<Mutex<Option<Known>>>,
+    known: Arc<Mutex<Option<Negotiated>>>,
 }
 
 /// The newest version of the API that both sides support, and the engine.
-type Known = (ClientVersion, Arc<EngineInfo>);
+type Negotiated = (ClientVersion, Arc<EngineInfo>);
 
 impl Client {
     pub(crate) fn new(socket: PathBuf) -> Self {
@@ -84,7 +84,7 @@ impl Client {
 
     /// Negotiates the version of the API. The engine may have been replaced by another version
     /// since.
-    async fn negotiate(&self) -> EngineResult<Known> {
+    async fn negotiate(&self) -> EngineResult<Negotiated> {
         let described = self.connect_unversioned()?.version().await.map_err(fault)?;
         let offered = described.api_version.as_deref().and_then(|text| {
             let (major, minor) = text.split_once('.')?;

@@ -82,7 +82,7 @@ impl FakeEngine {
             (container.phase, container.exit_code) = (Phase::Exited, exit_code);
             container.finished_ms = 200;
         }
-        world.tell(name);
+        world.notify(name);
     }
 
     /// Ends all event streams, like an engine that goes down.
@@ -137,7 +137,7 @@ impl EngineState {
         self.containers.get_mut(name).ok_or_else(missing)
     }
 
-    fn tell(&mut self, name: &str) {
+    fn notify(&mut self, name: &str) {
         let labels = self.containers.get(name).map(|found| found.labels.clone());
         let happening = ContainerEvent { labels: labels.unwrap_or_default(), wall_secs: 1 };
         self.listeners.retain(|listener| listener.unbounded_send(Ok(happening.clone())).is_ok());
@@ -163,7 +163,7 @@ impl EngineState {
             ..Container::default()
         };
         self.containers.insert(name.to_owned(), container);
-        self.tell(name);
+        self.notify(name);
         Ok(())
     }
 
@@ -175,7 +175,7 @@ impl EngineState {
         container.phase = Phase::Running;
         container.started_ms = 100;
         container.pid = Some(std::process::id());
-        self.tell(name);
+        self.notify(name);
         Ok(())
     }
 
@@ -283,7 +283,7 @@ impl Engine for FakeEngine {
             }
             if signal == 9 {
                 (container.phase, container.exit_code) = (Phase::Exited, 137);
-                world.tell(name);
+                world.notify(name);
             }
             Ok(())
         })

@@ -4,7 +4,7 @@ use crate::bench::{Bench, clear, socket};
 use bollard::{API_DEFAULT_VERSION, Docker};
 use bytes::Bytes;
 use futures::StreamExt;
-use quorate_conformance::{Case, Probe, Report, Subject, cases, run_side_by_side};
+use quorate_conformance::{Case, Probe, Quirks, Report, Subject, cases, run_with_quirks};
 use quorate_docker::DockerExecutor;
 use quorate_executor::{Error, Executor, SharedExecutor};
 use quorate_seams::Seams;
@@ -56,10 +56,10 @@ fn subject(bench: &Bench, dir: &Path) -> Subject {
 }
 
 /// Runs cases, prints the report, and removes what they have left.
-pub(crate) async fn run(bench: &Bench, dir: &Path, cases: &[Case]) -> Report {
+pub(crate) async fn run(bench: &Bench, dir: &Path, quirks: Quirks, cases: &[Case]) -> Report {
     let subjects = (0..CONCURRENCY).map(|at| subject(bench, &dir.join(at.to_string())));
     let subjects: Vec<Subject> = subjects.collect();
-    let report = run_side_by_side(&subjects, cases).await;
+    let report = run_with_quirks(&subjects, quirks, cases).await;
     println!("{report}");
     for subject in &subjects {
         clear(&*(subject.open)().await.unwrap()).await;
@@ -72,7 +72,7 @@ pub(crate) async fn run(bench: &Bench, dir: &Path, cases: &[Case]) -> Report {
 async fn the_docker_executor_holds_to_the_contract() {
     let dir = tempfile::tempdir().unwrap();
     let Some(bench) = Bench::open(dir.path()).await else { return };
-    let report = run(&bench, dir.path(), &cases()).await;
+    let report = run(&bench, dir.path(), Quirks::default(), &cases()).await;
     assert!(report.failures().next().is_none(), "{report}");
     assert!(report.passed() > 100, "{report}");
 }

@@ -7,7 +7,7 @@ use crate::bench::Bench;
 use crate::registry::{Registry, client, former_images_are_removed};
 use crate::{conformance, reach};
 use bollard::query_parameters::{ListContainersOptions, ListImagesOptions};
-use quorate_conformance::{Case, cases};
+use quorate_conformance::{Case, Quirks, cases};
 use quorate_docker::{DockerExecutor, DockerOptions, diagnose, engine_name, uninstall};
 use quorate_executor::{
     Executor, Mount, MountPropagation, Seccomp, Stop, TaskExtras, TaskId, TaskSpec,
@@ -16,6 +16,7 @@ use quorate_seams::Seams;
 use quorate_test_support::installed;
 use quorate_test_support::netns::{on_machine, until};
 use quorate_types::Uid;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use std::fs::{self, File};
 use std::net::TcpListener;
@@ -78,8 +79,11 @@ impl Drop for Podman {
             let _ = remove.args(["rm", "--all", "--force", "--time", "0"]).output();
             let all = fs::read_dir("/proc").unwrap().flatten();
             let started = all.filter(|process| own.is_some() && mounts(&process.path()) == own);
-            let ids = started.map(|process| process.file_name());
-            let _ = Command::new("kill").arg("-KILL").args(ids).output();
+            for pid in
+                started.filter_map(|it| Pid::from_raw(it.file_name().to_str()?.parse().ok()?))
+            {
+                let _ = kill_process(pid, Signal::KILL);
+            }
         }
         let _ = self.service.kill();
         let _ = self.service.wait();
@@ -88,6 +92,12 @@ impl Drop for Podman {
 
 fn chosen() -> Vec<Case> {
     let words = std::env::var("QUORATE_CASES").unwrap_or_else(|_| DIFFERENT.to_owned());
+    for word in words.split_whitespace().filter(|word| *word != "all") {
+        assert!(
+            cases().iter().any(|case| case.name.starts_with(word)),
+            "no case begins with {word}"
+        );
+    }
     let is_chosen = |case: &Case| {
         words.split_whitespace().any(|word| word == "all" || case.name.starts_with(word))
     };
@@ -110,8 +120,12 @@ fn with_podman(test: impl AsyncFnOnce(&Bench, &Path) + Send + 'static) {
 #[test]
 fn podman_holds_to_the_contract() {
     with_podman(async |bench, dir| {
-        let report = conformance::run(bench, dir, &chosen()).await;
-        assert!(report.failures().next().is_none() && report.passed() > 0, "{report}");
+        let (chosen, mut quirks) = (chosen(), Quirks::default());
+        (quirks.variables, quirks.splits_lines) = (&["container"], true);
+        let report = conformance::run(bench, dir, quirks, &chosen).await;
+        assert!(report.failures().next().is_none(), "{report}");
+        let least = if chosen.len() == cases().len() { 100 } else { 0 };
+        assert!(report.passed() > least, "{report}");
     });
 }
 

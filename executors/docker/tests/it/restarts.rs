@@ -10,6 +10,7 @@ use quorate_executor::Executor;
 use quorate_kinds::PodStatus;
 use quorate_seams::Seams;
 use quorate_test_support::{Need, require};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -30,8 +31,8 @@ struct Engine {
 
 impl Drop for Engine {
     fn drop(&mut self) {
-        end(&mut self.process, "-TERM");
-        end(&mut self.containerd, "-TERM");
+        end(&mut self.process, Signal::TERM);
+        end(&mut self.containerd, Signal::TERM);
         // An engine that was killed leaves its mounts behind.
         let mounts = std::fs::read_to_string("/proc/mounts").unwrap_or_default();
         let places = mounts.lines().filter_map(|line| line.split(' ').nth(1));
@@ -116,9 +117,9 @@ fn spawn(dir: &Path, program: &str, arguments: &[&str]) -> io::Result<Child> {
         .map_err(|error| io::Error::other(format!("{program} does not start: {error}")))
 }
 
-fn end(process: &mut Child, signal: &str) {
+fn end(process: &mut Child, signal: Signal) {
     // If the process has already exited, this fails, and the wait shows it.
-    let _ = Command::new("kill").args([signal, &process.id().to_string()]).status();
+    let _ = kill_process(Pid::from_child(process), signal);
     let _ = process.wait();
 }
 
@@ -199,7 +200,7 @@ async fn an_engine_that_restarts_takes_no_container_with_it() {
             looks -= 1;
             pause().await;
         }
-        end(&mut engine.process, if restart % 2 == 0 { "-TERM" } else { "-KILL" });
+        end(&mut engine.process, if restart % 2 == 0 { Signal::TERM } else { Signal::KILL });
         machine.go();
         while runs(&word) {
             pause().await;

@@ -124,7 +124,7 @@ impl Client {
             *request.uri_mut() = url.clone();
             authorize(&mut request, &proxy)?;
         }
-        self.talk(stream, request, limit, sink).await
+        self.round_trip(stream, request, limit, sink).await
     }
 
     /// A stream that takes requests for a server.
@@ -147,10 +147,10 @@ impl Client {
             Some(path) => Trust::of_file(path)?,
             None => Trust::of_system()?,
         };
-        Ok(Box::new(trust.shake_over(&to.host, stream).await?))
+        Ok(Box::new(trust.handshake_over(&to.host, stream).await?))
     }
 
-    async fn talk(
+    async fn round_trip(
         &self,
         stream: impl Io,
         request: Request<Empty<Bytes>>,

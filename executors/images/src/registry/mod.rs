@@ -119,7 +119,7 @@ impl RepositoryClient<'_> {
             Failure::Form("its registry must be a host with an optional port".into())
         })?;
         let mut answer = self.ask(&url, limit, sink).await.map_err(Failure::io(&what))?;
-        let Some(challenge) = challenge(&answer) else { return self.judge(answer, &url) };
+        let Some(challenge) = challenge(&answer) else { return self.check_response(answer, &url) };
         // Like a kubelet, try all logins: each may have access to other repositories. If they have
         // expired, the artifact may still be public.
         let logins: Vec<_> = self.logins.iter().copied().map(Some).chain([None]).collect();
@@ -135,7 +135,7 @@ impl RepositoryClient<'_> {
                 break;
             }
         }
-        self.judge(answer, &url)
+        self.check_response(answer, &url)
     }
 
     async fn ask(
@@ -170,7 +170,7 @@ impl RepositoryClient<'_> {
         }
     }
 
-    fn judge(&self, answer: HttpResponse, url: &Uri) -> Result<Vec<u8>, Failure> {
+    fn check_response(&self, answer: HttpResponse, url: &Uri) -> Result<Vec<u8>, Failure> {
         let registry = self.remote.registry.clone();
         match answer.status {
             200 => Ok(answer.body),

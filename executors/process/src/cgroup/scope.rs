@@ -9,6 +9,7 @@
 
 use crate::context::Context;
 use crate::systemd::Manager;
+use quorate_types::fnv;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::fs;
 use std::io::{self, Read, Write};
@@ -112,8 +113,7 @@ pub(super) fn stop(manager: Manager, node_dir: &Path) -> io::Result<()> {
 /// The unit's name, with the FNV-1a hash of the directory. Later releases have to find the same.
 fn name(node_dir: &Path) -> String {
     let dir = node_dir.canonicalize().unwrap_or_else(|_| node_dir.to_owned());
-    let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
-    let hash = dir.as_os_str().as_bytes().iter().fold(0xcbf2_9ce4_8422_2325, step);
+    let hash = fnv::hash64(dir.as_os_str().as_bytes());
     format!("quorate-{hash:016x}.scope")
 }
 

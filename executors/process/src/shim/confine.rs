@@ -7,6 +7,7 @@
 
 use super::{landlock_rules, seccomp, sys};
 use quorate_executor::{Seccomp, Security};
+use quorate_types::ContextError;
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{
     CapabilitySet, CapabilitySets, capabilities, remove_capability_from_bounding_set,
@@ -31,7 +32,7 @@ pub(super) struct Confinement {
 
 impl Confinement {
     /// Prepares the restrictions for a security context. The error names the field.
-    pub(super) fn of(security: &Security) -> Result<Self, String> {
+    pub(super) fn of(security: &Security) -> Result<Self, ContextError> {
         let named = |names: &[String]| {
             let sets = names.iter().map(|name| capability(name));
             sets.collect::<Result<Vec<_>, _>>().map(|sets| sets.into_iter().collect())
@@ -45,7 +46,7 @@ impl Confinement {
         let ids = security.user.iter().chain(&security.group).chain(&security.groups);
         // To the kernel, this number means "no change", which would leave the process root.
         if ids.copied().any(|id| id == u32::MAX) {
-            return Err(format!("{} is not the number of a user or group", u32::MAX));
+            return Err(format!("{} is not the number of a user or group", u32::MAX).into());
         }
         let group = security.group.or(security.user.map(|_| 0));
         // A set-group-ID program would otherwise take the process out of its own group, and so past
@@ -126,18 +127,20 @@ impl Confinement {
 ///
 /// # Errors
 /// The field that is invalid, and why.
-pub(crate) fn check(security: &Security) -> Result<(), String> {
+pub(crate) fn check(security: &Security) -> Result<(), ContextError> {
     Confinement::of(security).map(drop)
 }
 
-fn capability(name: &str) -> Result<CapabilitySet, String> {
+fn capability(name: &str) -> Result<CapabilitySet, ContextError> {
     let upper = name.to_ascii_uppercase();
     let short = upper.strip_prefix("CAP_").unwrap_or(&upper);
     if short == "ALL" {
         return Ok(CapabilitySet::all());
     }
     let known = CapabilitySet::from_name(short);
-    known.ok_or_else(|| format!("capabilities: {name:?} is unknown; use a name such as NET_ADMIN"))
+    known.ok_or_else(|| {
+        format!("capabilities: {name:?} is unknown; use a name such as NET_ADMIN").into()
+    })
 }
 
 #[cfg(test)]
@@ -156,7 +159,7 @@ mod tests {
         assert!(taken.contains(CapabilitySet::SYS_ADMIN));
         assert!(!taken.intersects(CapabilitySet::NET_ADMIN | CapabilitySet::KILL));
         let wrong = Security { drop_capabilities: names(&["NET"]), ..Security::default() };
-        assert!(Confinement::of(&wrong).unwrap_err().contains("\"NET\""));
+        assert!(Confinement::of(&wrong).unwrap_err().message().contains("\"NET\""));
     }
 
     #[test]

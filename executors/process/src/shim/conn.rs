@@ -1,6 +1,6 @@
 //! The shim's connections. Reading and writing frames never blocks.
 
-use super::setup::complain;
+use super::setup::log_error;
 use crate::scm_rights;
 use crate::wire::{Inbox, Reply, Request, decode, encode};
 use quorate_seams::Monotonic;
@@ -56,7 +56,7 @@ impl Conns {
         let socket = match accept_with(listener, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK) {
             Ok(socket) => socket,
             Err(Errno::AGAIN | Errno::INTR | Errno::CONNABORTED) => return,
-            Err(errno) => return complain(&format!("cannot accept a connection: {errno}")),
+            Err(errno) => return log_error(&format!("cannot accept a connection: {errno}")),
         };
         let peer = rustix::net::sockopt::socket_peercred(&socket);
         if peer.is_ok_and(|peer| peer.uid == rustix::process::geteuid()) {
@@ -80,13 +80,13 @@ impl Conns {
 
     /// Reads the requests from a connection, or the reason why one is malformed. Connections that
     /// are closed or violate the framing are dropped.
-    pub(super) fn read(&mut self, id: ConnId) -> Vec<Result<Request, String>> {
+    pub(super) fn read(&mut self, id: ConnId) -> Vec<std::io::Result<Request>> {
         let Some(conn) = self.open.get_mut(&id) else { return Vec::new() };
         let gone = conn.fill();
         let mut requests = Vec::new();
         let broken = loop {
             match conn.inbox.take() {
-                Ok(Some(body)) => requests.push(decode(&body).map_err(|error| error.to_string())),
+                Ok(Some(body)) => requests.push(decode(&body)),
                 Ok(None) => break false,
                 Err(_) => break true,
             }
@@ -152,7 +152,7 @@ impl Conns {
                 self.flush(id);
             }
             Err(error) => {
-                complain(&format!("cannot send a reply: {error}"));
+                log_error(&format!("cannot send a reply: {error}"));
                 self.open.remove(&id);
             }
         }

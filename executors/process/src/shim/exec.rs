@@ -299,7 +299,7 @@ impl Program {
         {
             return retry_while_busy(|| self.execute_open(image));
         }
-        let mut told = io::Error::from_raw_os_error(libc::ENOENT);
+        let mut reported = io::Error::from_raw_os_error(libc::ENOENT);
         for (at, file) in self.files.iter().enumerate() {
             let mut error = retry_while_busy(|| sys::execve(file, &self.argv, &self.env));
             if error.kind() == io::ErrorKind::PermissionDenied
@@ -309,11 +309,11 @@ impl Program {
             }
             match error.raw_os_error() {
                 Some(libc::ENOENT | libc::ENOTDIR) => {}
-                Some(libc::EACCES) => told = error,
+                Some(libc::EACCES) => reported = error,
                 _ => return error,
             }
         }
-        told
+        reported
     }
 
     fn execute_open(&self, program: BorrowedFd<'_>) -> io::Error {

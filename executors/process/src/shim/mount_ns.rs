@@ -41,7 +41,7 @@ pub(crate) fn is_possible() -> bool {
 
 /// Checks whether this process can have its own mounts and host name without privileges, by setting
 /// them up.
-pub(super) fn rehearse() -> io::Result<()> {
+pub(super) fn try_unprivileged() -> io::Result<()> {
     userns::enter().context("creating a user namespace")?;
     sys::take_name("rehearsal").context("setting a host name in it")?;
     // This mount requires all steps that any namespace requires.

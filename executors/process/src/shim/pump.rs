@@ -3,7 +3,7 @@
 //! Invariant: a task that writes faster than the disk blocks, because its pipe is not read any
 //! faster.
 
-use super::setup::complain;
+use super::setup::log_error;
 use quorate_executor::{CriLines, LogFile};
 use std::fs::File;
 use std::io::{self, Read};
@@ -22,18 +22,18 @@ pub(super) struct Log {
     file: LogFile,
     failed: bool,
     /// Output for attached clients until it is sent; `None` if there are none.
-    pub(super) heard: Option<Vec<Chunk>>,
+    pub(super) attach_output: Option<Vec<Chunk>>,
 }
 
 impl Log {
     /// Opens a log for appending, and creates its directory if necessary.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        Ok(Self { file: LogFile::open(path)?, failed: false, heard: None })
+        Ok(Self { file: LogFile::open(path)?, failed: false, attach_output: None })
     }
 
-    fn hear(&mut self, stream: &str, bytes: &[u8]) {
-        if let Some(heard) = &mut self.heard {
-            heard.push((stream == "stderr", bytes.to_vec()));
+    fn copy_for_attach(&mut self, stream: &str, bytes: &[u8]) {
+        if let Some(attach_output) = &mut self.attach_output {
+            attach_output.push((stream == "stderr", bytes.to_vec()));
         }
     }
 
@@ -44,7 +44,7 @@ impl Log {
             Ok(()) => self.failed = false,
             Err(error) => {
                 if !self.failed {
-                    complain(&format!("cannot write the log, output is being lost: {error}"));
+                    log_error(&format!("cannot write the log, output is being lost: {error}"));
                 }
                 self.failed = true;
             }
@@ -83,7 +83,7 @@ impl Pump {
         let mut out = Vec::new();
         let flow = match self.pipe.read(&mut buffer) {
             Ok(length @ 1..) => {
-                log.hear(self.stream, &buffer[..length]);
+                log.copy_for_attach(self.stream, &buffer[..length]);
                 self.lines.push(&buffer[..length], stamp, &mut out);
                 Flow::Open
             }

@@ -155,8 +155,8 @@ impl<'p> Reaper<'p> {
         {
             Ok(begun) => begun,
             Err(error) => {
-                tell(&control, &Report::Failed(error.to_string()))?;
-                tell(&control, &Report::Ended(Status { code: None, signal: None }))?;
+                send_report(&control, &Report::Failed(error.to_string()))?;
+                send_report(&control, &Report::Ended(Status { code: None, signal: None }))?;
                 sys::exit_now(0)
             }
         };
@@ -195,7 +195,7 @@ impl<'p> Reaper<'p> {
                 self.executed()?;
             }
             if ready.control {
-                self.obey();
+                self.handle_request();
             }
             self.ending |= ready.expired;
             let childless = self.reap()?;
@@ -248,7 +248,7 @@ impl<'p> Reaper<'p> {
             _ if self.starting.is_some() => return Ok(()),
             _ => Report::Started { pid: self.main_on_node },
         };
-        tell(&self.control, &report)
+        send_report(&self.control, &report)
     }
 
     /// Makes the container's first process the main one, after its runtime has exited.
@@ -259,7 +259,7 @@ impl<'p> Reaper<'p> {
                 self.main = pid;
                 let report =
                     serde_json::to_vec(&Report::Started { pid: pid.as_raw_nonzero().get() })?;
-                // As in `tell`, the shim may be gone.
+                // As in `send_report`, the shim may be gone.
                 let _ = scm_rights::send(
                     &self.control,
                     &report,
@@ -267,28 +267,28 @@ impl<'p> Reaper<'p> {
                 );
                 return Ok(());
             }
-            Some(Err(error)) => tell(&self.control, &Report::Failed(error.to_string()))?,
+            Some(Err(error)) => send_report(&self.control, &Report::Failed(error.to_string()))?,
             None => {}
         }
         self.ending = true;
         Ok(())
     }
 
-    fn obey(&mut self) {
-        let mut order = vec![0; MAX_REQUEST_BYTES];
-        match scm_rights::receive(&self.control, &mut order) {
-            Ok((1, _)) if order[0] == TERMINATE => self.terminate = true,
+    fn handle_request(&mut self) {
+        let mut message = vec![0; MAX_REQUEST_BYTES];
+        match scm_rights::receive(&self.control, &mut message) {
+            Ok((1, _)) if message[0] == TERMINATE => self.terminate = true,
             Err(rustix::io::Errno::AGAIN | rustix::io::Errno::INTR) => {}
             Ok((1, _)) => self.ending = true,
-            Ok((length @ 2.., descriptors)) => self.invite(&order[..length], descriptors),
+            Ok((length @ 2.., descriptors)) => self.start_exec(&message[..length], descriptors),
             _ => (self.alone, self.ending) = (true, true),
         }
     }
 
     /// Runs an additional command. If it comes too late, the pipe closes without a report, from
     /// which the agent concludes that the task has ended.
-    fn invite(&mut self, order: &[u8], descriptors: Vec<OwnedFd>) {
-        let Ok(mut request) = serde_json::from_slice::<ExecRequest>(order) else { return };
+    fn start_exec(&mut self, message: &[u8], descriptors: Vec<OwnedFd>) {
+        let Ok(mut request) = serde_json::from_slice::<ExecRequest>(message) else { return };
         let Ok([stdin, stdout, stderr, report]) = <[OwnedFd; 4]>::try_from(descriptors) else {
             return;
         };
@@ -300,7 +300,7 @@ impl<'p> Reaper<'p> {
         let (file, program) = match file.and_then(|file| Ok((file, self.program.beside(request)?)))
         {
             Ok(both) => both,
-            Err(error) => return ExecStatus::Failed(error.to_string()).tell(&report),
+            Err(error) => return ExecStatus::Failed(error.to_string()).send(&report),
         };
         let parent = getpid();
         match sys::fork() {
@@ -312,10 +312,10 @@ impl<'p> Reaper<'p> {
                         .unwrap_or_else(|error| ExecStatus::Failed(error.to_string())),
                     _ => ExecStatus::Failed(program.execute(&streams, parent, &report)),
                 };
-                status.tell(&report);
+                status.send(&report);
                 sys::exit_now(127)
             }
-            Err(error) => ExecStatus::Failed(error.to_string()).tell(&report),
+            Err(error) => ExecStatus::Failed(error.to_string()).send(&report),
         }
     }
 
@@ -350,7 +350,7 @@ impl<'p> Reaper<'p> {
     fn part(&mut self, pid: Pid, status: WaitStatus) {
         if let Some(at) = self.execs.iter().position(|(exec, ..)| *exec == pid) {
             let (_, report, _) = self.execs.swap_remove(at);
-            ExecStatus::from(status).tell(&report);
+            ExecStatus::from(status).send(&report);
         }
     }
 
@@ -367,11 +367,11 @@ impl<'p> Reaper<'p> {
     fn end(mut self) -> io::Result<()> {
         self.executed()?;
         let status = self.status.unwrap_or(Status { code: None, signal: None });
-        tell(&self.control, &Report::Ended(status))
+        send_report(&self.control, &Report::Ended(status))
     }
 }
 
-fn tell(shim: &OwnedFd, report: &Report) -> io::Result<()> {
+fn send_report(shim: &OwnedFd, report: &Report) -> io::Result<()> {
     // If the shim is gone, no report is needed. The reaper notices the closed socket.
     let _ = send(shim, &serde_json::to_vec(report)?, SendFlags::NOSIGNAL);
     Ok(())

@@ -7,6 +7,7 @@
 
 use super::syscalls::{ABIS, Abi};
 use libc::{c_long, sock_filter};
+use quorate_types::ContextError;
 use rustix::thread::CapabilitySet;
 
 /// A BPF program.
@@ -31,12 +32,13 @@ const ARG0_OFFSET: u32 = 16;
 
 /// The filters for a task with these additional capabilities. The kernel evaluates all of them for
 /// each call.
-pub(super) fn filters(added: CapabilitySet) -> Result<Vec<Filter>, String> {
+pub(super) fn filters(added: CapabilitySet) -> Result<Vec<Filter>, ContextError> {
     if ABIS.is_empty() {
         let architecture = std::env::consts::ARCH;
         return Err(format!(
             "seccompProfile: there is no RuntimeDefault for {architecture}; use Unconfined"
-        ));
+        )
+        .into());
     }
     let mut known = vec![load(ARCH_OFFSET)];
     for form in ABIS {

@@ -4,7 +4,7 @@ use super::conn::{ConnId, Conns};
 use super::pod_namespaces::PodNamespaces;
 use super::reaper::Report;
 use super::sandbox::Sandbox;
-use super::setup::{Inherited, complain};
+use super::setup::{Inherited, log_error};
 use super::task::{Active, Message, Task};
 use super::watchdog::Watchdog;
 use super::{sweep, sys, task};
@@ -201,9 +201,9 @@ impl Server {
         }
     }
 
-    fn answer(&mut self, conn: ConnId, request: Result<Request, String>) {
+    fn answer(&mut self, conn: ConnId, request: io::Result<Request>) {
         let reply = match request {
-            Err(reason) => Some(Reply::Refused(Refusal::Malformed(reason))),
+            Err(error) => Some(Reply::Refused(Refusal::Malformed(error.to_string()))),
             Ok(Request { v, .. }) if v > VERSION => {
                 Some(Reply::Refused(Refusal::Version { speaks: VERSION }))
             }
@@ -426,7 +426,7 @@ impl Server {
             return;
         }
         active.attached.retain(|conn| self.conns.is_open(*conn));
-        for (stderr, bytes) in active.heard() {
+        for (stderr, bytes) in active.attach_output() {
             let output = Reply::Output { stderr, bytes };
             for conn in &active.attached {
                 self.conns.reply(*conn, &output);
@@ -473,7 +473,7 @@ impl Server {
         let started = active.has_started(pid, now_ms);
         let (run, waiting) = (active.run, std::mem::take(&mut active.waiting));
         if let Err(error) = self.records.run(id, run) {
-            complain(&format!("cannot record the process of {id}: {error}"));
+            log_error(&format!("cannot record the process of {id}: {error}"));
         }
         for conn in waiting {
             self.conns.reply(conn, &Reply::Started(started.clone()));
@@ -507,7 +507,7 @@ impl Server {
         if let Err(error) = self.records.exit(id, &record) {
             // The exit is announced nevertheless, because it is correct as long as this process
             // lives.
-            complain(&format!("cannot record the exit of {id}: {error}"));
+            log_error(&format!("cannot record the exit of {id}: {error}"));
         }
         self.tasks.insert(id.clone(), Task::Exited(record));
         self.conns.publish(&Reply::Changed(id.clone()));

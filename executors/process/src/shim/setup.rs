@@ -73,18 +73,18 @@ impl Inherited {
 /// agent waits.
 pub(super) fn run(dir: &Path) -> i32 {
     if let Some(reason) = unfit() {
-        complain(reason);
+        log_error(reason);
         return 2;
     }
     if dir == Path::new(USERNS_PROBE) {
-        let Err(error) = mount_ns::rehearse() else { return 0 };
-        complain(&error.to_string());
+        let Err(error) = mount_ns::try_unprivileged() else { return 0 };
+        log_error(&error.to_string());
         return 2;
     }
     match background(dir) {
         Ok(()) => 0,
         Err(error) => {
-            complain(&format!("{REFUSAL}{}: {error}", dir.display()));
+            log_error(&format!("{REFUSAL}{}: {error}", dir.display()));
             2
         }
     }
@@ -113,7 +113,7 @@ pub(super) fn has_listener() -> bool {
 }
 
 /// Writes a line to the shim's error file.
-pub(super) fn complain(text: &str) {
+pub(super) fn log_error(text: &str) {
     // If writing to the error file fails, the error cannot be reported.
     let _ = writeln!(io::stderr(), "{text}");
 }
@@ -134,7 +134,7 @@ fn background(dir: &Path) -> io::Result<()> {
     }
     let result = serve(records);
     if let Err(error) = &result {
-        complain(&format!("the shim has failed: {error}"));
+        log_error(&format!("the shim has failed: {error}"));
     }
     sys::exit_now(i32::from(result.is_err()));
 }

@@ -237,7 +237,7 @@ impl Active {
     /// resize it.
     pub(super) fn attach(&mut self, conn: ConnId, stdin: bool) -> Option<OwnedFd> {
         self.attached.push(conn);
-        self.log.heard.get_or_insert_default();
+        self.log.attach_output.get_or_insert_default();
         let Console { stdin_once, tty, .. } = self.launch.console;
         if !stdin && !tty {
             return None;
@@ -251,11 +251,11 @@ impl Active {
     }
 
     /// The output for attached clients since the last call.
-    pub(super) fn heard(&mut self) -> Vec<Chunk> {
+    pub(super) fn attach_output(&mut self) -> Vec<Chunk> {
         if self.attached.is_empty() {
-            self.log.heard = None;
+            self.log.attach_output = None;
         }
-        self.log.heard.as_mut().map(std::mem::take).unwrap_or_default()
+        self.log.attach_output.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// Copies output to the log, and removes pumps whose stream has ended.

@@ -228,7 +228,7 @@ async fn a_task_has_a_limit_on_its_processes() {
     let spec = task(&node, &pod(), "main", IDLE);
     run(&node, &spec).await;
     let script = "for line in $(cat /proc/self/cgroup); do \
-                  cat /sys/fs/cgroup${line##*:}/pids.max /sys/fs/cgroup/pids${line##*:}/pids.max; done";
+                  cat /sys/fs/cgroup${line##*:}/pids.max /sys/fs/cgroup/pids${line##*:}/pids.max; done 2>/dev/null";
     let limits = inside(&node, &spec, script).await;
     assert!(limits.lines().any(|line| line == "4096"), "{limits}");
     node.kill(&spec.id).await;

@@ -1,10 +1,6 @@
 //! Tests with real processes and signals. They wait for conditions, with a timeout, and never for a
 //! fixed time.
-#![allow(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "a test fails by panicking and a measurement prints"
-)]
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod adoption;
 mod deadline;
@@ -13,7 +9,6 @@ mod file_mounts;
 mod identity;
 mod images;
 mod isolation;
-mod latency;
 mod lifecycle;
 mod output;
 mod own_shim;

@@ -63,19 +63,19 @@ async fn ask(
     request.metadata.recursion_desired = true;
     request.add_query(question);
     for _ in 0..settings.attempts {
-        let mut heard = false;
+        let mut has_answered = false;
         for server in &settings.servers {
             let answer = exchange(*server, &request);
-            let answer = timeout(&*seams.clock, settings.patience, answer).await;
+            let answer = timeout(&*seams.clock, settings.timeout, answer).await;
             let Some(Ok(answer)) = answer else { continue };
             let code = answer.metadata.response_code;
             if matches!(code, ResponseCode::NoError | ResponseCode::NXDomain) {
                 let addresses = answer.answers.iter().filter_map(|record| record.data.ip_addr());
                 return Ok(addresses.map(|address| address.to_canonical()).collect());
             }
-            heard = true;
+            has_answered = true;
         }
-        if heard {
+        if has_answered {
             return Err(QueryError::Failed);
         }
     }

@@ -29,7 +29,7 @@ pub(super) struct Settings {
     /// A name with at least this many dots is first tried as it is.
     dots: usize,
     /// Time limit for one server.
-    pub(super) patience: Duration,
+    pub(super) timeout: Duration,
     /// How often to try all servers.
     pub(super) attempts: u64,
 }
@@ -41,7 +41,7 @@ impl Settings {
             servers: Vec::new(),
             searches: Vec::new(),
             dots: 1,
-            patience: Duration::from_secs(5),
+            timeout: Duration::from_secs(5),
             attempts: 2,
         };
         for line in text.lines() {
@@ -71,7 +71,7 @@ impl Settings {
         let Ok(value) = value.parse::<u64>() else { return };
         match name {
             "ndots" => self.dots = usize::try_from(value.min(15)).unwrap_or(15),
-            "timeout" => self.patience = Duration::from_secs(value.clamp(1, 30)),
+            "timeout" => self.timeout = Duration::from_secs(value.clamp(1, 30)),
             "attempts" => self.attempts = value.clamp(1, 5),
             _ => {}
         }
@@ -104,7 +104,7 @@ mod tests {
                     search shop.svc.cluster.local office.test\noptions ndots:2 edns0 timeout:99\n";
         let settings = Settings::parse(text);
         assert_eq!(settings.servers, [SocketAddr::from(([10, 20, 1, 1], 53))]);
-        assert_eq!((settings.patience.as_secs(), settings.attempts), (30, 2));
+        assert_eq!((settings.timeout.as_secs(), settings.attempts), (30, 2));
         for (name, wanted) in [
             ("web", "web.shop.svc.cluster.local. web.office.test. web."),
             ("a.web", "a.web.shop.svc.cluster.local. a.web.office.test. a.web."),

@@ -164,7 +164,7 @@ impl Executor for WasmWorkers {
     async fn health(&self) -> Health {
         match self.processes.health().await {
             Health::Healthy => self.compiler.health().await,
-            ill @ Health::Unhealthy(_) => ill,
+            unhealthy @ Health::Unhealthy(_) => unhealthy,
         }
     }
 

@@ -130,7 +130,7 @@ pub(super) fn read(dir: &Path) -> io::Result<WorkerSpec> {
 }
 
 /// Durably records the state of the guest.
-pub(super) fn tell(dir: &Path, state: &State) -> io::Result<()> {
+pub(super) fn write_state(dir: &Path, state: &State) -> io::Result<()> {
     replace(&OsDisk, &dir.join("state"), &record::encode(state)?)
 }
 
@@ -152,7 +152,7 @@ mod tests {
         for (old, state) in [(r#""Runs""#, State::Runs), (ended, failed)] {
             fs::write(&file, old).unwrap();
             assert_eq!(orders.state(&task).as_ref(), Some(&state));
-            tell(&dir, &state).unwrap();
+            write_state(&dir, &state).unwrap();
             assert_eq!(orders.state(&task), Some(state));
         }
         let text = fs::read_to_string(&file).unwrap();

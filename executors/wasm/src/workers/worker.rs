@@ -3,7 +3,7 @@
 //! It translates SIGTERM to a graceful stop without a time limit, because the sender follows up
 //! with SIGKILL after the grace period.
 
-use super::orders::{State, WorkerSpec, read, tell};
+use super::orders::{State, WorkerSpec, read, write_state};
 use crate::WasmExecutor;
 use crate::output::Sink;
 use futures::StreamExt;
@@ -48,7 +48,7 @@ fn work(dir: &Path) -> io::Result<i32> {
         io::Result::Ok(ran.unwrap_or_else(|error| never_ran(&error)))
     })?;
     let code = record.code.or(record.signal.map(|signal| 128 + signal)).unwrap_or(1);
-    tell(dir, &State::Ended(record))?;
+    write_state(dir, &State::Ended(record))?;
     Ok(code)
 }
 
@@ -63,7 +63,7 @@ async fn run(dir: &Path, order: &WorkerSpec, mut terminated: Signal) -> Result<E
     extras.exact_mounts = spec.mounts.iter().map(|mount| mount.task_path.clone()).collect();
     executor.create_with(spec, &extras).await?;
     executor.start(task).await?;
-    tell(dir, &State::Runs)
+    write_state(dir, &State::Runs)
         .map_err(|error| Error::io("reporting that the guest is running", error))?;
     loop {
         if let Observed::Exited(record) = executor.observe(task).await {

@@ -58,7 +58,7 @@ impl BackupSchedule {
     #[must_use]
     pub fn dir(self, dir: impl Into<PathBuf>) -> Self {
         let dir = dir.into();
-        // A URL stays as it is, to be refused.
+        // An `s3:` URL is not made absolute, so that validation can recognize and refuse it.
         let absolute = std::path::absolute(&dir).ok().filter(|_| !dir.starts_with("s3:"));
         Self { dir: Some(absolute.unwrap_or(dir)), ..self }
     }

@@ -3,7 +3,7 @@
 use crate::Error;
 use quorate_member::net::{KeepAlive, PlaintextFallback, TlsError, TlsOptions, Url, describe};
 use quorate_member::{PeerSockets, REVISION_BUMP};
-use quorate_types::{ClusterId, MemberId};
+use quorate_types::{ClusterId, MemberId, fnv};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -97,14 +97,16 @@ impl Peers {
     /// The id of the first member with this name.
     pub(crate) fn id(name: &str) -> MemberId {
         // Zero is not a valid id.
-        MemberId(hash(name).max(1))
+        MemberId(fnv::hash64(name.bytes()).max(1))
     }
 
     /// The id of a member that has replaced another one with the same name. Each data directory gets an id of its own.
     pub(crate) fn successor(name: &str, number: u32) -> MemberId {
         match number {
             0 => Self::id(name),
-            number => MemberId(hash_on(hash(name), &number.to_le_bytes()).max(1)),
+            number => {
+                MemberId(fnv::extend64(fnv::hash64(name.bytes()), number.to_le_bytes()).max(1))
+            }
         }
     }
 
@@ -116,7 +118,7 @@ impl Peers {
     /// The id of a new cluster with these members. All of them compute the same one.
     pub(super) fn cluster(&self) -> ClusterId {
         let names: Vec<&str> = self.members.keys().map(String::as_str).collect();
-        ClusterId(hash(&names.join(",")))
+        ClusterId(fnv::hash64(names.join(",").bytes()))
     }
 
     /// What precedes an address in its URL.
@@ -139,8 +141,8 @@ impl Peers {
     /// cluster, and from the one that a program with another [`REVISION_BUMP`] computes: the state of its member would
     /// differ.
     pub(super) fn restored(&self, backup: &[u8]) -> ClusterId {
-        let id = hash_on(self.cluster().0, backup);
-        ClusterId(hash_on(id, &REVISION_BUMP.to_le_bytes()))
+        let id = fnv::extend64(self.cluster().0, backup);
+        ClusterId(fnv::extend64(id, REVISION_BUMP.to_le_bytes()))
     }
 
     /// Asks the other members for the id of the cluster, and for the id that this member has in it.
@@ -194,15 +196,6 @@ impl Peers {
             (server.with_fallback(fallback.clone()), client.with_fallback(fallback));
         Ok(Some(PeerSockets::new(vec![listen], Some(server), Some(client))))
     }
-}
-
-/// FNV-1a, because it gives the same number on every machine.
-fn hash(text: &str) -> u64 {
-    hash_on(0xcbf2_9ce4_8422_2325, text.as_bytes())
-}
-
-fn hash_on(before: u64, bytes: &[u8]) -> u64 {
-    bytes.iter().fold(before, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 use super::error::ConfigError;
 use super::flags::{self, Flag, Kind};
 use super::input::FlagValues;
+use quorate_types::{ContextError, ErrorContext};
 use serde_json::{Map, Value};
 use std::path::Path;
 
@@ -49,11 +50,11 @@ fn parse(path: &Path, text: &str) -> Result<FlagValues, ConfigError> {
     Ok(given)
 }
 
-fn section(given: &mut FlagValues, prefix: &str, values: Value) -> Result<(), String> {
+fn section(given: &mut FlagValues, prefix: &str, values: Value) -> Result<(), ContextError> {
     let values = match values {
         Value::Null => return Ok(()),
         Value::Object(values) => values,
-        other => return Err(format!("expected a section, found {other}")),
+        other => return Err(format!("expected a section, found {other}").into()),
     };
     for (name, value) in values {
         // Discovery has sections of its own.
@@ -68,7 +69,7 @@ fn section(given: &mut FlagValues, prefix: &str, values: Value) -> Result<(), St
             Some(_) => full,
             None => format!("{prefix}{}", own.strip_prefix("client-").unwrap_or(own)),
         };
-        set(given, &flag, &name, value).map_err(|reason| format!("{name}: {reason}"))?;
+        set(given, &flag, &name, value).context(&name)?;
     }
     Ok(())
 }
@@ -77,22 +78,20 @@ fn renamed(name: &str) -> &str {
     RENAMED.iter().find(|(known, _)| *known == name).map_or(name, |(_, to)| *to)
 }
 
-fn set(given: &mut FlagValues, flag: &str, name: &str, value: Value) -> Result<(), String> {
+fn set(given: &mut FlagValues, flag: &str, name: &str, value: Value) -> Result<(), ContextError> {
     let Some(flag) = flags::find(flag) else {
         given.notes.push(format!("unknown name {name:?} in the configuration file: ignored"));
         return Ok(());
     };
     match text(flag, value)? {
         // An empty string means the default, as in Go.
-        Some(value) if !value.is_empty() => {
-            given.set(flag, value).map_err(|error| error.to_string())
-        }
+        Some(value) if !value.is_empty() => given.set(flag, value).map_err(ContextError::wrap),
         _ => Ok(()),
     }
 }
 
 /// A value in the notation of its flag.
-fn text(flag: &Flag, value: Value) -> Result<Option<String>, String> {
+fn text(flag: &Flag, value: Value) -> Result<Option<String>, ContextError> {
     Ok(Some(match (value, flag.kind) {
         (Value::Null, _) => return Ok(None),
         (Value::String(text), _) => text,
@@ -107,7 +106,7 @@ fn text(flag: &Flag, value: Value) -> Result<Option<String>, String> {
         (Value::Number(number), Kind::Text) => number.to_string(),
         // YAML 1.1, which Go uses, reads `on` and `off` as booleans.
         (Value::Bool(on), Kind::Choice(_)) => if on { "on" } else { "off" }.to_owned(),
-        (other, _) => return Err(format!("unexpected value {other}")),
+        (other, _) => return Err(format!("unexpected value {other}").into()),
     }))
 }
 

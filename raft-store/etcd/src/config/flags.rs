@@ -21,8 +21,8 @@ pub(crate) enum Effect {
     Full,
     /// The same as in etcd, but for this difference.
     Partial(&'static str),
-    /// None, with the reason why that is correct: the flag only tunes something that does not exist
-    /// here, or requests what happens anyway. Logged once if the flag is set.
+    /// None, with the reason: the flag tunes something that does not exist here, requests what happens anyway, or was
+    /// accepted by an earlier release. Logged once if the flag is set.
     None(&'static str),
     /// The feature does not exist here, with what to do instead: any value except the default is
     /// refused.
@@ -231,7 +231,7 @@ const CLUSTERING: &[Flag] = &[
         Kind::Switch,
         "Refuse membership changes that would lose the quorum.",
     ),
-    absent("pre-vote", "true", Kind::Switch, "pre-vote is always on; remove the flag"),
+    idle("pre-vote", "true", Kind::Switch, "pre-vote is always on; remove the flag"),
     flag(
         "auto-compaction-retention",
         "0",
@@ -245,7 +245,7 @@ const CLUSTERING: &[Flag] = &[
         "Unit of --auto-compaction-retention: a duration (hours if it has no unit) or a number of \
          revisions.",
     ),
-    absent("enable-v2", "false", Kind::Switch, USE_V3),
+    idle("enable-v2", "false", Kind::Switch, USE_V3),
     idle("v2-deprecation", "write-only", Kind::Text, NO_V2),
 ];
 
@@ -331,7 +331,7 @@ const SECURITY: &[Flag] = &[
         Kind::List,
         "Host names accepted in HTTP requests without TLS; * for all.",
     ),
-    absent(
+    idle(
         "peer-skip-client-san-verification",
         "true",
         Kind::Switch,
@@ -370,7 +370,7 @@ const MONITORING: &[Flag] = &[
         Kind::Urls,
         "Additional URLs to listen on for metrics and health checks only.",
     ),
-    absent(
+    idle(
         "enable-distributed-tracing",
         "false",
         Kind::Switch,
@@ -400,7 +400,7 @@ const LOGGING: &[Flag] = &[
     flag("log-format", "json", Kind::Choice(&["json", "console"]), "JSON lines or plain text."),
     flag("debug", "false", Kind::Switch, "Same as --log-level debug."),
     idle("log-package-levels", "", Kind::Text, "the log level is the same for all packages"),
-    absent(
+    idle(
         "enable-log-rotation",
         "false",
         Kind::Switch,
@@ -496,7 +496,7 @@ const EXPERIMENTAL: &[Flag] = &[
         Kind::Duration,
         "members of two releases can form one cluster",
     ),
-    absent(
+    idle(
         "set-member-localaddr",
         "false",
         Kind::Switch,

@@ -24,42 +24,41 @@ const GATES: [(&str, &str, &str); 7] = [
 /// Sets the switches that `--feature-gates` names.
 pub(super) fn apply(given: &mut FlagValues) -> Result<(), ConfigError> {
     let text = given.get(FLAG).unwrap_or_default().to_owned();
-    let wrong = |reason| ConfigError::Value { flag: FLAG, value: text.clone(), reason };
-    let chosen = parse(&text).map_err(wrong)?;
+    let chosen = parse(&text, &mut given.notes);
     for (gate, stage, switch) in GATES {
         let on = match (chosen.get(gate), given.is_set(switch)) {
             (Some(_), true) => {
-                return Err(ConfigError::Invalid(format!(
-                    "cannot specify both --experimental-{switch} and --{FLAG}={gate}: remove one"
-                )));
+                given.notes.push(format!(
+                    "--{FLAG}={gate} is ignored: --experimental-{switch} is set, too"
+                ));
+                None
             }
             (None, true) => None,
             (on, false) => on.or_else(|| chosen.get(stage)),
         };
         let (Some(on), Some(switch)) = (on, flags::find(switch)) else { continue };
-        given.set(switch, on.to_string()).map_err(|error| match error {
-            ConfigError::Unsupported { reason, .. } => {
-                ConfigError::Unsupported { flag: FLAG, value: format!("{gate}={on}"), reason }
-            }
-            other => other,
-        })?;
+        given.set(switch, on.to_string())?;
     }
     Ok(())
 }
 
-/// Parses `NAME=BOOL` pairs separated by commas; the last one of a name counts.
-fn parse(text: &str) -> Result<BTreeMap<String, bool>, String> {
+/// Parses `NAME=BOOL` pairs separated by commas; the last one of a name counts. What etcd would refuse only causes a
+/// warning, because earlier releases started with it.
+fn parse(text: &str, notes: &mut Vec<String>) -> BTreeMap<String, bool> {
     let mut chosen = BTreeMap::new();
     for pair in value::list(text) {
         let (name, on) = pair.split_once('=').unwrap_or((&pair, ""));
         let name = name.trim();
         if !GATES.iter().any(|(gate, stage, _)| [*gate, *stage].contains(&name)) {
             let known = GATES.map(|(gate, ..)| gate).join(", ");
-            return Err(format!("unrecognized feature gate: {name}; there are {known}"));
+            notes.push(format!("ignoring unrecognized feature gate: {name}; there are {known}"));
+        } else if let Some(on) = value::switch(on.trim()) {
+            chosen.insert(name.to_owned(), on);
+        } else {
+            notes.push(format!(
+                "ignoring feature gate {name}, missing bool value: write {name}=true"
+            ));
         }
-        let on = value::switch(on.trim());
-        let on = on.ok_or_else(|| format!("missing bool value for {name}: write {name}=true"))?;
-        chosen.insert(name.to_owned(), on);
     }
-    Ok(chosen)
+    chosen
 }

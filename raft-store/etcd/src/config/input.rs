@@ -34,10 +34,10 @@ impl FlagValues {
     }
 
     pub(crate) fn set(&mut self, flag: &'static Flag, value: String) -> Result<(), ConfigError> {
-        value::check(flag, &value).map_err(|reason| ConfigError::Value {
+        value::check(flag, &value).map_err(|error| ConfigError::Value {
             flag: flag.name,
             value: value.clone(),
-            reason,
+            reason: error.to_string(),
         })?;
         let value = match (flag.kind, self.get(flag.name)) {
             (Kind::Switch, _) => (value::switch(&value) == Some(true)).to_string(),

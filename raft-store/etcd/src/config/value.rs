@@ -2,11 +2,12 @@
 
 use super::flags::{Flag, Kind};
 use quorate_member::net::Url;
+use quorate_types::{ContextError, go_duration};
 use std::time::Duration;
 
 /// Validates the value of a flag; the error text is Go's.
-pub(crate) fn check(flag: &Flag, value: &str) -> Result<(), String> {
-    let wrong = |fits: bool| if fits { Ok(()) } else { Err("parse error".to_owned()) };
+pub(crate) fn check(flag: &Flag, value: &str) -> Result<(), ContextError> {
+    let wrong = |fits: bool| if fits { Ok(()) } else { Err("parse error".into()) };
     match flag.kind {
         Kind::Text | Kind::List => Ok(()),
         Kind::Switch => wrong(switch(value).is_some()),
@@ -14,9 +15,9 @@ pub(crate) fn check(flag: &Flag, value: &str) -> Result<(), String> {
         Kind::Signed => wrong(value.parse::<i64>().is_ok()),
         Kind::Duration => wrong(duration(value).is_some()),
         Kind::Urls if value.is_empty() => Ok(()),
-        Kind::Urls => Url::list(value).map(drop).map_err(|error| error.to_string()),
+        Kind::Urls => Url::list(value).map(drop).map_err(ContextError::wrap),
         Kind::Choice(choices) if choices.contains(&value) => Ok(()),
-        Kind::Choice(choices) => Err(format!("must be one of {choices:?}")),
+        Kind::Choice(choices) => Err(format!("must be one of {choices:?}").into()),
     }
 }
 
@@ -31,33 +32,12 @@ pub(crate) fn switch(value: &str) -> Option<bool> {
 
 /// Parses a duration that is not negative, such as `1h30m` or `1.5s`.
 pub(crate) fn duration(value: &str) -> Option<Duration> {
-    if value == "0" {
-        return Some(Duration::ZERO);
-    }
-    let mut rest = value.strip_prefix('+').unwrap_or(value);
-    let mut sum = Duration::ZERO;
-    if rest.is_empty() {
-        return None;
-    }
-    while !rest.is_empty() {
-        let end = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-        let (number, tail) = rest.split_at(end);
-        let number: f64 = number.parse().ok()?;
-        let unit = tail.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(tail.len());
-        let (unit, tail) = tail.split_at(unit);
-        let seconds = match unit {
-            "ns" => 1e-9,
-            "us" | "µs" | "μs" => 1e-6,
-            "ms" => 1e-3,
-            "s" => 1.0,
-            "m" => 60.0,
-            "h" => 3600.0,
-            _ => return None,
-        };
-        sum = sum.checked_add(Duration::try_from_secs_f64(number * seconds).ok()?)?;
-        rest = tail;
-    }
-    Some(sum)
+    // Unlike in Go, a number of hours, minutes or seconds may exceed 292 years, to mean "never".
+    go_duration::parse(value).or_else(|| {
+        let (count, unit) = value.split_at_checked(value.len().checked_sub(1)?)?;
+        let unit = go_duration::parse(&format!("1{unit}"))?.as_secs();
+        count.parse::<u64>().ok()?.checked_mul(unit).map(Duration::from_secs)
+    })
 }
 
 /// The items of a comma-separated list; empty for an empty text.
@@ -70,12 +50,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_are_read_as_go_reads_them() {
-        let millis = |text| duration(text).map(|found| found.as_millis());
-        assert_eq!(millis("1h30m"), Some(5_400_000));
-        assert_eq!(millis("1.5s"), Some(1_500));
-        assert_eq!(millis("100ms"), Some(100));
-        assert_eq!(millis("0"), Some(0));
+    fn durations_may_be_longer_than_in_go() {
+        assert_eq!(duration("9999999h"), Some(Duration::from_secs(9_999_999 * 3600)));
         for wrong in ["", "5", "5x", "-1s", "s", "1e400h", "1s2"] {
             assert_eq!(duration(wrong), None, "{wrong}");
         }

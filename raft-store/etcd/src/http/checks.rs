@@ -8,6 +8,7 @@ use axum::Router;
 use axum::extract::RawQuery;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use quorate_types::ContextError;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tonic::codegen::http::{StatusCode, header};
@@ -31,23 +32,23 @@ impl Check {
         }
     }
 
-    async fn run(self, context: &Shared) -> Result<(), String> {
+    async fn run(self, context: &Shared) -> Result<(), ContextError> {
         let read = match self {
             Self::DataCorruption => {
                 let raised = context.member.raised_alarms();
                 return match raised.iter().any(|alarm| name(alarm) == "CORRUPT") {
-                    true => Err("alarm activated: CORRUPT".to_owned()),
+                    true => Err("alarm activated: CORRUPT".into()),
                     false => Ok(()),
                 };
             }
             Self::NonLearner => {
                 let learner = context.rules.is_learner();
-                return if learner { Err("not supported for learner".to_owned()) } else { Ok(()) };
+                return if learner { Err("not supported for learner".into()) } else { Ok(()) };
             }
             Self::SerializableRead => context.probe(true).await,
             Self::LinearizableRead => context.probe(false).await,
         };
-        read.map_err(|status| status.message().to_owned())
+        read.map_err(|status| ContextError::new(status.message()).with_source(status))
     }
 }
 

@@ -11,6 +11,7 @@ use axum::response::Response;
 use axum::routing::get;
 use quorate_member::{Alarm, AlarmKind, Role};
 use quorate_store::{Consistency, RangeRequest, Store};
+use quorate_types::ContextError;
 use std::sync::Arc;
 use tonic::codegen::http::StatusCode;
 
@@ -26,7 +27,7 @@ pub(super) fn routes(context: &Context) -> Router {
 async fn health(context: &Shared, query: &Query) -> Response {
     let (code, healthy, reason) = match check(context, query).await {
         Ok(()) => (StatusCode::OK, true, String::new()),
-        Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, false, reason),
+        Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, false, reason.to_string()),
     };
     let counts = &context.counts;
     count(if healthy { &counts.health_successes } else { &counts.health_failures });
@@ -38,21 +39,23 @@ async fn health(context: &Shared, query: &Query) -> Response {
     json(code, body.to_string())
 }
 
-async fn check(context: &Shared, query: &Query) -> Result<(), String> {
+async fn check(context: &Shared, query: &Query) -> Result<(), ContextError> {
     let serializable = query.is("serializable", "true");
     for alarm in context.member.raised_alarms() {
         let name = name(&alarm);
         if !query.lists("exclude", name) {
-            return Err(format!("ALARM {name}"));
+            return Err(format!("ALARM {name}").into());
         }
     }
     if !serializable && !context.rules.has_leader() {
-        return Err("RAFT NO LEADER".to_owned());
+        return Err("RAFT NO LEADER".into());
     }
     let read = context.probe(serializable).await;
-    read.map_err(|status| format!("RANGE ERROR:{}", status.message()))?;
+    read.map_err(|status| {
+        ContextError::new(format!("RANGE ERROR:{}", status.message())).with_source(status)
+    })?;
     if !serializable && awaits_vote(context) {
-        return Err("RAFT NO VOTE YET".to_owned());
+        return Err("RAFT NO VOTE YET".into());
     }
     Ok(())
 }

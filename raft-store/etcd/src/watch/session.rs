@@ -127,7 +127,7 @@ impl Session {
         // Boxed, so that it is not moved between messages.
         futures::stream::unfold(Some(Box::new(self)), async |session| {
             let mut session = session?;
-            match session.said().await {
+            match session.next_messages().await {
                 Ok(bytes) => Some((Ok(Frame::data(bytes)), Some(session))),
                 Err(status) => Some((trailers(&status), None)),
             }
@@ -136,7 +136,7 @@ impl Session {
     }
 
     /// The next messages, up to the size that is sent at once.
-    async fn said(&mut self) -> Result<Bytes, Status> {
+    async fn next_messages(&mut self) -> Result<Bytes, Status> {
         loop {
             let bytes = self.written()?;
             if !bytes.is_empty() {
@@ -246,7 +246,7 @@ impl Session {
         let context = self.context.clone();
         context.counts.watchers.add();
         self.watches.insert(id, Open { context, notify, has_delivered: false, due: false });
-        self.say(now, pb::WatchResponse { watch_id: id, created: true, ..Default::default() });
+        self.respond(now, pb::WatchResponse { watch_id: id, created: true, ..Default::default() });
         Ok(())
     }
 
@@ -286,7 +286,7 @@ impl Session {
             cancel_reason: reason.to_owned(),
             ..Default::default()
         };
-        self.say(now, head);
+        self.respond(now, head);
     }
 
     /// Removes a watch; returns whether it existed.
@@ -302,7 +302,7 @@ impl Session {
         }
         self.deliveries.remove(id);
         let now = self.context.member.status().revision;
-        self.say(now, pb::WatchResponse { watch_id: id, canceled: true, ..Default::default() });
+        self.respond(now, pb::WatchResponse { watch_id: id, canceled: true, ..Default::default() });
         self.ended(id);
     }
 
@@ -316,7 +316,7 @@ impl Session {
     fn deliver(&mut self, (ids, delivery): Delivery) -> Result<(), Status> {
         match delivery {
             Ok(batches) => {
-                self.tell(&ids, &batches);
+                self.respond_to_all(&ids, &batches);
                 Ok(())
             }
             Err(error) => ids.into_iter().try_for_each(|id| self.end(id, error.clone())),
@@ -335,7 +335,7 @@ impl Session {
                     ..Default::default()
                 };
                 // etcd returns no revision in this case.
-                self.say(Revision::NONE, head);
+                self.respond(Revision::NONE, head);
                 self.ended(id);
             }
             // The client has lost read permission.
@@ -348,7 +348,7 @@ impl Session {
                     cancel_reason: reason(refusal).to_owned(),
                     ..Default::default()
                 };
-                self.say(now, head);
+                self.respond(now, head);
                 self.ended(id);
             }
             error => return Err(status(error)),
@@ -368,7 +368,7 @@ impl Session {
     }
 
     /// Adds the same responses for several watches; the messages are assembled only once.
-    fn tell(&mut self, ids: &VecDeque<i64>, batches: &VecDeque<WatchBatch>) {
+    fn respond_to_all(&mut self, ids: &VecDeque<i64>, batches: &VecDeque<WatchBatch>) {
         let mut answers = VecDeque::new();
         let mut events = 0;
         for batch in batches {
@@ -422,7 +422,7 @@ impl Session {
         let Some(open) = self.watches.get_mut(&id) else { return };
         let due = std::mem::take(&mut open.due);
         if due && !open.has_delivered {
-            self.say(revision, pb::WatchResponse { watch_id: id, ..Default::default() });
+            self.respond(revision, pb::WatchResponse { watch_id: id, ..Default::default() });
         }
         if let Some(pending_progress) = &mut self.pending_progress {
             pending_progress.answered(id, revision);
@@ -445,7 +445,7 @@ impl Session {
             return;
         };
         self.pending_progress = None;
-        self.say(revision, pb::WatchResponse { watch_id: NO_WATCH, ..Default::default() });
+        self.respond(revision, pb::WatchResponse { watch_id: NO_WATCH, ..Default::default() });
     }
 
     /// Requests progress from the watches that have delivered no events in the last interval.
@@ -460,7 +460,7 @@ impl Session {
         self.interval = self.context.clock.sleep(self.context.options.progress_interval);
     }
 
-    fn say(&mut self, revision: Revision, head: pb::WatchResponse) {
+    fn respond(&mut self, revision: Revision, head: pb::WatchResponse) {
         let header = Some(self.context.header(revision));
         self.outbox.push_back(pb::WatchResponse { header, ..head }.into());
     }

@@ -253,8 +253,7 @@ fn flags(text: &mut String) {
     text.push_str(
         "## Flags\n\nThese are the flags of etcd 3.4 to 3.6. Each can also be set by an environment \
          variable `ETCD_…` or in the configuration file. Unknown flags are errors. A flag \
-         that is *refused* ends the start unless it has its default. One *without effect* only \
-         tunes what does not exist here, or requests what happens anyway, and is logged. [The \
+         that is *refused* ends the start unless it has its default. One *without effect* causes a warning with the reason. [The \
          operator's guide](docs/operations/quorate-etcd.md#flags) lists the feature gates, and \
          [Certificates](docs/operations/certificates.md#revocation-lists) how revocation lists \
          differ.\n\n\

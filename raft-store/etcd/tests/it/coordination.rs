@@ -8,6 +8,7 @@ use quorate_coordination::{Election, Error, Event, Map, Session};
 use quorate_seams::spawn;
 use quorate_store::{SharedStore, Txn};
 use quorate_test_support::etcd::{Etcd, Etcdctl};
+use rustix::process::{Pid, Signal, kill_process};
 use std::net::SocketAddr;
 use std::process::Stdio;
 use std::sync::Arc;
@@ -35,8 +36,8 @@ impl Peer {
 
     /// Interrupts it, so that it releases what it holds.
     async fn interrupt(mut self) {
-        let id = self.0.id().unwrap().to_string();
-        assert!(Command::new("kill").args(["-INT", &id]).status().await.unwrap().success());
+        let pid = Pid::from_raw(self.0.id().unwrap().try_into().unwrap()).unwrap();
+        kill_process(pid, Signal::INT).unwrap();
         soon(self.0.wait()).await.unwrap();
     }
 }

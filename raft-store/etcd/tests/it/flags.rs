@@ -71,13 +71,13 @@ fn every_flag_of_etcd_works_is_refused_or_is_logged_as_inert() {
 }
 
 #[test]
-fn feature_gates_follow_etcds_rules() {
-    let told = |settings| as_flags(settings).unwrap_err().to_string();
+fn feature_gates_set_switches_and_mistakes_are_warnings() {
+    let told = |settings| as_flags(settings).unwrap().notes.concat();
     assert!(told("feature-gates=Nothing=true").contains("unrecognized feature gate: Nothing"));
     assert!(told("feature-gates=InitialCorruptCheck").contains("missing bool value"));
-    assert!(told("feature-gates=AllAlpha=true").contains("SetMemberLocalAddr=true is not supp"));
+    assert!(told("feature-gates=AllAlpha=true").contains("localaddr has no effect"));
     let both = "experimental-initial-corrupt-check=true feature-gates=InitialCorruptCheck=true";
-    assert!(told(both).contains("cannot specify both"));
+    assert!(told(both).contains("InitialCorruptCheck is ignored"));
     let config = as_flags("feature-gates=AllAlpha=true feature-gates=SetMemberLocalAddr=false");
     let config = config.unwrap();
     assert!(config.initial_corrupt_check);
@@ -101,10 +101,11 @@ fn zero_and_other_spellings_mean_what_they_do_in_etcd() {
 fn names_that_only_files_have_are_understood() {
     let config = file("\u{feff}experimental-snapshot-catch-up-entries: 7\r\nname: a\r\n").unwrap();
     assert_eq!((config.catchup_entries, &*config.name), (7, "a"));
+    let config = file("peer-transport-security: {skip-client-san-verification: false}").unwrap();
+    assert!(config.notes.concat().contains("allowed-hostname"));
     for (text, told) in [
         ("discovery-config: {token: t}", "--initial-cluster"),
         ("discovery-config: {client: {endpoints: [a]}}", "--initial-cluster"),
-        ("peer-transport-security: {skip-client-san-verification: false}", "allowed-hostname"),
         ("n\0a\0m\0e\0:\0 \0a\0", "save it as UTF-8"),
     ] {
         let error = file(text).unwrap_err().to_string();

@@ -2,7 +2,7 @@
 
 use super::activation::{self, RETRY_INTERVAL};
 use crate::keys::MEMBERS;
-use crate::versions::Versions;
+use crate::versions::{READ_BACK, Versions};
 use crate::{Error, Machines};
 use quorate_coordination::while_leading;
 use quorate_member::MemberStore;
@@ -61,7 +61,9 @@ impl Machines {
 
 async fn publish(member: &MemberStore, supported: &BTreeMap<String, u32>) -> Result<(), Error> {
     let id = activation::text(member.id());
-    let json = (!supported.is_empty()).then(|| serde_json::json!(supported).to_string());
+    let mut json = serde_json::json!(supported);
+    json[READ_BACK] = 0.into();
+    let json = (!supported.is_empty()).then(|| json.to_string());
     loop {
         let versions = Versions::read(member).await?;
         versions.check(supported)?;

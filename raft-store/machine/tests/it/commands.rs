@@ -163,3 +163,65 @@ async fn mistakes_of_set_up_are_errors() {
     let client = none.client::<Bank<1>>(store, proposer, &Seams::system());
     assert!(matches!(client, Err(Error::NotRegistered { machine: "bank" })));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_with_one_idempotency_key_are_applied_once() {
+    on_both(async |bank| {
+        for (key, balance) in [("ada/1", 5), ("ada/2", 10), ("ada/1", 5), ("", 15)] {
+            let answer = bank.execute_once(bank.idempotency_key(key), deposit("a", 5)).await;
+            assert_eq!(answer.unwrap(), Ok(balance));
+        }
+        // Other releases must derive the same id: it is the beginning of the SHA-256.
+        let id = String::from(bank.idempotency_key("abc"));
+        assert!(id.starts_with("ba7816bf8f01cfea414140de5dae2223-"), "{id}");
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn serializable_reads_need_no_majority() {
+    let mut cluster = Cluster::start(&[&only(Bank::<1>); 3]).await;
+    let bank = cluster.client::<Bank<1>>(0);
+    bank.execute_once(bank.request_id(), deposit("a", 5)).await.unwrap().unwrap();
+    cluster.agrees().await;
+    cluster.stop(1).await;
+    cluster.stop(2).await;
+    let local = bank.serializable();
+    assert_eq!(local.get("a").await.unwrap(), Some(5));
+    assert_eq!(local.get_many(&["b", "a"]).await.unwrap(), [None, Some(5)]);
+    assert_eq!(local.list("").await.unwrap().len(), 1);
+}
+
+/// Stores the square root of its command.
+struct Root;
+
+impl StateMachine for Root {
+    const NAME: &'static str = "root";
+    type Command = f64;
+    type Response = ();
+    type Rejection = ();
+    type Value = f64;
+
+    fn apply(&self, state: &mut State<'_, f64>, square: f64) -> Result<(), ()> {
+        state.put("root", &square.sqrt());
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unreadable_value_is_refused_unless_an_earlier_release_would_store_it() {
+    let cluster = Cluster::start(&[&only(Root)]).await;
+    let root = cluster.client::<Root>(0);
+    root.execute(4.0).await.unwrap().unwrap();
+    let error = root.execute(-1.0).await.unwrap_err();
+    assert!(
+        matches!(&error, Error::Refused { reason, .. } if reason.contains("state/root")),
+        "{error}"
+    );
+    assert_eq!(root.get("root").await.unwrap(), Some(2.0));
+    assert_eq!(cluster.count("/quorate/machine-versions/active/").await, 1);
+
+    let earlier = Txn::put("/quorate/machine-versions/members/1", r#"{"root":1}"#);
+    cluster.member(0).txn(earlier).await.unwrap();
+    root.execute(-1.0).await.unwrap().unwrap();
+}

@@ -1,6 +1,6 @@
 //! Times the syncs of the raft log's disk.
 
-use super::Stopwatches;
+use super::Histograms;
 use quorate_seams::disk::Open;
 use quorate_seams::{Disk, DiskFile, SharedClock, SharedDisk};
 use std::io;
@@ -16,7 +16,7 @@ const SLOW: Duration = Duration::from_secs(1);
 pub(crate) struct MeasuredDisk {
     pub(crate) disk: SharedDisk,
     pub(crate) clock: SharedClock,
-    pub(crate) times: Arc<Stopwatches>,
+    pub(crate) times: Arc<Histograms>,
 }
 
 impl Disk for MeasuredDisk {
@@ -55,7 +55,7 @@ impl Disk for MeasuredDisk {
 struct MeasuredFile {
     file: Box<dyn DiskFile>,
     clock: SharedClock,
-    times: Arc<Stopwatches>,
+    times: Arc<Histograms>,
 }
 
 impl DiskFile for MeasuredFile {
@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn a_sync_that_takes_too_long_is_in_the_log() {
-        let (clock, times) = (ManualClock::new(), Arc::<Stopwatches>::default());
+        let (clock, times) = (ManualClock::new(), Arc::<Histograms>::default());
         let warnings = Arc::<AtomicUsize>::default();
         let warned_after = |takes| {
             let file = Box::new(Slow { clock: Arc::clone(&clock), takes });

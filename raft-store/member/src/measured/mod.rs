@@ -46,20 +46,20 @@ pub struct Durations {
 
 /// The histograms that the wrappers fill.
 #[derive(Debug)]
-pub(crate) struct Stopwatches {
+pub(crate) struct Histograms {
     log_syncs: Histogram,
     state_writes: Histogram,
     round_trips: Mutex<BTreeMap<MemberId, Arc<Histogram>>>,
 }
 
-impl Default for Stopwatches {
+impl Default for Histograms {
     fn default() -> Self {
         let disk = || Histogram::new(&DISK_MICROS);
         Self { log_syncs: disk(), state_writes: disk(), round_trips: Mutex::default() }
     }
 }
 
-impl Stopwatches {
+impl Histograms {
     pub(crate) fn read(&self) -> Durations {
         let trips = self.round_trips.lock();
         Durations {

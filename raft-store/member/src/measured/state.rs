@@ -1,6 +1,6 @@
 //! Times the writes to the state's database.
 
-use super::Stopwatches;
+use super::Histograms;
 use quorate_mvcc::db::{Batch, SharedView, View};
 use quorate_mvcc::{Error, StateDb};
 use quorate_seams::SharedClock;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 pub(crate) struct MeasuredState<D> {
     pub(crate) db: D,
     pub(crate) clock: SharedClock,
-    pub(crate) times: Arc<Stopwatches>,
+    pub(crate) times: Arc<Histograms>,
 }
 
 impl<D: StateDb> StateDb for MeasuredState<D> {

@@ -1,6 +1,6 @@
 //! Times the heartbeats to other members.
 
-use super::Stopwatches;
+use super::Histograms;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
@@ -14,7 +14,7 @@ use std::time::Duration;
 pub(crate) struct MeasuredTransport {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) clock: SharedClock,
-    pub(crate) times: Arc<Stopwatches>,
+    pub(crate) times: Arc<Histograms>,
 }
 
 #[async_trait]

@@ -13,7 +13,6 @@ mod full_disk;
 mod membership;
 mod metrics;
 mod model;
-mod numbers;
 mod process;
 mod reads;
 mod refusals;

@@ -4,9 +4,9 @@ use super::Machine;
 use crate::machine::refused;
 use crate::{Digest, Error, MachineError, MachineView, Outcome, Reply};
 use bytes::Bytes;
+use quorate_seams::panic_message;
 use quorate_store::Txn;
 use quorate_types::limits;
-use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
@@ -40,7 +40,7 @@ impl Machine<'_> {
             Ok(Ok(effects)) => effects,
             Ok(Err(MachineError::Refused(reason))) => return Ok(Err(refused(name, reason))),
             Err(panic) => {
-                return Ok(Err(refused(name, format!("it panicked: {}", message(&*panic)))));
+                return Ok(Err(refused(name, format!("it panicked: {}", panic_message(&*panic)))));
             }
         };
         let (answer, txn) = (effects.answer, Txn::ops(effects.ops));
@@ -57,10 +57,4 @@ impl Machine<'_> {
             Err(refusal) => Err(refusal),
         })
     }
-}
-
-/// The message of a panic.
-fn message(panic: &(dyn Any + Send)) -> &str {
-    let formatted = panic.downcast_ref::<String>().map(String::as_str);
-    formatted.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message")
 }

@@ -78,7 +78,7 @@ impl<'m, 'a> Writer<'m, 'a> {
         // The event refers to these bytes. A reference to the command's bytes would keep the whole
         // log entry in memory as long as the event.
         let watched = self.machine.watched;
-        let told = watched.then(|| decode_kv(stored.clone(), &key)).transpose()?;
+        let event_kv = watched.then(|| decode_kv(stored.clone(), &key)).transpose()?;
         self.record(&key, false, before.map(|it| it.change), stored);
         // Watchers may need the value when the key is written again.
         let now = Remembered { head, value: watched.then(|| current.clone()) };
@@ -92,9 +92,9 @@ impl<'m, 'a> Writer<'m, 'a> {
                 self.machine.state.put(Family::Lease, attachment, Bytes::new());
             }
         }
-        if let Some(kv) = told {
+        if let Some(kv) = event_kv {
             let event = Event::put(kv, prev_kv.as_ref(), &self.events);
-            self.tell(event);
+            self.emit(event);
         }
         self.changes += 1;
         Ok(prev_kv.filter(|_| asked))
@@ -125,12 +125,12 @@ impl<'m, 'a> Writer<'m, 'a> {
         self.detach(before.lease, &key);
         self.machine.outdated += before.size;
         if self.machine.watched {
-            self.tell(Event::deletion(&current.kv, self.main, &self.events));
+            self.emit(Event::deletion(&current.kv, self.main, &self.events));
         }
         self.changes += 1;
     }
 
-    fn tell(&mut self, event: Event) {
+    fn emit(&mut self, event: Event) {
         if self.events.is_empty() {
             // Most revisions have one change; a list that grows by itself reserves room for
             // several.

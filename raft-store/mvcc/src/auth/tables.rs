@@ -3,7 +3,7 @@
 use super::records::{ROLE, RoleMessage, STATUS, StatusMessage, USER, UserMessage};
 use crate::Error;
 use crate::db::{Batch, Family, Step, View};
-use crate::history::AuthTables;
+use crate::history::{AuthTables, LoadError};
 use crate::layout::{damaged, prefix_bounds};
 use bytes::Bytes;
 use prost::Message;
@@ -34,7 +34,10 @@ fn named(view: &dyn View, tag: u8) -> Result<BTreeMap<Bytes, Bytes>, Error> {
 ///
 /// # Errors
 /// Names the row that is invalid.
-pub(crate) fn table_rows(tables: &AuthTables) -> Result<Batch, String> {
+pub(crate) fn table_rows(tables: &AuthTables) -> Result<Batch, LoadError> {
+    let invalid = |kind: &str, name: &[u8]| LoadError::Auth {
+        reason: format!("invalid record of {kind} \"{}\"", name.escape_ascii()),
+    };
     let mut batch = Batch::default();
     let AuthTables { enabled, revision, users, roles } = tables;
     let status = StatusMessage { enabled: *enabled, revision: *revision };
@@ -42,14 +45,14 @@ pub(crate) fn table_rows(tables: &AuthTables) -> Result<Batch, String> {
     for (name, bytes) in users {
         let user = UserMessage::decode(bytes.clone()).ok().filter(|user| user.name == name);
         if user.is_none() || std::str::from_utf8(name).is_err() {
-            return Err(format!("invalid record of user \"{}\"", name.escape_ascii()));
+            return Err(invalid("user", name));
         }
         batch.put(Family::Auth, [&[USER], &name[..]].concat(), bytes.clone());
     }
     for (name, bytes) in roles {
         let role = RoleMessage::decode(bytes.clone()).ok().filter(|role| role.name == name);
         if role.is_none() || std::str::from_utf8(name).is_err() {
-            return Err(format!("invalid record of role \"{}\"", name.escape_ascii()));
+            return Err(invalid("role", name));
         }
         batch.put(Family::Auth, [&[ROLE], &name[..]].concat(), bytes.clone());
     }

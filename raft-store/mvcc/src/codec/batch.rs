@@ -1,7 +1,7 @@
 //! Assembles batches from encoded commands and splits them again without copying. Under load, every
 //! log entry is a batch.
 
-use super::{CodecError, FIRST, NEWEST, is_spoken, wire};
+use super::{CodecError, FIRST, NEWEST, is_supported, wire};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::encoding::{decode_varint, encode_varint};
 use prost::length_delimiter_len;
@@ -48,7 +48,7 @@ pub(crate) fn empty_batch(version: u8) -> Bytes {
 /// writes. The general decoder handles all other encodings.
 pub(super) fn split(bytes: &Bytes) -> Option<Vec<Bytes>> {
     let mut rest = match bytes.first() {
-        Some(&version) if is_spoken(version) => bytes.slice(1..),
+        Some(&version) if is_supported(version) => bytes.slice(1..),
         _ => return None,
     };
     let batch = take_field(&mut rest, wire::BATCH_TAG)?;

@@ -33,7 +33,7 @@ pub use batch::encode_batch;
 pub(crate) use put::LonePut;
 pub(crate) use wire::AlarmMessage;
 
-use crate::{Command, Outcome, Reply, spoken_version};
+use crate::{Command, Outcome, Reply, supported_version};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::Message;
 use thiserror::Error;
@@ -50,7 +50,7 @@ pub(crate) const NEWEST: u8 = 4;
 #[non_exhaustive]
 pub enum CodecError {
     /// The version byte is missing, or newer than this process supports.
-    #[error("message has {}, this one reads {FIRST} to {}", named(.found), spoken_version())]
+    #[error("message has {}, this one reads {FIRST} to {}", named(.found), supported_version())]
     Version {
         /// The version byte.
         found: Option<u8>,
@@ -179,7 +179,7 @@ fn open<M: Message + Default>(bytes: Bytes) -> Result<M, CodecError> {
 
 fn without_version(mut bytes: Bytes) -> Result<Bytes, CodecError> {
     match bytes.try_get_u8().ok() {
-        Some(version) if is_spoken(version) => Ok(bytes),
+        Some(version) if is_supported(version) => Ok(bytes),
         found => Err(CodecError::Version { found }),
     }
 }
@@ -188,6 +188,6 @@ fn named(version: &Option<u8>) -> String {
     version.map_or_else(|| "no version".to_owned(), |version| format!("version {version}"))
 }
 
-fn is_spoken(version: u8) -> bool {
-    (FIRST..=spoken_version()).contains(&version)
+fn is_supported(version: u8) -> bool {
+    (FIRST..=supported_version()).contains(&version)
 }

@@ -23,11 +23,11 @@ self_cell! {
     struct Held {
         owner: Arc<Opened>,
         #[covariant]
-        dependent: Moment,
+        dependent: SnapshotReader,
     }
 }
 
-struct Moment<'a> {
+struct SnapshotReader<'a> {
     snapshot: SnapshotWithThreadMode<'a, DB>,
     /// Reused for all single-key reads in the snapshot, because creating read options costs as much
     /// as several reads.
@@ -42,7 +42,7 @@ impl RocksView {
             let snapshot = opened.db.snapshot();
             let mut options = ReadOptions::default();
             options.set_snapshot(&snapshot);
-            Moment { snapshot, options, families: opened.families() }
+            SnapshotReader { snapshot, options, families: opened.families() }
         }))
     }
 
@@ -58,7 +58,7 @@ impl RocksView {
         if end.is_some_and(|end| end <= start) {
             return Ok(());
         }
-        let Moment { snapshot, families, .. } = self.0.borrow_dependent();
+        let SnapshotReader { snapshot, families, .. } = self.0.borrow_dependent();
         let open = |fills_cache: bool| {
             let mut options = ReadOptions::default();
             options.fill_cache(fills_cache);
@@ -92,7 +92,7 @@ impl RocksView {
 
 impl View for RocksView {
     fn value(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        let Moment { options, families, .. } = self.0.borrow_dependent();
+        let SnapshotReader { options, families, .. } = self.0.borrow_dependent();
         let opened = self.0.borrow_owner();
         let found = opened.db.get_pinned_cf_opt(families[family.index()], key, options);
         let found = found.map_err(opened.failed_to_read("read"))?;

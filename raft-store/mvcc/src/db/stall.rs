@@ -59,7 +59,7 @@ struct Stall {
 
 impl Stall {
     /// Whether waiting is pointless; counts only checks at which the operation is blocked.
-    fn is_in_vain(&mut self, db: &DB, what: Waiting) -> Result<bool, Error> {
+    fn is_stuck(&mut self, db: &DB, what: Waiting) -> Result<bool, Error> {
         let held_up = what == Waiting::Flush || number(db, IS_WRITE_STOPPED)? > 0;
         let failures = number(db, BACKGROUND_ERRORS)?;
         let before = *self.failures.get_or_insert(failures);
@@ -97,7 +97,7 @@ fn watch(db: &DB, what: Waiting, done: &AtomicBool) -> bool {
     let mut stall = Stall::default();
     while !done.load(Ordering::Acquire) {
         thread::park_timeout(POLL_INTERVAL);
-        if stall.is_in_vain(db, what).unwrap_or_default() {
+        if stall.is_stuck(db, what).unwrap_or_default() {
             // This ends the blocked operation with an error.
             db.cancel_all_background_work(false);
             return true;

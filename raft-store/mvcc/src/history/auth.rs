@@ -35,7 +35,7 @@ impl Loader<'_> {
     /// # Errors
     /// [`LoadError::Auth`] if one of them is invalid; or the database failed.
     pub fn auth(&mut self, tables: &AuthTables) -> Result<(), LoadError> {
-        let rows = table_rows(tables).map_err(|reason| LoadError::Auth { reason })?;
+        let rows = table_rows(tables)?;
         Ok(self.state.db().write(&rows)?)
     }
 }

@@ -33,16 +33,16 @@ impl std::fmt::Debug for History<'_> {
 }
 
 impl Mvcc {
-    /// Calls `tell` with the current state, which can be read several times. Entries applied
+    /// Calls `visit` with the current state, which can be read several times. Entries applied
     /// meanwhile are not visible in it.
     ///
     /// # Errors
-    /// The database failed, or `tell` did.
+    /// The database failed, or `visit` did.
     pub fn history<T>(
         &self,
-        tell: impl FnOnce(&History<'_>) -> Result<T, Error>,
+        visit: impl FnOnce(&History<'_>) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        db::read(self.db(), |view| tell(&History { view, meta: Meta::load(view)? }))
+        db::read(self.db(), |view| visit(&History { view, meta: Meta::load(view)? }))
     }
 }
 

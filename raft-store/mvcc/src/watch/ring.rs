@@ -125,7 +125,7 @@ impl Ring {
         let next = if from == Revision::NONE { last.next() } else { from };
         let watcher = recent.watchers.join(&interest, next, last);
         drop(recent);
-        Cursor { ring: Arc::clone(self), watcher, interest, next, looked: Revision::NONE }
+        Cursor { ring: Arc::clone(self), watcher, interest, next, read_up_to: Revision::NONE }
     }
 
     /// Adds a set of watchers that are woken together.
@@ -159,7 +159,7 @@ pub(crate) struct Cursor {
     /// The first revision that the watcher has not read.
     next: Revision,
     /// The last revision that it has read.
-    looked: Revision,
+    read_up_to: Revision,
 }
 
 impl Cursor {
@@ -178,8 +178,8 @@ impl Cursor {
     }
 
     /// Records that the watcher has read everything up to a revision.
-    pub(crate) fn looked(&mut self, complete: Revision) {
-        self.looked = complete;
+    pub(crate) fn mark_read(&mut self, complete: Revision) {
+        self.read_up_to = complete;
         self.next = complete.next();
     }
 
@@ -188,7 +188,7 @@ impl Cursor {
         let recent = self.ring.recent.lock();
         let delivered = recent.watchers.delivered(self.watcher, self.next, recent.last);
         // What it has read from the history may not have been published yet.
-        delivered.max(self.looked)
+        delivered.max(self.read_up_to)
     }
 }
 

@@ -36,8 +36,8 @@ pub type WatchItem = (i64, Result<WatchBatch, Refusal>);
 pub(crate) type SharedDelivery = (VecDeque<i64>, Result<VecDeque<WatchBatch>, Refusal>);
 
 /// The result of a single watch in this form.
-fn alone(number: i64, told: Result<WatchBatch, Refusal>) -> SharedDelivery {
-    ([number].into(), told.map(|batch| [batch].into()))
+fn alone(number: i64, delivery: Result<WatchBatch, Refusal>) -> SharedDelivery {
+    ([number].into(), delivery.map(|batch| [batch].into()))
 }
 
 /// Many watches of one client, polled together; see [`Mvcc::watch_set`]. Does not keep the state
@@ -71,11 +71,11 @@ struct Group {
     /// The first revision that they have not read.
     next: Revision,
     /// The last revision that they have read.
-    looked: Revision,
+    read_up_to: Revision,
 }
 
 /// Whether two requests receive the same from now on, provided that they have received the same so
-/// far. `ProgressBell`s are ignored.
+/// far. `ProgressRequester`s are ignored.
 fn alike(one: &WatchRequest, other: &WatchRequest) -> bool {
     let rest = |it: &WatchRequest| (it.progress, it.prev_kv, it.fragment);
     rest(one) == rest(other) && one.range == other.range && one.without == other.without
@@ -97,7 +97,7 @@ impl WatchSet {
     }
 
     /// Adds a watch under an id that no other watch of the set uses. A request that [`Mvcc::watch`]
-    /// would refuse ends with an error. A `ProgressBell` in the request is ignored: use
+    /// would refuse ends with an error. A `ProgressRequester` in the request is ignored: use
     /// [`WatchSet::ask`].
     pub fn add(&mut self, number: i64, request: WatchRequest) {
         let state = self.mvcc.upgrade().ok_or_else(stopped);
@@ -110,7 +110,7 @@ impl WatchSet {
         let id = self.cursor.join(&interest(&request), next);
         let numbers = [number].into();
         self.numbers.insert(number, id);
-        self.groups.insert(id, Group { numbers, request, next, looked: Revision::NONE });
+        self.groups.insert(id, Group { numbers, request, next, read_up_to: Revision::NONE });
     }
 
     /// Cancels a watch; it delivers nothing more.
@@ -142,8 +142,8 @@ impl WatchSet {
     /// Waits for the next batch or error of any watch. Cancel safe.
     pub async fn next(&mut self) -> WatchItem {
         loop {
-            if let Some(told) = self.next_now() {
-                return told;
+            if let Some(delivery) = self.next_now() {
+                return delivery;
             }
             self.wait().await;
         }
@@ -153,8 +153,8 @@ impl WatchSet {
     /// sequence of batches.
     pub async fn next_alike(&mut self) -> SharedDelivery {
         loop {
-            if let Some(told) = self.next_alike_now() {
-                return told;
+            if let Some(delivery) = self.next_alike_now() {
+                return delivery;
             }
             self.wait().await;
         }
@@ -164,9 +164,9 @@ impl WatchSet {
     pub fn next_now(&mut self) -> Option<WatchItem> {
         if self.begun.is_empty() {
             self.find();
-            let (numbers, told) = self.ready.front_mut()?;
+            let (numbers, delivery) = self.ready.front_mut()?;
             let number = numbers.pop_front()?;
-            match told {
+            match delivery {
                 Ok(batches) => {
                     self.begun.extend(batches.iter().map(|batch| (number, Ok(batch.clone()))));
                 }
@@ -181,8 +181,8 @@ impl WatchSet {
 
     /// As [`WatchSet::next_now`], for all watches at once that deliver the same.
     pub fn next_alike_now(&mut self) -> Option<SharedDelivery> {
-        if let Some((number, told)) = self.begun.pop_front() {
-            return Some(alone(number, told));
+        if let Some((number, delivery)) = self.begun.pop_front() {
+            return Some(alone(number, delivery));
         }
         self.find();
         self.ready.pop_front()
@@ -241,10 +241,10 @@ impl WatchSet {
     fn report(&mut self, published: Revision) {
         for number in std::mem::take(&mut self.asked) {
             let group = self.numbers.get(&number).and_then(|id| self.groups.get(id));
-            if let Some(Group { looked, .. }) = group {
+            if let Some(Group { read_up_to, .. }) = group {
                 // What a group has read from the history may not have been published yet.
-                let told = published.max(*looked);
-                self.ready.push_back(alone(number, Ok(WatchBatch::progress(told))));
+                let reached = published.max(*read_up_to);
+                self.ready.push_back(alone(number, Ok(WatchBatch::progress(reached))));
             }
         }
     }
@@ -278,12 +278,12 @@ impl WatchSet {
 
     /// Queues the batches of a group for what is due in a part of the history.
     fn queue_batches(&mut self, id: u64, due: Due, read: (Revision, Pulled)) {
-        self.unite(id, due);
+        self.merge_groups(id, due);
         if let Some(group) = self.groups.get_mut(&id) {
             let complete = read.1.complete;
             let mut batches = VecDeque::new();
             for_each_batch(&read.1, due.first, &group.request, |batch| batches.push_back(batch));
-            (group.looked, group.next) = (complete, complete.next());
+            (group.read_up_to, group.next) = (complete, complete.next());
             if !batches.is_empty() {
                 self.ready.push_back((group.numbers.clone(), Ok(batches)));
             }
@@ -297,7 +297,7 @@ impl WatchSet {
 
     /// Merges the next groups into this one if the same is due for them and they want the same:
     /// from now on all of them receive the same.
-    fn unite(&mut self, into: u64, due: Due) {
+    fn merge_groups(&mut self, into: u64, due: Due) {
         while let Some((id, Some(theirs))) = self.due.front()
             && let (Some(other), Some(group)) = (self.groups.get(id), self.groups.get(&into))
             && theirs.from(other.next) == Some(due)

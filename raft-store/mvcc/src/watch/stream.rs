@@ -6,7 +6,7 @@ use super::{Cursor, Ring};
 use crate::Mvcc;
 use futures::StreamExt;
 use futures::future::{Either, select};
-use quorate_store::{Error as Refusal, ProgressBell, WatchBatch, WatchRequest, WatchStream};
+use quorate_store::{Error as Refusal, ProgressRequester, WatchBatch, WatchRequest, WatchStream};
 use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::{Arc, Weak};
@@ -19,9 +19,9 @@ pub(crate) struct Watcher {
     mvcc: Weak<Mvcc>,
     cursor: Cursor,
     request: WatchRequest,
-    rings: Option<watch::Receiver<u64>>,
-    /// Whether the `ProgressBell` has rung and was not answered yet.
-    asked: bool,
+    progress_requests: Option<watch::Receiver<u64>>,
+    /// Whether a progress request is still unanswered.
+    progress_pending: bool,
     /// Limited to the batches of one read, because it is filled only when empty.
     ready: VecDeque<WatchBatch>,
     ended: bool,
@@ -30,10 +30,18 @@ pub(crate) struct Watcher {
 impl Watcher {
     pub(crate) fn new(mvcc: &Arc<Mvcc>, ring: &Arc<Ring>, request: WatchRequest) -> Self {
         let cursor = ring.join(interest(&request), request.from);
-        let rings = request.bell.as_ref().map(ProgressBell::listen);
+        let progress_requests = request.bell.as_ref().map(ProgressRequester::listen);
         let mvcc = Arc::downgrade(mvcc);
         let ready = VecDeque::new();
-        Self { mvcc, cursor, request, rings, asked: false, ready, ended: false }
+        Self {
+            mvcc,
+            cursor,
+            request,
+            progress_requests,
+            progress_pending: false,
+            ready,
+            ended: false,
+        }
     }
 
     pub(crate) fn stream(self) -> WatchStream {
@@ -65,20 +73,21 @@ impl Watcher {
     }
 
     async fn pull(&mut self) -> Result<(), Refusal> {
-        let rung = rung(self.asked, &mut self.rings);
-        let due = match select(pin!(self.cursor.due()), pin!(rung)).await {
+        let progress_requested =
+            progress_requested(self.progress_pending, &mut self.progress_requests);
+        let due = match select(pin!(self.cursor.due()), pin!(progress_requested)).await {
             Either::Left((due, _)) => Some(due?),
             Either::Right(((), _)) => None,
         };
         let Some(due) = due else {
-            // The bell rang while there was nothing to deliver.
+            // Progress was requested while there was nothing to deliver.
             self.report();
             return Ok(());
         };
         let state = self.mvcc.upgrade().ok_or_else(stopped)?;
         let pulled = state.since(due, self.request.prev_kv)?;
         for_each_batch(&pulled, due, &self.request, |batch| self.ready.push_back(batch));
-        self.cursor.looked(pulled.complete);
+        self.cursor.mark_read(pulled.complete);
         Ok(())
     }
 
@@ -87,20 +96,23 @@ impl Watcher {
     fn report(&mut self) {
         let answered = self.mvcc.upgrade().map(|state| state.revision());
         let delivered = self.cursor.delivered();
-        self.asked = answered > Some(delivered);
-        if !self.asked {
+        self.progress_pending = answered > Some(delivered);
+        if !self.progress_pending {
             self.ready.push_back(WatchBatch::progress(delivered));
         }
     }
 }
 
-/// Waits until the bell rings, if there is one; returns at once if `asked` is set.
-async fn rung(asked: bool, rings: &mut Option<watch::Receiver<u64>>) {
-    if asked {
+/// Waits for a progress request; returns at once if `progress_pending` is set.
+async fn progress_requested(
+    progress_pending: bool,
+    progress_requests: &mut Option<watch::Receiver<u64>>,
+) {
+    if progress_pending {
         return;
     }
-    if let Some(rings) = rings
-        && rings.changed().await.is_ok()
+    if let Some(progress_requests) = progress_requests
+        && progress_requests.changed().await.is_ok()
     {
         return;
     }

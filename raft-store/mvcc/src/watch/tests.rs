@@ -9,8 +9,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use quorate_seams::spawn_detached;
 use quorate_store::{
-    Error as Refusal, Event, EventKind, KeyRange, Op, ProgressBell, Txn, WatchBatch, WatchRequest,
-    WatchStream,
+    Error as Refusal, Event, EventKind, KeyRange, Op, ProgressRequester, Txn, WatchBatch,
+    WatchRequest, WatchStream,
 };
 use quorate_types::Revision;
 use std::collections::BTreeMap;
@@ -154,7 +154,7 @@ fn all_events(commands: &[Command]) -> Vec<Event> {
 }
 
 /// Checks that a watcher has received what it requested, when the store's revision is `current`.
-fn check_told(
+fn check_received(
     seen: &[WatchBatch],
     request: &WatchRequest,
     all: &[Event],
@@ -218,7 +218,7 @@ proptest! {
         look(&mut set);
         for (number, ((request, _), _)) in (0..).zip(&watchers) {
             let told = seen.remove(&number).unwrap_or_default();
-            check_told(&told, request, &all, mvcc.revision())?;
+            check_received(&told, request, &all, mvcc.revision())?;
         }
     }
 
@@ -245,7 +245,7 @@ proptest! {
         }
         for ((mut stream, mut seen), (request, _)) in streams.into_iter().zip(&watchers) {
             seen.extend(batches(&mut stream));
-            check_told(&seen, request, &all, mvcc.revision())?;
+            check_received(&seen, request, &all, mvcc.revision())?;
         }
     }
 }
@@ -324,10 +324,10 @@ fn late_events_are_delivered_once_and_never_to_a_newer_watch() {
     assert_eq!(mvcc.revision(), Revision(2), "readers see it");
     assert!(drain(&mut before).is_empty());
     let mut after = mvcc.watch(WatchRequest::new(KeyRange::all()));
-    let bell = ProgressBell::new();
-    let mut past = mvcc.watch(all_from(1).with_bell(&bell));
+    let requester = ProgressRequester::new();
+    let mut past = mvcc.watch(all_from(1).with_progress_requester(&requester));
     assert_eq!(batches(&mut past)[0].revision, Revision(2), "it reads the history");
-    bell.ring();
+    requester.request();
     assert_eq!(batches(&mut past), [WatchBatch::progress(Revision(2))]);
     mvcc.announce(announcement);
     assert_eq!(batches(&mut before)[0].revision, Revision(2));
@@ -357,17 +357,17 @@ fn a_watch_opened_before_the_announcement_reads_the_history() {
 #[test]
 fn a_progress_request_is_answered_once_after_all_earlier_events() {
     let mvcc = open(&Arc::default(), 2);
-    let bell = ProgressBell::new();
-    let mut stream = mvcc.watch(all_from(1).with_bell(&bell));
+    let requester = ProgressRequester::new();
+    let mut stream = mvcc.watch(all_from(1).with_progress_requester(&requester));
     let mut deaf = mvcc.watch(all_from(1));
     apply(&mvcc, &[put("a", "1"), put("b", "1"), put("c", "1")]);
-    bell.ring();
-    bell.ring();
+    requester.request();
+    requester.request();
     let told: Vec<_> =
         batches(&mut stream).iter().map(|batch| (batch.revision.0, batch.events.len())).collect();
     assert_eq!(told, [(2, 1), (3, 1), (4, 1), (4, 0)]);
     assert!(drain(&mut stream).is_empty());
-    bell.ring();
+    requester.request();
     assert_eq!(batches(&mut stream), [WatchBatch::progress(Revision(4))]);
     assert!(batches(&mut deaf).iter().all(|batch| !batch.events.is_empty()));
 }
@@ -583,12 +583,13 @@ fn without_a_runtime_all_watchers_are_woken_at_once() {
 #[test]
 fn a_watcher_whose_keys_do_not_change_loses_nothing_to_compaction() {
     let mvcc = open(&Arc::default(), 1);
-    let bell = ProgressBell::new();
-    let mut stream = mvcc.watch(WatchRequest::new(KeyRange::Key("b".into())).with_bell(&bell));
+    let requester = ProgressRequester::new();
+    let mut stream = mvcc
+        .watch(WatchRequest::new(KeyRange::Key("b".into())).with_progress_requester(&requester));
     assert!(drain(&mut stream).is_empty());
     apply(&mvcc, &[put("a", "1"), put("a", "2"), put("a", "3")]);
     apply(&mvcc, &[Command::Compact { revision: Revision(4) }]);
-    bell.ring();
+    requester.request();
     assert_eq!(batches(&mut stream), [WatchBatch::progress(Revision(4))]);
     apply(&mvcc, &[put("b", "1"), put("a", "4")]);
     assert_eq!(batches(&mut stream)[0].revision, Revision(5));

@@ -101,12 +101,12 @@ impl WatcherState {
             Some(known) => known.last = known.last.max(due.last),
             None => {
                 self.due = Some(due);
-                self.rouse(id, sets, wakers);
+                self.notify(id, sets, wakers);
             }
         }
     }
 
-    fn rouse(&mut self, id: u64, sets: &mut Sets, wakers: &mut Vec<Waker>) {
+    fn notify(&mut self, id: u64, sets: &mut Sets, wakers: &mut Vec<Waker>) {
         match &mut self.wakes {
             Wakes::Itself(waker) => wakers.extend(waker.take()),
             Wakes::Set(set) => {
@@ -230,7 +230,7 @@ impl Watchers {
         let mut wakers = Vec::new();
         for (id, state) in &mut self.states {
             state.broken = true;
-            state.rouse(*id, &mut self.sets, &mut wakers);
+            state.notify(*id, &mut self.sets, &mut wakers);
         }
         wakers
     }

@@ -23,7 +23,6 @@ const REPLY_DIGESTS: usize = 1024;
 /// The most open calls to one member.
 const MAX_CALLS: usize = 8;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Exchange {
     /// Sorted by index.

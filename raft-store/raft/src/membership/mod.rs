@@ -1,6 +1,6 @@
 //! The members of the cluster, and changes to them at run time.
 //!
-//! Place: a change can be requested from any member; the leader decides on it and carries it out.
+//! A change can be requested from any member; the leader decides on it and carries it out.
 //!
 //! Invariants: a new member starts as a learner and gets a vote only once it has caught up; no
 //! change may leave the reachable members without a majority (etcd's `strict-reconfig-check`); a

@@ -5,7 +5,7 @@ use super::{WireError, decode, encode_message};
 use crate::rollback::LogProgress;
 use crate::types::LogId;
 use bytes::Bytes;
-use quorate_mvcc::{FIRST_RELEASE, spoken_version};
+use quorate_mvcc::{FIRST_RELEASE, supported_version};
 
 /// The request of `Method::Hello`. Empty if the caller does not want its own log compared.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
@@ -49,7 +49,7 @@ impl HelloResponse {
             term: progress.term,
             last: progress.last.as_ref().map(LogIdMsg::from),
         });
-        Self { incarnation, initialized, seen, version: spoken_version().into() }
+        Self { incarnation, initialized, seen, version: supported_version().into() }
     }
 
     /// The newest format version that the replying member supports.

@@ -86,7 +86,7 @@ fn hello_messages_round_trip() {
         let hello = HelloResponse::new(7, true, seen);
         let decoded = decode_hello_response(encode_hello_response(&hello)).unwrap();
         assert_eq!((decoded.incarnation, decoded.initialized, decoded.seen()), (7, true, seen));
-        assert_eq!(decoded.version(), quorate_mvcc::spoken_version());
+        assert_eq!(decoded.version(), quorate_mvcc::supported_version());
     }
     // As sent by members of the first release.
     let silent =

@@ -226,7 +226,7 @@ impl Replay<'_> {
 /// An event that says something about revisions.
 enum Observation {
     /// From now on, this revision is known to exist.
-    Known(Revision),
+    Committed(Revision),
     /// A member has answered a read with this revision.
     Answered((u64, u64), Revision),
     /// An operation starts.
@@ -240,18 +240,18 @@ fn observations(recorded: &Recorded) -> Vec<(LogicalTime, Observation)> {
         let Some(returned) = operation.returned else { continue };
         match &operation.answer {
             Response::Txn(answer) => {
-                observations.push((returned, Observation::Known(answer.revision)));
+                observations.push((returned, Observation::Committed(answer.revision)));
             }
             Response::Range(answer) => {
                 let member = (operation.member.0, operation.incarnation);
-                observations.push((returned, Observation::Known(answer.revision)));
+                observations.push((returned, Observation::Committed(answer.revision)));
                 observations.push((returned, Observation::Answered(member, answer.revision)));
             }
             _ => {}
         }
     }
     let seen =
-        recorded.changes.iter().map(|(revision, it)| (it.seen, Observation::Known(*revision)));
+        recorded.changes.iter().map(|(revision, it)| (it.seen, Observation::Committed(*revision)));
     observations.extend(seen);
     observations.sort_by_key(|(moment, _)| *moment);
     observations
@@ -264,7 +264,7 @@ pub(crate) fn check_order(recorded: &Recorded, findings: &Findings) {
     let mut applied: BTreeMap<(u64, u64), Revision> = BTreeMap::new();
     for (_, observation) in observations(recorded) {
         match observation {
-            Observation::Known(revision) => known = known.max(revision),
+            Observation::Committed(revision) => known = known.max(revision),
             Observation::Answered(member, revision) => {
                 let floor = applied.entry(member).or_default();
                 *floor = (*floor).max(revision);

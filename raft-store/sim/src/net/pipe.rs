@@ -23,7 +23,7 @@ pub(super) enum Traffic {
 
 impl Traffic {
     /// The divisor for the configured rate of connection resets.
-    fn rarer(self) -> u64 {
+    fn reset_divisor(self) -> u64 {
         match self {
             Self::Requests => 1,
             Self::Replies => 16,
@@ -104,7 +104,10 @@ impl<T> Receiver<T> {
             }
             clock.sleep(POLL_INTERVAL).await;
         }
-        if self.net.chance(self.net.state.lock().network_faults.reset / self.traffic.rarer()) {
+        if self
+            .net
+            .chance(self.net.state.lock().network_faults.reset / self.traffic.reset_divisor())
+        {
             self.queue.close();
             return Received::Broken;
         }

@@ -26,7 +26,7 @@ fn lost(to: &Peer, reason: impl Into<String>) -> CallError {
 }
 
 /// Whether the protocol tolerates that this request is served twice.
-fn bears_duplicates(method: Method) -> bool {
+fn is_idempotent(method: Method) -> bool {
     !matches!(method, Method::Propose)
 }
 
@@ -61,7 +61,7 @@ impl SimTransport {
 
     fn duplicate(&self, to: &Peer, method: Method, body: &Bytes, inbound: &Arc<dyn Inbound>) {
         let often = self.net.state.lock().network_faults.duplicate;
-        if !bears_duplicates(method) || !self.net.chance(often) {
+        if !is_idempotent(method) || !self.net.chance(often) {
             return;
         }
         let (net, inbound, body) = (Arc::clone(&self.net), Arc::clone(inbound), body.clone());

@@ -226,7 +226,7 @@ impl Acceptor {
             };
             match connection {
                 Ok(raw) if self.accepts.tls => {
-                    drop(spawn_detached(self.clone().shake(raw, accepted.clone())));
+                    drop(spawn_detached(self.clone().establish(raw, accepted.clone())));
                 }
                 Ok(raw) => {
                     let socket = raw.plain(self.alive.clone());
@@ -240,7 +240,7 @@ impl Acceptor {
         }
     }
 
-    async fn shake(self, raw: Raw, accepted: Accepted) {
+    async fn establish(self, raw: Raw, accepted: Accepted) {
         let caller = raw.caller();
         let shaken = timeout(&*self.clock, HANDSHAKE, self.handshake(raw)).await;
         let error = match shaken {
@@ -249,7 +249,7 @@ impl Acceptor {
             None => io::Error::new(io::ErrorKind::TimedOut, "the handshake took too long"),
         };
         let remote = caller.addr.map(|addr| addr.to_string()).unwrap_or_default();
-        tracing::warn!(%remote, error = %crate::tls::words(&error), "rejected connection");
+        tracing::warn!(%remote, error = %crate::tls::error_text(&error), "rejected connection");
     }
 
     async fn handshake(&self, raw: Raw) -> io::Result<Socket> {

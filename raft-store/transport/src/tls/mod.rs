@@ -129,7 +129,7 @@ impl ClientTls {
             Ok(stream) => Ok(Box::new(AlertLogger { stream: Box::new(stream), url: url.clone() })),
             Err(error) if self.falls_back() => Err(error),
             Err(error) => {
-                tracing::warn!(to = %url, error = %words(&error), "a TLS connection was refused");
+                tracing::warn!(to = %url, error = %error_text(&error), "a TLS connection was refused");
                 Err(error)
             }
         }
@@ -153,7 +153,7 @@ impl AsyncRead for AlertLogger {
         if let Poll::Ready(Err(error)) = &read
             && tls_error(error).is_some()
         {
-            tracing::warn!(to = %self.url, error = %words(error), "a TLS connection was refused");
+            tracing::warn!(to = %self.url, error = %error_text(error), "a TLS connection was refused");
         }
         read
     }
@@ -182,9 +182,9 @@ fn tls_error(error: &io::Error) -> Option<&Error> {
 }
 
 /// The text that etcd logs for an error, which users search for.
-pub(crate) fn words(error: &io::Error) -> String {
+pub(crate) fn error_text(error: &io::Error) -> String {
     match tls_error(error) {
-        Some(Error::AlertReceived(alert)) => format!("remote error: tls: {}", alert_words(*alert)),
+        Some(Error::AlertReceived(alert)) => format!("remote error: tls: {}", alert_text(*alert)),
         Some(Error::InvalidCertificate(CertificateError::NotValidForName)) => {
             "client certificate authentication failed".to_owned()
         }
@@ -196,7 +196,7 @@ pub(crate) fn words(error: &io::Error) -> String {
     }
 }
 
-fn alert_words(alert: AlertDescription) -> String {
+fn alert_text(alert: AlertDescription) -> String {
     let words = match alert {
         AlertDescription::BadCertificate => "bad certificate",
         AlertDescription::UnsupportedCertificate => "unsupported certificate",

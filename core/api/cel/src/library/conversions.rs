@@ -8,6 +8,7 @@ use crate::cost::Cost;
 use crate::error::{Error, Result};
 use crate::types::{DURATION, TIMESTAMP};
 use crate::value::Extension;
+use quorate_types::go_duration;
 
 #[rustfmt::skip]
 pub(super) const TABLE: Table = &[
@@ -32,7 +33,7 @@ pub(super) const TABLE: Table = &[
         Cost::Unit, |a| to_text(&a[0]).map(Value::from)),
     ("string(bytes) -> string", Cost::COPY, |a| to_text(&a[0]).map(Value::from)),
     ("duration(string) -> duration", Cost::Unit,
-        |a| parsed(&a[0], DURATION, |it| time::parse_duration(it).map(Value::Duration))),
+        |a| parsed(&a[0], DURATION, |it| go_duration::parse_nanos(it).map(Value::Duration))),
     ("timestamp(string) -> timestamp", Cost::Unit,
         |a| parsed(&a[0], TIMESTAMP, |it| Timestamp::parse(it).map(Value::Timestamp))),
     ("timestamp(int) -> timestamp", Cost::Unit, |a| Timestamp::EPOCH.plus(i128::from(a[0].int()?) * time::SECOND)),

@@ -18,6 +18,6 @@ pub(super) const TABLE: Table = &[
     ("Quantity.sign() -> int", Cost::Unit, quantity::sign),
     ("isIPv4(string) -> bool", Cost::Scan(1), |a| Ok(Value::Bool(ip(&a[0]).is_ok_and(|it| it.is_ipv4())))),
     ("isIPv6(string) -> bool", Cost::Scan(1), |a| Ok(Value::Bool(ip(&a[0]).is_ok_and(|it| it.is_ipv6())))),
-    ("isCIDRv4(string) -> bool", Cost::Scan(1), |a| Ok(Value::Bool(cidr(&a[0]).is_ok_and(|it| it.address.is_ipv4())))),
-    ("isCIDRv6(string) -> bool", Cost::Scan(1), |a| Ok(Value::Bool(cidr(&a[0]).is_ok_and(|it| it.address.is_ipv6())))),
+    ("isCIDRv4(string) -> bool", Cost::Scan(1), |a| Ok(Value::Bool(cidr(&a[0]).is_ok_and(|it| it.addr().is_ipv4())))),
+    ("isCIDRv6(string) -> bool", Cost::Scan(1), |a| Ok(Value::Bool(cidr(&a[0]).is_ok_and(|it| it.addr().is_ipv6())))),
 ];

@@ -9,7 +9,7 @@ pub(crate) mod conversions;
 pub(crate) mod formats;
 mod legacy;
 pub(crate) mod lists;
-pub(crate) mod network;
+mod network;
 pub(crate) mod operators;
 mod optional;
 pub(crate) mod printf;

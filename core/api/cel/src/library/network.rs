@@ -5,8 +5,8 @@ use crate::Value;
 use crate::cost::Cost;
 use crate::error::{Error, Result};
 use crate::value::Extension;
-use std::fmt;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use ipnet::IpNet;
+use std::net::{IpAddr, Ipv4Addr};
 
 #[rustfmt::skip]
 pub(super) const TABLE: Table = &[
@@ -25,47 +25,15 @@ pub(super) const TABLE: Table = &[
     ("CIDR.containsIP(string) -> bool", Cost::Address(4), contains_ip),
     ("CIDR.containsCIDR(CIDR) -> bool", Cost::Fixed(7), contains_cidr),
     ("CIDR.containsCIDR(string) -> bool", Cost::Address(7), contains_cidr),
-    ("CIDR.ip() -> IP", Cost::Unit, |a| Ok(Extension::Ip(cidr(&a[0])?.address).into())),
-    ("CIDR.masked() -> CIDR", Cost::Unit, |a| Ok(Extension::Cidr(cidr(&a[0])?.masked()).into())),
-    ("CIDR.prefixLength() -> int", Cost::Unit, |a| Ok(Value::Int(cidr(&a[0])?.prefix.into()))),
+    ("CIDR.ip() -> IP", Cost::Unit, |a| Ok(Extension::Ip(cidr(&a[0])?.addr()).into())),
+    ("CIDR.masked() -> CIDR", Cost::Unit, |a| Ok(Extension::Cidr(cidr(&a[0])?.trunc()).into())),
+    ("CIDR.prefixLength() -> int", Cost::Unit, |a| Ok(Value::Int(cidr(&a[0])?.prefix_len().into()))),
 ];
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Cidr {
-    pub(super) address: IpAddr,
-    prefix: u32,
-}
-
-impl Cidr {
-    fn parse(text: &str) -> Option<Self> {
-        let (address, length) = text.split_once('/')?;
-        let (address, prefix) = (parse_ip(address)?, length.parse::<u32>().ok()?);
-        let is_valid =
-            prefix <= if address.is_ipv4() { 32 } else { 128 } && prefix.to_string() == length;
-        is_valid.then_some(Self { address, prefix })
-    }
-
-    fn masked(self) -> Self {
-        let address = match self.address {
-            IpAddr::V4(it) => {
-                Ipv4Addr::from(it.to_bits() & !u32::MAX.unbounded_shr(self.prefix)).into()
-            }
-            IpAddr::V6(it) => {
-                Ipv6Addr::from(it.to_bits() & !u128::MAX.unbounded_shr(self.prefix)).into()
-            }
-        };
-        Self { address, ..self }
-    }
-
-    fn contains(self, address: IpAddr) -> bool {
-        Self { address, ..self }.masked() == self.masked()
-    }
-}
-
-impl fmt::Display for Cidr {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.address, self.prefix)
-    }
+fn parse_cidr(text: &str) -> Option<IpNet> {
+    let (address, length) = text.split_once('/')?;
+    let prefix = length.parse::<u8>().ok().filter(|prefix| prefix.to_string() == length)?;
+    IpNet::new(parse_ip(address)?, prefix).ok()
 }
 
 fn parse_ip(text: &str) -> Option<IpAddr> {
@@ -86,12 +54,12 @@ pub(super) fn ip(value: &Value) -> Result<IpAddr> {
 }
 
 /// A CIDR, or a string that is one.
-pub(super) fn cidr(value: &Value) -> Result<Cidr> {
+pub(super) fn cidr(value: &Value) -> Result<IpNet> {
     if let Some(Extension::Cidr(network)) = value.extension() {
         return Ok(*network);
     }
     let text = value.text()?;
-    Cidr::parse(text).ok_or_else(|| {
+    parse_cidr(text).ok_or_else(|| {
         Error::failed(format!(
             "network address parse error during conversion from string: \"{text:.64}\""
         ))
@@ -99,12 +67,11 @@ pub(super) fn cidr(value: &Value) -> Result<Cidr> {
 }
 
 fn contains_ip(operands: &[Value]) -> Result<Value> {
-    Ok(cidr(&operands[0])?.contains(ip(&operands[1])?).into())
+    Ok(cidr(&operands[0])?.contains(&ip(&operands[1])?).into())
 }
 
 fn contains_cidr(operands: &[Value]) -> Result<Value> {
-    let (outer, inner) = (cidr(&operands[0])?, cidr(&operands[1])?);
-    Ok((outer.prefix <= inner.prefix && outer.contains(inner.address)).into())
+    Ok(cidr(&operands[0])?.contains(&cidr(&operands[1])?).into())
 }
 
 fn is_link_local_multicast(address: IpAddr) -> bool {

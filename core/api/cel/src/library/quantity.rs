@@ -5,6 +5,7 @@ use crate::Value;
 use crate::cost::Cost;
 use crate::error::{Error, Result};
 use crate::value::Extension;
+use quorate_types::quantity_syntax::{Suffix, split};
 
 pub(crate) const QUANTITY: &str = "kubernetes.Quantity";
 const ONE: i128 = 1_000_000_000;
@@ -37,12 +38,11 @@ pub(crate) struct Quantity {
 
 impl Quantity {
     fn parse(text: &str) -> Option<Self> {
-        let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
-        let suffix = unsigned.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
-        let number = &unsigned[..unsigned.len() - suffix.len()];
-        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-        let (twos, tens) =
-            powers(suffix).filter(|_| !text.is_empty() && !fraction.contains('.'))?;
+        let (whole, fraction, suffix) = split(text);
+        let (twos, tens) = match suffix? {
+            Suffix::Binary(power) => (10 * power, 0),
+            Suffix::Decimal(power) | Suffix::Exponent(power) => (0, power),
+        };
         let scale = i64::from(tens) - i64::try_from(fraction.len()).ok()?;
         let written = whole.trim_start_matches('0').len().max(1) + fraction.len();
         let is_integral = scale >= 0
@@ -61,17 +61,6 @@ impl Quantity {
     fn integer(self) -> Option<Value> {
         i64::try_from(self.nanos / ONE).ok().filter(|_| self.is_integral).map(Value::Int)
     }
-}
-
-/// The powers of two and of ten for which a suffix stands.
-fn powers(suffix: &str) -> Option<(usize, i32)> {
-    let binary = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"].iter().zip((10..).step_by(10));
-    let decimal = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"].iter().zip((-9..).step_by(3));
-    let mut all = binary
-        .map(|(name, twos)| (name, (twos, 0)))
-        .chain(decimal.map(|(name, tens)| (name, (0, tens))));
-    let exponent = || Some((0, suffix.strip_prefix(['e', 'E'])?.parse().ok()?));
-    all.find(|(name, _)| **name == suffix).map(|(_, powers)| powers).or_else(exponent)
 }
 
 /// A number times a power of ten, rounded up.

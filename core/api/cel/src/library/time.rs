@@ -7,6 +7,7 @@ use crate::error::{Error, Result};
 use jiff::SignedDuration;
 use jiff::civil::{DateTime, date};
 use jiff::tz::TimeZone;
+use quorate_types::go_duration::{self, fraction_of};
 use std::fmt;
 
 /// In nanoseconds.
@@ -15,8 +16,7 @@ const CIVIL_EPOCH: DateTime = date(1970, 1, 1).at(0, 0, 0, 0);
 /// The years 1 to 9999, in seconds since the epoch.
 const RANGE: std::ops::RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
 
-/// The units of durations with their nanoseconds. Go knows the first name of each up to the hour. A schema's format
-/// `duration` knows all, and any word that begins with the last.
+/// The units of a schema's format `duration` with their nanoseconds. Any word that begins with the last name counts too.
 const UNITS: &[(&[&str], i128)] = &[
     (&["ns", "nano"], 1),
     (&["us", "micro"], 1000),
@@ -173,46 +173,14 @@ fn in_units(duration: &Value, unit: i64) -> Result<Value> {
     }
 }
 
-/// The part of a unit that the digits after a decimal point stand for.
-fn fraction_of(digits: &str, unit: i128) -> Option<i128> {
-    digits
-        .chars()
-        .rev()
-        .try_fold(0, |sum, digit| Some((sum + i128::from(digit.to_digit(10)?) * unit) / 10))
-}
-
 /// Splits a text after its first characters of some kind.
 fn span(text: &str, is_within: impl Fn(char) -> bool) -> (&str, &str) {
     text.split_at(text.find(|c| !is_within(c)).unwrap_or(text.len()))
 }
 
-/// Reads a duration of Go: `1h30m`, `-1.5s`.
-pub(super) fn parse_duration(text: &str) -> Option<i64> {
-    let mut rest = text.strip_prefix(['+', '-']).unwrap_or(text);
-    if rest == "0" {
-        return Some(0);
-    }
-    let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
-    let mut nanos = 0;
-    loop {
-        let (number, after) = span(rest, is_numeric);
-        let (name, after) = span(after, |c| !is_numeric(c));
-        let (_, unit) =
-            UNITS.iter().find(|(names, unit)| names[0] == name && *unit <= 3600 * SECOND)?;
-        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-        let whole: u64 =
-            if whole.is_empty() && !fraction.is_empty() { 0 } else { whole.parse().ok()? };
-        nanos = (i128::from(whole) * unit + fraction_of(fraction, *unit)?).checked_add(nanos)?;
-        rest = after;
-        if rest.is_empty() {
-            return (if text.starts_with('-') { -nanos } else { nanos }).try_into().ok();
-        }
-    }
-}
-
 /// Reads the format `duration` of schemas, which also has `2 days` and `1w`.
 pub(crate) fn parse_schema_duration(text: &str) -> Option<i64> {
-    if let Some(nanos) = parse_duration(text) {
+    if let Some(nanos) = go_duration::parse_nanos(text) {
         return Some(nanos);
     }
     let (mut nanos, mut rest) = (None::<i128>, text);

@@ -6,13 +6,13 @@ mod compare;
 pub(crate) use collection::{Key, List, ListType, Map};
 
 use crate::error::{Error, Result};
-use crate::library::network::Cidr;
 use crate::library::quantity::Quantity;
 use crate::library::semver::Semver;
 use crate::library::time::Timestamp;
 use crate::library::url::Url;
 use crate::library::{authorizer, formats, quantity, semver, url};
 use crate::{AccessCheck, Decision, types};
+use ipnet::IpNet;
 use serde_json::Value as Json;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -63,7 +63,7 @@ pub(crate) enum Extension {
     Url(Url),
     Quantity(Quantity),
     Ip(IpAddr),
-    Cidr(Cidr),
+    Cidr(IpNet),
     Format(&'static str),
     Semver(Semver),
     /// The authorizer or a check that is being put together, with the name of its type.

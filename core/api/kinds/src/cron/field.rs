@@ -1,6 +1,7 @@
 //! One field of a schedule: a set of numbers.
 
 use super::ScheduleError;
+use quorate_types::ContextError;
 
 /// Names that can be used in place of numbers.
 #[derive(Clone, Copy, Debug)]
@@ -45,7 +46,7 @@ impl Field {
             let part = range(part, low, high, names).map_err(|reason| ScheduleError::Field {
                 text: text.to_owned(),
                 name,
-                reason,
+                reason: reason.to_string(),
             })?;
             all = Self { bits: all.bits | part.bits, any: all.any || part.any };
         }
@@ -54,7 +55,7 @@ impl Field {
 }
 
 /// Parses `*`, `5`, `1-5`, `*/10` or `3-30/5`; `7/10` starts at 7 and has no upper bound.
-fn range(text: &str, low: u32, high: u32, names: Names) -> Result<Field, String> {
+fn range(text: &str, low: u32, high: u32, names: Names) -> Result<Field, ContextError> {
     let (span, step) = match text.split_once('/') {
         None => (text, None),
         Some((span, step)) => {
@@ -70,14 +71,14 @@ fn range(text: &str, low: u32, high: u32, names: Names) -> Result<Field, String>
         None => (number(span, names)?, number(span, names)?),
     };
     if from < low || to > high || from > to {
-        return Err(format!("{text:?} is not within {low} to {high}"));
+        return Err(format!("{text:?} is not within {low} to {high}").into());
     }
     let step = step.unwrap_or(1);
     let numbers = (from..=to).step_by(usize::try_from(step).unwrap_or(1));
     Ok(Field { bits: numbers.fold(0, |bits, at| bits | 1 << at), any: is_open && step == 1 })
 }
 
-fn number(text: &str, names: Names) -> Result<u32, String> {
+fn number(text: &str, names: Names) -> Result<u32, ContextError> {
     let (names, first): (&[&str], u32) = match names {
         Names::None => (&[], 0),
         Names::Months => (MONTHS, 1),
@@ -86,36 +87,8 @@ fn number(text: &str, names: Names) -> Result<u32, String> {
     let known = names.iter().position(|name| name.eq_ignore_ascii_case(text));
     match known.and_then(|at| u32::try_from(at).ok()) {
         Some(at) => Ok(at + first),
-        None => text.parse().map_err(|_| format!("{text:?} is not a number")),
+        None => text.parse::<u32>().map_err(|error| {
+            ContextError::new(format!("{text:?} is not a number")).with_source(error)
+        }),
     }
-}
-
-/// Parses a duration such as `1h30m10s` or `1.5h` into whole seconds, at least one.
-pub(super) fn duration(text: &str) -> Option<i64> {
-    const SECOND: i128 = 1_000_000_000;
-    let in_number = |c: char| c.is_ascii_digit() || c == '.';
-    let mut rest = text.strip_prefix(['-', '+']).unwrap_or(text);
-    let mut nanos = 0i128;
-    while rest != "0" || rest.len() + 1 < text.len() {
-        let (number, tail) = rest.split_at(rest.find(|c| !in_number(c))?);
-        let (unit, tail) = tail.split_at(tail.find(in_number).unwrap_or(tail.len()));
-        let unit = match unit {
-            "h" => 3600 * SECOND,
-            "m" => 60 * SECOND,
-            "s" => SECOND,
-            "ms" => 1_000_000,
-            "us" | "µs" | "μs" => 1000,
-            "ns" => 1,
-            _ => return None,
-        };
-        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-        let digits = i128::from(format!("{whole}{fraction}").parse::<i64>().ok()?);
-        nanos += digits * unit / 10i128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
-        if tail.is_empty() {
-            break;
-        }
-        rest = tail;
-    }
-    let seconds = i64::try_from(nanos).ok()? / 1_000_000_000;
-    Some(if text.starts_with('-') { 1 } else { seconds.max(1) })
 }

@@ -1,6 +1,6 @@
 //! Service accounts, roles and their bindings.
 
-use super::short;
+use super::{built_in, short};
 use crate::{column, default, types, validate};
 use quorate_resources::KindInfo;
 
@@ -11,14 +11,14 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             status: false,
             default: default::service_account,
             columns: column::access::SERVICE_ACCOUNTS,
-            ..KindInfo::of::<types::ServiceAccount>()
+            ..built_in::<types::ServiceAccount>()
         },
         KindInfo {
             status: false,
             name_rule: validate::path_segment,
             validate: |it, old| validate::role(it, old).into(),
             columns: column::access::ROLES,
-            ..KindInfo::of::<types::Role>()
+            ..built_in::<types::Role>()
         },
         KindInfo {
             status: false,
@@ -26,14 +26,14 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             default: default::binding,
             validate: |it, old| validate::role_binding(it, old).into(),
             columns: column::access::ROLE_BINDINGS,
-            ..KindInfo::of::<types::RoleBinding>()
+            ..built_in::<types::RoleBinding>()
         },
         KindInfo {
             status: false,
             name_rule: validate::path_segment,
             validate: |it, old| validate::cluster_role(it, old).into(),
             columns: column::access::ROLES,
-            ..KindInfo::of::<types::ClusterRole>()
+            ..built_in::<types::ClusterRole>()
         },
         KindInfo {
             status: false,
@@ -41,7 +41,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             default: default::binding,
             validate: |it, old| validate::cluster_role_binding(it, old).into(),
             columns: column::access::ROLE_BINDINGS,
-            ..KindInfo::of::<types::ClusterRoleBinding>()
+            ..built_in::<types::ClusterRoleBinding>()
         },
     ]
 }

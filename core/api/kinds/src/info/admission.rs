@@ -1,7 +1,7 @@
 //! Webhooks and policies for admission, certificate signing requests, and the registration of other
 //! APIs.
 
-use super::short;
+use super::{built_in, short};
 use crate::{column, default, merge, types, validate};
 use quorate_resources::KindInfo;
 use quorate_resources::policy::expression_faults;
@@ -17,7 +17,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             merge_keys: merge::WEBHOOKS,
             categories: short(&["api-extensions"]),
             columns: column::admission::WEBHOOKS,
-            ..KindInfo::of::<types::MutatingWebhookConfiguration>()
+            ..built_in::<types::MutatingWebhookConfiguration>()
         },
         KindInfo {
             status: false,
@@ -28,7 +28,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             merge_keys: merge::WEBHOOKS,
             categories: short(&["api-extensions"]),
             columns: column::admission::WEBHOOKS,
-            ..KindInfo::of::<types::ValidatingWebhookConfiguration>()
+            ..built_in::<types::ValidatingWebhookConfiguration>()
         },
         KindInfo {
             default: default::admission_policy,
@@ -37,7 +37,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             },
             categories: short(&["api-extensions"]),
             columns: column::admission::POLICIES,
-            ..KindInfo::of::<types::ValidatingAdmissionPolicy>()
+            ..built_in::<types::ValidatingAdmissionPolicy>()
         },
         KindInfo {
             status: false,
@@ -45,7 +45,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             validate: |it, old| validate::admission_policy_binding(it, old).into(),
             categories: short(&["api-extensions"]),
             columns: column::admission::BINDINGS,
-            ..KindInfo::of::<types::ValidatingAdmissionPolicyBinding>()
+            ..built_in::<types::ValidatingAdmissionPolicyBinding>()
         },
         KindInfo {
             short_names: short(&["csr"]),
@@ -54,7 +54,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             validate: |it, old| validate::signing_request(it, old).into(),
             columns: column::admission::SIGNING_REQUESTS,
             selectable: &["spec.signerName"],
-            ..KindInfo::of::<types::CertificateSigningRequest>()
+            ..built_in::<types::CertificateSigningRequest>()
         },
         KindInfo {
             name_rule: quorate_types::name::check_path_segment,
@@ -62,7 +62,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             validate: |it, old| validate::api_service(it, old).into(),
             categories: short(&["api-extensions"]),
             columns: column::admission::API_SERVICES,
-            ..KindInfo::of::<types::APIService>()
+            ..built_in::<types::APIService>()
         },
     ]
 }

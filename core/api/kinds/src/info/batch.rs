@@ -1,6 +1,6 @@
 //! Jobs and cron jobs.
 
-use super::short;
+use super::{built_in, short};
 use crate::{column, default, merge, types, validate};
 use quorate_resources::KindInfo;
 use quorate_types::name::{self, NameError};
@@ -14,7 +14,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             categories: short(&["all"]),
             columns: column::batch::JOBS,
             selectable: &["status.successful"],
-            ..KindInfo::of::<types::Job>()
+            ..built_in::<types::Job>()
         },
         KindInfo {
             short_names: short(&["cj"]),
@@ -24,7 +24,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             merge_keys: merge::KEYS,
             categories: short(&["all"]),
             columns: column::batch::CRON_JOBS,
-            ..KindInfo::of::<types::CronJob>()
+            ..built_in::<types::CronJob>()
         },
     ]
 }

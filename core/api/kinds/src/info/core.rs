@@ -1,6 +1,6 @@
 //! The kinds that every cluster uses: most of the core group, deployments, leases and definitions.
 
-use super::{SCALE, short};
+use super::{SCALE, built_in, short};
 use crate::{NodeUsage, column, default, merge, types, validate};
 use quorate_resources::{KindInfo, Object};
 use quorate_types::name;
@@ -43,7 +43,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             },
             columns: column::NAMESPACES,
             selectable: &["status.phase"],
-            ..KindInfo::of::<types::Namespace>()
+            ..built_in::<types::Namespace>()
         },
         KindInfo {
             short_names: short(&["no"]),
@@ -51,7 +51,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             validate: |it, old| validate::node(it, old).into(),
             columns: column::node::COLUMNS,
             selectable: &["spec.unschedulable"],
-            ..KindInfo::of::<types::Node>()
+            ..built_in::<types::Node>()
         },
         KindInfo {
             short_names: short(&["po"]),
@@ -62,7 +62,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             categories: short(&["all"]),
             columns: column::pod::COLUMNS,
             selectable: POD_FIELDS,
-            ..KindInfo::of::<types::Pod>()
+            ..built_in::<types::Pod>()
         },
         KindInfo {
             short_names: short(&["svc"]),
@@ -73,7 +73,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             categories: short(&["all"]),
             columns: column::service::COLUMNS,
             selectable: &["spec.clusterIP", "spec.type"],
-            ..KindInfo::of::<types::Service>()
+            ..built_in::<types::Service>()
         },
         KindInfo {
             short_names: short(&["ep"]),
@@ -81,14 +81,14 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             default: default::endpoints,
             validate: |it, old| validate::endpoints(it, old).into(),
             columns: column::service::ENDPOINTS,
-            ..KindInfo::of::<types::Endpoints>()
+            ..built_in::<types::Endpoints>()
         },
         KindInfo {
             short_names: short(&["cm"]),
             status: false,
             validate: |it, old| validate::config_map(it, old).into(),
             columns: column::CONFIG_MAPS,
-            ..KindInfo::of::<types::ConfigMap>()
+            ..built_in::<types::ConfigMap>()
         },
         KindInfo {
             status: false,
@@ -96,7 +96,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             validate: |it, old| validate::secret(it, old).into(),
             columns: column::SECRETS,
             selectable: &["type"],
-            ..KindInfo::of::<types::Secret>()
+            ..built_in::<types::Secret>()
         },
         KindInfo {
             short_names: short(&["ev"]),
@@ -105,7 +105,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             validate: |it, old| validate::event(it, old).into(),
             columns: column::EVENTS,
             selectable: EVENT_FIELDS,
-            ..KindInfo::of::<types::Event>()
+            ..built_in::<types::Event>()
         },
         KindInfo {
             short_names: short(&["deploy"]),
@@ -115,7 +115,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             categories: short(&["all"]),
             columns: column::workload::DEPLOYMENTS,
             scale: Some(SCALE),
-            ..KindInfo::of::<types::Deployment>()
+            ..built_in::<types::Deployment>()
         },
         KindInfo {
             short_names: short(&["rs"]),
@@ -126,27 +126,27 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             columns: column::workload::REPLICA_SETS,
             selectable: &["status.replicas"],
             scale: Some(SCALE),
-            ..KindInfo::of::<types::ReplicaSet>()
+            ..built_in::<types::ReplicaSet>()
         },
         KindInfo {
             status: false,
             default: default::endpoint_slice,
             validate: |it, old| validate::endpoint_slice(it, old).into(),
             columns: column::service::SLICES,
-            ..KindInfo::of::<types::EndpointSlice>()
+            ..built_in::<types::EndpointSlice>()
         },
         KindInfo {
             status: false,
             default: default::lease,
             validate: |it, old| validate::lease(it, old).into(),
             columns: column::LEASES,
-            ..KindInfo::of::<types::Lease>()
+            ..built_in::<types::Lease>()
         },
         KindInfo {
             status: false,
             validate: |it, old| validate::runtime_class(it, old).into(),
             columns: column::RUNTIME_CLASSES,
-            ..KindInfo::of::<types::RuntimeClass>()
+            ..built_in::<types::RuntimeClass>()
         },
         KindInfo {
             short_names: short(&["crd", "crds"]),
@@ -154,7 +154,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             validate: |it, old| validate::definition(it, old).into(),
             categories: short(&["api-extensions"]),
             columns: column::DEFINITIONS,
-            ..KindInfo::of::<types::CustomResourceDefinition>()
+            ..built_in::<types::CustomResourceDefinition>()
         },
         KindInfo { status: false, columns: column::NODE_USAGES, ..KindInfo::of::<NodeUsage>() },
     ]

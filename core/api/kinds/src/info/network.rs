@@ -1,6 +1,6 @@
 //! Ingresses, their classes, and network policies.
 
-use super::short;
+use super::{built_in, short};
 use crate::{column, default, types, validate};
 use quorate_resources::KindInfo;
 
@@ -11,14 +11,14 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             default: default::ingress,
             validate: |it, old| validate::ingress(it, old).into(),
             columns: column::network::INGRESSES,
-            ..KindInfo::of::<types::Ingress>()
+            ..built_in::<types::Ingress>()
         },
         KindInfo {
             status: false,
             default: default::ingress_class,
             validate: |it, old| validate::ingress_class(it, old).into(),
             columns: column::network::CLASSES,
-            ..KindInfo::of::<types::IngressClass>()
+            ..built_in::<types::IngressClass>()
         },
         KindInfo {
             short_names: short(&["netpol"]),
@@ -26,7 +26,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             default: default::network_policy,
             validate: |it, old| validate::network_policy(it, old).into(),
             columns: column::network::POLICIES,
-            ..KindInfo::of::<types::NetworkPolicy>()
+            ..built_in::<types::NetworkPolicy>()
         },
     ]
 }

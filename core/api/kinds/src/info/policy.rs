@@ -1,6 +1,6 @@
 //! Disruption budgets, autoscalers, quotas, limit ranges and priority classes.
 
-use super::short;
+use super::{built_in, short};
 use crate::{column, default, types, validate};
 use quorate_resources::KindInfo;
 
@@ -12,7 +12,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             default: default::disruption_budget,
             validate: |it, old| validate::disruption_budget(it, old).into(),
             columns: column::policy::DISRUPTION_BUDGETS,
-            ..KindInfo::of::<types::PodDisruptionBudget>()
+            ..built_in::<types::PodDisruptionBudget>()
         },
         KindInfo {
             short_names: short(&["hpa"]),
@@ -20,7 +20,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             validate: |it, old| validate::autoscaler(it, old).into(),
             categories: short(&["all"]),
             columns: column::autoscaler::COLUMNS,
-            ..KindInfo::of::<types::HorizontalPodAutoscaler>()
+            ..built_in::<types::HorizontalPodAutoscaler>()
         },
         KindInfo {
             short_names: short(&["pc"]),
@@ -28,14 +28,14 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             default: default::priority_class,
             validate: |it, old| validate::priority_class(it, old).into(),
             columns: column::policy::PRIORITY_CLASSES,
-            ..KindInfo::of::<types::PriorityClass>()
+            ..built_in::<types::PriorityClass>()
         },
         KindInfo {
             short_names: short(&["quota"]),
             default: default::unreported,
             validate: |it, old| validate::resource_quota(it, old).into(),
             columns: column::policy::RESOURCE_QUOTAS,
-            ..KindInfo::of::<types::ResourceQuota>()
+            ..built_in::<types::ResourceQuota>()
         },
         KindInfo {
             short_names: short(&["limits"]),
@@ -43,7 +43,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             default: default::limit_range,
             validate: |it, old| validate::limit_range(it, old).into(),
             columns: column::policy::LIMIT_RANGES,
-            ..KindInfo::of::<types::LimitRange>()
+            ..built_in::<types::LimitRange>()
         },
     ]
 }

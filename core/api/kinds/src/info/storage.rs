@@ -1,6 +1,6 @@
 //! Persistent volumes, claims and storage classes.
 
-use super::short;
+use super::{built_in, short};
 use crate::{column, default, types, validate};
 use quorate_resources::KindInfo;
 
@@ -11,14 +11,14 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             default: default::claim,
             validate: |it, old| validate::claim(it, old).into(),
             columns: column::storage::CLAIMS,
-            ..KindInfo::of::<types::PersistentVolumeClaim>()
+            ..built_in::<types::PersistentVolumeClaim>()
         },
         KindInfo {
             short_names: short(&["pv"]),
             default: default::volume,
             validate: |it, old| validate::volume(it, old).into(),
             columns: column::storage::VOLUMES,
-            ..KindInfo::of::<types::PersistentVolume>()
+            ..built_in::<types::PersistentVolume>()
         },
         KindInfo {
             short_names: short(&["sc"]),
@@ -26,7 +26,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             default: default::storage_class,
             validate: |it, old| validate::storage_class(it, old).into(),
             columns: column::storage::CLASSES,
-            ..KindInfo::of::<types::StorageClass>()
+            ..built_in::<types::StorageClass>()
         },
     ]
 }

@@ -2,7 +2,7 @@
 //! of dynamic resource allocation, and the ranges and addresses of services. They are stored because
 //! schedulers, autoscalers and backup tools list and watch them, and wait until that works.
 
-use super::short;
+use super::{built_in, short};
 use crate::{column, default, types, validate};
 use quorate_resources::KindInfo;
 
@@ -13,50 +13,50 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             default: default::csi_driver,
             validate: |it, old| validate::csi_driver(it, old).into(),
             columns: column::stored::DRIVERS,
-            ..KindInfo::of::<types::CSIDriver>()
+            ..built_in::<types::CSIDriver>()
         },
         KindInfo {
             status: false,
             validate: |it, old| validate::csi_node(it, old).into(),
             columns: column::stored::NODES,
-            ..KindInfo::of::<types::CSINode>()
+            ..built_in::<types::CSINode>()
         },
         KindInfo {
             status: false,
             validate: |it, old| validate::storage_capacity(it, old).into(),
             columns: column::stored::CAPACITIES,
-            ..KindInfo::of::<types::CSIStorageCapacity>()
+            ..built_in::<types::CSIStorageCapacity>()
         },
         KindInfo {
             default: default::volume_attachment,
             validate: |it, old| validate::volume_attachment(it, old).into(),
             columns: column::stored::ATTACHMENTS,
-            ..KindInfo::of::<types::VolumeAttachment>()
+            ..built_in::<types::VolumeAttachment>()
         },
         KindInfo {
             default: default::flow_schema,
             validate: |it, old| validate::flow_schema(it, old).into(),
             columns: column::stored::FLOW_SCHEMAS,
-            ..KindInfo::of::<types::FlowSchema>()
+            ..built_in::<types::FlowSchema>()
         },
         KindInfo {
             default: default::priority_level,
             validate: |it, old| validate::priority_level(it, old).into(),
             columns: column::stored::PRIORITY_LEVELS,
-            ..KindInfo::of::<types::PriorityLevelConfiguration>()
+            ..built_in::<types::PriorityLevelConfiguration>()
         },
         KindInfo {
             short_names: short(&["vac"]),
             status: false,
             validate: |it, old| validate::attributes_class(it, old).into(),
             columns: column::stored::ATTRIBUTES_CLASSES,
-            ..KindInfo::of::<types::VolumeAttributesClass>()
+            ..built_in::<types::VolumeAttributesClass>()
         },
         KindInfo {
             default: default::unreported,
             validate: |it, old| validate::service_cidr(it, old).into(),
             columns: column::stored::SERVICE_CIDRS,
-            ..KindInfo::of::<types::ServiceCIDR>()
+            ..built_in::<types::ServiceCIDR>()
         },
         KindInfo {
             short_names: short(&["ip"]),
@@ -64,25 +64,25 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             name_rule: validate::canonical_ip,
             validate: |it, old| validate::ip_address(it, old).into(),
             columns: column::stored::IP_ADDRESSES,
-            ..KindInfo::of::<types::IPAddress>()
+            ..built_in::<types::IPAddress>()
         },
         KindInfo {
             status: false,
             default: default::device_class,
             validate: |it, old| validate::device_class(it, old).into(),
-            ..KindInfo::of::<types::DeviceClass>()
+            ..built_in::<types::DeviceClass>()
         },
         KindInfo {
             default: default::resource_claim,
             validate: |it, old| validate::resource_claim(it, old).into(),
             columns: column::stored::RESOURCE_CLAIMS,
-            ..KindInfo::of::<types::ResourceClaim>()
+            ..built_in::<types::ResourceClaim>()
         },
         KindInfo {
             status: false,
             default: default::claim_template,
             validate: |it, old| validate::claim_template(it, old).into(),
-            ..KindInfo::of::<types::ResourceClaimTemplate>()
+            ..built_in::<types::ResourceClaimTemplate>()
         },
         KindInfo {
             status: false,
@@ -90,7 +90,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             validate: |it, old| validate::resource_slice(it, old).into(),
             columns: column::stored::RESOURCE_SLICES,
             selectable: &["spec.driver", "spec.nodeName"],
-            ..KindInfo::of::<types::ResourceSlice>()
+            ..built_in::<types::ResourceSlice>()
         },
     ]
 }

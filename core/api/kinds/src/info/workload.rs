@@ -1,6 +1,6 @@
 //! Workloads other than deployments, the history of their templates, and stored pod templates.
 
-use super::{SCALE, short};
+use super::{SCALE, built_in, short};
 use crate::{column, default, merge, types, validate};
 use quorate_resources::KindInfo;
 
@@ -13,7 +13,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             merge_keys: merge::KEYS,
             categories: short(&["all"]),
             columns: column::workload::DAEMON_SETS,
-            ..KindInfo::of::<types::DaemonSet>()
+            ..built_in::<types::DaemonSet>()
         },
         KindInfo {
             short_names: short(&["sts"]),
@@ -24,13 +24,13 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             categories: short(&["all"]),
             columns: column::workload::STATEFUL_SETS,
             scale: Some(SCALE),
-            ..KindInfo::of::<types::StatefulSet>()
+            ..built_in::<types::StatefulSet>()
         },
         KindInfo {
             status: false,
             validate: |it, old| validate::controller_revision(it, old).into(),
             columns: column::workload::REVISIONS,
-            ..KindInfo::of::<types::ControllerRevision>()
+            ..built_in::<types::ControllerRevision>()
         },
         KindInfo {
             short_names: short(&["rc"]),
@@ -41,7 +41,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             columns: column::workload::REPLICATION_CONTROLLERS,
             selectable: &["status.replicas"],
             scale: Some(SCALE),
-            ..KindInfo::of::<types::ReplicationController>()
+            ..built_in::<types::ReplicationController>()
         },
         KindInfo {
             status: false,
@@ -49,7 +49,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             validate: |it, old| validate::pod_template(it, old).into(),
             merge_keys: merge::KEYS,
             columns: column::workload::TEMPLATES,
-            ..KindInfo::of::<types::PodTemplate>()
+            ..built_in::<types::PodTemplate>()
         },
     ]
 }

@@ -1,8 +1,8 @@
 //! The support status of every field that users can set: it does what Kubernetes' documentation
 //! says, it does part of that, it is accepted without effect, or it is rejected.
 //!
-//! Place: the table `fields.txt` is the single source. Servers warn about fields without effect,
-//! and the page `docs/reference/kubernetes.md` is generated from it.
+//! The table `fields.txt` is the single source. Servers warn about fields without effect, and the page
+//! `docs/reference/kubernetes.md` is generated from it.
 //!
 //! Invariant (held by a test over the schemas): no field of a built-in kind is missing in the table.
 

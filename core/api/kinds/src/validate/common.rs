@@ -141,7 +141,7 @@ pub(super) fn has_certificate(at: &At<'_>) -> bool {
 
 /// A list of at most one range of each IP family.
 pub(super) const DUAL_STACK: Rule = With(|ranges, faults| {
-    let is_v4 = |text: &str| crate::address::Cidr::parse(text).map(|cidr| cidr.address.is_ipv4());
+    let is_v4 = |text: &str| crate::address::parse_cidr(text).map(|cidr| cidr.addr().is_ipv4());
     let fits = match table::texts(ranges)[..] {
         [] | [_] => true,
         [one, other] => is_v4(one).zip(is_v4(other)).is_some_and(|(one, other)| one != other),

@@ -1,6 +1,6 @@
 //! Formats of texts, beyond the names and labels of [`quorate_types::name`].
 
-use crate::address::{Cidr, parse_ip};
+use crate::address::{parse_cidr, parse_ip};
 use quorate_types::name::{NameError, check_dns_1035_label, check_dns_subdomain, check_label_key};
 use std::net::IpAddr;
 
@@ -88,12 +88,12 @@ pub(super) fn external_ip(text: &str) -> Checked {
 
 pub(super) fn cidr(text: &str) -> Checked {
     let rule = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)";
-    follows(Cidr::parse(text).is_some(), text, rule)
+    follows(parse_cidr(text).is_some(), text, rule)
 }
 
 pub(super) fn canonical_cidr(text: &str) -> Checked {
     cidr(text)?;
-    let ok = Cidr::parse(text).is_some_and(|cidr| cidr.network().to_string() == text);
+    let ok = parse_cidr(text).is_some_and(|cidr| cidr.trunc().to_string() == text);
     follows(ok, text, "must be in canonical form, without bits set beyond the prefix length")
 }
 

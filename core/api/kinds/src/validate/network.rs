@@ -4,7 +4,7 @@ use super::common::{DUAL_STACK, LABEL_SELECTOR, PORT, PORT_OR_NAME, PROTOCOL, SE
 use super::table::Rule::{AtMost, Fields, OneOf, Optional, Required, Text, With};
 use super::table::{self, Rule, Table};
 use super::{Faults, formats, immutable};
-use crate::address::Cidr;
+use crate::address::parse_cidr;
 use crate::json::At;
 use quorate_resources::Object;
 
@@ -48,10 +48,10 @@ fn port_range(at: &At<'_>, faults: &mut Faults) {
 }
 
 fn exceptions(block: &At<'_>, faults: &mut Faults) {
-    let Some(range) = Cidr::parse(block.field("cidr").text()) else { return };
+    let Some(range) = parse_cidr(block.field("cidr").text()) else { return };
     for except in block.field("except").items() {
-        match Cidr::parse(except.text()) {
-            Some(part) if range.surrounds(part) => {}
+        match parse_cidr(except.text()) {
+            Some(part) if range.prefix_len() < part.prefix_len() && range.contains(&part) => {}
             Some(part) => {
                 faults.push(except.invalid(format!("{part} must be a strict subset of `cidr`")));
             }
@@ -78,7 +78,7 @@ const SERVICE_CIDR: Table =
 pub(crate) fn service_cidr(object: &Object, old: Option<&Object>) -> Faults {
     let mut faults = table::check(object, SERVICE_CIDR);
     let now = table::at(object, "spec.cidrs");
-    if now.items().all(|range| Cidr::parse(range.text()).is_some()) {
+    if now.items().all(|range| parse_cidr(range.text()).is_some()) {
         table::value(&now, &[DUAL_STACK], &mut faults);
     }
     if let Some(old) = old {

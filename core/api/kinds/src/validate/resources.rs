@@ -6,6 +6,7 @@ use crate::amounts::{self, COMPUTE, HUGE_PAGES, quantity};
 use crate::json::At;
 use quorate_resources::FieldReason;
 use quorate_resources::field::excerpt;
+use quorate_resources::pod::is_extended_resource;
 use quorate_types::{Quantity, name};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -101,7 +102,9 @@ fn requirements(at: &At<'_>, check_name: fn(&str, &At<'_>, &mut Faults), faults:
             whole(name, &list.entry(name), faults);
         }
     }
-    for name in requests.keys().filter(|name| is_extended(name) || name.starts_with(HUGE_PAGES)) {
+    for name in
+        requests.keys().filter(|name| is_extended_resource(name) || name.starts_with(HUGE_PAGES))
+    {
         let (wanted, most) = (&requests.value[name], &limits.value[name]);
         if most.is_null() {
             faults.push(limits.required("Limit must be set for non overcommitable resources"));
@@ -116,17 +119,12 @@ fn requirements(at: &At<'_>, check_name: fn(&str, &At<'_>, &mut Faults), faults:
     }
 }
 
-/// Whether a resource is one that nodes or device plugins add, such as `example.com/gpu`.
-fn is_extended(name: &str) -> bool {
-    name.contains('/') && !name.contains("kubernetes.io/")
-}
-
 fn container_name(name: &str, at: &At<'_>, faults: &mut Faults) {
     if let Err(error) = name::check_label_key(name) {
         faults.push(at.invalid(error.to_string()));
     } else if !name.contains('/') && !amounts::is_pod_level(name) && name != "ephemeral-storage" {
         faults.push(at.invalid(format!("{name:?}: must be a standard resource for containers")));
-    } else if is_extended(name) && name.starts_with("requests.") {
+    } else if is_extended_resource(name) && name.starts_with("requests.") {
         faults
             .push(at.invalid(format!("{name:?}: doesn't follow extended resource name standard")));
     }
@@ -147,7 +145,9 @@ fn whole(name: &str, at: &At<'_>, faults: &mut Faults) {
         if page.zip(quantity(at.value)).is_none_or(|(page, all)| all.units() % page.units() != 0) {
             faults.push(at.invalid(format!("{}: must be a multiple of {size}", at.value)));
         }
-    } else if is_extended(name) && quantity(at.value).is_some_and(|it| it.milli() % 1000 != 0) {
+    } else if is_extended_resource(name)
+        && quantity(at.value).is_some_and(|it| it.milli() % 1000 != 0)
+    {
         faults.push(at.invalid(format!("{}: must be an integer", at.value)));
     }
 }

@@ -1,7 +1,7 @@
 //! Warnings about IP addresses and ranges that programs may read in different ways.
 
 use super::Warnings;
-use crate::address::{Cidr, parse_ip};
+use crate::address::{parse_cidr, parse_ip};
 use crate::json::At;
 use quorate_resources::Object;
 
@@ -55,15 +55,15 @@ pub(super) fn address(at: &At<'_>, found: &mut Warnings) {
 }
 
 fn range(at: &At<'_>, found: &mut Warnings) {
-    let Some(cidr) = Cidr::parse(at.text()) else { return };
-    let (network, single) = (cidr.network(), Cidr::single(cidr.address));
+    let Some(cidr) = parse_cidr(at.text()) else { return };
+    let (network, single) = (cidr.trunc(), ipnet::IpNet::from(cidr.addr()));
     if cidr != network {
         found.push(format!(
             "{}: CIDR value {} is ambiguous in this context (should be \"{network}\" or \"{single}\"?)",
             at.path, at.value
         ));
     }
-    let what = if cidr.address.is_ipv4() { "CIDR value" } else { "IPv6 CIDR value" };
+    let what = if cidr.addr().is_ipv4() { "CIDR value" } else { "IPv6 CIDR value" };
     spelling(at, what, &cidr.to_string(), found);
 }
 

@@ -6,6 +6,7 @@ mod decodable;
 mod former;
 mod growth;
 mod inherited;
+mod table;
 
 use quorate_kinds::{Deployment, Namespace, Pod, registry};
 use quorate_resources::{

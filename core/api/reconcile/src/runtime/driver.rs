@@ -5,6 +5,7 @@
 
 mod runs;
 mod span;
+mod triggers;
 
 use super::metrics::Counters;
 use super::pace::Pace;
@@ -13,10 +14,10 @@ use crate::queue::{Outcome, WorkQueue};
 use crate::{
     Cache, CacheChange, Changes, Context, Error, Next, Reconciler, Snapshot, Update, Watch,
 };
-use futures::FutureExt;
 use futures::future::BoxFuture;
+use futures::{FutureExt, StreamExt};
 use quorate_resources::Objects;
-use quorate_seams::bug;
+use quorate_seams::{Monotonic, bug, timeout};
 use quorate_types::{GroupKind, ObjectKey};
 use runs::Runs;
 use std::convert::Infallible;
@@ -32,6 +33,8 @@ use tracing::Instrument;
 
 /// From this number of failures in a row on, a conflict is logged as a warning.
 const CONFLICT_WARNING_THRESHOLD: u32 = 5;
+/// If all workers are busy and no call ends for this long, that is logged.
+const STALL_WARNING: Duration = Duration::from_secs(60);
 
 pub(super) struct Driver {
     pub(super) reconciler: Arc<dyn Reconciler>,
@@ -72,12 +75,20 @@ impl Driver {
             self.enqueue(&mut queue, &watches, &update);
         }
         let (mut runs, mut pace) = (Runs::new(), Pace::default());
+        let (mut triggers, mut stalled_at) = (self.triggers(), None);
+        let clock = &self.objects.seams().clock;
         loop {
             self.hand_out(&mut queue, &mut runs, &kinds);
-            let due = self.until_due(&queue, runs.len());
+            let due = match runs.len() < self.workers {
+                true => queue.next_due(clock.now()),
+                false => Some(*stalled_at.get_or_insert_with(|| clock.now() + STALL_WARNING)),
+            };
+            let due = self.until(due);
             tokio::select! {
                 biased;
+                Some(key) = triggers.next() => queue.add(key),
                 finished = runs.next() => {
+                    stalled_at = None;
                     if self.finish(&mut queue, &mut pace, finished).is_break() {
                         return;
                     }
@@ -90,7 +101,9 @@ impl Driver {
                     Some(update) => self.enqueue(&mut queue, &watches, &update),
                     None => return,
                 },
-                () = due => {}
+                () = due => if stalled_at.take().is_some() && queue.depth() > 0 {
+                    self.warn_of_stall(queue.depth());
+                },
             }
         }
     }
@@ -111,13 +124,20 @@ impl Driver {
         self.counters.depth.store(queue.depth(), Ordering::Relaxed);
     }
 
-    /// Waits until the next delayed key is due; forever if there is none, or no free worker.
-    fn until_due(&self, queue: &WorkQueue<ObjectKey>, running: usize) -> BoxFuture<'static, ()> {
-        let clock = &self.objects.seams().clock;
-        match queue.next_due(clock.now()) {
-            Some(due) if running < self.workers => clock.sleep_until(due),
-            _ => futures::future::pending().boxed(),
+    fn until(&self, due: Option<Monotonic>) -> BoxFuture<'static, ()> {
+        match due {
+            Some(due) => self.objects.seams().clock.sleep_until(due),
+            None => futures::future::pending().boxed(),
         }
+    }
+
+    fn warn_of_stall(&self, waiting: usize) {
+        tracing::warn!(
+            reconciler = self.reconciler.name(),
+            workers = self.workers,
+            waiting,
+            "no reconcile has ended for a minute: see reconcile_timeout and max_concurrent_reconciles"
+        );
     }
 
     /// Reconciles one key, with a snapshot that contains everything this reconciler has written.
@@ -139,7 +159,12 @@ impl Driver {
                     };
                     let cx = Context::new(reconciler.name(), snapshot, objects);
                     cx.require_decodable(&kinds, &key).await?;
-                    reconciler.reconcile(&cx, &key).await
+                    let call = reconciler.reconcile(&cx, &key);
+                    let Some(limit) = reconciler.reconcile_timeout() else { return call.await };
+                    timeout(&*clock, limit, call).await.unwrap_or_else(|| {
+                        counters.timed_out();
+                        Err(Error::failed(format!("timed out after {limit:?}")))
+                    })
                 };
                 // A panic must not affect other keys.
                 let mut attempt = pin!(AssertUnwindSafe(attempt).catch_unwind());
@@ -228,3 +253,6 @@ impl Driver {
         })
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -31,6 +31,7 @@ pub(super) struct Counters {
     pub(super) workers: AtomicUsize,
     results: [AtomicU64; RESULTS.len()],
     panics: AtomicU64,
+    timeouts: AtomicU64,
     /// How often a key has started to loop, that is, to be reconciled again and again.
     loops: AtomicU64,
     /// Calls in progress.
@@ -45,6 +46,7 @@ impl Default for Counters {
             workers: AtomicUsize::default(),
             results: Default::default(),
             panics: AtomicU64::default(),
+            timeouts: AtomicU64::default(),
             loops: AtomicU64::default(),
             active: AtomicI64::default(),
             took: Histogram::new(&BOUNDS_MICROS),
@@ -72,6 +74,10 @@ impl Counters {
 
     pub(super) fn panicked(&self) {
         self.panics.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn timed_out(&self) {
+        self.timeouts.fetch_add(1, Ordering::Relaxed);
     }
 
     pub(super) fn looped(&self) {
@@ -143,6 +149,11 @@ fn calls(all: &ByName, page: &mut Page) {
     page.head(name, Type::Counter, "Reconcile calls that panicked.");
     for (controller, counters) in all {
         page.value(name, &[("controller", *controller)], counters.panics.load(Ordering::Relaxed));
+    }
+    let name = "controller_runtime_reconcile_timeouts_total";
+    page.head(name, Type::Counter, "Reconcile calls that exceeded their time limit.");
+    for (controller, counters) in all {
+        page.value(name, &[("controller", *controller)], counters.timeouts.load(Ordering::Relaxed));
     }
     let name = "quorate_reconcile_loops_total";
     page.head(

@@ -30,6 +30,7 @@ fn portions<'c>(entries: impl Iterator<Item = &'c Arc<CachedObject>>) -> Portion
 impl Snapshot {
     /// Like [`Snapshot::scan`], in portions of a few hundred objects, so that a task that reads all
     /// objects of a large cluster lets others run in between.
+    #[doc(hidden)]
     pub fn portions(
         &self,
         kind: &GroupKind,
@@ -39,6 +40,7 @@ impl Snapshot {
 
     /// Like [`Snapshot::portions`], for a task that reads only some fields: each object has its
     /// metadata and at least the wanted fields. The fewer these are, the faster it is.
+    #[doc(hidden)]
     pub fn excerpts(
         &self,
         kind: &GroupKind,

@@ -11,6 +11,7 @@ impl Snapshot {
     /// order. It is the requirement of the form `label=value` or `label in (…)` that the fewest objects meet;
     /// `None` if there is none of that form.
     #[must_use]
+    #[doc(hidden)]
     pub fn keys_by_label(
         &self,
         kind: &GroupKind,
@@ -23,6 +24,7 @@ impl Snapshot {
     /// The keys of the objects whose selectable field has a value, sorted; `None` if that field has no index, or the
     /// value is empty.
     #[must_use]
+    #[doc(hidden)]
     pub fn keys_by_field(
         &self,
         kind: &GroupKind,
@@ -44,6 +46,7 @@ impl Snapshot {
     /// The value of an object as it would be stored now, and the revision of its last change. The other fields are
     /// empty. `None` also if the cache is not filled from a store.
     #[must_use]
+    #[doc(hidden)]
     pub fn stored(&self, kind: &GroupKind, key: &ObjectKey) -> Option<KeyValue> {
         self.tables.entry(kind, key)?.stored()
     }
@@ -62,6 +65,7 @@ impl Snapshot {
 
     /// Whether the snapshot lacks objects of a kind because their stored bytes cannot be read.
     #[must_use]
+    #[doc(hidden)]
     pub fn has_damaged(&self, kind: &GroupKind) -> bool {
         self.damaged.iter().flat_map(|all| all.keys()).any(|(of, _)| of == kind)
     }

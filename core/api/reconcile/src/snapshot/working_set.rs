@@ -17,8 +17,8 @@ use tokio::sync::Notify;
 
 /// Interval between two checks of an object. It is packed if it was not used in between.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
-/// Number of objects that may stay decoded for that long. A pod takes some 15 KB.
-const MAX_DECODED: usize = 16_384;
+/// Number of objects that may stay decoded for that long. A running pod with managed fields takes some 40 KB.
+const MAX_DECODED: usize = 4096;
 /// The interval if there are more, because somebody reads all objects of a large cluster.
 const FAST_SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 /// Most objects in one call, because the next changes wait for it.

@@ -7,10 +7,13 @@
 //! Invariants: the form is idempotent, and means the same to `k8s-openapi` as the original. Unknown fields and values
 //! of the wrong type stay, so that decoding reports them.
 
+mod conforms;
 mod quantity;
 #[doc(hidden)]
 pub mod table;
 mod walk;
+
+pub use conforms::check;
 
 use crate::{FieldError, KindInfo, Object};
 use serde_json::Value;

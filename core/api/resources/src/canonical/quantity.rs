@@ -3,34 +3,21 @@
 //!
 //! The calculation is in decimal digits, so that it is exact.
 
-/// The suffixes for 10⁻⁹ to 10¹⁸.
-const DECIMAL: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
-/// The suffixes for 1024⁰ to 1024⁶.
-const BINARY: [&str; 7] = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
+use quorate_types::quantity_syntax::{BINARY, DECIMAL, Suffix, split};
+
 /// The exponent of the smallest amount.
 const NANO: i64 = -9;
 /// The most digits of an amount. Go calculates with all of them, so that `1e2000000000` would stall its clients.
 const MAX_DIGITS: i64 = 1000;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Suffix {
-    /// A power of ten as a letter.
-    Decimal(i64),
-    /// A power of ten as `e3`.
-    Exponent(i64),
-    /// A power of 1024.
-    Binary(usize),
-}
-
 /// Respells a quantity; `None` if the text is none.
 pub(super) fn respell(text: &mut String) -> Option<()> {
-    let given = Some(text.trim()).filter(|given| !given.is_empty())?;
+    let given = text.trim();
     let sign = if given.starts_with('-') { "-" } else { "" };
-    let (whole, rest) = digits(given.strip_prefix(['-', '+']).unwrap_or(given));
-    let (fraction, rest) = rest.strip_prefix('.').map_or(("", rest), digits);
-    let suffix = suffix(rest)?;
+    let (whole, fraction, suffix) = split(given);
+    let suffix = suffix?;
     let (power, doublings) = match suffix {
-        Suffix::Decimal(power) | Suffix::Exponent(power) => (power, 0),
+        Suffix::Decimal(power) | Suffix::Exponent(power) => (i64::from(power), 0),
         Suffix::Binary(doublings) => (0, doublings),
     };
     if i64::try_from(whole.len()).ok()? + power.max(0) > MAX_DIGITS {
@@ -39,7 +26,9 @@ pub(super) fn respell(text: &mut String) -> Option<()> {
     let exponent = power - i64::try_from(fraction.len()).ok()?;
     let is_kept = match suffix {
         Suffix::Binary(power) => {
-            given.len() == whole.len() + rest.len() && is_small(whole) && power < BINARY.len() - 1
+            given.len() == whole.len() + BINARY[power].len()
+                && is_small(whole)
+                && power < BINARY.len() - 1
         }
         _ => looks_canonical(whole.trim_start_matches('0'), fraction, exponent),
     };
@@ -56,20 +45,6 @@ pub(super) fn respell(text: &mut String) -> Option<()> {
         None => *text = given.to_owned(),
     }
     Some(())
-}
-
-fn digits(text: &str) -> (&str, &str) {
-    text.split_at(text.bytes().take_while(u8::is_ascii_digit).count())
-}
-
-fn suffix(text: &str) -> Option<Suffix> {
-    if let Some((power, _)) = (NANO..).step_by(3).zip(DECIMAL).find(|(_, name)| *name == text) {
-        return Some(Suffix::Decimal(power));
-    }
-    match BINARY.iter().position(|name| *name == text) {
-        Some(power) => Some(Suffix::Binary(power)),
-        None => Some(Suffix::Exponent(text.strip_prefix(['e', 'E'])?.parse::<i32>().ok()?.into())),
-    }
 }
 
 /// Whether digits are a number from 1 to 999 without leading zeros.

@@ -126,7 +126,7 @@ fn has_unknown_fields(schema: &Value, value: &Value, is_resource: bool) -> bool 
 }
 
 /// Whether a field is one of those that every object has.
-fn is_meta(name: &str) -> bool {
+pub(super) fn is_meta(name: &str) -> bool {
     matches!(name, "apiVersion" | "kind" | "metadata")
 }
 

@@ -25,12 +25,14 @@ impl KindInfo {
     /// Whether the kind is a Rust type of the application, which another release of the application may define
     /// differently. Its objects cannot be used as they are stored: read them with [`KindInfo::decode_stored`].
     #[must_use]
+    #[doc(hidden)]
     pub fn evolves(&self) -> bool {
         !self.is_built_in() && !self.keeps_nulls()
     }
 
     /// Whether the kind is in one of the API groups of the built-in kinds.
     #[must_use]
+    #[doc(hidden)]
     pub fn is_built_in(&self) -> bool {
         match self.group.strip_suffix(".k8s.io") {
             Some(name) => matches!(
@@ -60,6 +62,7 @@ impl KindInfo {
     ///
     /// # Errors
     /// [`Error::Invalid`] with the object and the field that does not fit.
+    #[doc(hidden)]
     pub fn check_decodable(&self, object: &Object) -> Result<(), Error> {
         if !self.evolves() {
             return Ok(());
@@ -77,6 +80,7 @@ impl KindInfo {
 
     /// Whether objects are converted to and from this `apiVersion` by Rust types.
     #[must_use]
+    #[doc(hidden)]
     pub fn converts(&self, api_version: &str) -> bool {
         self.conversion_of(api_version).is_some()
     }
@@ -86,6 +90,7 @@ impl KindInfo {
     ///
     /// # Errors
     /// [`Error::Invalid`] if the object does not fit the type.
+    #[doc(hidden)]
     pub fn to_version(&self, object: &Object, api_version: &str) -> Result<Object, Error> {
         match self.conversion_of(api_version).filter(|_| object.api_version != api_version) {
             Some(conversion) => conversion.down(object),
@@ -98,6 +103,7 @@ impl KindInfo {
     ///
     /// # Errors
     /// [`Error::Invalid`] if the object is in another version, and does not fit the type of that.
+    #[doc(hidden)]
     pub fn to_own_version(
         &self,
         mut object: Object,
@@ -118,6 +124,7 @@ impl KindInfo {
     }
 
     /// Gives the renamed fields in the JSON of an object their present names.
+    #[doc(hidden)]
     pub fn rename_fields(&self, object: &mut Value) {
         if let (Some(schema), Value::Object(object)) = (self.derived_schema(), object) {
             fields::rename(schema, object);

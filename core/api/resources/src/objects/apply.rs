@@ -21,7 +21,7 @@ impl Objects {
     /// # Errors
     /// As for [`Objects::create`] and [`Objects::update`].
     pub async fn apply(&self, object: Object) -> Result<Applied, Error> {
-        let (objects, object) = self.knowing(object).await?;
+        let (objects, object) = self.resolve_kind(object).await?;
         let info = objects.registry().resolve_converted(&object)?.clone();
         let manifest = manifest(&info, object)?;
         for _ in 0..MAX_ATTEMPTS {

@@ -13,7 +13,7 @@ use std::sync::Arc;
 impl Objects {
     /// A handle that also knows the kinds that the store defines, and the object in the version in
     /// which its kind is stored, unless it has to be converted.
-    pub(crate) async fn knowing(&self, mut object: Object) -> Result<(Self, Object), Error> {
+    pub(crate) async fn resolve_kind(&self, mut object: Object) -> Result<(Self, Object), Error> {
         let kind = object.group_kind();
         let objects = self.for_kind(&kind).await?.into_owned();
         let served = objects.registry().kind(&kind).filter(|info| is_served(info, &object));

@@ -20,11 +20,11 @@ const MAX_CACHED: usize = 10_000;
 
 /// The cached namespaces, by their keys.
 #[derive(Debug, Default)]
-pub(super) struct Namespaces(RwLock<HashMap<String, Known>>);
+pub(super) struct Namespaces(RwLock<HashMap<String, CachedNamespace>>);
 
 /// A namespace as it was at a revision.
 #[derive(Clone, Copy, Debug)]
-struct Known {
+struct CachedNamespace {
     revision: Revision,
     is_deleting: bool,
     /// The Pod Security Standards in its labels.
@@ -32,11 +32,11 @@ struct Known {
 }
 
 impl Namespaces {
-    fn get(&self, key: &str) -> Option<Known> {
+    fn get(&self, key: &str) -> Option<CachedNamespace> {
         self.0.read().get(key).copied()
     }
 
-    fn keep(&self, key: &str, known: Option<Known>) {
+    fn keep(&self, key: &str, known: Option<CachedNamespace>) {
         let mut all = self.0.write();
         all.remove(key);
         if all.len() >= MAX_CACHED {
@@ -64,7 +64,7 @@ impl Objects {
         };
         let created: BTreeSet<&str> = changes.iter().filter_map(|(_, it)| created(it)).collect();
         // The flag says whether the read was linearizable.
-        let mut known: BTreeMap<&str, (Option<Known>, bool)> = BTreeMap::new();
+        let mut known: BTreeMap<&str, (Option<CachedNamespace>, bool)> = BTreeMap::new();
         for (position, change) in &changes {
             let namespace = change.next.metadata.namespace.as_deref();
             let new = change.operation == Some(Operation::Create) && change.info.namespaced;
@@ -78,7 +78,7 @@ impl Objects {
                 Some(known) => *known,
                 None => (self.gate(&key, fresh).await?, fresh),
             };
-            let refusal = |found: Option<Known>| forbidden(change, found?.policy.enforce);
+            let refusal = |found: Option<CachedNamespace>| forbidden(change, found?.policy.enforce);
             let mut error = refusal(found);
             if error.is_some() && !is_sure {
                 // The namespace may have become less strict.
@@ -118,8 +118,8 @@ impl Objects {
     }
 
     /// The state of a namespace. If it accepts objects, the cache or a serializable read is enough.
-    async fn gate(&self, key: &str, fresh: bool) -> Result<Option<Known>, Error> {
-        let takes = |known: &Known| !known.is_deleting;
+    async fn gate(&self, key: &str, fresh: bool) -> Result<Option<CachedNamespace>, Error> {
+        let takes = |known: &CachedNamespace| !known.is_deleting;
         if !fresh {
             if let Some(known) = self.inner.namespaces.get(key).filter(takes) {
                 return Ok(Some(known));
@@ -133,7 +133,11 @@ impl Objects {
     }
 
     /// Reads a namespace, if there is one. Its labels are evaluated once for each of its revisions.
-    async fn namespace(&self, key: &str, how: Consistency) -> Result<Option<Known>, Error> {
+    async fn namespace(
+        &self,
+        key: &str,
+        how: Consistency,
+    ) -> Result<Option<CachedNamespace>, Error> {
         let mut request = RangeRequest::key(key.to_owned());
         request.consistency = how;
         let found = self.store().range(request).await?;
@@ -149,7 +153,7 @@ impl Objects {
         }
         let metadata = decode_excerpt(kv, Excerpt::Nothing)?.metadata;
         let (is_deleting, policy) = (metadata.is_deleting(), Policy::of(&metadata.labels));
-        let known = Some(Known { revision: kv.mod_revision, is_deleting, policy });
+        let known = Some(CachedNamespace { revision: kv.mod_revision, is_deleting, policy });
         self.inner.namespaces.keep(key, known);
         Ok(known)
     }

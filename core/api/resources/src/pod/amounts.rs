@@ -5,7 +5,7 @@
 //! disagreed, pods would wait although there is room for them.
 
 use quorate_types::Quantity;
-use serde_json::Value;
+use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
 /// Amounts by the names of resources.
@@ -21,7 +21,7 @@ pub type Amounts<'p> = BTreeMap<&'p str, Quantity>;
 /// ```
 #[must_use]
 pub fn requests(spec: &Value, counts: impl Fn(&str) -> bool) -> Amounts<'_> {
-    let mut total = at_once(spec, "requests", &counts);
+    let mut total = of_containers(spec, "requests", &counts);
     // A limit of the whole pod counts as its request for resources that no container requests.
     for (name, amount) in as_a_whole(spec, "limits", &counts) {
         total.entry(name).or_insert(amount);
@@ -35,7 +35,7 @@ pub fn requests(spec: &Value, counts: impl Fn(&str) -> bool) -> Amounts<'_> {
 /// a limit are left out.
 #[must_use]
 pub fn limits(spec: &Value, counts: impl Fn(&str) -> bool) -> Amounts<'_> {
-    let mut total = at_once(spec, "limits", &counts);
+    let mut total = of_containers(spec, "limits", &counts);
     total.extend(as_a_whole(spec, "limits", &counts));
     for (name, amount) in listed(&spec["overhead"], &counts) {
         // The overhead raises an existing limit, but does not set one.
@@ -53,18 +53,29 @@ pub fn is_extended_resource(name: &str) -> bool {
     name.contains('/') && !name.contains("kubernetes.io/")
 }
 
+/// Whether a pod can have a request or a limit of this resource for all its containers together.
+#[must_use]
+pub fn is_pod_level(name: &str) -> bool {
+    matches!(name, "cpu" | "memory") || name.starts_with("hugepages-")
+}
+
 /// What the containers need that run at the same time: all except init containers that end, or one
 /// of these together with the sidecars that were started before it, whichever is more.
-fn at_once<'p>(spec: &'p Value, list: &str, counts: &impl Fn(&str) -> bool) -> Amounts<'p> {
+/// `amounts` reads the requests or the limits of one container.
+pub fn aggregate<'p, I: Iterator<Item = (&'p str, Quantity)>>(
+    spec: &'p Map<String, Value>,
+    amounts: impl Fn(&'p Value) -> I,
+) -> Amounts<'p> {
+    let containers = |list: &str| spec.get(list).and_then(Value::as_array).into_iter().flatten();
     let mut total = Amounts::new();
-    for container in containers(spec, "containers") {
-        add(&mut total, listed(&container["resources"][list], counts));
+    for container in containers("containers") {
+        add(&mut total, amounts(container));
     }
     let (mut sidecars, mut starting) = (Amounts::new(), Amounts::new());
-    for container in containers(spec, "initContainers") {
+    for container in containers("initContainers") {
         // What only the sidecars before it need was counted when they started.
         let beside = |name: &str| sidecars.get(name).copied().unwrap_or_default();
-        let own = listed(&container["resources"][list], counts);
+        let own = amounts(container);
         let needed: Amounts<'_> = own.map(|(name, own)| (name, beside(name).plus(own))).collect();
         if container["restartPolicy"] == "Always" {
             sidecars.extend(needed.clone());
@@ -76,18 +87,18 @@ fn at_once<'p>(spec: &'p Value, list: &str, counts: &impl Fn(&str) -> bool) -> A
     total
 }
 
+fn of_containers<'p>(spec: &'p Value, list: &str, counts: &impl Fn(&str) -> bool) -> Amounts<'p> {
+    let amounts = |container: &'p Value| listed(&container["resources"][list], counts);
+    spec.as_object().map(|spec| aggregate(spec, amounts)).unwrap_or_default()
+}
+
 /// The amounts of the pod as a whole, which replace the sum over its containers.
 fn as_a_whole<'p>(
     spec: &'p Value,
     list: &str,
     counts: &impl Fn(&str) -> bool,
 ) -> impl Iterator<Item = (&'p str, Quantity)> {
-    let can_be = |name: &str| matches!(name, "cpu" | "memory") || name.starts_with("hugepages-");
-    listed(&spec["resources"][list], counts).filter(move |(name, _)| can_be(name))
-}
-
-fn containers<'p>(spec: &'p Value, list: &str) -> impl Iterator<Item = &'p Value> + use<'p> {
-    spec[list].as_array().into_iter().flatten()
+    listed(&spec["resources"][list], counts).filter(|(name, _)| is_pod_level(name))
 }
 
 /// The amounts of a list, for the resources that `counts` accepts. Invalid ones are ignored:
@@ -98,16 +109,18 @@ pub(super) fn listed<'p>(
 ) -> impl Iterator<Item = (&'p str, Quantity)> {
     let entries = list.as_object().into_iter().flatten();
     let counted = entries.filter(move |(name, _)| counts(name.as_str()));
-    counted.filter_map(|(name, amount)| Some((name.as_str(), quantity(amount)?)))
+    counted
+        .filter_map(|(name, amount)| Some((name.as_str(), quantity(amount)?.max(Quantity::ZERO))))
 }
 
 /// A quantity may be a string or a number.
-fn quantity(value: &Value) -> Option<Quantity> {
-    let parsed = match value.as_str() {
-        Some(text) => text.parse::<Quantity>(),
-        None => value.to_string().parse(),
-    };
-    Some(parsed.ok()?.max(Quantity::ZERO))
+#[must_use]
+pub fn quantity(value: &Value) -> Option<Quantity> {
+    match value {
+        Value::String(text) => text.parse().ok(),
+        Value::Number(number) => number.to_string().parse().ok(),
+        _ => None,
+    }
 }
 
 fn add<'p>(total: &mut Amounts<'p>, more: impl IntoIterator<Item = (&'p str, Quantity)>) {

@@ -1,9 +1,9 @@
 //! The OpenAPI schemas of kinds, for code that works with fields by name: patches, field ownership, unknown
 //! fields, and OpenAPI documents.
 //!
-//! Place: the schemas come from `quorate-kinds` for built-in kinds, and from their definitions for others.
-//! The extensions are those of Kubernetes: `x-kubernetes-list-type`, `-list-map-keys`, `-map-type`,
-//! `-patch-strategy`, `-patch-merge-key`, `-preserve-unknown-fields`.
+//! The schemas come from `quorate-kinds` for built-in kinds, and from their definitions for others. The extensions are
+//! those of Kubernetes: `x-kubernetes-list-type`, `-list-map-keys`, `-map-type`, `-patch-strategy`, `-patch-merge-key`,
+//! `-preserve-unknown-fields`.
 //!
 //! Invariant: what a schema does not describe may have any fields, and is replaced as a whole.
 

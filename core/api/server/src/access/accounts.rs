@@ -10,7 +10,7 @@ mod secrets;
 pub(crate) use oidc::{is_oidc_path, oidc_document};
 
 use super::node::is_deleted;
-use super::{AuthenticateError, Authenticator, Credentials, Known, User, Validity};
+use super::{AuthenticateError, Authenticated, Authenticator, Credentials, User, Validity};
 use async_trait::async_trait;
 use quorate_auth::jwt::{Algorithm, Error as JwtError, Jwt, KeyFiles};
 use quorate_resources::{Error, GroupKind, Object, ObjectKey, Objects, Uid, timestamp};
@@ -176,7 +176,7 @@ impl AccountTokens {
         claims: &Map<String, Value>,
         credentials: &Credentials,
         validity: &mut Validity,
-    ) -> Result<Known, AuthenticateError> {
+    ) -> Result<Authenticated, AuthenticateError> {
         let wanted = &credentials.audiences[..];
         let refused = |reason: &str| AuthenticateError::Token { reason: reason.to_owned() };
         let wanted = if wanted.is_empty() { &self.audiences[..] } else { wanted };
@@ -217,7 +217,7 @@ impl AccountTokens {
         if let Some(id) = claims.get("jti") {
             user.extra.insert(format!("{EXTRA}credential-id"), vec![format!("JTI={}", text(id))]);
         }
-        Ok(Known { user, audiences })
+        Ok(Authenticated { user, audiences })
     }
 
     /// Rejects a token whose object was deleted, or replaced by another one with the same name.
@@ -253,7 +253,7 @@ impl Authenticator for AccountTokens {
     async fn authenticate(
         &self,
         credentials: &Credentials,
-    ) -> Result<Option<Known>, AuthenticateError> {
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
         self.authenticate_with_validity(credentials, &mut Validity::default()).await
     }
 
@@ -261,7 +261,7 @@ impl Authenticator for AccountTokens {
         &self,
         credentials: &Credentials,
         validity: &mut Validity,
-    ) -> Result<Option<Known>, AuthenticateError> {
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
         let now = self.objects.seams().clock.wall();
         let token = credentials.token.as_deref();
         let claims = token.and_then(|token| self.jwt.verify_claims(token, now));

@@ -18,7 +18,7 @@ pub trait Authenticator: Send + Sync + Debug + 'static {
     async fn authenticate(
         &self,
         credentials: &Credentials,
-    ) -> Result<Option<Known>, AuthenticateError>;
+    ) -> Result<Option<Authenticated>, AuthenticateError>;
 
     /// The same, and notes what the credentials depend on. Only authenticators of this crate can tell.
     #[doc(hidden)]
@@ -26,7 +26,7 @@ pub trait Authenticator: Send + Sync + Debug + 'static {
         &self,
         credentials: &Credentials,
         validity: &mut Validity,
-    ) -> Result<Option<Known>, AuthenticateError> {
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
         validity.poll();
         self.authenticate(credentials).await
     }
@@ -34,14 +34,18 @@ pub trait Authenticator: Send + Sync + Debug + 'static {
 
 /// A user whose credentials are valid.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Known {
+pub struct Authenticated {
     /// The user.
     pub user: User,
     /// The requested audiences for which the token is valid; empty if it has none.
     pub audiences: Vec<String>,
 }
 
-impl From<User> for Known {
+/// The former name of [`Authenticated`].
+#[deprecated(note = "renamed to `Authenticated`")]
+pub type Known = Authenticated;
+
+impl From<User> for Authenticated {
     fn from(user: User) -> Self {
         Self { user, audiences: Vec::new() }
     }
@@ -91,7 +95,10 @@ pub(super) struct AlwaysAdmin;
 
 #[async_trait]
 impl Authenticator for AlwaysAdmin {
-    async fn authenticate(&self, _: &Credentials) -> Result<Option<Known>, AuthenticateError> {
+    async fn authenticate(
+        &self,
+        _: &Credentials,
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
         Ok(Some(User::admin().into()))
     }
 
@@ -99,7 +106,7 @@ impl Authenticator for AlwaysAdmin {
         &self,
         credentials: &Credentials,
         _: &mut Validity,
-    ) -> Result<Option<Known>, AuthenticateError> {
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
         self.authenticate(credentials).await
     }
 }

@@ -1,6 +1,6 @@
 //! Authentication by client certificates: the common name is the user's name, organizations are its groups.
 
-use super::{AuthenticateError, Authenticator, Credentials, Known, User, Validity};
+use super::{AuthenticateError, Authenticated, Authenticator, Credentials, User, Validity};
 use crate::pki::Leaf;
 use async_trait::async_trait;
 use quorate_auth::certificate::subject;
@@ -76,7 +76,7 @@ impl Authenticator for Certificates {
     async fn authenticate(
         &self,
         credentials: &Credentials,
-    ) -> Result<Option<Known>, AuthenticateError> {
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
         let Some((own, others)) = credentials.certificates.split_first() else { return Ok(None) };
         let (chain, now) = (&credentials.certificates, self.clock.wall().0.as_secs());
         let until = now - now % INTERVAL + INTERVAL - 1;
@@ -123,7 +123,7 @@ impl Authenticator for Certificates {
         &self,
         credentials: &Credentials,
         validity: &mut Validity,
-    ) -> Result<Option<Known>, AuthenticateError> {
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
         let now = self.clock.wall().as_secs();
         let Some(known) = self.authenticate(credentials).await? else { return Ok(None) };
         let mut chain = credentials.certificates.iter().map(|certificate| Leaf::of(certificate));

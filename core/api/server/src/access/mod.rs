@@ -1,8 +1,7 @@
 //! Authentication and authorization.
 //!
-//! Place: the first step of every request. An [`Authenticator`] determines the [`User`] from the
-//! [`Credentials`]; an [`Authorizer`] decides whether that user may perform the [`Action`]. [`Access`]
-//! combines several of each; [`Rbac`] is the authorizer for roles and bindings.
+//! An [`Authenticator`] determines the [`User`] from the [`Credentials`]; an [`Authorizer`] decides whether that user
+//! may perform the [`Action`]. [`Access`] combines several of each; [`Rbac`] is the authorizer for roles and bindings.
 //!
 //! Invariants: a request with invalid credentials is rejected, never treated as anonymous. An action that no
 //! authorizer allows is forbidden. The action is derived from the same route that then handles the request. The body
@@ -61,7 +60,9 @@ mod write;
 
 pub use accounts::{AccountTokens, BoundObject, TokenError};
 pub use action::{Action, ResourceAction, Target};
-pub use authenticate::{AuthenticateError, Authenticator, Known};
+#[expect(deprecated, reason = "the former name stays usable")]
+pub use authenticate::Known;
+pub use authenticate::{AuthenticateError, Authenticated, Authenticator};
 pub use authorize::{Authorizer, Verdict};
 pub use certificates::{CertificateError, Certificates};
 pub use credentials::Credentials;
@@ -224,7 +225,7 @@ impl Access {
     pub(crate) async fn known(
         &self,
         credentials: &Credentials,
-    ) -> Result<Option<(Known, Validity)>, AuthenticateError> {
+    ) -> Result<Option<(Authenticated, Validity)>, AuthenticateError> {
         let mut refused = None;
         for authenticator in &self.authenticators {
             match self.ask(&**authenticator, credentials).await {
@@ -247,7 +248,7 @@ impl Access {
         &self,
         authenticator: &dyn Authenticator,
         credentials: &Credentials,
-    ) -> Result<Option<(Known, Validity)>, AuthenticateError> {
+    ) -> Result<Option<(Authenticated, Validity)>, AuthenticateError> {
         let mut validity = Validity::default();
         let known = authenticator.authenticate_with_validity(credentials, &mut validity).await?;
         let Some(mut known) = known else { return Ok(None) };

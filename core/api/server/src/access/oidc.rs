@@ -2,11 +2,12 @@
 
 mod key_set;
 
-use super::{AuthenticateError, Authenticator, Credentials, Known, User, Validity};
+use super::{AuthenticateError, Authenticated, Authenticator, Credentials, User, Validity};
 use async_trait::async_trait;
 use key_set::KeySet;
 use quorate_auth::jwt::{Algorithm, Jwt};
 use quorate_seams::SharedClock;
+use quorate_types::ContextError;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -51,20 +52,20 @@ impl OidcOptions {
     }
 
     /// The user of verified claims, or why there is none.
-    fn user(&self, claims: &Value) -> Result<User, String> {
+    fn user(&self, claims: &Value) -> Result<User, ContextError> {
         if !texts(&claims["aud"]).is_some_and(|all| all.contains(&self.client_id.as_str())) {
-            return Err(format!("its audience is not {:?}", self.client_id));
+            return Err(format!("its audience is not {:?}", self.client_id).into());
         }
         if let Some((name, _)) =
             self.required_claims.iter().find(|(name, value)| claims[name] != **value)
         {
-            return Err(format!("the claim {name} lacks its required value"));
+            return Err(format!("the claim {name} lacks its required value").into());
         }
         let (claim, is_email) = (&self.username_claim, self.username_claim == "email");
         let name = claims[claim].as_str().filter(|name| !name.is_empty());
         let name = name.ok_or_else(|| format!("the claim {claim} is missing or no string"))?;
         if is_email && claims.get("email_verified").is_some_and(|verified| *verified != true) {
-            return Err("its email is not verified".to_owned());
+            return Err("its email is not verified".into());
         }
         let user = User::new(match self.username_prefix.as_str() {
             "" if !is_email => format!("{}#{name}", self.issuer_url),
@@ -93,7 +94,7 @@ fn texts(claim: &Value) -> Option<Vec<&str>> {
 /// Why [`OidcOptions`] cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[error("OIDC: {0}")]
-pub struct OidcError(String);
+pub struct OidcError(#[source] ContextError);
 
 /// The authenticator of ID tokens. It first contacts the provider when a token names that as its issuer.
 #[derive(Debug)]
@@ -109,15 +110,15 @@ impl Oidc {
     /// The URL, the client, the authorities or a signing method is invalid.
     pub fn new(options: OidcOptions, clock: SharedClock) -> Result<Self, OidcError> {
         if options.client_id.is_empty() {
-            return Err(OidcError("the client ID is empty".to_owned()));
+            return Err(OidcError("the client ID is empty".into()));
         }
         let methods = options.signing_algs.iter().map(|name| {
             let advice = "use RS or PS with 256, 384 or 512, ES256, ES384 or EdDSA";
             let known = name.parse::<Algorithm>().ok().filter(|_| !name.starts_with("HS"));
-            known.ok_or_else(|| OidcError(format!("signing method {name:?}: {advice}")))
+            known.ok_or_else(|| OidcError(format!("signing method {name:?}: {advice}").into()))
         });
         let keys = KeySet::new(&options, methods.collect::<Result<_, _>>()?, clock);
-        Ok(Self { keys: keys.map_err(|error| OidcError(error.to_string()))?, options })
+        Ok(Self { keys: keys.map_err(OidcError)?, options })
     }
 }
 
@@ -126,7 +127,7 @@ impl Authenticator for Oidc {
     async fn authenticate(
         &self,
         credentials: &Credentials,
-    ) -> Result<Option<Known>, AuthenticateError> {
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
         self.authenticate_with_validity(credentials, &mut Validity::default()).await
     }
 
@@ -134,7 +135,7 @@ impl Authenticator for Oidc {
         &self,
         credentials: &Credentials,
         validity: &mut Validity,
-    ) -> Result<Option<Known>, AuthenticateError> {
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
         let is_ours =
             |token: &&str| Jwt::claimed_issuer(token).as_ref() == Some(&self.options.issuer_url);
         let Some(token) = credentials.token.as_deref().filter(is_ours) else { return Ok(None) };
@@ -147,7 +148,10 @@ impl Authenticator for Oidc {
         validity.ends(ends as i64);
         // The provider may withdraw its key.
         validity.poll();
-        self.options.user(&claims).map(|user| Some(user.into())).map_err(|why| refused(&why))
+        self.options
+            .user(&claims)
+            .map(|user| Some(user.into()))
+            .map_err(|why| refused(why.message()))
     }
 }
 

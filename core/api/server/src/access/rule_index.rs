@@ -1,6 +1,6 @@
 //! Rules indexed by resource, so that an action is compared with few of them.
 //!
-//! Place: between the rules of roles and the decision. Built when roles change, and only read by requests.
+//! Built when roles change, and only read by requests.
 
 use super::rule::ALL;
 use super::{Action, Rule, Target};

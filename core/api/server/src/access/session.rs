@@ -54,7 +54,7 @@ struct Authorized {
 
 /// What may have ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Doubt {
+enum Recheck {
     Credentials,
     Permissions,
 }
@@ -88,8 +88,8 @@ impl Session {
     /// Waits until the access has ended.
     pub(crate) async fn ended(mut self) {
         loop {
-            let doubt = self.doubt().await;
-            if !Box::pin(self.holds(doubt)).await {
+            let recheck = self.next_recheck().await;
+            if !Box::pin(self.holds(recheck)).await {
                 return;
             }
         }
@@ -105,16 +105,16 @@ impl Session {
             let frames = unfold(Some((self, body)), |state| async move {
                 let (mut session, mut body) = state?;
                 loop {
-                    let doubt = tokio::select! {
+                    let recheck = tokio::select! {
                         biased;
-                        doubt = session.doubt() => doubt,
+                        recheck = session.next_recheck() => recheck,
                         frame = body.frame() => {
                             let Ok(frame) = frame?;
                             return Some((Ok(frame), Some((session, body))));
                         }
                     };
                     // Boxed, so that waiting sessions stay small.
-                    if !Box::pin(session.holds(doubt)).await {
+                    if !Box::pin(session.holds(recheck)).await {
                         return Some((
                             Err(io::Error::other("the client's access has ended")),
                             None,
@@ -127,18 +127,18 @@ impl Session {
     }
 
     /// Waits until something has changed. Cancel safe.
-    async fn doubt(&mut self) -> Doubt {
+    async fn next_recheck(&mut self) -> Recheck {
         tokio::select! {
             biased;
-            () = self.credentials.woken() => Doubt::Credentials,
-            () = self.permissions.woken() => Doubt::Permissions,
+            () = self.credentials.woken() => Recheck::Credentials,
+            () = self.permissions.woken() => Recheck::Permissions,
         }
     }
 
     /// Whether the request would still be accepted. Waits for as long as the store cannot tell.
-    async fn holds(&mut self, mut doubt: Doubt) -> bool {
+    async fn holds(&mut self, mut recheck: Recheck) -> bool {
         loop {
-            match self.check(doubt).await {
+            match self.check(recheck).await {
                 Ok(()) => return true,
                 Err(Failure::Objects(Error::Store(_))) => {}
                 Err(failure) => {
@@ -149,16 +149,16 @@ impl Session {
             }
             self.request.caller.objects.seams().clock.sleep(RETRY_INTERVAL).await;
             // They may expire meanwhile.
-            doubt = Doubt::Credentials;
+            recheck = Recheck::Credentials;
         }
     }
 
-    async fn check(&mut self, doubt: Doubt) -> Result<(), Failure> {
+    async fn check(&mut self, recheck: Recheck) -> Result<(), Failure> {
         let request = Arc::clone(&self.request);
         let Authorized { notifier, caller, credentials, impersonation, action, fields } = &*request;
         let own = caller.original.as_deref().unwrap_or(&caller.user);
         let has_credentials = credentials.token.is_some() || !credentials.certificates.is_empty();
-        if doubt == Doubt::Credentials && has_credentials {
+        if recheck == Recheck::Credentials && has_credentials {
             let generation = notifier.generation();
             let (user, validity) = caller.access.identify(credentials).await?;
             if (&user.name, &user.uid, &user.groups) != (&own.name, &own.uid, &own.groups) {

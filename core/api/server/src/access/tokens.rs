@@ -1,6 +1,6 @@
 //! Authentication by static tokens, from a file in Kubernetes' format.
 
-use super::{AuthenticateError, Authenticator, Credentials, Known, User, Validity};
+use super::{AuthenticateError, Authenticated, Authenticator, Credentials, User, Validity};
 use async_trait::async_trait;
 use std::collections::HashMap;
 use std::fmt;
@@ -88,7 +88,7 @@ impl Authenticator for Tokens {
     async fn authenticate(
         &self,
         credentials: &Credentials,
-    ) -> Result<Option<Known>, AuthenticateError> {
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
         let found = credentials.token.as_ref().and_then(|token| self.0.get(token));
         Ok(found.map(|user| user.clone().into()))
     }
@@ -98,7 +98,7 @@ impl Authenticator for Tokens {
         &self,
         credentials: &Credentials,
         _: &mut Validity,
-    ) -> Result<Option<Known>, AuthenticateError> {
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
         self.authenticate(credentials).await
     }
 }

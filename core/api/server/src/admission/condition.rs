@@ -6,6 +6,7 @@ use super::Change;
 use crate::access::{Action, Caller, FieldSelector, User, Verdict};
 use quorate_cel::{AccessCheck, Activation, Budget, CompileError, Decision, Error, Program};
 use quorate_kinds::MatchCondition;
+use quorate_types::{ContextError, ErrorContext};
 use serde_json::Value;
 
 /// An expression of a policy or a webhook.
@@ -66,9 +67,9 @@ impl<'c> Scope<'c> {
         &mut self,
         expression: &Expression,
         budget: &mut Budget,
-    ) -> Result<quorate_cel::Value, String> {
+    ) -> Result<quorate_cel::Value, ContextError> {
         let program =
-            expression.program.as_ref().map_err(|error| format!("compilation error: {error}"))?;
+            expression.program.as_ref().map_err(Clone::clone).context("compilation error")?;
         loop {
             match program.evaluate(&self.activation, budget) {
                 Ok(value) => return Ok(value),
@@ -76,12 +77,10 @@ impl<'c> Scope<'c> {
                     let decision = decide(self.caller, &check).await;
                     self.activation.decide(*check, decision);
                 }
-                Err(error @ Error::OutOfBudget) => return Err(error.to_string()),
+                Err(error @ Error::OutOfBudget) => return Err(ContextError::wrap(error)),
                 Err(error) => {
-                    return Err(format!(
-                        "expression '{}' resulted in error: {error}",
-                        expression.source
-                    ));
+                    let source = &expression.source;
+                    return Err(error).context(format!("expression '{source}' resulted in error"));
                 }
             }
         }
@@ -91,11 +90,12 @@ impl<'c> Scope<'c> {
         &mut self,
         expression: &Expression,
         budget: &mut Budget,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, ContextError> {
         let value = self.evaluate(expression, budget).await?;
         let source = &expression.source;
         value.as_bool().ok_or_else(|| {
             format!("expression '{source}' must evaluate to bool but got {}", value.type_name())
+                .into()
         })
     }
 }
@@ -141,7 +141,7 @@ impl Condition {
         conditions: &[Self],
         change: &Change<'_>,
         request: &Value,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, ContextError> {
         if conditions.is_empty() {
             return Ok(true);
         }
@@ -149,7 +149,10 @@ impl Condition {
     }
 
     /// Whether all conditions hold. A condition that is false takes precedence over one that fails.
-    pub(super) async fn hold(conditions: &[Self], scope: &mut Scope<'_>) -> Result<bool, String> {
+    pub(super) async fn hold(
+        conditions: &[Self],
+        scope: &mut Scope<'_>,
+    ) -> Result<bool, ContextError> {
         let (mut budget, mut fault) = (Budget::MATCH_CONDITIONS, None);
         for Self(expression) in conditions {
             match scope.holds(expression, &mut budget).await {

@@ -81,6 +81,7 @@ fn hooks(configurations: &[Object]) -> Vec<Hook> {
         .filter_map(|(configuration, hook)| {
             let read = Hook::read(hook);
             read.inspect_err(|reason| {
+                let reason = reason.message();
                 tracing::warn!(configuration, reason, "ignoring an invalid admission webhook");
             })
             .ok()

@@ -6,6 +6,7 @@ use super::review::{self, Answer};
 use super::rule::{Labelled, Rule, Subject};
 use crate::outbound::WebhookClient;
 use quorate_kinds::MutatingWebhook;
+use quorate_types::ContextError;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ pub(super) struct Hook {
     rules: Vec<Rule>,
     labelled: Labelled,
     conditions: Vec<Condition>,
-    client: Result<WebhookClient, String>,
+    client: Result<WebhookClient, ContextError>,
     timeout: Duration,
     review: String,
     /// Whether the change is allowed if the call fails.
@@ -31,10 +32,10 @@ pub(super) struct Hook {
 impl Hook {
     /// Reads an entry of `webhooks`. Entries for validation have no fields that entries for
     /// mutation lack.
-    pub(super) fn read(hook: &Value) -> Result<Self, String> {
+    pub(super) fn read(hook: &Value) -> Result<Self, ContextError> {
         let client = WebhookClient::of(&hook["clientConfig"]);
         let hook = serde_json::from_value::<MutatingWebhook>(hook.clone());
-        let hook = hook.map_err(|error| error.to_string())?;
+        let hook = hook.map_err(ContextError::wrap)?;
         let seconds = hook.timeout_seconds.and_then(|seconds| u64::try_from(seconds).ok());
         let mut reviews = hook.admission_review_versions.into_iter();
         Ok(Self {
@@ -43,7 +44,8 @@ impl Hook {
             labelled: Labelled::new(
                 hook.namespace_selector.as_ref(),
                 hook.object_selector.as_ref(),
-            )?,
+            )
+            .map_err(ContextError::wrap)?,
             conditions: Condition::all(hook.match_conditions),
             client,
             timeout: Duration::from_secs(seconds.unwrap_or(10)),
@@ -61,7 +63,7 @@ impl Hook {
         &self,
         change: &Change<'_>,
         subject: &Subject<'_>,
-    ) -> Result<Option<Answer>, String> {
+    ) -> Result<Option<Answer>, ContextError> {
         let version = self.rules.iter().find_map(|rule| rule.version(subject));
         let Some(version) = version.filter(|_| self.labelled.matches(subject)) else {
             return Ok(None);

@@ -1,6 +1,6 @@
 //! Calls the admission webhooks and policies of `admissionregistration.k8s.io` before objects are written.
 //!
-//! Place: an [`Admission`] plugin for [`Objects`], so it covers every write, including those of controllers in this
+//! This is an [`Admission`] plugin for [`Objects`], so it covers every write, including those of controllers in this
 //! process. Add it after the built-in plugins, because webhooks expect to see their defaults.
 //!
 //! Invariants: without webhooks and policies, a write only checks their number; the objects that configure them are
@@ -242,10 +242,11 @@ impl Change<'_> {
             Ok(Some(answer)) => answer,
             Ok(None) => return Ok(None),
             Err(reason) if hook.ignores_failure => {
+                let reason = reason.message();
                 tracing::warn!(webhook = hook.name, reason, "failed calling webhook, failing open");
                 return Ok(None);
             }
-            Err(reason) => return Err(self.failed(hook, &reason)),
+            Err(reason) => return Err(self.failed(hook, reason.message())),
         };
         if let Some(request) = self.objects.request() {
             answer.warnings.into_iter().for_each(|warning| request.warn(warning));

@@ -11,6 +11,7 @@ use quorate_kinds::{
 };
 use quorate_resources::{Error, GroupKind, Object, ObjectKey, Objects, decode_stored};
 use quorate_store::{Consistency, RangeRequest};
+use quorate_types::{ContextError, SelectorError};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -46,7 +47,7 @@ struct Matched {
 }
 
 impl Matched {
-    fn read(resources: MatchResources) -> Result<Self, String> {
+    fn read(resources: MatchResources) -> Result<Self, SelectorError> {
         let (namespaces, objects) = (&resources.namespace_selector, &resources.object_selector);
         let labelled = Labelled::new(namespaces.as_ref(), objects.as_ref())?;
         let rules = |rules: Option<Vec<NamedRuleWithOperations>>| -> Vec<Rule> {
@@ -202,12 +203,14 @@ impl Policy {
         change: &Change<'_>,
         subject: &Subject<'_>,
         binding: &Binding,
-    ) -> Result<Result<Vec<Value>, String>, Error> {
+    ) -> Result<Result<Vec<Value>, ContextError>, Error> {
         let (Some(kind), Some(reference)) = (&self.parameters, &binding.parameters) else {
             return Ok(Ok(vec![Value::Null]));
         };
         let Some(info) = change.objects.registry().kind(kind) else {
-            return Ok(Err(format!("failed to find resource referenced by paramKind: '{kind}'")));
+            return Ok(Err(
+                format!("failed to find resource referenced by paramKind: '{kind}'").into()
+            ));
         };
         let own = reference.namespace.clone().filter(|it| !it.is_empty());
         let namespace = own.or_else(|| subject.object.metadata.namespace.clone());
@@ -225,7 +228,7 @@ impl Policy {
         };
         if found.is_empty() && reference.parameter_not_found_action.as_deref() != Some("Allow") {
             let reason = "no params found for policy binding with `Deny` parameterNotFoundAction";
-            return Ok(Err(reason.to_owned()));
+            return Ok(Err(reason.into()));
         }
         Ok(Ok(found.iter().map(|object| json!(object)).collect()))
     }

@@ -4,6 +4,7 @@ use super::rule::Subject;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate_resources::{GroupKind, Object, Request};
+use quorate_types::{ContextError, ErrorContext};
 use serde_json::{Value, json};
 
 /// The user for writes that do not come from a client.
@@ -84,10 +85,15 @@ pub(super) struct Answer {
 ///
 /// # Errors
 /// It is not a valid response to the review.
-pub(super) fn read(name: &str, answer: &Value, uid: &str, version: &str) -> Result<Answer, String> {
+pub(super) fn read(
+    name: &str,
+    answer: &Value,
+    uid: &str,
+    version: &str,
+) -> Result<Answer, ContextError> {
     let response = &answer["response"];
     if !response.is_object() {
-        return Err("webhook response was absent".to_owned());
+        return Err("webhook response was absent".into());
     }
     if version == "v1"
         && (answer["kind"] != "AdmissionReview" || answer["apiVersion"] != "admission.k8s.io/v1")
@@ -95,10 +101,10 @@ pub(super) fn read(name: &str, answer: &Value, uid: &str, version: &str) -> Resu
         let (version, kind) = (&answer["apiVersion"], &answer["kind"]);
         return Err(format!(
             "expected webhook response of admission.k8s.io/v1, Kind=AdmissionReview, got {version}, Kind={kind}"
-        ));
+        ).into());
     }
     if version == "v1" && response["uid"] != uid {
-        return Err(format!("expected response.uid={uid:?}, got {}", response["uid"]));
+        return Err(format!("expected response.uid={uid:?}, got {}", response["uid"]).into());
     }
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let warnings = response["warnings"].as_array().into_iter().flatten().map(text).collect();
@@ -112,13 +118,12 @@ pub(super) fn read(name: &str, answer: &Value, uid: &str, version: &str) -> Resu
     let patch = match response["patch"].as_str().filter(|patch| !patch.is_empty()) {
         None => None,
         Some(_) if version == "v1" && response["patchType"] != "JSONPatch" => {
-            return Err(format!("invalid response.patchType {}", response["patchType"]));
+            return Err(format!("invalid response.patchType {}", response["patchType"]).into());
         }
         Some(patch) => {
-            let patch =
-                STANDARD.decode(patch).map_err(|error| format!("response.patch: {error}"))?;
+            let patch = STANDARD.decode(patch).context("response.patch")?;
             let patch = serde_json::from_slice(&patch);
-            Some(patch.map_err(|error| format!("response.patch: {error}"))?)
+            Some(patch.context("response.patch")?)
         }
     };
     Ok(Answer { refusal: None, patch, warnings })

@@ -2,6 +2,7 @@
 
 use quorate_kinds::{LabelSelector, NamedRuleWithOperations, RuleWithOperations, label_selector};
 use quorate_resources::{KindInfo, Object, Selector};
+use quorate_types::SelectorError;
 use std::collections::BTreeMap;
 
 /// The properties of a change that rules can select.
@@ -103,10 +104,10 @@ impl Labelled {
     pub(super) fn new(
         namespaces: Option<&LabelSelector>,
         objects: Option<&LabelSelector>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, SelectorError> {
         let read = |selector: Option<&LabelSelector>| {
             let selector = selector.map(label_selector).transpose();
-            selector.map(Option::unwrap_or_default).map_err(|error| error.to_string())
+            selector.map(Option::unwrap_or_default)
         };
         Ok(Self { namespaces: read(namespaces)?, objects: read(objects)? })
     }

@@ -3,6 +3,7 @@
 use super::condition::{Condition, Expression, Scope};
 use quorate_cel::{Budget, Program, Value};
 use quorate_kinds::ValidatingAdmissionPolicy;
+use quorate_types::ContextError;
 use std::sync::Arc;
 
 /// The longest result of a `messageExpression` that is shown.
@@ -95,7 +96,7 @@ impl Validations {
             Ok(true) => {}
             Ok(false) => return findings,
             Err(reason) => {
-                findings.violations.extend(self.failed(0, reason));
+                findings.violations.extend(self.failed(0, &reason));
                 return findings;
             }
         }
@@ -111,7 +112,7 @@ impl Validations {
                     code: one.code,
                     message: one.message(&mut scope, &mut budget).await,
                 }),
-                Err(reason) => self.failed(index, reason),
+                Err(reason) => self.failed(index, &reason),
             });
         }
         let mut budget = Budget::VALIDATION;
@@ -122,14 +123,17 @@ impl Validations {
                 .and_then(|it| annotation(expression, &it))
             {
                 Ok(value) => findings.annotations.extend(value.map(|value| (key.clone(), value))),
-                Err(reason) => findings.failure = (!self.ignores_failure).then_some(reason),
+                Err(reason) => {
+                    findings.failure = (!self.ignores_failure).then(|| reason.to_string());
+                }
             }
         }
         findings
     }
 
     /// An expression that fails counts as violated, unless the policy ignores failures.
-    fn failed(&self, index: usize, message: String) -> Option<Violation> {
+    fn failed(&self, index: usize, error: &ContextError) -> Option<Violation> {
+        let message = error.to_string();
         (!self.ignores_failure).then_some(Violation { index, code: INVALID, message })
     }
 }
@@ -150,7 +154,7 @@ impl Validation {
 }
 
 /// The value of an audit annotation; `None` if it is left out.
-fn annotation(expression: &Expression, value: &Value) -> Result<Option<String>, String> {
+fn annotation(expression: &Expression, value: &Value) -> Result<Option<String>, ContextError> {
     match value.as_str().map(str::trim) {
         Some("") => Ok(None),
         Some(text) => Ok(Some(text[..text.floor_char_boundary(MAX_ANNOTATION_BYTES)].to_owned())),
@@ -159,6 +163,7 @@ fn annotation(expression: &Expression, value: &Value) -> Result<Option<String>, 
             "valueExpression '{}' must evaluate to string or null but got {}",
             expression.source,
             value.type_name()
-        )),
+        )
+        .into()),
     }
 }

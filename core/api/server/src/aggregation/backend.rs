@@ -19,6 +19,7 @@ use quorate_resources::{Error, Kind, ObjectKey, Objects};
 use quorate_seams::sync::{Mutex, RwLock};
 use quorate_seams::{Clock, timeout};
 use quorate_tls::{AnyServer, HTTP1};
+use quorate_types::{ContextError, ErrorContext};
 use rustls::ClientConfig;
 use rustls::client::danger::ServerCertVerifier;
 use serde_json::Value;
@@ -48,12 +49,12 @@ pub(crate) struct Backend {
     pub(super) spec: Value,
     pub(super) objects: Objects,
     reach: PodReach,
-    tls: Result<Arc<ClientConfig>, String>,
+    tls: Result<Arc<ClientConfig>, ContextError>,
     waiting: FairSemaphore,
     /// The requests of users until their responses end. They do not count among the streams to the server's node.
     streams: StreamTable,
     /// What the server has said about itself, or why it is not available.
-    pub(super) state: RwLock<Result<Arc<Documents>, String>>,
+    pub(super) state: RwLock<Result<Arc<Documents>, ContextError>>,
     /// Asks for an early check.
     pub(super) failed: Notify,
     /// Deleted namespaces in which the server may still have objects.
@@ -87,7 +88,7 @@ impl Backend {
         certificate: &Arc<ClientCertificate>,
         earlier: Option<&Self>,
     ) -> Self {
-        let unchecked = || Err("it has not been checked yet".to_owned());
+        let unchecked = || Err("it has not been checked yet".into());
         Self {
             group: text(&spec["group"]).to_owned(),
             version: text(&spec["version"]).to_owned(),
@@ -119,9 +120,9 @@ impl Backend {
     }
 
     /// What the server says about itself. The error says why it is not available.
-    pub(super) fn documents(&self) -> Result<Arc<Documents>, String> {
+    pub(super) fn documents(&self) -> Result<Arc<Documents>, ContextError> {
         let state = self.state.read().clone();
-        state.map_err(|reason| format!("APIService {} is not available: {reason}", self.key().name))
+        state.with_context(|| format!("APIService {} is not available", self.key().name))
     }
 
     /// Answers the request of a user, who is authorized.
@@ -131,13 +132,14 @@ impl Backend {
         path: &str,
         user: &User,
     ) -> Result<Reply, Failure> {
-        let documents = self.documents().map_err(|reason| self.failure(503, reason))?;
+        let documents = self.documents().map_err(|reason| self.failure(503, reason.to_string()))?;
         let is_root = path.split('/').filter(|part| !part.is_empty()).count() == 3;
         if is_root && matches!(request.method, Method::GET | Method::HEAD) {
             // Clients ask every group for this before they do anything, so it must not wait.
             return Ok(reply::value(200, &discovery::resources(self, &documents), Encoding::Json));
         }
-        identity::describe(user, &mut request.headers).map_err(Failure::BadRequest)?;
+        identity::describe(user, &mut request.headers)
+            .map_err(|error| Failure::BadRequest(error.to_string()))?;
         let permit = self.waiting.acquire_in_time(self.clock(), &user.name).await;
         let _permit = permit.ok_or(Failure::Busy)?;
         let stream = self.streams.acquire(StreamKey {
@@ -215,14 +217,17 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-fn tls(spec: &Value, certificate: &Arc<ClientCertificate>) -> Result<Arc<ClientConfig>, String> {
+fn tls(
+    spec: &Value,
+    certificate: &Arc<ClientCertificate>,
+) -> Result<Arc<ClientConfig>, ContextError> {
     let verifier: Arc<dyn ServerCertVerifier> = if spec["insecureSkipTLSVerify"] == true {
         Arc::new(AnyServer::default())
     } else {
         let bundle = STANDARD.decode(text(&spec["caBundle"]));
-        trust::verifier(&bundle.map_err(|error| format!("caBundle: {error}"))?)?
+        trust::verifier(&bundle.context("caBundle")?)?
     };
-    let builder = quorate_tls::client_builder().map_err(|error| error.to_string())?;
+    let builder = quorate_tls::client_builder().map_err(ContextError::wrap)?;
     let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
     let mut config = builder.with_client_cert_resolver(Arc::clone(certificate) as _);
     config.alpn_protocols = vec![HTTP1.to_vec()];

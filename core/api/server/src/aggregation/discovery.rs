@@ -4,17 +4,21 @@
 use super::backend::{Backend, Documents};
 use bytes::Bytes;
 use quorate_kinds::k8s_openapi::apimachinery::pkg::apis::meta::v1::APIResource;
+use quorate_types::ContextError;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Reads the resources in a server's `APIResourceList`.
-pub(super) fn read(body: &[u8]) -> Result<Vec<APIResource>, String> {
-    let invalid = |reason: &str| format!("the response is no APIResourceList: {reason:.200}");
-    let list: Value = serde_json::from_slice(body).map_err(|error| invalid(&error.to_string()))?;
+pub(super) fn read(body: &[u8]) -> Result<Vec<APIResource>, ContextError> {
+    let invalid = |reason: &str| {
+        ContextError::new(format!("the response is no APIResourceList: {reason:.200}"))
+    };
+    let malformed = |error: serde_json::Error| invalid(&error.to_string()).with_source(error);
+    let list: Value = serde_json::from_slice(body).map_err(malformed)?;
     match list.get("resources") {
         Some(Value::Null) => Ok(Vec::new()),
-        Some(all) => serde_json::from_value(all.clone()).map_err(|it| invalid(&it.to_string())),
+        Some(all) => serde_json::from_value(all.clone()).map_err(malformed),
         None => Err(invalid("it has no resources")),
     }
 }
@@ -149,7 +153,10 @@ mod tests {
     #[test]
     fn other_answers_are_refused() {
         for body in ["", "<html>", "[]", "{}", r#"{"resources":[{"name":7}]}"#] {
-            assert!(read(body.as_bytes()).unwrap_err().contains("no APIResourceList"), "{body}");
+            assert!(
+                read(body.as_bytes()).unwrap_err().message().contains("no APIResourceList"),
+                "{body}"
+            );
         }
     }
 }

@@ -6,6 +6,7 @@ use crate::pki::KeyPair;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_seams::sync::RwLock;
+use quorate_types::ContextError;
 use rustls::SignatureScheme;
 use rustls::client::ResolvesClientCert;
 use rustls::pki_types::pem::PemObject;
@@ -49,13 +50,13 @@ pub(super) fn aggregator() -> User {
 ///
 /// # Errors
 /// A name would not arrive as it is.
-pub(super) fn describe(user: &User, headers: &mut HeaderMap) -> Result<(), String> {
+pub(super) fn describe(user: &User, headers: &mut HeaderMap) -> Result<(), ContextError> {
     let mut add = |name: &str, text: &str| {
         // The receiver would trim the value, and so see another user or group.
         let value = HeaderValue::from_bytes(text.as_bytes()).ok().filter(|_| text.trim() == text);
         let header = HeaderName::try_from(format!("x-remote-{name}")).ok().zip(value);
         let (name, value) = header.ok_or_else(|| format!("{text:?} cannot be sent in a header"))?;
-        headers.try_append(name, value).map(drop).map_err(|error| error.to_string())
+        headers.try_append(name, value).map(drop).map_err(ContextError::wrap)
     };
     add("user", &user.name)?;
     if !user.uid.is_empty() {

@@ -1,8 +1,8 @@
 //! API aggregation: passes the requests for a group and version on to the server that its APIService names.
 //!
-//! Place: beside the router. `registration` follows the APIServices, `monitor` checks each server and fetches its
-//! documents, `backend` forwards requests, `discovery` and `openapi` add to the local documents, and `cleanup` deletes
-//! what a server has in a deleted namespace.
+//! `registration` follows the APIServices, `monitor` checks each server and fetches its documents, `backend` forwards
+//! requests, `discovery` and `openapi` add to the local documents, and `cleanup` deletes what a server has in a deleted
+//! namespace.
 //!
 //! Invariants: only requests for its own group and version ever wait for an aggregated server; what it says about itself
 //! is limited in size and time, and cannot change what is said about other groups; built-in groups are never passed on,
@@ -83,7 +83,7 @@ impl Aggregator {
             let api: Vec<&str> = path.split('/').skip(2).take(2).collect();
             AggregatorError(format!("no APIService serves {}", api.join("/")))
         })?;
-        backend.documents().map_err(AggregatorError)?;
+        backend.documents().map_err(|error| AggregatorError(error.to_string()))?;
         let read = backend.fetch(Method::GET, path).await;
         read.map_err(|error| AggregatorError(error.to_string()))
     }

@@ -9,6 +9,7 @@ use hyper::Method;
 use quorate_kinds::APIService;
 use quorate_resources::{Error, Kind, Object, Objects, timestamp};
 use quorate_seams::timeout;
+use quorate_types::ContextError;
 use serde_json::{Value, json};
 use std::io;
 use std::sync::Arc;
@@ -112,7 +113,7 @@ impl Backend {
             }
             Err(error) => {
                 if let Some(found) = Availability::after(&error, &root) {
-                    *self.state.write() = Err(found.message.clone());
+                    *self.state.write() = Err(ContextError::new(&found.message).with_source(error));
                     self.report(&found).await;
                 }
                 false

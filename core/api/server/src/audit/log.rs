@@ -102,7 +102,7 @@ impl AuditLog {
         let full = |open: &Open| open.bytes > 0 && open.bytes + line.len() as u64 > self.max_bytes;
         if place.as_ref().is_some_and(full) {
             *place = None;
-            self.put_aside(now)?;
+            self.rotate(now)?;
         }
         let open = match &mut *place {
             Some(open) => open,
@@ -113,7 +113,7 @@ impl AuditLog {
         open.file.write_all(line)
     }
 
-    fn put_aside(&self, now: WallTime) -> io::Result<()> {
+    fn rotate(&self, now: WallTime) -> io::Result<()> {
         let time = timestamp::format(now).trim_end_matches('Z').replace(':', "-");
         let (begin, end) = self.name();
         let aside = format!("{begin}{time}.{:03}{end}", now.0.subsec_millis());

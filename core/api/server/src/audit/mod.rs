@@ -1,7 +1,7 @@
 //! The audit log: who requested what, and with what result.
 //!
-//! Place: around every request, authenticated or not. Policy and events are those of Kubernetes (`audit.k8s.io/v1`);
-//! each event is a line of JSON.
+//! It covers every request, authenticated or not. Policy and events are those of Kubernetes (`audit.k8s.io/v1`); each
+//! event is a line of JSON.
 //!
 //! ```text
 //! AuditPolicy   which requests are logged, and how much of them        `policy`

@@ -103,7 +103,7 @@ impl Trail {
         if caller.original.is_some() {
             self.event.insert("impersonatedUser".to_owned(), caller.user.info());
         }
-        self.tell(Stage::RequestReceived, Map::new());
+        self.emit(Stage::RequestReceived, Map::new());
     }
 
     /// Records that the request is authorized.
@@ -148,12 +148,12 @@ impl Trail {
         let code = reply.status().as_u16();
         self.event.insert("responseStatus".to_owned(), json!({ "metadata": {}, "code": code }));
         if self.lasts && reply.status().is_success() {
-            self.tell(Stage::ResponseStarted, Map::new());
+            self.emit(Stage::ResponseStarted, Map::new());
             return self.until_the_end(reply);
         }
         let (reply, object) = self.read(reply).await;
         let object = object.map(|object| ("responseObject".to_owned(), self.shown(object)));
-        self.tell(Stage::ResponseComplete, object.into_iter().collect());
+        self.emit(Stage::ResponseComplete, object.into_iter().collect());
         self.ended = true;
         reply
     }
@@ -192,7 +192,7 @@ impl Trail {
         object
     }
 
-    fn tell(&self, stage: Stage, more: Map<String, Value>) {
+    fn emit(&self, stage: Stage, more: Map<String, Value>) {
         let Some(decision) = self.decision.as_ref().filter(|it| it.level != Level::None) else {
             return;
         };
@@ -216,7 +216,7 @@ impl Trail {
 impl Drop for Trail {
     fn drop(&mut self) {
         if !self.ended {
-            self.tell(Stage::ResponseComplete, Map::new());
+            self.emit(Stage::ResponseComplete, Map::new());
         }
     }
 }

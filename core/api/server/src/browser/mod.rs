@@ -1,8 +1,7 @@
 //! Support for clients that are web pages.
 //!
-//! Place: between the socket and the API. A page cannot set the headers of a WebSocket, so its token comes as
-//! the name of a subprotocol. It may open only a few other connections to a server, so it watches through
-//! WebSockets. Both work as in Kubernetes.
+//! A page cannot set the headers of a WebSocket, so its token comes as the name of a subprotocol. It may open only a
+//! few other connections to a server, so it watches through WebSockets. Both work as in Kubernetes.
 //!
 //! Invariant: a page of another site can neither read nor change anything, whatever credentials the browser
 //! has.

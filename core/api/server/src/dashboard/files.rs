@@ -11,11 +11,9 @@ pub(super) struct File {
 }
 
 impl File {
-    /// Changes with the content (FNV-1a over 64 bits).
+    /// Changes with the content.
     pub(super) fn tag(&self) -> String {
-        let hash = self.content.iter().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
-            (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
-        });
+        let hash = quorate_types::fnv::hash64(self.content);
         format!("\"{hash:016x}\"")
     }
 }

@@ -1,8 +1,7 @@
 //! The dashboard: a page at `/dashboard/`.
 //!
-//! Place: before the API, which it uses like every other client. This module serves only static files
-//! without any data; users still have to sign in. There is no build step: browsers get the files in
-//! `static/` as they are.
+//! It uses the API like every other client. This module serves only static files without any data; users still have to
+//! sign in. There is no build step: browsers get the files in `static/` as they are.
 //!
 //! Invariant: the page runs only the scripts of this folder, and no other page can embed it.
 

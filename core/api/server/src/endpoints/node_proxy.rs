@@ -74,26 +74,26 @@ async fn summary(objects: &Objects, node: &ObjectKey) -> Result<Value, Error> {
     };
     let time = timestamp::from_unix(measured.as_ref().map_or(0, |usage| usage.measured_at));
     let used = measured.iter().flat_map(|usage| &usage.pods);
-    let told = used.clone().map(|pod| {
+    let stats = used.clone().map(|pod| {
         let containers = pod.containers.iter().map(|one| {
             let mut container = figures(std::iter::once(one), &time);
             container.insert("name".to_owned(), json!(one.name));
             container
         });
         let containers: Vec<Map<String, Value>> = containers.collect();
-        let mut told = figures(pod.containers.iter(), &time);
+        let mut stats = figures(pod.containers.iter(), &time);
         let (namespace, name) = (&pod.namespace, &pod.name);
-        told.insert(
+        stats.insert(
             "podRef".to_owned(),
             json!({ "namespace": namespace, "name": name, "uid": uid(namespace, name) }),
         );
-        told.insert("containers".to_owned(), json!(containers));
-        told
+        stats.insert("containers".to_owned(), json!(containers));
+        stats
     });
-    let told: Vec<Map<String, Value>> = told.collect();
+    let stats: Vec<Map<String, Value>> = stats.collect();
     let mut whole = figures(used.flat_map(|pod| &pod.containers), &time);
     whole.insert("nodeName".to_owned(), json!(node.name));
-    Ok(json!({ "node": whole, "pods": told }))
+    Ok(json!({ "node": whole, "pods": stats }))
 }
 
 fn figures<'u>(

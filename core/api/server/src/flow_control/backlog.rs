@@ -1,8 +1,8 @@
 //! Limits the memory held for clients: responses that they have not read yet, and bodies that they are sending, in
 //! bytes, for all connections of an API together.
 //!
-//! Place: between the API and the socket. Lists reserve memory before they read their next part, and bodies before
-//! they are read at all; everything else is counted as it is produced.
+//! Lists reserve memory before they read their next part, and bodies before they are read at all; everything else is
+//! counted as it is produced.
 //!
 //! Invariants: a user gets more memory only if at least as much as it already holds stays free, so clients that read
 //! are not delayed by those that do not. While there is room, no client is disconnected, unless it has made no

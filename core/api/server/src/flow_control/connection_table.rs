@@ -1,8 +1,6 @@
 //! Decides which connection to close when the limit of connections is reached. Otherwise one user with very many
 //! connections, such as watches, would keep everybody else out.
 //!
-//! Place: between accepting a connection and serving it.
-//!
 //! Invariants: no user loses its only connection, or any while it has at most a tenth of the limit; the user with the
 //! most connections loses the one that has been idle for longest.
 

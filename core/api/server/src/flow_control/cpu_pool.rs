@@ -1,6 +1,6 @@
 //! Runs what occupies a processor for longer than most requests do, such as encoding a part of a long list.
 //!
-//! Place: between requests and the [`Workers`], the threads that all users share.
+//! It sits between requests and the [`Workers`], the threads that all users share.
 //!
 //! Invariant: a user with very many such requests has only few of them running, and requests of others are answered in
 //! between.

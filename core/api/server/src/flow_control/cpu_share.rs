@@ -1,7 +1,7 @@
 //! Limits how much of the processors one user occupies, so that requests of others are handled in between, however
 //! many one user sends.
 //!
-//! Place: around the handling of a request and around the production of its response. Both take a permit for each
+//! It wraps the handling of a request and the production of its response. Both take a permit for each
 //! poll, except for the one after a watch event, and are polled only if something has [woken](crate::flow_control::wakeups) them.
 //!
 //! Invariants: a permit is held only during a poll, never while a request waits for something; users do not wait for
@@ -24,11 +24,11 @@ const MIN_CLEANUP_USERS: usize = 64;
 pub(crate) struct CpuShares {
     /// How many futures of one user are polled at once.
     most: usize,
-    known: Mutex<Known>,
+    known: Mutex<Accounts>,
 }
 
 #[derive(Debug)]
-struct Known {
+struct Accounts {
     users: BTreeMap<Arc<str>, Weak<UserPermits>>,
     /// Users without requests are forgotten when this many are known. The cost for each user is constant.
     tidy_at: usize,
@@ -65,7 +65,7 @@ impl CpuShares {
     fn with_permits(most: usize) -> Self {
         Self {
             most,
-            known: Mutex::new(Known { users: BTreeMap::new(), tidy_at: MIN_CLEANUP_USERS }),
+            known: Mutex::new(Accounts { users: BTreeMap::new(), tidy_at: MIN_CLEANUP_USERS }),
         }
     }
 

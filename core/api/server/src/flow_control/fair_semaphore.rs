@@ -1,8 +1,8 @@
 //! A semaphore that is fair among users: a limit of concurrent requests. When more arrive than can be handled at once,
 //! users take turns, so nobody waits for a user who sends very many requests, or whose requests hang.
 //!
-//! Place: what a priority level with its queues is in API Priority and Fairness of Kubernetes. Each user is a flow, and
-//! each permit a seat.
+//! It corresponds to a priority level in Kubernetes' API Priority and Fairness. Each user is a flow, and each permit a
+//! seat.
 //!
 //! Invariants: a user gets another permit only while more are free than it holds; a permit is never lost, whatever
 //! happens to the request that holds it or waits for it; requests of one user stay in order.

@@ -1,8 +1,6 @@
 //! Limits how many requests with large bodies are handled at once. While others wait, their bodies stay with the
 //! clients and in transit.
 //!
-//! Place: between a socket and the code that reads the body of a request.
-//!
 //! Invariants: a request holds a permit from before its body becomes large until it is answered; a client that stops
 //! sending does not block others.
 

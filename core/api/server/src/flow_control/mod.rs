@@ -1,9 +1,9 @@
 //! Flow control: shares memory, concurrency, bandwidth and processors among users, so that no user can starve the
 //! others or exhaust the server.
 //!
-//! Place: [`FlowControl`] holds the limits of an API. It gives each connection a [`Client`] and each request a
-//! [`Flow`], through which the request takes what it needs. Requests from the same process have no client, and only their
-//! streams are limited.
+//! [`FlowControl`] holds the limits of an API. It gives each connection a [`Client`] and each request a [`Flow`],
+//! through which the request takes what it needs. Requests from the same process have no client, and only their streams
+//! are limited.
 //!
 //! A request meets the limits in this order:
 //!

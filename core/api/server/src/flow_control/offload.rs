@@ -1,7 +1,7 @@
 //! Runs requests that occupy a processor for long, such as writes of large objects, on the threads for long work. The
 //! threads that answer requests stay free for others.
 //!
-//! Place: between the API and [`CpuPool`], which provides a thread when it is the user's turn.
+//! It sits between the API and [`CpuPool`], which provides a thread when it is the user's turn.
 //!
 //! Invariant: no wake-up is lost, even during a poll.
 

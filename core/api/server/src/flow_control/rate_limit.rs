@@ -1,7 +1,7 @@
 //! Limits how many bytes of lists and large bodies one user moves per second while others use the server: a token
 //! bucket for each user.
 //!
-//! Place: after a part of a list is read, and before a large body is. Permits and thread priorities decide who runs
+//! It applies after a part of a list is read, and before a large body is. Permits and thread priorities decide who runs
 //! first, but page faults, copies in the kernel and evicted caches delay every thread of the machine. Only doing less
 //! of that work helps.
 //!

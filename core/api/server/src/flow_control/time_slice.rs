@@ -1,6 +1,6 @@
 //! Lets other threads interrupt a thread with long work sooner.
 //!
-//! Place: below [`workers`](crate::flow_control::workers).
+//! Used by [`workers`](crate::flow_control::workers).
 //!
 //! Whatever its priority, a thread that wakes up waits until the running one has used up its time slice, and Linux
 //! checks that only at the next scheduler tick, which can be 4 ms later. A short request needs several threads, and

@@ -1,6 +1,6 @@
 //! Skips polls that cannot change anything, because nothing has woken the future since the last one.
 //!
-//! Place: below [`cpu_share`](crate::flow_control::cpu_share), where polls take permits.
+//! Used by [`cpu_share`](crate::flow_control::cpu_share), where polls take permits.
 //!
 //! hyper polls the response of a connection whenever anything happens to the connection, and often twice in a row. If
 //! each of these polls took a permit, connections whose clients do not read would pass it around forever: whoever

@@ -1,7 +1,7 @@
 //! Threads for long work, such as decoding and compression: few, always the same, and with a lower priority than
 //! short work.
 //!
-//! Place: beside the threads that answer requests. [`CpuPool`](crate::flow_control::cpu_pool::CpuPool) limits the jobs so that each
+//! They run beside the threads that answer requests. [`CpuPool`](crate::flow_control::cpu_pool::CpuPool) limits the jobs so that each
 //! finds a free thread.
 //!
 //! Fixed threads also save memory: an allocator keeps what one thread has allocated and another has freed until the

@@ -6,6 +6,7 @@
 //! Some fields lie within messages that contain nothing else; a field's path leads through these. If several
 //! such messages follow each other, readers merge them, as the protobuf specification requires.
 
+use crate::protobuf::Writer;
 use serde_json::Value;
 
 /// A message: its fields, and the number of the field for extensions (`x-…`).
@@ -149,7 +150,7 @@ pub(crate) fn encode(document: &Value) -> Vec<u8> {
 }
 
 fn message(shape: &Message, value: &Value) -> Vec<u8> {
-    let mut out = Vec::new();
+    let mut out = Writer::default();
     for (name, place, kind) in shape.fields {
         if let Some(value) = value.get(*name) {
             field(&mut out, place, kind, value);
@@ -157,29 +158,31 @@ fn message(shape: &Message, value: &Value) -> Vec<u8> {
     }
     for (name, value) in value.as_object().into_iter().flatten() {
         if name.starts_with("x-") {
-            bytes(&mut out, shape.extensions, &named(name, &any(value)));
+            out.bytes(shape.extensions, &named(name, &any(value)));
         }
     }
-    out
+    out.0
 }
 
 /// Writes a value, or each item of a list. Values of another type are left out.
-fn field(out: &mut Vec<u8>, place: &[u32], kind: &FieldType, value: &Value) {
+fn field(out: &mut Writer, place: &[u32], kind: &FieldType, value: &Value) {
     if let (Value::Array(items), false) = (value, matches!(kind, FieldType::Yaml)) {
         return items.iter().for_each(|item| one(out, place, kind, item));
     }
     one(out, place, kind, value);
 }
 
-fn one(out: &mut Vec<u8>, place: &[u32], kind: &FieldType, value: &Value) {
+fn one(out: &mut Writer, place: &[u32], kind: &FieldType, value: &Value) {
     match (kind, value) {
         (FieldType::Text, Value::String(text)) => within(out, place, text.as_bytes()),
-        (FieldType::Bool, Value::Bool(value)) => number(out, place, 0, &varint(u64::from(*value))),
+        (FieldType::Bool, Value::Bool(value)) => {
+            number(out, place, Writer::varint, u64::from(*value));
+        }
         (FieldType::Integer, Value::Number(value)) => {
-            number(out, place, 0, &varint(value.as_u64().unwrap_or(0)));
+            number(out, place, Writer::varint, value.as_u64().unwrap_or(0));
         }
         (FieldType::Double, Value::Number(value)) => {
-            number(out, place, 1, &value.as_f64().unwrap_or(0.0).to_le_bytes());
+            number(out, place, Writer::fixed64, value.as_f64().unwrap_or(0.0).to_bits());
         }
         (FieldType::Yaml | FieldType::Yamls, value) => within(out, place, &any(value)),
         (FieldType::Message(shape), Value::Object(_)) => within(out, place, &message(shape, value)),
@@ -203,57 +206,38 @@ fn one(out: &mut Vec<u8>, place: &[u32], kind: &FieldType, value: &Value) {
 
 /// A value as YAML text, which includes JSON.
 fn any(value: &Value) -> Vec<u8> {
-    let mut out = Vec::new();
-    bytes(&mut out, 2, value.to_string().as_bytes());
-    out
+    let mut out = Writer::default();
+    out.bytes(2, value.to_string().as_bytes());
+    out.0
 }
 
 fn named(name: &str, value: &[u8]) -> Vec<u8> {
-    let mut out = Vec::new();
-    bytes(&mut out, 1, name.as_bytes());
-    bytes(&mut out, 2, value);
-    out
+    let mut out = Writer::default();
+    out.bytes(1, name.as_bytes());
+    out.bytes(2, value);
+    out.0
 }
 
 /// Wraps contents in messages that contain nothing else.
 fn wrapped(place: &[u32], content: Vec<u8>) -> Vec<u8> {
     place.iter().rev().fold(content, |content, number| {
-        let mut out = Vec::new();
-        bytes(&mut out, *number, &content);
-        out
+        let mut out = Writer::default();
+        out.bytes(*number, &content);
+        out.0
     })
 }
 
-fn within(out: &mut Vec<u8>, place: &[u32], content: &[u8]) {
+fn within(out: &mut Writer, place: &[u32], content: &[u8]) {
     if let Some((first, rest)) = place.split_first() {
-        bytes(out, *first, &wrapped(rest, content.to_vec()));
+        out.bytes(*first, &wrapped(rest, content.to_vec()));
     }
 }
 
-fn number(out: &mut Vec<u8>, place: &[u32], wire_type: u32, content: &[u8]) {
+fn number(out: &mut Writer, place: &[u32], write: fn(&mut Writer, u32, u64), value: u64) {
     let Some((last, outer)) = place.split_last() else { return };
-    let mut own = varint(u64::from(last << 3 | wire_type));
-    own.extend(content);
-    match outer {
-        [] => out.extend(own),
-        outer => within(out, outer, &own),
-    }
-}
-
-fn bytes(out: &mut Vec<u8>, number: u32, content: &[u8]) {
-    out.extend(varint(u64::from(number << 3 | 2)));
-    out.extend(varint(u64::try_from(content.len()).unwrap_or(0)));
-    out.extend(content);
-}
-
-fn varint(mut value: u64) -> Vec<u8> {
-    let mut out = Vec::with_capacity(2);
-    while value > 0x7f {
-        out.push(u8::try_from(value & 0x7f).unwrap_or(0) | 0x80);
-        value >>= 7;
-    }
-    out.push(u8::try_from(value).unwrap_or(0));
-    out
+    let mut own = Writer::default();
+    write(&mut own, *last, value);
+    out.0.extend(wrapped(outer, own.0));
 }
 
 #[cfg(test)]
@@ -263,7 +247,7 @@ mod tests {
 
     #[test]
     fn messages_are_as_the_wire_format_has_them() {
-        assert_eq!(varint(300), [0xac, 0x02]);
+        assert_eq!(message(&SCHEMA, &json!({ "minLength": 300 })), [0x60, 0xac, 0x02]);
         let schema = json!({ "type": "string", "minLength": 1 });
         // Field 12 as a number, then field 22 as a message whose field 1 is a text.
         let expected = [&[0x60, 1][..], &[0xb2, 1, 8, 0x0a, 6], b"string"].concat();

@@ -10,6 +10,7 @@ use crate::verbs::{REVIEWS, Review};
 use bytes::Bytes;
 use quorate_resources::schema::{REFERENCE, Schemas};
 use quorate_resources::{KindInfo, Registry};
+use quorate_types::fnv;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -35,7 +36,7 @@ pub(crate) struct Document {
 impl Document {
     pub(crate) fn new(bytes: impl Into<Bytes>) -> Self {
         let bytes = bytes.into();
-        Self { tag: hash(&bytes), bytes }
+        Self { tag: fnv::hash64(&bytes[..]), bytes }
     }
 }
 
@@ -154,11 +155,4 @@ fn references(schema: &Value, open: &mut Vec<String>) {
         Value::Array(items) => items.iter().for_each(|value| references(value, open)),
         _ => {}
     }
-}
-
-/// FNV-1a over 64 bits, which distinguishes versions of a document.
-fn hash(bytes: &[u8]) -> u64 {
-    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
-        (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
-    })
 }

@@ -12,6 +12,7 @@ use quorate_http::Connection;
 use quorate_resources::{ObjectKey, Objects};
 use quorate_seams::timeout;
 use quorate_types::limits::MAX_MANIFEST_BYTES;
+use quorate_types::{ContextError, ErrorContext};
 use rustls::ClientConfig;
 use serde_json::Value;
 use std::sync::Arc;
@@ -28,7 +29,7 @@ pub(crate) struct WebhookClient {
     target: Target,
     host: String,
     path: String,
-    tls: Result<Arc<ClientConfig>, String>,
+    tls: Result<Arc<ClientConfig>, ContextError>,
     /// Whether its certificate is verified with the system's authorities, because the configuration
     /// contains none.
     is_public: bool,
@@ -42,7 +43,7 @@ enum Target {
 
 impl WebhookClient {
     /// Reads a `clientConfig`.
-    pub(crate) fn of(config: &Value) -> Result<Self, String> {
+    pub(crate) fn of(config: &Value) -> Result<Self, ContextError> {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let bundle = STANDARD.decode(text(&config["caBundle"])).unwrap_or_default();
         let is_public = bundle.is_empty();
@@ -51,24 +52,23 @@ impl WebhookClient {
         if service.is_object() {
             let (namespace, name) = (text(&service["namespace"]), text(&service["name"]));
             let port = service["port"].as_i64().and_then(|port| u16::try_from(port).ok());
-            let path = text(&service["path"]);
             return Ok(Self {
                 host: format!("{name}.{namespace}.svc"),
                 target: Target::Service(
                     ObjectKey::namespaced(namespace, name),
                     port.unwrap_or(PORT),
                 ),
-                path: if path.is_empty() { "/".to_owned() } else { path },
+                path: clean(&text(&service["path"])),
                 tls,
                 is_public,
             });
         }
-        let url: Uri = text(&config["url"]).parse().map_err(|error| format!("url: {error}"))?;
+        let url = text(&config["url"]).parse::<Uri>().context("url")?;
         let host = url.host().ok_or("url: host is missing")?;
         Ok(Self {
             host: host.trim_start_matches('[').trim_end_matches(']').to_owned(),
             target: Target::Host(url.port_u16().unwrap_or(PORT)),
-            path: url.path().to_owned(),
+            path: clean(url.path()),
             tls,
             is_public,
         })
@@ -84,14 +84,14 @@ impl WebhookClient {
         reach: &PodReach,
         question: &Value,
         limit: Duration,
-    ) -> Result<Value, String> {
+    ) -> Result<Value, ContextError> {
         let (Target::Host(port) | Target::Service(_, port)) = &self.target;
         let path = format!("{}?timeout={}s", self.path, limit.as_secs());
         let url = format!("https://{}:{port}{path}", self.host);
         let answer =
             timeout(&*objects.seams().clock, limit, self.post(objects, reach, &path, question));
         let answer = answer.await.unwrap_or_else(|| Err("context deadline exceeded".into()));
-        answer.map_err(|reason| format!("failed to call webhook: Post {url:?}: {reason}"))
+        answer.with_context(|| format!("failed to call webhook: Post {url:?}"))
     }
 
     async fn post(
@@ -109,10 +109,9 @@ impl WebhookClient {
         let (stream, _permit) = outbound.into_parts();
         let opened = Connection::open(stream, Some((tls, &self.host))).await;
         let mut connection = opened.map_err(|error| match self.is_public {
-            true => format!(
+            true => ContextError::new(format!(
                 "{error}; clientConfig.caBundle is empty: set it to the webhook's certificate authority"
-            ),
-            false => error.to_string(),
+            )).with_source(error), false => ContextError::wrap(error),
         })?;
         let json = "application/json";
         let request = Request::post(path)
@@ -130,5 +129,38 @@ impl WebhookClient {
             return Err(format!("the server returned {status}: {}", quote()).into());
         }
         serde_json::from_slice(&body).map_err(|error| format!("{error} in {:?}", quote()).into())
+    }
+}
+
+/// A path as Kubernetes requests it, after Go's `path.Clean`. envtest, for one, configures `//mutate`.
+fn clean(path: &str) -> String {
+    let mut segments = Vec::new();
+    for segment in path.split('/') {
+        match segment {
+            "" | "." => {}
+            ".." => _ = segments.pop(),
+            _ => segments.push(segment),
+        }
+    }
+    format!("/{}", segments.join("/"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn paths_are_cleaned_as_by_kubernetes() {
+        for (given, requested) in
+            [("", "/"), ("//mutate", "/mutate"), ("/a/b/", "/a/b"), ("/../a/./b/../c", "/a/c")]
+        {
+            for config in [
+                json!({ "url": format!("https://127.0.0.1{given}") }),
+                json!({ "service": { "path": given } }),
+            ] {
+                assert_eq!(WebhookClient::of(&config).unwrap().path, requested);
+            }
+        }
     }
 }

@@ -1,7 +1,6 @@
 //! Creates a certificate authority and certificates, for clusters without any.
 //!
-//! Place: for applications that set up a server. All keys are P-256 keys. Servers with certificates from
-//! elsewhere do not need this module.
+//! All keys are P-256 keys. Servers with certificates from elsewhere do not need this module.
 //!
 //! Invariants: every file is readable by its owner only and is replaced atomically. The authority and the key
 //! for service accounts are created once and kept; the authority's certificate is renewed if its dates do not fit.

@@ -15,7 +15,7 @@ mod wire;
 use quorate_resources::canonical::table::{self, Message};
 use serde_json::{Value, json};
 use thiserror::Error;
-use wire::Writer;
+pub(crate) use wire::Writer;
 
 /// The media type.
 pub(crate) const MEDIA_TYPE: &str = "application/vnd.kubernetes.protobuf";

@@ -115,7 +115,7 @@ impl<'b> Envelope<'b> {
 
 /// Writes the fields of a message.
 #[derive(Debug, Default)]
-pub(super) struct Writer(pub(super) Vec<u8>);
+pub(crate) struct Writer(pub(crate) Vec<u8>);
 
 impl Writer {
     fn push(&mut self, mut value: u64) {
@@ -126,17 +126,17 @@ impl Writer {
         self.0.push(value.to_le_bytes()[0]);
     }
 
-    pub(super) fn varint(&mut self, number: u32, value: u64) {
+    pub(crate) fn varint(&mut self, number: u32, value: u64) {
         self.push(u64::from(number) << 3);
         self.push(value);
     }
 
-    pub(super) fn fixed64(&mut self, number: u32, bits: u64) {
+    pub(crate) fn fixed64(&mut self, number: u32, bits: u64) {
         self.push(u64::from(number) << 3 | 1);
         self.0.extend(bits.to_le_bytes());
     }
 
-    pub(super) fn bytes(&mut self, number: u32, bytes: &[u8]) {
+    pub(crate) fn bytes(&mut self, number: u32, bytes: &[u8]) {
         self.push(u64::from(number) << 3 | 2);
         self.push(bytes.len() as u64);
         self.0.extend_from_slice(bytes);

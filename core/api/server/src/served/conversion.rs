@@ -7,6 +7,7 @@ use crate::request::{Call, Form, Selection};
 use crate::response::Failure;
 use crate::served::Served;
 use quorate_resources::{KindInfo, Object};
+use quorate_types::ContextError;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -157,7 +158,8 @@ async fn convert(
         Failure::Internal(format!("conversion webhook for {kind} failed: {reason}"))
     };
     let sent: Vec<Value> = others.iter().map(|object| json!(object)).collect();
-    let converted = ask(api, call, webhook, version, &sent).await.map_err(failed)?;
+    let converted =
+        ask(api, call, webhook, version, &sent).await.map_err(|it| failed(it.to_string()))?;
     for (object, converted) in others.into_iter().zip(converted) {
         let mut converted = Object::from_value(converted).map_err(|it| failed(it.to_string()))?;
         if converted.api_version != version {
@@ -179,7 +181,7 @@ async fn ask(
     webhook: &Value,
     version: &str,
     objects: &[Value],
-) -> Result<Vec<Value>, String> {
+) -> Result<Vec<Value>, ContextError> {
     let client = WebhookClient::of(&webhook["clientConfig"])?;
     let own = api.objects(false);
     let uid = format!("{:032x}", own.seams().random.next_u128());
@@ -195,14 +197,14 @@ async fn ask(
     let response = &answer["response"];
     if response["result"]["status"] != "Success" {
         let message = response["result"]["message"].as_str();
-        return Err(message.unwrap_or("response.result.status is not Success").to_owned());
+        return Err(message.unwrap_or("response.result.status is not Success").into());
     }
     let converted = response["convertedObjects"].as_array().cloned().unwrap_or_default();
     if response["uid"] != uid {
-        return Err(format!("expected response.uid={uid:?}, got {}", response["uid"]));
+        return Err(format!("expected response.uid={uid:?}, got {}", response["uid"]).into());
     }
     if converted.len() != objects.len() {
-        return Err(format!("expected {} objects, got {}", objects.len(), converted.len()));
+        return Err(format!("expected {} objects, got {}", objects.len(), converted.len()).into());
     }
     Ok(converted)
 }

@@ -1,9 +1,9 @@
 //! TLS for the server.
 //!
-//! Place: between the socket and HTTP. Client certificates are not verified here, but for each request by an
-//! authenticator. An invalid certificate therefore leads to a `Status` response like any other error, and a
-//! client that also has a valid token is not disconnected. What TLS does verify is that the client holds the
-//! key of its certificate, which must therefore be of a supported type.
+//! Client certificates are not verified here, but for each request by an authenticator. An invalid certificate
+//! therefore leads to a `Status` response like any other error, and a client that also has a valid token is not
+//! disconnected. What TLS does verify is that the client holds the key of its certificate, which must therefore be of a
+//! supported type.
 
 use crate::access::{CertificateError, verifier};
 use quorate_seams::sync::RwLock;

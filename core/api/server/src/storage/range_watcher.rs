@@ -1,7 +1,7 @@
 //! Tells whether keys are unchanged since they were read. As long as only other keys change, that costs no read,
 //! because a watch reports changes.
 //!
-//! Place: before data of the store that every request needs, such as roles.
+//! It is for data that every request needs, such as roles.
 //!
 //! Invariants: keys count as unchanged only up to a revision that the watch has confirmed. A caller that gets no
 //! answer at once reads the keys, as without a watch. A remote store is watched continuously, even without requests:
@@ -10,7 +10,7 @@
 use futures::{FutureExt, StreamExt};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Task, spawn};
-use quorate_store::{KeyRange, ProgressBell, SharedStore, WatchRequest, WatchStream};
+use quorate_store::{KeyRange, ProgressRequester, SharedStore, WatchRequest, WatchStream};
 use quorate_types::Revision;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -38,7 +38,7 @@ enum Watch {
 
 struct Open {
     changes: WatchStream,
-    bell: ProgressBell,
+    progress: ProgressRequester,
     /// Nothing has changed from here on,
     since: Revision,
     /// up to here.
@@ -93,24 +93,26 @@ impl RangeWatcher {
         if !matches!(*self.watch.lock(), Watch::None) {
             return;
         }
-        let bell = ProgressBell::new();
+        let progress = ProgressRequester::new();
         let request = WatchRequest::new(self.range.clone()).from(read.next());
-        let opened = store.watch(request.clone().with_bell(&bell)).now_or_never();
+        let opened = store.watch(request.clone().with_progress_requester(&progress)).now_or_never();
         self.is_remote.store(opened.is_none(), Ordering::Relaxed);
         *self.watch.lock() = match opened {
-            Some(Ok(changes)) => Watch::Open(Open { changes, bell, since: read, confirmed: read }),
+            Some(Ok(changes)) => {
+                Watch::Open(Open { changes, progress, since: read, confirmed: read })
+            }
             // The next read tries again.
             Some(Err(_)) => Watch::None,
             None => Watch::Remote {
                 since: read,
-                quiet: spawn(until_news(SharedStore::clone(store), request)),
+                quiet: spawn(until_changed(SharedStore::clone(store), request)),
             },
         };
     }
 }
 
 /// Waits until the keys change or the watch ends.
-async fn until_news(store: SharedStore, request: WatchRequest) {
+async fn until_changed(store: SharedStore, request: WatchRequest) {
     if let Ok(mut changes) = store.watch(request).await {
         while let Some(Ok(batch)) = changes.next().await
             && batch.events.is_empty()
@@ -125,7 +127,7 @@ impl Open {
     /// Processes the events that have arrived; returns whether they cover everything up to a revision.
     fn look(&mut self, wanted: Revision) -> Result<bool, Changed> {
         if self.confirmed < wanted {
-            self.bell.ring();
+            self.progress.request();
         }
         while self.confirmed < wanted {
             match self.changes.next().now_or_never() {

@@ -1,7 +1,5 @@
 //! The latest changes, decoded and encoded once for all watches: thousands may wait for the same one.
 //!
-//! Place: between the store's events and the watches.
-//!
 //! Invariant: only the latest change is kept, or a few short ones.
 
 use crate::request::selectable;

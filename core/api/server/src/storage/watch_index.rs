@@ -1,8 +1,8 @@
 //! Passes each change only to the watches that it may concern: every node watches its own pods, and a change of one pod
 //! must not wake them all.
 //!
-//! Place: between the store and the watches that require one value of a field or label. One watch of the store for each
-//! kind fills their queues.
+//! It serves the watches that require one value of a field or label. One watch of the store for each kind fills their
+//! queues.
 //!
 //! Invariants: a watch receives, in order and once, at least the changes of the objects that have its value before or
 //! after. The queues are bounded, and nobody waits for a slow watch: what it has missed, like what happened before it
@@ -15,7 +15,7 @@ use quorate_resources::{GroupKind, KindInfo, Object, Revision};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Task, spawn};
 use quorate_store::{
-    Error, Event, KeyRange, ProgressBell, SharedStore, WatchBatch, WatchRequest, WatchStream,
+    Error, Event, KeyRange, ProgressRequester, SharedStore, WatchBatch, WatchRequest, WatchStream,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -76,9 +76,18 @@ impl WatchIndex {
         };
         let id = dispatcher.watchers.lock().add(&attribute, &value, queue);
         let store = SharedStore::clone(api.objects(false).store());
-        let rings = request.bell.as_ref().map(ProgressBell::listen);
-        let watcher =
-            Watcher { dispatcher, id, attribute, value, ready, store, request, rings, own: None };
+        let progress_requests = request.bell.as_ref().map(ProgressRequester::listen);
+        let watcher = Watcher {
+            dispatcher,
+            id,
+            attribute,
+            value,
+            ready,
+            store,
+            request,
+            progress_requests,
+            own: None,
+        };
         let step = async |mut watcher: Watcher| Some((watcher.next().await?, watcher));
         stream::unfold(watcher, step).boxed()
     }
@@ -196,16 +205,16 @@ struct Watcher {
     store: SharedStore,
     /// Its `from` is the first revision that has not been delivered.
     request: WatchRequest,
-    rings: Option<watch::Receiver<u64>>,
+    progress_requests: Option<watch::Receiver<u64>>,
     own: Option<OwnWatch>,
 }
 
 /// A watcher's own watch of the store.
 struct OwnWatch {
     changes: WatchStream,
-    /// The revision after which the queue continues, and the bell that finds out if it has been reached. `None` if the
+    /// The revision after which the queue continues, and the handle that asks if it has been reached. `None` if the
     /// dispatcher has ended.
-    until: Option<(Revision, ProgressBell)>,
+    until: Option<(Revision, ProgressRequester)>,
 }
 
 impl Watcher {
@@ -214,7 +223,7 @@ impl Watcher {
         loop {
             if let Some(own) = &mut self.own {
                 let item = own.changes.next().await;
-                let (Some(Ok(batch)), Some((until, bell))) = (&item, &own.until) else {
+                let (Some(Ok(batch)), Some((until, progress))) = (&item, &own.until) else {
                     return item;
                 };
                 let until = *until;
@@ -223,7 +232,7 @@ impl Watcher {
                 if batch.revision >= until && !batch.more {
                     (self.own, self.request.from) = (None, until.next());
                 } else if batch.events.is_empty() {
-                    bell.ring();
+                    progress.request();
                 }
                 if missed.events.is_empty() {
                     continue;
@@ -253,7 +262,7 @@ impl Watcher {
                 tokio::select! {
                     biased;
                     () = self.ready.notified() => {}
-                    () = rung(&mut self.rings) => is_asked = true,
+                    () = progress_requested(&mut self.progress_requests) => is_asked = true,
                 }
             }
         }
@@ -261,12 +270,12 @@ impl Watcher {
 
     async fn open(&mut self, until: Option<Revision>) -> Result<(), Error> {
         let (mut request, until) =
-            (self.request.clone(), until.map(|it| (it, ProgressBell::new())));
-        if let Some((_, bell)) = &until {
-            request = request.with_bell(bell);
+            (self.request.clone(), until.map(|it| (it, ProgressRequester::new())));
+        if let Some((_, progress)) = &until {
+            request = request.with_progress_requester(progress);
         }
         let changes = self.store.watch(request).await?;
-        until.iter().for_each(|(_, bell)| bell.ring());
+        until.iter().for_each(|(_, progress)| progress.request());
         self.own = Some(OwnWatch { changes, until });
         Ok(())
     }
@@ -278,10 +287,10 @@ impl Drop for Watcher {
     }
 }
 
-/// Waits until the bell rings; for ever if there is none.
-async fn rung(rings: &mut Option<watch::Receiver<u64>>) {
-    if let Some(rings) = rings
-        && rings.changed().await.is_ok()
+/// Waits until progress is requested; for ever without a receiver.
+async fn progress_requested(progress_requests: &mut Option<watch::Receiver<u64>>) {
+    if let Some(progress_requests) = progress_requests
+        && progress_requests.changed().await.is_ok()
     {
         return;
     }
@@ -309,9 +318,9 @@ mod tests {
             let key = format!("{}{name}", info.storage_prefix());
             store.txn(Txn::put(key, node.to_string())).await.unwrap().revision
         };
-        let (start, bell) = (put("first", "a").await, ProgressBell::new());
+        let (start, progress) = (put("first", "a").await, ProgressRequester::new());
         let request = WatchRequest::new(KeyRange::prefix(info.storage_prefix()));
-        let request = request.from(start.next()).with_prev_kv().with_bell(&bell);
+        let request = request.from(start.next()).with_prev_kv().with_progress_requester(&progress);
         let term = (Attribute::Label("zone".to_owned()), "a".to_owned());
         let mut changes = api.watch_index().watch(&api, &info, request, term);
         put("other", "b").await;
@@ -320,7 +329,7 @@ mod tests {
 
         let (mut seen, mut reached) = (Vec::new(), start);
         while reached < last {
-            bell.ring();
+            progress.request();
             tokio::task::yield_now().await;
             let batch = changes.next().await.unwrap().unwrap();
             seen.extend(batch.events.iter().map(|event| event.kv.mod_revision));

@@ -1,9 +1,9 @@
 //! Streams into pods: the subresources `exec`, `attach` and `portforward`.
 //!
-//! Place: the API does not know nodes; the application provides access to pods ([`PodStreams`]). Requests are
-//! authorized like all others, then their connection is upgraded. `command` and `port_forward` transfer the
-//! data, independently of the client's protocol: channels in WebSocket messages (`websocket`), or SPDY
-//! streams (`spdy`), either plain or within such messages (`link`).
+//! The API does not know nodes; the application provides access to pods ([`PodStreams`]). Requests are authorized like
+//! all others, then their connection is upgraded. `command` and `port_forward` transfer the data, independently of the
+//! client's protocol: channels in WebSocket messages (`websocket`), or SPDY streams (`spdy`), either plain or within
+//! such messages (`link`).
 //!
 //! Invariants: all buffers are bounded, so that a slow reader slows down the writer; what a client has sent
 //! before it disconnects is delivered, and then everything that belongs to the request ends; the exit status of a
@@ -100,7 +100,7 @@ impl Streams {
         }
         let wanted = wanted(call, target, &key, &object)?;
         let upgrade = Upgrade::of(head, &self.tasks)?;
-        converse(Command { pod, wanted, clock }, upgrade)
+        serve_command(Command { pod, wanted, clock }, upgrade)
     }
 }
 
@@ -139,7 +139,7 @@ fn wanted(
 }
 
 /// Upgrades the connection and runs a command.
-fn converse(command: Command, upgrade: Upgrade) -> Result<Reply, Failure> {
+fn serve_command(command: Command, upgrade: Upgrade) -> Result<Reply, Failure> {
     let clock = command.clock.clone();
     if upgrade.protocol == Protocol::Spdy {
         let (reply, protocol) = spdy_reply(&upgrade, &spdy_client::NAMES)?;

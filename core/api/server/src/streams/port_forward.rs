@@ -13,6 +13,7 @@ use crate::outbound::PodAccess;
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use quorate_seams::{SharedClock, timeout};
+use quorate_types::{ContextError, ErrorContext};
 use std::collections::BTreeMap;
 use std::pin::pin;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
@@ -95,7 +96,7 @@ impl Ports {
     async fn pair(&self, (data, error): (Data, Output)) {
         let listener = Listener::Streams { data: data.output, error: error.clone() };
         if let Err(reason) = self.forward(data.pod, data.port, data.input, &listener).await {
-            error.send(reason.into()).await;
+            error.send(reason.to_string().into()).await;
             listener.finish().await;
         }
     }
@@ -107,11 +108,10 @@ impl Ports {
         port: u16,
         input: mpsc::Receiver<Bytes>,
         listener: &Listener,
-    ) -> Result<(), String> {
+    ) -> Result<(), ContextError> {
         let connected = async { pod?.connect(port).await }.await;
-        let outbound = connected.map_err(|error| {
-            format!("error forwarding port {port} to pod {}: {error}", self.pod.name())
-        })?;
+        let outbound = connected
+            .with_context(|| format!("error forwarding port {port} to pod {}", self.pod.name()))?;
         let (connection, _permit) = outbound.into_parts();
         let (from, to) = tokio::io::split(connection);
         let (mut output, mut input) =

@@ -1,6 +1,6 @@
 //! Server-side apply.
 
-use super::change::{MAX_ATTEMPTS, after_update, is_pod, read, store, told};
+use super::change::{MAX_ATTEMPTS, after_update, is_pod, object_warnings, read, store};
 use super::incoming::Incoming;
 use super::managed::manager;
 use super::written::Written;
@@ -38,12 +38,13 @@ pub(super) async fn apply(
                 if attempts < MAX_ATTEMPTS && sent.metadata.resource_version.is_none() => {}
             Err(failure) => return Err(failure),
             Ok(Outcome { written, live }) => {
-                let is_told = part.is_empty() && !live.as_deref().is_some_and(is_pod);
-                let told = if is_told { told(api, &sent) } else { Vec::new() };
+                let should_warn = part.is_empty() && !live.as_deref().is_some_and(is_pod);
+                let new_warnings =
+                    if should_warn { object_warnings(api, &sent) } else { Vec::new() };
                 let code = if live.is_some() { 200 } else { 201 };
                 warnings.extend(match live {
-                    Some(live) => after_update(api, told, &written.object, &live),
-                    None => told,
+                    Some(live) => after_update(api, new_warnings, &written.object, &live),
+                    None => new_warnings,
                 });
                 let answer = written.answer(api, call, target.info, code).await?;
                 return Ok(reply::warn(answer, &warnings));

@@ -12,6 +12,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate_resources::{Error, FieldError, KindInfo, Object, ObjectKey, timestamp};
 use quorate_seams::WallTime;
+use quorate_types::ContextError;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -34,11 +35,11 @@ fn text<'o>(object: &'o Object, pointer: &str) -> &'o str {
     object.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
-fn parsed(object: &Object) -> Result<CertificateRequest, String> {
+fn parsed(object: &Object) -> Result<CertificateRequest, ContextError> {
     // `base64` prints lines.
     let encoded = text(object, "/spec/request").replace(['\r', '\n'], "");
-    let pem = STANDARD.decode(encoded).map_err(|error| error.to_string())?;
-    CertificateRequest::read(&pem).map_err(|error| error.to_string())
+    let pem = STANDARD.decode(encoded).map_err(ContextError::wrap)?;
+    CertificateRequest::read(&pem).map_err(ContextError::wrap)
 }
 
 /// Records the user in a new request, and rejects invalid ones.
@@ -48,7 +49,7 @@ pub(super) fn signed_by(info: &KindInfo, object: &mut Object, user: &User) -> Re
     }
     let (kind, key) = (object.group_kind(), object.key());
     let request = parsed(object).map_err(|reason| {
-        let causes = vec![FieldError::invalid("spec.request", reason)];
+        let causes = vec![FieldError::invalid("spec.request", reason.message())];
         Failure::Objects(Error::Invalid { kind: kind.clone(), key: key.clone(), causes })
     })?;
     if text(object, "/spec/signerName") == CLIENT && request.has_group(MASTERS) {
@@ -135,10 +136,10 @@ fn issue(call: &Call, object: &mut Object, now: WallTime) {
     let known = ["client auth", "digital signature", "key encipherment"];
     let issued = if !usages.contains(&"client auth") || usages.iter().any(|it| !known.contains(it))
     {
-        Err(format!("usages must include \"client auth\", and only {known:?} are allowed"))
+        Err(format!("usages must include \"client auth\", and only {known:?} are allowed").into())
     } else {
         parsed(object).and_then(|request| {
-            signer.authority().grant(&request, life, now).map_err(|error| error.to_string())
+            signer.authority().grant(&request, life, now).map_err(ContextError::wrap)
         })
     };
     let status = object.body.entry("status").or_insert_with(|| json!({}));
@@ -148,7 +149,7 @@ fn issue(call: &Call, object: &mut Object, now: WallTime) {
             let now = timestamp::format(now);
             let failed = json!({
                 "type": "Failed", "status": "True", "reason": "SignerValidationFailure",
-                "message": reason, "lastUpdateTime": now, "lastTransitionTime": now,
+                "message": reason.message(), "lastUpdateTime": now, "lastTransitionTime": now,
             });
             if let Some(conditions) = status["conditions"].as_array_mut() {
                 conditions.push(failed);

@@ -113,7 +113,11 @@ pub(super) async fn edit(
         let now = api.objects(false).seams().clock.wall();
         approval::confine(target.info, part, call, &mut object, &live, now);
         status::confine(target.info, part, &mut object, &live);
-        let told = if part.is_empty() && !is_pod(&live) { told(api, &object) } else { Vec::new() };
+        let new_warnings = if part.is_empty() && !is_pod(&live) {
+            object_warnings(api, &object)
+        } else {
+            Vec::new()
+        };
         if given.is_none() {
             object.metadata.resource_version = own;
         }
@@ -122,7 +126,7 @@ pub(super) async fn edit(
             Err(Failure::Objects(Error::Conflict { .. })) if !pinned && attempts < MAX_ATTEMPTS => {
             }
             Ok(stored) => {
-                warnings.extend(after_update(api, told, &stored.object, &live));
+                warnings.extend(after_update(api, new_warnings, &stored.object, &live));
                 return Ok((stored, warnings));
             }
             Err(failure) => return Err(failure),
@@ -133,7 +137,7 @@ pub(super) async fn edit(
 /// Those of the warnings about the content of an object that the client gets after an update. For pods there are none.
 pub(super) fn after_update(
     api: &Served,
-    mut told: Vec<String>,
+    mut new_warnings: Vec<String>,
     stored: &Object,
     live: &Object,
 ) -> Vec<String> {
@@ -141,18 +145,19 @@ pub(super) fn after_update(
     if generation.is_some() && generation == live.metadata.generation {
         return Vec::new();
     }
-    told.retain(|warning| !ONLY_ON_CREATION.iter().any(|start| warning.starts_with(*start)));
-    if !told.is_empty() {
-        // The client that has set a field without effect was told. Later writers need not be.
+    new_warnings
+        .retain(|warning| !ONLY_ON_CREATION.iter().any(|start| warning.starts_with(*start)));
+    if !new_warnings.is_empty() {
+        // The client that has set a field without effect was warned. Later writers need not be.
         let old: BTreeSet<String> =
             quorate_kinds::support_warnings(api.schemas(), live).into_iter().collect();
-        told.retain(|warning| !old.contains(warning));
+        new_warnings.retain(|warning| !old.contains(warning));
     }
-    told
+    new_warnings
 }
 
 /// Warnings about the content of an object.
-pub(super) fn told(api: &Served, object: &Object) -> Vec<String> {
+pub(super) fn object_warnings(api: &Served, object: &Object) -> Vec<String> {
     let kind = api.registry().kind(&object.group_kind());
     match kind.is_some_and(|info| info.custom.is_some()) {
         true => quorate_kinds::custom_warnings(object),

@@ -1,6 +1,6 @@
 //! Creating objects.
 
-use super::change::told;
+use super::change::object_warnings;
 use super::written::Written;
 use super::{approval, incoming, managed};
 use crate::access::may_write;
@@ -26,7 +26,7 @@ pub(super) async fn create(
     if let Err(failure) = signed {
         return Err(with_other_errors(failure, api.objects(true).create(incoming.object).await));
     }
-    incoming.warnings.extend(told(api, &incoming.object));
+    incoming.warnings.extend(object_warnings(api, &incoming.object));
     managed::record(api, call, target.info, "", None, &mut incoming.object);
     may_write(&call.caller, target.info, &incoming.object, None).await?;
     super::event::check(call, &incoming.object, None)?;

@@ -19,7 +19,7 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use quorate_resources::{Error, KindInfo, Object, Request, Revision};
 use quorate_store::{
-    Error as StoreError, Event, EventKind, KeyRange, ProgressBell, WatchBatch, WatchRequest,
+    Error as StoreError, Event, EventKind, KeyRange, ProgressRequester, WatchBatch, WatchRequest,
     WatchStream,
 };
 use serde::Serialize;
@@ -97,7 +97,7 @@ pub(super) async fn watch(
     if let Some(name) = name {
         selection = selection.with_name(name);
     }
-    let bell = options.bookmarks.then(ProgressBell::new);
+    let progress = options.bookmarks.then(ProgressRequester::new);
     let mut lines = Lines::new(api, call, target.info, selection, &options)?;
     if let Some(from) = options.from
         && let Err(failure) = list::not_ahead(api, from).await
@@ -111,8 +111,8 @@ pub(super) async fn watch(
     let range = lines.range(target)?;
     let request = WatchRequest::new(range).from(start.next()).with_prev_kv();
     let mut request = request.fragmented(CHUNK_BYTES);
-    if let Some(bell) = &bell {
-        request = request.with_bell(bell);
+    if let Some(progress) = &progress {
+        request = request.with_progress_requester(progress);
     }
     let is_one = matches!(request.range, KeyRange::Key(_));
     // The default of a field may change with its definition, and the index knows only the one that it began with.
@@ -121,7 +121,7 @@ pub(super) async fn watch(
         Some(required) => api.watch_index().watch(api, &lines.info, request, required),
         None => api.objects(false).store().watch(request).await.map_err(Error::Store)?,
     };
-    let mut reply = reply::stream(MEDIA_TYPE, lines.run(changes, bell, &options));
+    let mut reply = reply::stream(MEDIA_TYPE, lines.run(changes, progress, &options));
     reply.extensions_mut().insert(RequiresLeader);
     Ok(reply)
 }
@@ -206,7 +206,7 @@ impl Lines {
     }
 
     /// Adds the next piece of the existing objects.
-    async fn tell_existing(&mut self, mut existing: ChunkReader) -> Result<(), Failure> {
+    async fn emit_existing(&mut self, mut existing: ChunkReader) -> Result<(), Failure> {
         let (permit, _room) = self.call.flow.reserve_with_permit(existing.expected()).await;
         let cpu_pool = self.call.flow.cpu_pool.with_permit();
         let stored = existing.next(usize::MAX, &cpu_pool).await?;
@@ -249,7 +249,7 @@ impl Lines {
         Ok(self.api.objects(false).key_range(&kind, namespace)?)
     }
 
-    /// Whether all objects are told as they would be stored now, because their content does not matter.
+    /// Whether all objects are sent as they would be stored now, because their content does not matter.
     fn copies(&self) -> bool {
         self.as_stored && self.selection.is_everything()
     }
@@ -314,7 +314,7 @@ impl Lines {
     }
 
     /// Adds an event with the object in the version that the client uses.
-    async fn tell(&mut self, kind: &str, object: Object) {
+    async fn emit(&mut self, kind: &str, object: Object) {
         match conversion::shown(&self.api, &self.call, &self.info, vec![object]).await {
             Ok(objects) => objects.iter().for_each(|object| self.push(kind, object)),
             Err(failure) => self.refused(&failure),
@@ -335,7 +335,7 @@ impl Lines {
                 }
             } else if let Some((event_type, object)) = self.event(event) {
                 // Boxed, so that a waiting watch stays small.
-                Box::pin(self.tell(event_type.text(), *object)).await;
+                Box::pin(self.emit(event_type.text(), *object)).await;
             }
         }
     }
@@ -357,7 +357,7 @@ impl Lines {
         let was = !self.converted_match(before).await?.is_empty();
         let is = !self.converted_match(after).await?.is_empty();
         if let Some(event_type) = transition(was, is) {
-            self.tell(event_type.text(), object.clone()).await;
+            self.emit(event_type.text(), object.clone()).await;
         }
         Ok(())
     }
@@ -426,7 +426,7 @@ impl Lines {
     fn run(
         self,
         changes: WatchStream,
-        bell: Option<ProgressBell>,
+        progress: Option<ProgressRequester>,
         options: &Options,
     ) -> impl futures::Stream<Item = io::Result<Bytes>> + Send + 'static {
         let clock = self.api.objects(false).seams().clock.clone();
@@ -436,8 +436,8 @@ impl Lines {
             half + Duration::from_secs(seconds)
         };
         let end = clock.sleep(options.limit.unwrap_or_else(by_chance).min(MAX_TIMEOUT));
-        let next_bell = self.bookmarks.then(|| clock.sleep(BOOKMARK_INTERVAL));
-        let state = Running { lines: self, changes, bell, end, next_bell };
+        let next_bookmark = self.bookmarks.then(|| clock.sleep(BOOKMARK_INTERVAL));
+        let state = Running { lines: self, changes, progress, end, next_bookmark };
         stream::unfold(state, |mut state| async move {
             let line = state.next().await?;
             Some((line, state))
@@ -460,9 +460,9 @@ struct Running {
     lines: Lines,
     changes: WatchStream,
     /// Requests the revision for bookmarks.
-    bell: Option<ProgressBell>,
+    progress: Option<ProgressRequester>,
     end: BoxFuture<'static, ()>,
-    next_bell: Option<BoxFuture<'static, ()>>,
+    next_bookmark: Option<BoxFuture<'static, ()>>,
 }
 
 impl Running {
@@ -476,7 +476,7 @@ impl Running {
             }
             if let Some(existing) = self.lines.existing.take() {
                 // Boxed: its memory is free again while the watch waits for changes.
-                if let Err(failure) = Box::pin(self.lines.tell_existing(*existing)).await {
+                if let Err(failure) = Box::pin(self.lines.emit_existing(*existing)).await {
                     self.lines.refused(&failure);
                 }
                 continue;
@@ -485,13 +485,13 @@ impl Running {
                 biased;
                 () = &mut self.end => return None,
                 batch = self.changes.next() => Some(batch),
-                () = due(self.next_bell.as_mut()) => None,
+                () = due(self.next_bookmark.as_mut()) => None,
             };
             match what {
                 None => {
                     let clock = &self.lines.api.objects(false).seams().clock;
-                    self.next_bell = Some(clock.sleep(BOOKMARK_INTERVAL));
-                    self.bell.iter().for_each(ProgressBell::ring);
+                    self.next_bookmark = Some(clock.sleep(BOOKMARK_INTERVAL));
+                    self.progress.iter().for_each(ProgressRequester::request);
                 }
                 Some(Some(Ok(batch))) => self.lines.batch(&batch).await,
                 Some(Some(Err(error))) => self.lines.failed(error),

@@ -7,7 +7,7 @@ use crate::spike::Demand;
 use async_trait::async_trait;
 use quorate_resources::{DeleteOptions, GroupKind, ObjectKey, Objects};
 use quorate_server::access::{
-    self, Access, AuthenticateError, Authenticator, Credentials, Known, Rbac, User,
+    self, Access, AuthenticateError, Authenticated, Authenticator, Credentials, Rbac, User,
 };
 use serde_json::json;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ impl Authenticator for Tokens {
     async fn authenticate(
         &self,
         credentials: &Credentials,
-    ) -> Result<Option<Known>, AuthenticateError> {
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
         if self.down.load(Ordering::Relaxed) {
             let (what, message) = ("the token".to_owned(), "no leader".to_owned());
             return Err(quorate_resources::Error::Malformed { what, message }.into());

@@ -39,3 +39,19 @@ async fn work_that_ends_runs_once_per_term() {
     store.memory.set_leadership(Some(MemoryStore::MEMBER), Term(2));
     assert_eq!(soon(starts.recv()).await, Some(Term(2)));
 }
+
+#[tokio::test]
+async fn work_that_panics_starts_again_in_the_same_term() {
+    for panics_when_called in [false, true] {
+        let store = Faulty::new();
+        let (started, mut starts) = mpsc::unbounded_channel();
+        let _task = while_leading(store.shared(), move |term| {
+            started.send(term).unwrap();
+            assert!(!panics_when_called);
+            async { panic!("as it should") }
+        });
+        for _ in 0..3 {
+            assert_eq!(soon(starts.recv()).await, Some(Term(1)));
+        }
+    }
+}

@@ -119,3 +119,12 @@ async fn a_value_of_another_type_is_an_error_that_names_its_key() {
     assert_eq!(next(&mut map.watch(""), 3).await, "bad:/m/a b=1 synced");
     assert!(map.delete("a").await.unwrap());
 }
+
+#[tokio::test]
+async fn a_value_that_cannot_be_read_back_is_refused() {
+    let map = Map::<f64>::new(Faulty::new().shared(), "/m/");
+    map.put("a", &0.5).await.unwrap();
+    assert!(matches!(map.put("a", &f64::NAN).await, Err(Error::Encode { .. })));
+    assert!(matches!(map.update("a", |_| Some(f64::INFINITY)).await, Err(Error::Encode { .. })));
+    assert_eq!(map.list("").await.unwrap()[0].value, 0.5);
+}

@@ -1,8 +1,6 @@
 //! A disk in memory for tests and simulation. It loses and tears unsynced writes and fails as real
 //! disks do.
 //!
-//! Place: behind the [`Disk`] trait, so that production code runs on it unchanged.
-//!
 //! Model: a write is a list of 512-byte sector changes that wait for [`DiskFile::sync_data`]; a
 //! name waits for [`Disk::sync_dir`]. A crash keeps some of the waiting changes and returns a new
 //! disk; the crashed one fails every call. Directories themselves are durable at once.

@@ -2,9 +2,8 @@
 
 use super::context::Current;
 use super::scheduler::Scheduler;
-use crate::task::JoinError;
+use crate::task::{JoinError, panic_message};
 use futures::FutureExt;
-use std::any::Any;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
@@ -34,7 +33,7 @@ impl<T: Send + 'static> WorldHandle<T> {
             async move {
                 let result = AssertUnwindSafe(future).catch_unwind().await;
                 let result = result.map_err(|payload| {
-                    let message = message(&*payload);
+                    let message = panic_message(&*payload).to_owned();
                     if let Some(scheduler) = scheduler.upgrade() {
                         scheduler.panicked(host, message.clone());
                     }
@@ -74,10 +73,4 @@ impl<T> Future for WorldHandle<T> {
         this.finished = true;
         Poll::Ready(result)
     }
-}
-
-fn message(payload: &(dyn Any + Send)) -> String {
-    let text = payload.downcast_ref::<&str>().map(ToString::to_string);
-    text.or_else(|| payload.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "panic without a message".to_owned())
 }

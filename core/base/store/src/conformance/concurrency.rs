@@ -35,7 +35,7 @@ async fn finish<T>(
 ) -> Result<Vec<T>, CaseError> {
     let mut results = Vec::new();
     for task in tasks {
-        let result = fixture.patiently("a concurrent writer", task.join()).await?;
+        let result = fixture.wait_for("a concurrent writer", task.join()).await?;
         let result = result.ok_or_else(|| CaseError::Panicked("a concurrent writer".to_owned()))?;
         results.push(result?);
     }

@@ -15,7 +15,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a case waits for one answer or event unless [`Fixture::with_patience`] says otherwise.
+/// How long a case waits for one answer or event unless [`Fixture::with_timeout`] says otherwise.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The clock of the store's leases.
@@ -49,7 +49,7 @@ pub struct Fixture {
     /// Its clock.
     pub clock: ClockControl,
     pub(super) real: SharedClock,
-    pub(super) patience: Duration,
+    pub(super) timeout: Duration,
     kept: Vec<Box<dyn Any + Send + Sync>>,
 }
 
@@ -65,7 +65,7 @@ impl Fixture {
     #[must_use]
     pub fn new(store: SharedStore, clock: ClockControl) -> Self {
         let real = SystemClock::shared();
-        Self { store, clock, real, patience: DEFAULT_TIMEOUT, kept: Vec::new() }
+        Self { store, clock, real, timeout: DEFAULT_TIMEOUT, kept: Vec::new() }
     }
 
     /// Keeps what the store depends on (members, directories) until the case has ended.
@@ -77,21 +77,28 @@ impl Fixture {
 
     /// Sets how long the case waits for each answer and event, in real time, before it fails.
     #[must_use]
-    pub fn with_patience(mut self, patience: Duration) -> Self {
-        self.patience = patience;
+    pub fn with_timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
         self
     }
 
+    /// The former name of [`Fixture::with_timeout`].
+    #[deprecated(note = "use `with_timeout`")]
+    #[must_use]
+    pub fn with_patience(self, timeout: Duration) -> Self {
+        self.with_timeout(timeout)
+    }
+
     /// Waits for something, up to the time limit.
-    pub(super) async fn patiently<T>(
+    pub(super) async fn wait_for<T>(
         &self,
         awaited: &str,
         future: impl Future<Output = T>,
     ) -> Result<T, CaseError> {
-        let result = timeout(&*self.real, self.patience, future).await;
+        let result = timeout(&*self.real, self.timeout, future).await;
         result.ok_or_else(|| CaseError::TimedOut {
             awaited: awaited.to_owned(),
-            patience: self.patience,
+            patience: self.timeout,
         })
     }
 
@@ -114,7 +121,7 @@ impl Fixture {
             }
             Ok(())
         };
-        self.patiently(awaited, asking).await?
+        self.wait_for(awaited, asking).await?
     }
 
     pub(super) async fn range(&self, request: RangeRequest) -> Result<RangeResponse, CaseError> {

@@ -1,7 +1,7 @@
 //! The conformance suite that every store must pass.
 //!
-//! Place: library code behind the feature `conformance`, for the tests of store implementations. A
-//! [`StoreFactory`] creates a fresh store for each case; [`run`] runs all cases and reports the results.
+//! Needs the feature `conformance`. A [`StoreFactory`] creates a fresh store for each case; [`run`] runs all cases and
+//! reports the results.
 //!
 //! Invariants: a case assumes nothing about latency, only that an answer arrives within the
 //! fixture's time limit. It requires nothing beyond the contract, so it may run on any member of a

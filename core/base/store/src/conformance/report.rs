@@ -5,7 +5,7 @@ use super::{
     nested, order, random, range, request, tell, txn, watch,
 };
 use futures::FutureExt;
-use std::any::Any;
+use quorate_seams::panic_message;
 use std::fmt;
 use std::panic::AssertUnwindSafe;
 
@@ -64,7 +64,9 @@ impl Suite {
         let mut outcomes = Vec::with_capacity(self.cases.len());
         for case in &self.cases {
             let tried = AssertUnwindSafe(attempt(case, &factory)).catch_unwind().await;
-            let result = tried.unwrap_or_else(|panic| Err(panicked(&*panic)));
+            let result = tried.unwrap_or_else(|panic| {
+                Err(CaseError::Panicked(panic_message(&*panic).to_owned()))
+            });
             outcomes.push(Outcome { name: case.name(), result });
         }
         Report { outcomes }
@@ -74,12 +76,6 @@ impl Suite {
 async fn attempt(case: &Case, factory: &dyn StoreFactory) -> Result<(), CaseError> {
     let fixture = factory.fresh().await;
     (case.run)(&fixture).await
-}
-
-fn panicked(panic: &(dyn Any + Send)) -> CaseError {
-    let text = panic.downcast_ref::<String>().map(String::as_str);
-    let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
-    CaseError::Panicked(text.unwrap_or("without a message").to_owned())
 }
 
 /// Runs every case on stores of the factory.

@@ -3,7 +3,7 @@
 use super::case::CaseResult;
 use super::watcher::briefs;
 use super::{CaseError, Fixture};
-use crate::{Event, EventKind, KeyRange, Op, ProgressBell, Txn, WatchRequest};
+use crate::{Event, EventKind, KeyRange, Op, ProgressRequester, Txn, WatchRequest};
 use quorate_types::Revision;
 
 use EventKind::{Delete, Put};
@@ -110,14 +110,14 @@ async fn a_revision_that_fits_is_not_fragmented(fixture: &Fixture) -> CaseResult
 }
 
 async fn a_bell_is_answered_after_everything_before_it(fixture: &Fixture) -> CaseResult {
-    let bell = ProgressBell::new();
+    let requester = ProgressRequester::new();
     let request = WatchRequest::new(KeyRange::Key("mine".into())).from(Revision(1));
-    let mut watch = fixture.watch(request.with_bell(&bell)).await?;
+    let mut watch = fixture.watch(request.with_progress_requester(&requester)).await?;
     fixture.put("mine", "1").await?;
     let last = fixture.put("other", "1").await?;
     // A replicated store answers with the revision of its member, which may lag.
     fixture.revision().await?;
-    bell.ring();
+    requester.request();
     let mut delivered = Vec::new();
     let reported = loop {
         let batch = watch.next().await?;
@@ -132,12 +132,12 @@ async fn a_bell_is_answered_after_everything_before_it(fixture: &Fixture) -> Cas
 }
 
 async fn a_bell_is_answered_again_without_a_change(fixture: &Fixture) -> CaseResult {
-    let bell = ProgressBell::new();
+    let requester = ProgressRequester::new();
     let last = fixture.put("k", "1").await?;
-    let request = WatchRequest::new(KeyRange::all()).with_bell(&bell);
+    let request = WatchRequest::new(KeyRange::all()).with_progress_requester(&requester);
     let mut watch = fixture.watch(request).await?;
     for _ in 0..3 {
-        bell.ring();
+        requester.request();
         let batch = watch.next().await?;
         let got = (batch.revision, batch.events.len());
         ensure_eq!(got, (last, 0), "the answer to a ring");
@@ -149,12 +149,12 @@ async fn a_bell_is_answered_again_without_a_change(fixture: &Fixture) -> CaseRes
 }
 
 async fn only_those_who_hear_the_bell_answer(fixture: &Fixture) -> CaseResult {
-    let (heard, other) = (ProgressBell::new(), ProgressBell::new());
+    let (heard, other) = (ProgressRequester::new(), ProgressRequester::new());
     let request = WatchRequest::new(KeyRange::all());
-    let mut deaf = fixture.watch(request.clone().with_bell(&other)).await?;
+    let mut deaf = fixture.watch(request.clone().with_progress_requester(&other)).await?;
     let mut plain = fixture.watch(request.clone()).await?;
-    let mut hearing = fixture.watch(request.with_bell(&heard)).await?;
-    heard.ring();
+    let mut hearing = fixture.watch(request.with_progress_requester(&heard)).await?;
+    heard.request();
     ensure!(hearing.next().await?.events.is_empty(), "the one that hears it answers");
     for value in ["1", "2", "3"] {
         fixture.put("k", value).await?;
@@ -163,7 +163,7 @@ async fn only_those_who_hear_the_bell_answer(fixture: &Fixture) -> CaseResult {
         let mut delivered = 0;
         while delivered < 3 {
             let batch = watch.next().await?;
-            ensure!(!batch.events.is_empty(), "an answer to a bell that it does not hear");
+            ensure!(!batch.events.is_empty(), "an answer to another requester");
             delivered += batch.events.len();
         }
     }
@@ -171,7 +171,7 @@ async fn only_those_who_hear_the_bell_answer(fixture: &Fixture) -> CaseResult {
     let waiting = futures::future::join(deaf.next(), plain.next());
     let (delivered, put) = futures::future::join(waiting, fixture.put("k", "4")).await;
     put?;
-    ensure_eq!(delivered.0?.events.len(), 1, "events delivered to the one with another bell");
-    ensure_eq!(delivered.1?.events.len(), 1, "events delivered to the one without a bell");
+    ensure_eq!(delivered.0?.events.len(), 1, "events delivered to the one with another requester");
+    ensure_eq!(delivered.1?.events.len(), 1, "events delivered to the one without a requester");
     Ok(())
 }

@@ -26,7 +26,7 @@ impl<'a> Watcher<'a> {
 
     /// The next item of the stream, also an error; `None` at its end.
     pub(super) async fn item(&mut self) -> Result<Option<Result<WatchBatch, Error>>, CaseError> {
-        self.fixture.patiently("the next item of a watch", self.stream.next()).await
+        self.fixture.wait_for("the next item of a watch", self.stream.next()).await
     }
 
     /// The next batch.
@@ -47,7 +47,7 @@ impl<'a> Watcher<'a> {
                 fixture.let_time_pass().await;
             }
         };
-        let item = fixture.patiently("a batch after time has passed", waiting).await?;
+        let item = fixture.wait_for("a batch after time has passed", waiting).await?;
         self.checked(item)
     }
 

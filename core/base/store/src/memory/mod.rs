@@ -1,7 +1,6 @@
 //! The reference implementation of a store: in memory, simple rather than fast.
 //!
-//! Place: behind [`crate::Store`] like every store. Tests of the control plane run on it, and the
-//! conformance suite compares other stores with it.
+//! Tests of the control plane run on it, and the conformance suite compares other stores with it.
 //!
 //! Invariants: the whole history since the last compaction is kept, so every read at a revision and
 //! every watch looks at the same facts. A transaction is checked completely before it changes

@@ -4,7 +4,7 @@
 //! whole revisions; the cursor never skips a revision that touches its range.
 
 use super::store::SharedState;
-use crate::{Error, ProgressBell, WatchBatch, WatchRequest, WatchStream};
+use crate::{Error, ProgressRequester, WatchBatch, WatchRequest, WatchStream};
 use futures::StreamExt;
 use quorate_seams::{Monotonic, SharedClock};
 use quorate_types::Revision;
@@ -24,7 +24,7 @@ struct Cursor {
     next: Revision,
     /// Fragments that are ready to be delivered.
     ready: VecDeque<WatchBatch>,
-    rings: Option<watch::Receiver<u64>>,
+    progress_requests: Option<watch::Receiver<u64>>,
     ended: bool,
 }
 
@@ -42,9 +42,9 @@ pub(super) fn open(shared: Arc<SharedState>, request: WatchRequest) -> WatchStre
         from => from,
     };
     let changed = shared.subscribe();
-    let rings = request.bell.as_ref().map(ProgressBell::listen);
+    let progress_requests = request.bell.as_ref().map(ProgressRequester::listen);
     let ready = VecDeque::new();
-    let cursor = Cursor { shared, changed, request, next, ready, rings, ended: false };
+    let cursor = Cursor { shared, changed, request, next, ready, progress_requests, ended: false };
     futures::stream::unfold(cursor, Cursor::step).boxed()
 }
 
@@ -57,9 +57,9 @@ impl Cursor {
             if self.ended {
                 return None;
             }
-            // Marked as seen before the look, so that no change after it is missed.
+            // Marked as seen before the scan, so that no change after it is missed.
             self.changed.borrow_and_update();
-            match self.look() {
+            match self.scan() {
                 Ok(ScanResult::Deliver(batch)) => {
                     self.ready.extend(batch.fragments(self.request.fragment));
                 }
@@ -72,7 +72,7 @@ impl Cursor {
         }
     }
 
-    fn look(&mut self) -> Result<ScanResult, Error> {
+    fn scan(&mut self) -> Result<ScanResult, Error> {
         let shared = Arc::clone(&self.shared);
         shared.with(|state, _| {
             let history = &state.history;
@@ -80,26 +80,26 @@ impl Cursor {
                 return Err(history.compacted_error(self.next));
             }
             if self.next > history.current() {
-                return Ok(match self.asked() {
+                return Ok(match self.take_progress_request() {
                     true => ScanResult::Deliver(WatchBatch::progress(history.current())),
                     false => ScanResult::Wait(state.leases.next_deadline()),
                 });
             }
             let (events, revision) = history.events_from(self.next, &self.request, BATCH_EVENTS);
             self.next = revision.next();
-            if events.is_empty() && !self.request.progress && !self.asked() {
+            if events.is_empty() && !self.request.progress && !self.take_progress_request() {
                 return Ok(ScanResult::Wait(state.leases.next_deadline()));
             }
             Ok(ScanResult::Deliver(WatchBatch::new(revision, events.into())))
         })
     }
 
-    /// Whether the bell has rung since this was last asked.
-    fn asked(&mut self) -> bool {
-        let Some(rings) = &mut self.rings else { return false };
-        let asked = rings.has_changed().unwrap_or(false);
+    /// Whether progress has been requested since the last call.
+    fn take_progress_request(&mut self) -> bool {
+        let Some(progress_requests) = &mut self.progress_requests else { return false };
+        let asked = progress_requests.has_changed().unwrap_or(false);
         if asked {
-            rings.mark_unchanged();
+            progress_requests.mark_unchanged();
         }
         asked
     }
@@ -110,18 +110,18 @@ impl Cursor {
             result = self.changed.changed() => {
                 result.expect("the cursor itself keeps the sender alive");
             }
-            () = rung(&mut self.rings) => {}
+            () = progress_requested(&mut self.progress_requests) => {}
             () = passed(clock, deadline) => {}
         }
     }
 }
 
-/// Waits until the bell rings, without marking that as seen.
-async fn rung(rings: &mut Option<watch::Receiver<u64>>) {
-    if let Some(rings) = rings
-        && rings.changed().await.is_ok()
+/// Waits until progress is requested, without marking that as seen.
+async fn progress_requested(progress_requests: &mut Option<watch::Receiver<u64>>) {
+    if let Some(progress_requests) = progress_requests
+        && progress_requests.changed().await.is_ok()
     {
-        rings.mark_changed();
+        progress_requests.mark_changed();
         return;
     }
     std::future::pending::<()>().await;

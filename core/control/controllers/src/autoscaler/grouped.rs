@@ -3,6 +3,7 @@
 //! The rules are those of "Algorithm details" in the Kubernetes documentation of the Horizontal Pod
 //! Autoscaler, with its default times.
 
+use super::measure::MetricFailure;
 use super::metrics::PodSample;
 use super::replicas::{Groups, Load};
 use crate::objects::pods;
@@ -65,12 +66,13 @@ pub(super) fn by_request(
     samples: &BTreeMap<String, PodSample>,
     (resource, container): (&str, Option<&str>),
     percent: i32,
-) -> Result<Load, String> {
+) -> Result<Load, MetricFailure> {
     let mut load = Load { used: used(samples), ..Load::default() };
     for pod in pods.iter().filter(|pod| pods::is_active(&pod.object)) {
         let name = &pod.object.metadata.name;
-        let request = request(pod, resource, container)
-            .ok_or_else(|| format!("missing request for {resource} in pod {name}"))?;
+        let request = request(pod, resource, container).ok_or_else(|| {
+            MetricFailure::Figures(format!("missing request for {resource} in pod {name}"))
+        })?;
         let share = |percent: i32| request * f64::from(percent) / 100.0;
         load.wanted.insert(name.clone(), share(percent));
         load.full.insert(name.clone(), share(percent.max(100)));

@@ -139,8 +139,7 @@ impl ScaleTarget<'_> {
     ) -> Result<MetricValues, MetricFailure> {
         let groups = group(self.pods, samples, resource == "cpu", self.now);
         let load = match target.average_utilization {
-            Some(percent) => by_request(self.pods, samples, (resource, container), percent)
-                .map_err(MetricFailure::Figures)?,
+            Some(percent) => by_request(self.pods, samples, (resource, container), percent)?,
             None => by_amount(self.pods, samples, parsed(target.average_value.as_ref())?),
         };
         let none = || {

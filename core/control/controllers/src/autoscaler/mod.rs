@@ -24,7 +24,7 @@ use quorate_kinds::{HorizontalPodAutoscaler, LabelSelector, Pod};
 use quorate_reconcile::{CacheChange, Context, Error, EventType, Next, Reconciler, Watch};
 use quorate_resources::{Change, Object, Typed};
 use quorate_seams::sync::Mutex;
-use quorate_types::{GroupKind, ObjectKey, Selector};
+use quorate_types::{ContextError, GroupKind, ObjectKey, Selector};
 use serde_json::{Value, json};
 use status::StatusBuilder;
 use std::cmp::Ordering;
@@ -100,7 +100,8 @@ impl Reconciler for Autoscalers {
                 let evaluation = Evaluation { cx, key, scaler: &scaler, target: &target };
                 self.step(&evaluation, &mut report).await?;
             }
-            Err(message) => {
+            Err(error) => {
+                let message = error.to_string();
                 let unable = "the HPA controller was unable to get the target's current scale";
                 report.able(false, "FailedGetScale", format!("{unable}: {message}"));
                 cx.commit(report.change(&scaler.object).into_iter().collect()).await?;
@@ -294,7 +295,7 @@ fn bounded(
 }
 
 /// Finds the object that an autoscaler scales.
-fn target(cx: &Context, scaler: &Typed<HorizontalPodAutoscaler>) -> Result<Target, String> {
+fn target(cx: &Context, scaler: &Typed<HorizontalPodAutoscaler>) -> Result<Target, ContextError> {
     let reference = &scaler.spec.scale_target_ref;
     let version = reference.api_version.as_deref().unwrap_or_default();
     let group = version.split_once('/').map_or("", |(group, _)| group);

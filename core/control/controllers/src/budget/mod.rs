@@ -19,7 +19,7 @@ use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
 use quorate_resources::{Object, Registry, Typed, timestamp};
-use quorate_types::{GroupKind, ObjectKey, Selector};
+use quorate_types::{ContextError, GroupKind, ObjectKey, Selector};
 use selected_pods::{SelectedPods, View};
 use serde_json::{Map, Value, json};
 use std::iter::once;
@@ -95,7 +95,7 @@ fn disrupted(snapshot: &Snapshot, budget: &Object, now: i64) -> Map<String, Valu
 fn notice(
     budget: &Typed<PodDisruptionBudget>,
     pods: &SelectedPods,
-    counts: &Result<Counts, String>,
+    counts: &Result<Counts, ContextError>,
 ) -> Option<(EventType, &'static str, String)> {
     if let Err(why) = counts {
         let message = format!("Failed to calculate the number of expected pods: {why}");
@@ -124,7 +124,11 @@ pub(crate) fn selector(spec: Option<&LabelSelector>) -> Option<Selector> {
     label_selector(spec?).ok()
 }
 
-fn status(budget: &Typed<PodDisruptionBudget>, counts: Result<Counts, String>, now: &str) -> Value {
+fn status(
+    budget: &Typed<PodDisruptionBudget>,
+    counts: Result<Counts, ContextError>,
+    now: &str,
+) -> Value {
     let before = budget.object.body.get("status").unwrap_or(&Value::Null);
     let mut conditions = condition::list(before);
     let (counts, said) = match counts {
@@ -135,7 +139,7 @@ fn status(budget: &Typed<PodDisruptionBudget>, counts: Result<Counts, String>, n
             (counts, (false, "InsufficientPods", text))
         }
         // If the expected number of pods is unknown, no eviction is allowed.
-        Err(message) => (Counts::default(), (false, "SyncFailed", message)),
+        Err(error) => (Counts::default(), (false, "SyncFailed", error.to_string())),
     };
     Condition::new("DisruptionAllowed", said.0, said.1, said.2).set(&mut conditions, now);
     json!({
@@ -154,7 +158,7 @@ fn counts(
     budget: &Typed<PodDisruptionBudget>,
     pods: &SelectedPods,
     disrupted: usize,
-) -> Result<Counts, String> {
+) -> Result<Counts, ContextError> {
     let Some(spec) = &budget.spec else { return Ok(Counts::default()) };
     let namespace = budget.object.metadata.namespace.as_deref();
     let scale =

@@ -6,7 +6,7 @@ use crate::workload::totals::{self, Totals};
 use quorate_kinds::{Pod, PodDisruptionBudget};
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Kind, Object, Registry, Typed};
-use quorate_types::{Selector, Uid};
+use quorate_types::{ContextError, Selector, Uid};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -82,7 +82,7 @@ impl SelectedPods {
         snapshot: &Snapshot,
         registry: &Registry,
         namespace: Option<&str>,
-    ) -> Result<i32, String> {
+    ) -> Result<i32, ContextError> {
         let mut scales: BTreeMap<Uid, i64> = BTreeMap::new();
         for controller in self.controllers.keys() {
             let (uid, replicas) = scale_of(snapshot, registry, namespace, controller).ok_or_else(|| {

@@ -282,7 +282,7 @@ fn of_node(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
         node.map(|node| (node.metadata.labels.clone(), node.pointer("/spec/taints").cloned()))
     };
     let same = looked_at(change.old.as_ref()) == looked_at(change.new.as_ref());
-    if same && !nodes::reachability_changed(change) {
+    if same && !nodes::readiness_changed(change) {
         return Vec::new();
     }
     snapshot.objects(&kind()).map(|set| set.key()).collect()

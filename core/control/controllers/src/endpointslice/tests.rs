@@ -350,11 +350,13 @@ async fn endpoints_follow_pods_and_nodes() {
     let status = serving_pod("a", &one, "n1").body["status"].clone();
     world.set_pod_status("a", status).await;
     when("one is ready again", &[(&one, true), (&two, false)]).await;
-    let mut node = world.objects.get(&nodes::kind(), &ObjectKey::cluster("n1")).await.unwrap();
-    let lost = json!({ "conditions": [{ "type": "Ready", "status": "Unknown" }] });
-    node.body.insert("status".into(), lost);
-    world.objects.update_status(node).await.unwrap();
-    when("its node is lost", &[(&one, false), (&two, false)]).await;
+    for status in ["Unknown", "True", "False"] {
+        let mut node = world.objects.get(&nodes::kind(), &ObjectKey::cluster("n1")).await.unwrap();
+        let conditions = json!({ "conditions": [{ "type": "Ready", "status": status }] });
+        node.body.insert("status".into(), conditions);
+        world.objects.update_status(node).await.unwrap();
+        when(status, &[(&one, status == "True"), (&two, false)]).await;
+    }
 }
 
 #[tokio::test]

@@ -11,13 +11,7 @@ pub(crate) type Amounts = BTreeMap<String, Quantity>;
 /// Parses a map of quantities. Invalid ones are ignored.
 pub(crate) fn read(value: Option<&Value>) -> Amounts {
     let entries = value.and_then(Value::as_object).into_iter().flatten();
-    entries.filter_map(|(name, amount)| Some((name.clone(), quantity(amount)?))).collect()
-}
-
-/// A quantity may be a text or a number.
-pub(crate) fn quantity(value: &Value) -> Option<Quantity> {
-    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    text.parse().ok()
+    entries.filter_map(|(name, amount)| Some((name.clone(), pod::quantity(amount)?))).collect()
 }
 
 /// The containers or init containers of a pod.

@@ -3,16 +3,15 @@
 //! It does not depend on the release, the machine or the order of fields. Names derived from it are stored,
 //! so it must never change.
 
+use quorate_types::fnv::{BASIS64, extend64};
 use serde_json::Value;
 
-const OFFSET: u64 = 0xcbf2_9ce4_8422_2325;
-const PRIME: u64 = 0x0100_0000_01b3;
 /// The alphabet of generated names: without vowels, so that no words occur.
 const ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
 
 /// FNV-1a over the value with its fields sorted.
 pub(crate) fn hash(value: &Value) -> u64 {
-    fold(OFFSET, value)
+    fold(BASIS64, value)
 }
 
 /// A hash as a text of `length` characters, for use in names.
@@ -28,28 +27,24 @@ pub(crate) fn short_name(mut hash: u64, length: usize) -> String {
 
 fn fold(hash: u64, value: &Value) -> u64 {
     match value {
-        Value::Null => bytes(hash, b"n"),
-        Value::Bool(flag) => bytes(hash, if *flag { b"t" } else { b"f" }),
-        Value::Number(number) => text(bytes(hash, b"#"), &number.to_string()),
-        Value::String(string) => text(bytes(hash, b"\""), string),
-        Value::Array(items) => bytes(items.iter().fold(bytes(hash, b"["), fold), b"]"),
+        Value::Null => extend64(hash, b"n"),
+        Value::Bool(flag) => extend64(hash, if *flag { b"t" } else { b"f" }),
+        Value::Number(number) => text(extend64(hash, b"#"), &number.to_string()),
+        Value::String(string) => text(extend64(hash, b"\""), string),
+        Value::Array(items) => extend64(items.iter().fold(extend64(hash, b"["), fold), b"]"),
         Value::Object(fields) => {
             let mut sorted: Vec<_> = fields.iter().collect();
             sorted.sort_by_key(|(name, _)| *name);
-            let open = bytes(hash, b"{");
+            let open = extend64(hash, b"{");
             let all = sorted.into_iter().fold(open, |h, (name, v)| fold(text(h, name), v));
-            bytes(all, b"}")
+            extend64(all, b"}")
         }
     }
 }
 
 /// Adds a text with its length, so that adjacent texts cannot be confused.
 fn text(hash: u64, text: &str) -> u64 {
-    bytes(bytes(hash, &(text.len() as u64).to_le_bytes()), text.as_bytes())
-}
-
-fn bytes(hash: u64, bytes: &[u8]) -> u64 {
-    bytes.iter().fold(hash, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(PRIME))
+    extend64(extend64(hash, (text.len() as u64).to_le_bytes()), text.as_bytes())
 }
 
 #[cfg(test)]

@@ -9,9 +9,9 @@ pub(crate) fn kind() -> GroupKind {
     GroupKind::new("", "Node")
 }
 
-/// Whether the node is lost: its `Ready` condition is `Unknown`.
-pub(crate) fn is_lost(snapshot: &Snapshot, name: &str) -> bool {
-    snapshot.object(&kind(), &ObjectKey::cluster(name)).is_some_and(|node| says_lost(&node))
+/// Whether the node is lost or stopping: its `Ready` condition is `Unknown` or `False`.
+pub(crate) fn is_not_ready(snapshot: &Snapshot, name: &str) -> bool {
+    snapshot.object(&kind(), &ObjectKey::cluster(name)).is_some_and(|node| says_not_ready(&node))
 }
 
 /// The zone in a node's labels.
@@ -27,14 +27,14 @@ pub(crate) fn ready(node: &Object) -> Option<&str> {
     ready.get("status")?.as_str()
 }
 
-fn says_lost(node: &Object) -> bool {
-    ready(node) == Some("Unknown")
+fn says_not_ready(node: &Object) -> bool {
+    matches!(ready(node), Some("Unknown" | "False"))
 }
 
-/// Whether a change has made a node lost, or brought it back.
-pub(crate) fn reachability_changed(change: &CacheChange) -> bool {
-    let lost = |node: Option<&Object>| node.is_some_and(says_lost);
-    lost(change.old.as_deref()) != lost(change.new.as_deref())
+/// Whether a change has made a node not ready, or ready again.
+pub(crate) fn readiness_changed(change: &CacheChange) -> bool {
+    let not_ready = |node: Option<&Object>| node.is_some_and(says_not_ready);
+    not_ready(change.old.as_deref()) != not_ready(change.new.as_deref())
 }
 
 /// The keys of the pods on a node.

@@ -66,10 +66,10 @@ pub(crate) fn says_ready(pod: &Object) -> bool {
     nodes::ready(pod) == Some("True")
 }
 
-/// Whether the pod is ready and its node is not lost. Considering the node here avoids writing the
+/// Whether the pod and its node are ready. Considering the node here avoids writing the
 /// status of its pods, which only the node agent does.
 pub(crate) fn is_ready(snapshot: &Snapshot, pod: &Object) -> bool {
-    says_ready(pod) && !node(pod).is_some_and(|name| nodes::is_lost(snapshot, name))
+    says_ready(pod) && !node(pod).is_some_and(|name| nodes::is_not_ready(snapshot, name))
 }
 
 /// Whether a change of a pod does not matter to its clients, because its address, readiness and end

@@ -62,7 +62,7 @@ pub(crate) fn pod_watches<K: Kind>(
     };
     let of_node = move |snapshot: &Snapshot, change: &CacheChange| -> Vec<ObjectKey> {
         let mut all = BTreeSet::new();
-        if nodes::reachability_changed(change) {
+        if nodes::readiness_changed(change) {
             for pod in nodes::pods_on(snapshot, &change.key.name) {
                 let keys = selecting(snapshot, &pod, selector);
                 by_nodes.add(&keys, [&pod.metadata.name]);

@@ -5,6 +5,7 @@
 use super::scope::Scope;
 use crate::limits::amounts::{self, Amounts, add, read};
 use crate::objects::pods;
+use quorate_resources::pod::quantity;
 use quorate_resources::{KindInfo, Object};
 use quorate_types::Quantity;
 use serde_json::Value;
@@ -139,8 +140,8 @@ pub(super) fn not_yet_lowered(pod: &Object) -> Vec<(String, &Value)> {
                 .into_iter()
                 .flat_map(|list| [(list, "cpu"), (list, "memory")])
             {
-                let wanted = amounts::quantity(&container["resources"][list][name]);
-                if wanted.is_some() && amounts::quantity(&actual[list][name]) > wanted {
+                let wanted = quantity(&container["resources"][list][name]);
+                if wanted.is_some() && quantity(&actual[list][name]) > wanted {
                     found.push((
                         format!("/{containers}/{at}/resources/{list}/{name}"),
                         &actual[list][name],

@@ -8,8 +8,8 @@ use quorate_kinds::runtime_class::{
     self, BUILT_IN, DOCKER, IS_DEFAULT, LABEL_PREFIX, NAMESPACE_DEFAULT, PROCESS, READS_ANNOTATION,
 };
 use quorate_kinds::{Namespace, Node, Pod, RuntimeClass};
-use quorate_resources::pod::RUNTIME_CLASS_ANNOTATION as ANNOTATION;
 use quorate_resources::pod::security::PodView;
+use quorate_resources::pod::{RUNTIME_CLASS_ANNOTATION as ANNOTATION, quantity};
 use quorate_resources::{
     Admission, Claims, Error, Kind, Object, Objects, Operation, PageRequest, decode_stored,
 };
@@ -83,8 +83,8 @@ impl Admission for PodRuntimeClass {
             edit::set_field(pod, &["spec", "runtimeClassName"], json!(name));
         }
         if let Some(class) = class {
-            let added = add_overhead(pod, class).and_then(|()| add_scheduling(pod, class));
-            added.map_err(|reason| Error::denied(pod, reason))?;
+            add_overhead(pod, class)?;
+            add_scheduling(pod, class)?;
         }
         Ok(Claims::default())
     }
@@ -192,31 +192,31 @@ async fn check_as_process(objects: &Objects, pod: &Object) -> Result<(), Error> 
     }
 }
 
-fn add_overhead(pod: &mut Object, class: &Object) -> Result<(), String> {
+fn add_overhead(pod: &mut Object, class: &Object) -> Result<(), Error> {
     let Some(fixed) = class.pointer("/overhead/podFixed") else { return Ok(()) };
     let own = pod.pointer("/spec/overhead").map(amounts).unwrap_or_default();
     if !own.is_empty() && own != amounts(fixed) {
         let reason = "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead";
-        return Err(reason.to_owned());
+        return Err(Error::denied(pod, reason));
     }
     edit::set_field(pod, &["spec", "overhead"], fixed.clone());
     Ok(())
 }
 
 fn amounts(list: &Value) -> BTreeMap<&String, Option<Quantity>> {
-    let parse = |amount: &Value| amount.to_string().trim_matches('"').parse().ok();
-    list.as_object().into_iter().flatten().map(|(name, amount)| (name, parse(amount))).collect()
+    list.as_object().into_iter().flatten().map(|(name, amount)| (name, quantity(amount))).collect()
 }
 
-fn add_scheduling(pod: &mut Object, class: &Object) -> Result<(), String> {
+fn add_scheduling(pod: &mut Object, class: &Object) -> Result<(), Error> {
     let Some(spec) = pod.body.get_mut("spec") else { return Ok(()) };
     let Some(scheduling) = class.body.get("scheduling") else { return Ok(()) };
     for (label, value) in scheduling["nodeSelector"].as_object().into_iter().flatten() {
         if let Some(own) = spec["nodeSelector"].get(label).filter(|own| *own != value) {
-            return Err(format!(
+            let reason = format!(
                 "conflict: runtimeClass.scheduling.nodeSelector[{label}] = {value}; \
                  pod.spec.nodeSelector[{label}] = {own}"
-            ));
+            );
+            return Err(Error::denied(pod, reason));
         }
         edit::set(spec, &["nodeSelector", label], value.clone());
     }

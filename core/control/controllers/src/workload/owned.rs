@@ -120,7 +120,7 @@ pub(crate) fn pod_watches(
     // When a node is lost or comes back, the readiness of its pods changes.
     let of_node = move |snapshot: &Snapshot, change: &CacheChange| {
         let mut all = BTreeSet::new();
-        if nodes::reachability_changed(change) {
+        if nodes::readiness_changed(change) {
             for pod in nodes::pods_on(snapshot, &change.key.name) {
                 let Some(workload) = controller_key(&pod, kind) else { continue };
                 by_nodes.add(std::slice::from_ref(&workload), [&pod.metadata.name]);

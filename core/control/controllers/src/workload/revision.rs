@@ -1,7 +1,6 @@
 //! The history of a workload's template, with one `ControllerRevision` for each version.
 //!
-//! Place: used by daemon sets and stateful sets. A revision holds a patch that restores its template;
-//! `kubectl rollout undo` applies it.
+//! A revision holds a patch that restores its template; `kubectl rollout undo` applies it.
 //!
 //! Invariant: equal templates share a revision, and the current one has the highest number.
 

@@ -30,7 +30,7 @@ impl ClusterEvent {
                 matches!(self, Self::Node | Self::NodeRemoved | Self::PodRemoved)
             }
             "VolumeBinding" => matches!(self, Self::Node | Self::Volume),
-            // Only further pods of the gang can.
+            // An incomplete gang is retried when another of its pods is queued.
             "GangScheduling" => false,
             _ => true,
         }

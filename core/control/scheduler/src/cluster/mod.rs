@@ -1,8 +1,5 @@
 //! The scheduler's model of the cluster. It is updated change by change and never read anew.
 //!
-//! Place: between the cache, whose changes it follows, and planning, which looks for nodes in it
-//! and places pods there.
-//!
 //! Invariants: a pod is on at most one node; the sums of a node are those of its pods; a pod on an
 //! unknown node counts as soon as the node appears.
 
@@ -39,6 +36,7 @@ use memberships::Memberships;
 use node_groups::NodeGroups;
 use node_ids::{NodeId, NodeIds};
 use quorate_resources::Object;
+use quorate_seams::sync::Mutex;
 use quorate_types::{ObjectKey, Uid};
 use selections::Selections;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -72,7 +70,7 @@ pub(crate) struct Cluster {
     without_node: BTreeMap<String, BTreeMap<ObjectKey, Arc<PodEntry>>>,
     memberships: Memberships,
     groups: NodeGroups,
-    selections: Selections,
+    selections: Mutex<Selections>,
 }
 
 impl Cluster {
@@ -118,9 +116,9 @@ impl Cluster {
     }
 
     /// The zones, and how many pods a controller has in each of them.
-    pub(crate) fn by_zone(&mut self, controller: &Uid) -> (Arc<Domains>, Vec<i64>) {
+    pub(crate) fn by_zone(&self, controller: &Uid) -> (Arc<Domains>, Vec<i64>) {
         let (zones, ids) = (self.domains(ZONE), &self.ids);
-        let counts = match self.memberships.controllers.get_mut(controller) {
+        let counts = match self.replicas(controller) {
             Some(replicas) => replicas.by_zone(&zones, |id| ids.position_of(id)),
             None => vec![0; zones.count + 1],
         };
@@ -141,21 +139,21 @@ impl Cluster {
     /// The pods that a rule selects, cached for all pods interchangeable with this one. `look` is
     /// called for the first of them only.
     pub(crate) fn selected(
-        &mut self,
+        &self,
         pod: &PodEntry,
         pod_rule: PodRule,
         look: impl FnOnce(&Self) -> Vec<Selected>,
     ) -> Arc<[Selected]> {
-        if let Some(known) = self.selections.get(pod.group, pod_rule) {
+        if let Some(known) = self.selections.lock().get(pod.group, pod_rule) {
             return known;
         }
         let found: Arc<[Selected]> = look(self).into();
-        self.selections.keep(pod.group, pod_rule, Arc::clone(&found));
+        self.selections.lock().keep(pod.group, pod_rule, Arc::clone(&found));
         found
     }
 
     /// The topology domains of a label.
-    pub(crate) fn domains(&mut self, label: &str) -> Arc<Domains> {
+    pub(crate) fn domains(&self, label: &str) -> Arc<Domains> {
         self.groups.domains(label, &self.state.nodes)
     }
 
@@ -165,7 +163,7 @@ impl Cluster {
     }
 
     /// The nodes of each zone in small sections.
-    pub(crate) fn sections(&mut self) -> Arc<Sections> {
+    pub(crate) fn sections(&self) -> Arc<Sections> {
         self.groups.sections(&self.state.nodes)
     }
 
@@ -185,7 +183,7 @@ impl Cluster {
         (more.allocatable, more.images) = (extra.allocatable, extra.images);
         if is_relabelled {
             self.groups.forget();
-            self.selections.forget();
+            self.selections.get_mut().forget();
         }
         self.log.add(at, NodeChange::Node, self.extras.len());
         true
@@ -220,7 +218,7 @@ impl Cluster {
 
     fn renumbered(&mut self) {
         self.groups.forget();
-        self.selections.forget();
+        self.selections.get_mut().forget();
         self.log.forget();
     }
 
@@ -247,18 +245,18 @@ impl Cluster {
     /// What is kept of a pod on a node: only what matters to other pods, because there are very
     /// many.
     fn kept(&self, pod: Arc<PodEntry>) -> Arc<PodEntry> {
-        if self.keeps_all || pod.is_settled() {
+        if self.keeps_all || pod.is_trimmed() {
             return pod;
         }
         let class = self.classes.get(pod.class);
-        Arc::new(pod.settle(class.map(|class| Arc::clone(&class.sample.info.object))))
+        Arc::new(pod.trim(class.map(|class| Arc::clone(&class.sample.info.object))))
     }
 
     fn count(&mut self, pod: Arc<PodEntry>, at: usize) {
         let id = self.ids.id(at);
         self.extras[at].add(&pod);
         if self.classes.add(&pod, id) {
-            self.selections.forget();
+            self.selections.get_mut().forget();
         }
         self.memberships.add(&pod, id, at, self.groups.zones());
         if let Some(volumes) = self.volumes_of(&pod) {
@@ -279,7 +277,7 @@ impl Cluster {
         let Some((id, pod)) = self.pods.get_mut(key) else { return };
         let pod = Arc::make_mut(pod);
         pod.refresh(object);
-        if pod.is_settled() {
+        if pod.is_trimmed() {
             return;
         }
         let at = self.ids.position_of(*id);
@@ -337,7 +335,7 @@ impl Cluster {
         self.state.nodes[at].remove(key);
         self.extras[at].remove(&pod);
         if self.classes.remove(&pod, id) {
-            self.selections.forget();
+            self.selections.get_mut().forget();
         }
         self.memberships.remove(&pod, id, at, self.groups.zones());
         if let Some(volumes) = self.volumes_of(&pod) {

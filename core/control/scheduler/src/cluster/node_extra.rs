@@ -1,7 +1,7 @@
 //! Data of a node that [`NodeInfo`](crate::NodeInfo) has no fields for.
 
 use super::host_ports::HostPorts;
-use crate::demand::{Resources, add, further};
+use crate::demand::{Resources, add, scalar_resources};
 use crate::entry::PodEntry;
 use crate::{Amounts, PodInfo};
 use quorate_resources::Object;
@@ -35,7 +35,7 @@ impl NodeExtra {
             names.filter_map(move |name| Some((name.as_str()?.to_owned(), size)))
         });
         Self {
-            allocatable: Some(further(&status["allocatable"])),
+            allocatable: Some(scalar_resources(&status["allocatable"])),
             images: images.collect(),
             ..Self::default()
         }

@@ -2,33 +2,34 @@
 
 use super::{Domains, Sections, ZONE};
 use crate::NodeInfo;
+use quorate_seams::sync::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, OnceLock};
 
 /// The groups that were needed so far.
 #[derive(Debug, Default)]
 pub(super) struct NodeGroups {
-    domains: HashMap<String, Arc<Domains>>,
+    domains: Mutex<HashMap<String, Arc<Domains>>>,
     /// The labels that some node has.
     labels: OnceLock<HashSet<String>>,
     /// The domains of all other labels, of which pods can name any number.
-    unlabelled: Option<Arc<Domains>>,
-    sections: Option<Arc<Sections>>,
+    unlabelled: OnceLock<Arc<Domains>>,
+    sections: OnceLock<Arc<Sections>>,
 }
 
 impl NodeGroups {
     /// The topology domains of a label.
-    pub(super) fn domains(&mut self, label: &str, nodes: &[NodeInfo]) -> Arc<Domains> {
-        if let Some(known) = self.domains.get(label) {
+    pub(super) fn domains(&self, label: &str, nodes: &[NodeInfo]) -> Arc<Domains> {
+        if let Some(known) = self.domains.lock().get(label) {
             return Arc::clone(known);
         }
         let of_label = || Arc::new(Domains::of_label(label, nodes));
         // Zones are told from other domains by their pointer.
         if label != ZONE && !self.has_label(label, nodes) {
-            return Arc::clone(self.unlabelled.get_or_insert_with(of_label));
+            return Arc::clone(self.unlabelled.get_or_init(of_label));
         }
         let domains = of_label();
-        self.domains.insert(label.to_owned(), Arc::clone(&domains));
+        self.domains.lock().insert(label.to_owned(), Arc::clone(&domains));
         domains
     }
 
@@ -43,18 +44,13 @@ impl NodeGroups {
     }
 
     /// The nodes of each zone in small sections.
-    pub(super) fn sections(&mut self, nodes: &[NodeInfo]) -> Arc<Sections> {
-        if let Some(known) = &self.sections {
-            return Arc::clone(known);
-        }
-        let sections = Arc::new(Sections::new(self.domains(ZONE, nodes)));
-        self.sections = Some(Arc::clone(&sections));
-        sections
+    pub(super) fn sections(&self, nodes: &[NodeInfo]) -> Arc<Sections> {
+        Arc::clone(self.sections.get_or_init(|| Arc::new(Sections::new(self.domains(ZONE, nodes)))))
     }
 
     /// The zones, if the sections are known.
     pub(super) fn zones(&self) -> Option<&Arc<Domains>> {
-        self.sections.as_ref().map(|sections| &sections.zones)
+        self.sections.get().map(|sections| &sections.zones)
     }
 
     /// Drops the groups, because labels or positions of nodes have changed.

@@ -124,7 +124,7 @@ impl Cluster {
         if before == labels {
             return None;
         }
-        self.selections.forget();
+        self.selections.get_mut().forget();
         Some(ClusterEvent::Namespace)
     }
 

@@ -6,6 +6,7 @@
 use super::Domains;
 use super::node_counts::NodeCounts;
 use super::node_ids::NodeId;
+use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ pub(crate) struct Replicas {
     /// The number of nodes by how many of the pods they have.
     nodes_with: BTreeMap<i64, usize>,
     /// The number in each zone. `None` if it was not needed since the zones changed.
-    zones: Option<(Arc<Domains>, Vec<i64>)>,
+    zones: Mutex<Option<(Arc<Domains>, Vec<i64>)>>,
 }
 
 impl Replicas {
@@ -49,12 +50,12 @@ impl Replicas {
     }
 
     fn shift(&mut self, pods: i64, at: usize, zones: Option<&Arc<Domains>>) {
-        if let Some((known, counts)) = &mut self.zones
+        if let Some((known, counts)) = self.zones.get_mut()
             && zones.is_some_and(|zones| Arc::ptr_eq(known, zones))
         {
             counts[known.of[at]] += pods;
         } else {
-            self.zones = None;
+            *self.zones.get_mut() = None;
         }
     }
 
@@ -79,11 +80,11 @@ impl Replicas {
 
     /// The number in each zone; the last entry is for nodes without a zone.
     pub(super) fn by_zone(
-        &mut self,
+        &self,
         zones: &Arc<Domains>,
         position: impl Fn(NodeId) -> usize,
     ) -> Vec<i64> {
-        if let Some((known, counts)) = &self.zones
+        if let Some((known, counts)) = &*self.zones.lock()
             && Arc::ptr_eq(known, zones)
         {
             return counts.clone();
@@ -92,7 +93,7 @@ impl Replicas {
         for (node, pods) in self.nodes.iter() {
             counts[zones.of[position(node)]] += pods;
         }
-        self.zones = Some((Arc::clone(zones), counts.clone()));
+        *self.zones.lock() = Some((Arc::clone(zones), counts.clone()));
         counts
     }
 }

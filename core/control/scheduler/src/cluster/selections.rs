@@ -3,6 +3,7 @@
 //! There are far fewer classes than pods, and they seldom change. Matching all of them against a
 //! selector takes longer than the rest of a pod's planning.
 
+use crate::entry::PodEntry;
 use crate::signature::Signature;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -34,6 +35,13 @@ pub(crate) struct Selected {
     pub(crate) weight: i64,
     /// The topology label of the matching term; empty if all selected pods have the same.
     pub(crate) topology: String,
+}
+
+impl Selected {
+    /// The class of this pod.
+    pub(crate) fn new(pod: &PodEntry, weight: i64, topology: &str) -> Self {
+        Self { class: pod.class, weight, topology: topology.to_owned() }
+    }
 }
 
 /// Selections by the signature of interchangeable pods.

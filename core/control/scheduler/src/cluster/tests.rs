@@ -104,20 +104,20 @@ fn selections_are_recomputed_when_a_pod_class_appears_or_disappears() {
     let mut cluster = Cluster::default();
     cluster.put_node(node("a", "x"), NodeExtra::default());
     let asking = pod("new", "web");
-    let classes = |cluster: &mut Cluster| {
+    let classes = |cluster: &Cluster| {
         let selected = |class| Selected { class, weight: 1, topology: String::new() };
         let look = |cluster: &Cluster| {
             cluster.classes.all().map(|class| selected(class.sample.class)).collect()
         };
         cluster.selected(&asking, PodRule::Affinity, look).len()
     };
-    assert_eq!(classes(&mut cluster), 0);
+    assert_eq!(classes(&cluster), 0);
     cluster.put_pod(pod("p1", "web"), "a");
-    assert_eq!(classes(&mut cluster), 1);
+    assert_eq!(classes(&cluster), 1);
     cluster.put_pod(pod("p2", "db"), "a");
-    assert_eq!(classes(&mut cluster), 2);
+    assert_eq!(classes(&cluster), 2);
     cluster.remove_pod(&ObjectKey::namespaced("d", "p2"));
-    assert_eq!(classes(&mut cluster), 1);
+    assert_eq!(classes(&cluster), 1);
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn replica_counts_stay_correct_across_pod_and_node_changes() {
     for (name, zone) in [("b", "y"), ("c", "z")] {
         cluster.put_node(in_zone(name, zone), NodeExtra::default());
     }
-    let spread = |cluster: &mut Cluster| {
+    let spread = |cluster: &Cluster| {
         // As in planning, so that the zone counts are used from then on.
         let _sections = cluster.sections();
         let uid = Uid::from_stored("web");
@@ -138,18 +138,18 @@ fn replica_counts_stay_correct_across_pod_and_node_changes() {
         zones.sort_unstable();
         (cluster.replicas(&uid).map(Replicas::most), zones)
     };
-    assert_eq!(spread(&mut cluster), (None, vec![0, 0, 0]));
+    assert_eq!(spread(&cluster), (None, vec![0, 0, 0]));
     for (name, node) in [("p1", "b"), ("p2", "b"), ("p3", "c"), ("p4", "c"), ("p5", "c")] {
         cluster.put_pod(pod(name, "web"), node);
-        spread(&mut cluster);
+        spread(&cluster);
     }
-    assert_eq!(spread(&mut cluster), (Some(3), vec![0, 2, 3]));
+    assert_eq!(spread(&cluster), (Some(3), vec![0, 2, 3]));
     cluster.remove_pod(&ObjectKey::namespaced("d", "p5"));
     cluster.remove_pod(&ObjectKey::namespaced("d", "p4"));
-    assert_eq!(spread(&mut cluster), (Some(2), vec![0, 1, 2]));
+    assert_eq!(spread(&cluster), (Some(2), vec![0, 1, 2]));
     cluster.put_node(in_zone("a", "z"), NodeExtra::default());
     cluster.put_pod(pod("p6", "web"), "a");
-    assert_eq!(spread(&mut cluster), (Some(2), vec![0, 2, 2]));
+    assert_eq!(spread(&cluster), (Some(2), vec![0, 2, 2]));
     cluster.put_node(in_zone("b", "z"), NodeExtra::default());
-    assert_eq!(spread(&mut cluster), (Some(2), vec![0, 4]));
+    assert_eq!(spread(&cluster), (Some(2), vec![0, 4]));
 }

@@ -1,8 +1,8 @@
 //! The scheduler's loop: follows the cache, plans, and writes the decisions while planning
 //! continues.
 //!
-//! Place: beside the controllers, on the leader. Several schedulers with different names are
-//! profiles of one loop, so that they never plan for the same resources at the same time.
+//! Schedulers with different names are profiles of one loop, so that they never plan for the same
+//! resources at the same time.
 //!
 //! Invariants: a pod that is being bound counts on its node from the moment it is planned; if the
 //! write fails it no longer counts, and its newest version is planned again; at most [`MAX_WRITES_IN_FLIGHT`]

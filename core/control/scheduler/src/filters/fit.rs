@@ -1,6 +1,6 @@
 //! Filter: the node has enough free resources.
 
-use crate::{Filter, NodeInfo, PodInfo, Refusal};
+use crate::{Filter, NodeInfo, PodInfo, Refusal, SchedulerProfile};
 
 /// The sum of the requests must not exceed the node's allocatable resources.
 #[derive(Clone, Copy, Debug)]
@@ -27,5 +27,10 @@ impl Filter for Fit {
             return lacks("memory");
         }
         Ok(())
+    }
+
+    fn enable_in(&self, profile: &mut SchedulerProfile) -> bool {
+        profile.enabled.fit = true;
+        true
     }
 }

@@ -6,6 +6,7 @@ mod pod_affinity;
 mod ready;
 mod runtime_class;
 mod selector;
+mod standalone;
 mod taints;
 mod topology_spread;
 mod volumes;

@@ -1,7 +1,7 @@
 //! Filter: the pod's node affinity.
 
 use crate::placement::NodeTerm;
-use crate::{Filter, NodeInfo, PodInfo, Refusal};
+use crate::{Filter, NodeInfo, PodInfo, Refusal, SchedulerProfile};
 
 /// At least one required term of `spec.affinity.nodeAffinity` must match the node.
 #[derive(Clone, Copy, Debug)]
@@ -19,6 +19,11 @@ impl Filter for NodeAffinity {
             }
             _ => Ok(()),
         }
+    }
+
+    fn enable_in(&self, profile: &mut SchedulerProfile) -> bool {
+        profile.add_node_filter(*self);
+        true
     }
 }
 

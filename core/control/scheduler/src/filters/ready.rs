@@ -1,6 +1,6 @@
 //! Filter: the node is ready and not cordoned.
 
-use crate::{Filter, NodeInfo, PodInfo, Refusal};
+use crate::{Filter, NodeInfo, PodInfo, Refusal, SchedulerProfile};
 use quorate_kinds::{Taint, tolerates};
 
 /// The node must have the condition `Ready` and must not be cordoned, unless the pod tolerates
@@ -21,6 +21,11 @@ impl Filter for Ready {
             return Err(Refusal("node(s) were not ready".to_owned()));
         }
         Ok(())
+    }
+
+    fn enable_in(&self, profile: &mut SchedulerProfile) -> bool {
+        profile.add_node_filter(*self);
+        true
     }
 }
 

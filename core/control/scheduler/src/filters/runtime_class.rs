@@ -1,6 +1,6 @@
 //! Filter: the node has the executor of the pod's runtime class.
 
-use crate::{Filter, NodeInfo, PodInfo, Refusal};
+use crate::{Filter, NodeInfo, PodInfo, Refusal, SchedulerProfile};
 use quorate_kinds::{Node, runtime_class};
 use quorate_reconcile::Snapshot;
 use quorate_resources::Kind;
@@ -24,6 +24,11 @@ impl Filter for RuntimeClass {
             return Ok(());
         }
         Err(Refusal(format!("node(s) had no executor for runtime class {class:?}")))
+    }
+
+    fn enable_in(&self, profile: &mut SchedulerProfile) -> bool {
+        profile.add_node_filter(*self);
+        true
     }
 }
 

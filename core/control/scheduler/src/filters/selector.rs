@@ -1,6 +1,6 @@
 //! Filter: the pod's node selector.
 
-use crate::{Filter, NodeInfo, PodInfo, Refusal};
+use crate::{Filter, NodeInfo, PodInfo, Refusal, SchedulerProfile};
 
 /// The node must have every label of `spec.nodeSelector`.
 #[derive(Clone, Copy, Debug)]
@@ -17,5 +17,10 @@ impl Filter for NodeSelector {
             return Ok(());
         }
         Err(Refusal("node(s) didn't match Pod's node selector".to_owned()))
+    }
+
+    fn enable_in(&self, profile: &mut SchedulerProfile) -> bool {
+        profile.add_node_filter(*self);
+        true
     }
 }

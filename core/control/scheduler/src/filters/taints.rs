@@ -1,6 +1,6 @@
 //! Filter: the pod tolerates the node's taints.
 
-use crate::{Filter, NodeInfo, PodInfo, Refusal};
+use crate::{Filter, NodeInfo, PodInfo, Refusal, SchedulerProfile};
 use quorate_kinds::{Taint, tolerates};
 
 /// The pod must tolerate every `NoSchedule` and `NoExecute` taint.
@@ -25,5 +25,10 @@ impl Filter for Taints {
                 Err(Refusal(text))
             }
         }
+    }
+
+    fn enable_in(&self, profile: &mut SchedulerProfile) -> bool {
+        profile.add_node_filter(*self);
+        true
     }
 }

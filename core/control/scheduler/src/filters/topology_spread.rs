@@ -1,14 +1,59 @@
-//! Filter: topology spread constraints.
+//! The plugin `PodTopologySpread`: topology spread constraints.
 
-use crate::demand::{Demand, NodePolicy};
+use super::standalone::node_filter;
+use crate::cluster::{Cluster, Domains, PodRule, Selected};
+use crate::demand::NodePolicy;
+use crate::entry::PodEntry;
 use crate::placement::SpreadRule;
-use crate::{ClusterState, Filter, NodeFilter, NodeInfo, PodInfo, PreFilter, Refusal, filters};
-use std::collections::BTreeMap;
+use crate::planner::{ABSENT, Kind, OwnPoints, Rule, Siblings};
+use crate::{ClusterState, NodeFilter, PodInfo, PreFilter, SchedulerProfile};
 use std::iter;
+use std::sync::Arc;
 
 /// Checks the `DoNotSchedule` rules of `spec.topologySpreadConstraints`.
 #[derive(Clone, Copy, Debug)]
 pub struct TopologySpread;
+
+impl TopologySpread {
+    /// Rules for the `DoNotSchedule` constraints.
+    pub(crate) fn required(cluster: &Cluster, pod: &PodEntry, nodes: &[OwnPoints]) -> Vec<Rule> {
+        let constraints = &pod.info.placement.spread;
+        let policies =
+            pod.demand.policies.iter().copied().chain(iter::repeat(NodePolicy::default()));
+        let kind =
+            |rule: &SpreadRule| Kind::Spread { most: rule.most, least_domains: rule.least_domains };
+        constrained(cluster, pod, nodes, constraints.iter().zip(policies), kind, PodRule::Spread)
+    }
+
+    /// Rules for the `ScheduleAnyway` constraints. Pods of a controller without any constraint are
+    /// spread over zones.
+    pub(crate) fn preferred(
+        cluster: &Cluster,
+        pod: &PodEntry,
+        nodes: &[OwnPoints],
+        siblings: Option<&Siblings>,
+        weight: i64,
+    ) -> Vec<Rule> {
+        let mut rules = Vec::new();
+        let controller = siblings.and_then(Siblings::controller);
+        if let Some(controller) = controller.filter(|_| pod.demand.soft_spread.is_empty()) {
+            let (zones, counts) = cluster.by_zone(controller);
+            if zones.count > 1 {
+                rules.push(Rule::new(Kind::SoftSpread { weight }, zones, counts, 1));
+            }
+        }
+        let soft = pod.demand.soft_spread.iter().map(|(rule, policy)| (rule, *policy));
+        rules.extend(constrained(
+            cluster,
+            pod,
+            nodes,
+            soft,
+            |_| Kind::SoftSpread { weight },
+            PodRule::SoftSpread,
+        ));
+        rules
+    }
+}
 
 impl PreFilter for TopologySpread {
     fn name(&self) -> &'static str {
@@ -17,70 +62,87 @@ impl PreFilter for TopologySpread {
 
     fn pre_filter<'a>(&self, pod: &'a PodInfo, state: &'a ClusterState) -> Option<NodeFilter<'a>> {
         let rules = &pod.placement.spread;
-        if rules.is_empty() {
-            return None;
-        }
-        let policies = Demand::read(&pod.object).policies;
-        let policies = policies.into_iter().chain(iter::repeat(NodePolicy::default()));
-        let rules = rules.iter().zip(policies);
-        let counted: Vec<DomainCounts<'a>> =
-            rules.map(|(rule, policy)| count(rule, policy, pod, state)).collect();
-        Some(Box::new(move |node| counted.iter().try_for_each(|counted| counted.filter(node))))
+        let matters = |other: &PodInfo| rules.iter().any(|rule| matches(rule, other));
+        (!rules.is_empty()).then(|| node_filter(self.name(), pod, state, matters))
+    }
+
+    fn enable_in(&self, profile: &mut SchedulerProfile) -> bool {
+        profile.enabled.spread = true;
+        true
     }
 }
 
-/// The number of matching pods in each topology domain.
-struct DomainCounts<'a> {
-    rule: &'a SpreadRule,
-    pods: BTreeMap<&'a str, i64>,
-    fewest: i64,
-    /// 1 if the pod itself matches.
-    more: i64,
+fn matches(rule: &SpreadRule, pod: &PodInfo) -> bool {
+    let selector = rule.pods.as_ref();
+    selector.is_some_and(|selector| selector.matches_map(&pod.object.metadata.labels))
 }
 
-fn count<'a>(
-    rule: &'a SpreadRule,
-    policy: NodePolicy,
-    pod: &PodInfo,
-    state: &'a ClusterState,
-) -> DomainCounts<'a> {
-    let alike = |other: &PodInfo| {
-        let labels = &other.object.metadata.labels;
-        other.key.namespace == pod.key.namespace
-            && !other.is_leaving()
-            && rule.pods.as_ref().is_some_and(|pods| pods.matches_map(labels))
-    };
-    let mut pods = BTreeMap::new();
-    let accepts = |filter: &dyn Filter, node: &NodeInfo| filter.filter(pod, node).is_ok();
-    // For each constraint, only nodes that have the labels of all constraints count.
-    let eligible = |node: &&NodeInfo| {
-        pod.placement.spread.iter().all(|rule| node.labels.contains_key(&rule.topology))
-            && (!policy.affinity
-                || accepts(&filters::NodeAffinity, node) && accepts(&filters::NodeSelector, node))
-            && (!policy.taints || accepts(&filters::Taints, node))
-    };
-    for node in state.nodes.iter().filter(eligible) {
-        let Some(value) = node.labels.get(&rule.topology) else { continue };
-        let here = node.pods.iter().filter(|other| alike(other)).count();
-        *pods.entry(value.as_str()).or_insert(0) += i64::try_from(here).unwrap_or(i64::MAX);
-    }
-    let fewest = match pods.len() < rule.least_domains {
-        true => 0,
-        false => pods.values().copied().min().unwrap_or(0),
-    };
-    DomainCounts { rule, pods, fewest, more: i64::from(alike(pod)) }
-}
-
-impl DomainCounts<'_> {
-    fn filter(&self, node: &NodeInfo) -> Result<(), Refusal> {
-        let refuse = |reason: &str| Err(Refusal(format!("node(s) didn't match {reason}")));
-        let Some(value) = node.labels.get(&self.rule.topology) else {
-            return refuse("pod topology spread constraints (missing required label)");
+/// A rule for each constraint. Nodes that lack the label of any constraint count for none of them.
+fn constrained<'r>(
+    cluster: &Cluster,
+    pod: &PodEntry,
+    nodes: &[OwnPoints],
+    constraints: impl Iterator<Item = (&'r SpreadRule, NodePolicy)>,
+    kind: impl Fn(&SpreadRule) -> Kind,
+    pod_rule: fn(usize) -> PodRule,
+) -> Vec<Rule> {
+    let constraints: Vec<(&SpreadRule, NodePolicy, Arc<Domains>)> =
+        constraints.map(|(rule, policy)| (rule, policy, cluster.domains(&rule.topology))).collect();
+    let incomplete: Vec<&Domains> = constraints
+        .iter()
+        .map(|(_, _, domains)| &**domains)
+        .filter(|domains| !domains.is_complete)
+        .collect();
+    // Fast path: most pods have no node selector or affinity, and all nodes suit them.
+    let chooses = !pod.info.node_selector.is_empty() || pod.info.placement.nodes.is_some();
+    let rule = |(number, constraint): (usize, &(&SpreadRule, NodePolicy, Arc<Domains>))| {
+        let (rule, policy, domains) = constraint;
+        let is_eligible = |(at, node): (usize, &OwnPoints)| {
+            (!policy.affinity || node.selected)
+                && (!policy.taints || node.tolerated)
+                && incomplete.iter().all(|domains| domains.has(at))
         };
-        let here = self.pods.get(value.as_str()).copied().unwrap_or(0);
-        match here + self.more - self.fewest > self.rule.most {
-            true => refuse("pod topology spread constraints"),
-            false => Ok(()),
+        let all = !(policy.taints || policy.affinity && chooses) && incomplete.is_empty();
+        let eligible: Option<Vec<bool>> = match all || nodes.iter().enumerate().all(is_eligible) {
+            true => None,
+            false => Some(nodes.iter().enumerate().map(is_eligible).collect()),
+        };
+        let pods = cluster.selected(pod, pod_rule(number), |cluster| counted(cluster, pod, rule));
+        let counts = alike(cluster, &pods, domains, eligible.as_deref());
+        let own = i64::from(matches(rule, &pod.info));
+        Rule::new(kind(rule), Arc::clone(domains), counts, own).only_on(eligible)
+    };
+    constraints.iter().enumerate().map(rule).collect()
+}
+
+/// The pods that a constraint counts: those of the same namespace that are not being deleted.
+fn counted(cluster: &Cluster, pod: &PodEntry, rule: &SpreadRule) -> Vec<Selected> {
+    let namespace = pod.info.key.namespace.as_deref().unwrap_or_default();
+    let is_counted = |other: &PodEntry| matches(rule, &other.info) && !other.info.is_leaving();
+    let samples = cluster.classes.in_namespace(namespace, is_counted);
+    samples.map(|other| Selected::new(other, 1, "")).collect()
+}
+
+/// The number of these pods by domain; [`ABSENT`] for domains without an eligible node. Pods on
+/// other nodes do not count. Without a list, all nodes are eligible.
+fn alike(
+    cluster: &Cluster,
+    pods: &[Selected],
+    domains: &Domains,
+    eligible: Option<&[bool]>,
+) -> Vec<i64> {
+    let first = if eligible.is_none() { 0 } else { ABSENT };
+    let mut counts = vec![first; domains.count + 1];
+    let listed = domains.of.iter().zip(eligible.unwrap_or_default());
+    for (&domain, _) in listed.filter(|(_, eligible)| **eligible) {
+        counts[domain] = 0;
+    }
+    let classes = pods.iter().filter_map(|pods| cluster.classes.get(pods.class));
+    for (node, count) in classes.flat_map(|class| class.nodes.iter()) {
+        let at = cluster.position_of(node);
+        if eligible.is_none_or(|eligible| eligible[at]) {
+            counts[domains.of[at]] += count;
         }
     }
+    counts
 }

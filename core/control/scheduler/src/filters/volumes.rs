@@ -1,13 +1,55 @@
 //! Filter: the node can access the pod's persistent volumes.
 
+use crate::cluster::Cluster;
+use crate::entry::PodEntry;
 use crate::placement::NodeTerm;
-use crate::{ClusterState, NodeFilter, PodInfo, PreFilter, Refusal};
+use crate::planner::Refused;
+use crate::{ClusterState, NodeFilter, PodInfo, PreFilter, Refusal, SchedulerProfile};
 use quorate_types::ObjectKey;
 
 /// The node affinity of every PersistentVolume that the pod's claims are bound to must match the node. A
 /// claim that is not bound allows all nodes.
 #[derive(Clone, Copy, Debug)]
 pub struct Volumes;
+
+impl Volumes {
+    /// For each node whether the pod's claims can be satisfied there; empty if they are satisfied
+    /// everywhere.
+    pub(crate) fn check(
+        cluster: &Cluster,
+        profile: &SchedulerProfile,
+        pod: &PodEntry,
+    ) -> Vec<Result<(), Refused>> {
+        if !profile.enabled.volumes || pod.info.placement.claims.is_empty() {
+            return Vec::new();
+        }
+        let nodes = &cluster.state.nodes;
+        let binding = |verdict: Result<(), Refusal>| match profile.enabled.volume_binding {
+            true => verdict.map_err(|why| ("VolumeBinding", why)),
+            false => Ok(()),
+        };
+        if let Some(volumes) = &cluster.volumes {
+            if profile.enabled.volume_restrictions
+                && let Some(why) = volumes.in_use(&pod.info)
+            {
+                return vec![Err(("VolumeRestrictions", why)); nodes.len()];
+            }
+            if volumes.are_met_everywhere(&pod.info) {
+                return Vec::new();
+            }
+            let limited = volumes.limited(&pod.info);
+            let limits = |node| match profile.enabled.volume_limits {
+                true => limited(node).map_err(|why| ("NodeVolumeLimits", why)),
+                false => Ok(()),
+            };
+            let checked = volumes.check(&pod.info, nodes).into_iter().map(binding).zip(nodes);
+            return checked.map(|(verdict, node)| verdict.and_then(|()| limits(node))).collect();
+        }
+        let filter = Self.pre_filter(&pod.info, &cluster.state);
+        let filter = filter.as_deref();
+        nodes.iter().map(|node| binding(filter.map_or(Ok(()), |filter| filter(node)))).collect()
+    }
+}
 
 impl PreFilter for Volumes {
     fn name(&self) -> &'static str {
@@ -30,5 +72,10 @@ impl PreFilter for Volumes {
                 false => Err(Refusal("node(s) had volume node affinity conflict".to_owned())),
             }
         }))
+    }
+
+    fn enable_in(&self, profile: &mut SchedulerProfile) -> bool {
+        profile.enabled.volumes = true;
+        true
     }
 }

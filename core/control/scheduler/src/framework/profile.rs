@@ -2,21 +2,42 @@
 
 use super::any_plugin::AnyPlugin;
 use super::wrapped::SinglePoint;
-use super::{Gang, Plugin, PodView, ScoringStrategy};
+use super::{BuiltIn, Gang, Plugin, PodView, ScoringStrategy};
 use crate::entry::PodEntry;
 use crate::filters::AddedAffinity;
 use crate::placement::node_terms;
+use crate::planner::POINT;
 use crate::signature::Signer;
-use crate::{Filter, PodInfo, PreFilter, Profile, Score, filters, scores};
+use crate::{Filter, PodInfo, Profile};
 use quorate_kinds::NodeSelector;
-use std::any::TypeId;
 use std::sync::Arc;
 
 /// The largest absolute weight, so that sums of scores cannot overflow.
 const MAX_WEIGHT: i64 = 1_000_000;
+/// The same limit for scores that are weighted already. A built-in plugin adds one score for each rule of a pod.
+const MAX_POINTS: i64 = 1000 * MAX_WEIGHT * 100 * POINT;
+
+/// How the scores of an application's plugin count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Weight {
+    /// They range from 0 to 100, and are multiplied by this.
+    Factor(i64),
+    /// They are weighted already, like those of the [`BuiltIn`] that the plugin wraps.
+    Included,
+}
+
+impl Weight {
+    /// What a score adds to the points of a node.
+    pub(crate) fn apply(self, score: i64) -> i64 {
+        match self {
+            Self::Factor(weight) => POINT * weight * score.clamp(0, 100),
+            Self::Included => score.clamp(-MAX_POINTS, MAX_POINTS),
+        }
+    }
+}
 
 /// The weights of the built-in scores; 0 switches one off.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Weights {
     pub(crate) fit: i64,
     pub(crate) balanced: i64,
@@ -32,7 +53,9 @@ pub(crate) struct Weights {
 pub(crate) struct Enabled {
     pub(crate) fit: bool,
     pub(crate) ports: bool,
+    /// Whether claims are looked at; the next three have no effect without it.
     pub(crate) volumes: bool,
+    pub(crate) volume_binding: bool,
     pub(crate) volume_restrictions: bool,
     pub(crate) volume_limits: bool,
     pub(crate) spread: bool,
@@ -66,7 +89,7 @@ pub struct SchedulerProfile {
     /// with equal weights.
     pub(crate) resources: Vec<(String, i64)>,
     /// The application's own plugins with their weights.
-    pub(crate) plugins: Vec<(Arc<dyn AnyPlugin>, i64)>,
+    pub(crate) plugins: Vec<(Arc<dyn AnyPlugin>, Weight)>,
 }
 
 impl SchedulerProfile {
@@ -98,12 +121,27 @@ impl SchedulerProfile {
     /// Adds a plugin whose scores are multiplied by a weight.
     #[must_use]
     pub fn weighted_plugin(mut self, plugin: impl Plugin, weight: i64) -> Self {
-        self.plugins.push((Arc::new(plugin), limited(weight)));
+        self.plugins.push((Arc::new(plugin), Weight::Factor(limited(weight))));
         self
+    }
+
+    /// Replaces a built-in plugin by one that is made from it; [`BuiltIn`] has an example. The built-in plugin keeps
+    /// the weight and the settings that it has at this point.
+    ///
+    /// # Panics
+    /// The name is not among [`BuiltIn::NAMES`].
+    #[must_use]
+    pub fn wrap<P: Plugin>(mut self, name: &str, wrapper: impl FnOnce(BuiltIn) -> P) -> Self {
+        let mut plugins = std::mem::take(&mut self.plugins);
+        plugins.insert(0, (Arc::new(wrapper(BuiltIn::of(&self, name))), Weight::Included));
+        let volumes = self.enabled.volumes;
+        let rest = self.without(name);
+        Self { plugins, enabled: Enabled { volumes, ..rest.enabled }, ..rest }
     }
 
     /// Adds all plugins of the application from another profile.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_plugins_of(mut self, other: &Self) -> Self {
         self.plugins.extend(other.plugins.iter().cloned());
         self
@@ -111,6 +149,7 @@ impl SchedulerProfile {
 
     /// Whether it has plugins of the application.
     #[must_use]
+    #[doc(hidden)]
     pub fn has_plugins(&self) -> bool {
         !self.plugins.is_empty()
     }
@@ -128,7 +167,7 @@ impl SchedulerProfile {
         match name {
             "NodeResourcesFit" => enabled.fit = false,
             "NodePorts" => enabled.ports = false,
-            "VolumeBinding" => enabled.volumes = false,
+            "VolumeBinding" => (enabled.volumes, enabled.volume_binding) = (false, false),
             "VolumeRestrictions" => enabled.volume_restrictions = false,
             "NodeVolumeLimits" => enabled.volume_limits = false,
             "PodTopologySpread" => enabled.spread = false,
@@ -192,7 +231,7 @@ impl SchedulerProfile {
     /// terms must match the node.
     #[must_use]
     pub fn added_affinity(mut self, required: &NodeSelector) -> Self {
-        self.of_nodes.push(Arc::new(AddedAffinity(node_terms(required))));
+        self.add_node_filter(AddedAffinity(node_terms(required)));
         self
     }
 
@@ -227,7 +266,7 @@ impl SchedulerProfile {
                 "Scheduling is blocked due to non-empty scheduling gates: {gates}"
             ));
         }
-        let refused = |(plugin, _): &(Arc<dyn AnyPlugin>, i64)| {
+        let refused = |(plugin, _): &(Arc<dyn AnyPlugin>, Weight)| {
             plugin.pre_enqueue(PodView::new(pod)).err().map(|why| why.0)
         };
         self.plugins.iter().find_map(refused)
@@ -241,69 +280,33 @@ impl SchedulerProfile {
                 fit: false,
                 ports: true,
                 volumes: false,
+                volume_binding: true,
                 volume_restrictions: true,
                 volume_limits: true,
                 spread: false,
                 pod_affinity: false,
                 preemption: true,
             },
-            weights: Weights {
-                fit: 0,
-                balanced: 0,
-                taints: 0,
-                node_affinity: 0,
-                images: 0,
-                spread: 0,
-                pod_affinity: 0,
-            },
+            weights: Weights::default(),
             strategy: ScoringStrategy::LeastAllocated,
             resources: Vec::new(),
             plugins: Vec::new(),
         }
     }
 
-    fn add_filter(&mut self, filter: Arc<dyn Filter>) {
-        let found = filter.plugin_type();
-        let of_nodes = found == TypeId::of::<filters::Ready>()
-            || found == TypeId::of::<filters::Taints>()
-            || found == TypeId::of::<filters::NodeSelector>()
-            || found == TypeId::of::<filters::NodeAffinity>()
-            || found == TypeId::of::<filters::RuntimeClass>();
-        if of_nodes {
-            self.of_nodes.push(filter);
-        } else if found == TypeId::of::<filters::Fit>() {
-            self.enabled.fit = true;
-        } else {
-            self.plugins.push((Arc::new(SinglePoint::Filter(filter)), 0));
-        }
+    pub(crate) fn add_node_filter(&mut self, filter: impl Filter + 'static) {
+        self.of_nodes.push(Arc::new(filter));
     }
 
-    fn add_pre_filter(&mut self, filter: Arc<dyn PreFilter>) {
-        let found = filter.plugin_type();
-        if found == TypeId::of::<filters::Volumes>() {
-            self.enabled.volumes = true;
-        } else if found == TypeId::of::<filters::TopologySpread>() {
-            self.enabled.spread = true;
-        } else if found == TypeId::of::<filters::PodAffinity>() {
-            self.enabled.pod_affinity = true;
-        } else {
-            self.plugins.push((Arc::new(SinglePoint::PreFilter(filter)), 0));
-        }
-    }
-
-    fn add_score(&mut self, score: Arc<dyn Score>, weight: i64) {
+    fn add(&mut self, plugin: SinglePoint, weight: i64) {
         let weight = limited(weight);
-        let found = score.plugin_type();
-        let weights = &mut self.weights;
-        if found == TypeId::of::<scores::Spread>() {
-            weights.spread = weight;
-        } else if found == TypeId::of::<scores::PreferredNodes>() {
-            // In a `Profile`, this one score stands for all preferences of a pod.
-            (weights.node_affinity, weights.taints, weights.pod_affinity) = (weight, 3, 2);
-        } else if found == TypeId::of::<scores::LeastAllocated>() {
-            (weights.fit, weights.balanced, weights.images) = (weight, 1, 1);
-        } else {
-            self.plugins.push((Arc::new(SinglePoint::Score(score)), weight));
+        let is_built_in = match &plugin {
+            SinglePoint::Filter(filter) => filter.enable_in(self),
+            SinglePoint::PreFilter(filter) => filter.enable_in(self),
+            SinglePoint::Score(score) => score.enable_in(self, weight),
+        };
+        if !is_built_in {
+            self.plugins.push((Arc::new(plugin), Weight::Factor(weight)));
         }
     }
 }
@@ -323,9 +326,12 @@ impl Default for SchedulerProfile {
 impl From<Profile> for SchedulerProfile {
     fn from(profile: Profile) -> Self {
         let mut built = Self::empty();
-        profile.filters.into_iter().for_each(|filter| built.add_filter(filter));
-        profile.pre_filters.into_iter().for_each(|filter| built.add_pre_filter(filter));
-        profile.scores.into_iter().for_each(|(score, weight)| built.add_score(score, weight));
+        profile.filters.into_iter().for_each(|it| built.add(SinglePoint::Filter(it), 0));
+        profile.pre_filters.into_iter().for_each(|it| built.add(SinglePoint::PreFilter(it), 0));
+        profile
+            .scores
+            .into_iter()
+            .for_each(|(it, weight)| built.add(SinglePoint::Score(it), weight));
         built
     }
 }

@@ -1,5 +1,7 @@
 //! How free resources turn into points.
 
+use crate::amounts::share;
+
 /// Which nodes `NodeResourcesFit` prefers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -20,7 +22,7 @@ impl ScoringStrategy {
         if capacity <= 0 {
             return 0;
         }
-        self.of_percent(used.clamp(0, capacity).saturating_mul(100) / capacity)
+        self.of_percent(share(used, capacity))
     }
 
     /// The same for a resource that would be in use to this part.

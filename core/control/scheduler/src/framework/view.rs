@@ -3,12 +3,14 @@
 use crate::cluster::{Cluster, NodeExtra};
 use crate::entry::PodEntry;
 use crate::{Amounts, NodeInfo, PodInfo};
+use std::fmt;
 use std::ops::Deref;
+use std::panic::UnwindSafe;
 
 /// The pod that is being scheduled. All fields of [`PodInfo`] can be read from it.
 #[derive(Clone, Copy, Debug)]
 pub struct PodView<'a> {
-    entry: &'a PodEntry,
+    pub(super) entry: &'a PodEntry,
 }
 
 impl<'a> PodView<'a> {
@@ -20,9 +22,9 @@ impl<'a> PodView<'a> {
     /// units for everything else.
     #[must_use]
     pub fn requests(&self, resource: &str) -> i64 {
-        let further = &self.entry.demand.resources;
+        let scalar = &self.entry.demand.resources;
         common(self.entry.info.requests, resource)
-            .unwrap_or_else(|| further.get(resource).copied().unwrap_or(0))
+            .unwrap_or_else(|| scalar.get(resource).copied().unwrap_or(0))
     }
 
     /// The value of a label.
@@ -47,23 +49,30 @@ impl Deref for PodView<'_> {
 }
 
 /// A node with its pods. All fields of [`NodeInfo`] can be read from it.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub struct NodeView<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) position: usize,
     info: &'a NodeInfo,
     extra: &'a NodeExtra,
 }
 
 impl<'a> NodeView<'a> {
     pub(crate) fn at(cluster: &'a Cluster, position: usize) -> Self {
-        Self { info: &cluster.state.nodes[position], extra: &cluster.extras[position] }
+        Self {
+            cluster,
+            position,
+            info: &cluster.state.nodes[position],
+            extra: &cluster.extras[position],
+        }
     }
 
     /// The node's allocatable amount of a resource, in the units of [`PodView::requests`].
     #[must_use]
     pub fn allocatable(&self, resource: &str) -> i64 {
-        let further = self.extra.allocatable.as_ref();
+        let scalar = self.extra.allocatable.as_ref();
         common(self.info.allocatable, resource)
-            .unwrap_or_else(|| further.and_then(|all| all.get(resource).copied()).unwrap_or(0))
+            .unwrap_or_else(|| scalar.and_then(|all| all.get(resource).copied()).unwrap_or(0))
     }
 
     /// The sum of its pods' requests for a resource.
@@ -83,6 +92,15 @@ impl<'a> NodeView<'a> {
     #[must_use]
     pub fn label(&self, name: &str) -> Option<&'a str> {
         self.info.labels.get(name).map(String::as_str)
+    }
+}
+
+// These auto traits are public, and depend on every field of `Cluster`.
+const _: fn(NodeView<'static>) -> Box<dyn Send + Sync + UnwindSafe> = |view| Box::new(view);
+
+impl fmt::Debug for NodeView<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NodeView").field("info", self.info).field("extra", self.extra).finish()
     }
 }
 

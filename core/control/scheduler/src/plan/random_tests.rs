@@ -1,10 +1,10 @@
 //! Property tests over random clusters: compares the planner, which caches counts, with the plain
-//! filters, which evaluate everything for each node.
+//! definitions, which evaluate everything for each node.
 
 use super::*;
+use crate::NodeInfo;
 use crate::cluster::ZONE;
 use crate::planner::Group;
-use crate::{NodeFilter, NodeInfo};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use quorate_kinds::{Node, Pod};
@@ -51,7 +51,7 @@ fn pod(set: usize, number: usize, app: usize, spec: &Value) -> PodInfo {
     PodInfo::read(&typed::<Pod>(pod)).unwrap()
 }
 
-fn nodes() -> impl Strategy<Value = Vec<NodeInfo>> {
+pub(super) fn nodes() -> impl Strategy<Value = Vec<NodeInfo>> {
     let one = (1i64..6, 0usize..4, any::<bool>(), 0u8..8);
     proptest::collection::vec(one, 0..9)
         .prop_map(|nodes| nodes.into_iter().enumerate().map(|(at, one)| node(at, one)).collect())
@@ -116,7 +116,7 @@ fn spec() -> impl Strategy<Value = Value> {
 }
 
 /// Runs of interchangeable pods.
-fn pods() -> impl Strategy<Value = Vec<PodInfo>> {
+pub(super) fn pods() -> impl Strategy<Value = Vec<PodInfo>> {
     proptest::collection::vec((spec(), 0usize..3, 1usize..5), 0..12).prop_map(|sets| {
         let read = |(set, (spec, app, count)): (usize, (Value, usize, usize))| {
             (0..count).map(move |number| pod(set, number, app, &spec))
@@ -128,11 +128,10 @@ fn pods() -> impl Strategy<Value = Vec<PodInfo>> {
 /// The nodes that pass every filter.
 fn feasible(state: &ClusterState, pod: &PodInfo) -> Vec<String> {
     let profile = Profile::default();
-    let prepared: Vec<NodeFilter<'_>> =
-        profile.pre_filters.iter().filter_map(|filter| filter.pre_filter(pod, state)).collect();
     let passes = |node: &&NodeInfo| {
         profile.filters.iter().all(|filter| filter.filter(pod, node).is_ok())
-            && prepared.iter().all(|filter| filter(node).is_ok())
+            && oracle::meets_affinity(state, pod, node)
+            && oracle::meets_spread(state, pod, node)
     };
     state.nodes.iter().filter(passes).map(|node| node.name.clone()).collect()
 }
@@ -198,7 +197,7 @@ fn placed_by_the_loop(state: ClusterState, pods: Vec<PodInfo>) -> Vec<Option<Str
     let mut planner = Planner::new(profile.clone());
     let place = |pod: PodInfo| {
         let pod = Arc::new(profile.read(pod));
-        let best = best(&planner.examine(&mut cluster, &pod), &cluster.state.nodes);
+        let best = best(&planner.examine(&cluster, &pod), &cluster.state.nodes);
         let found = match planner.place(&mut cluster, vec![pod]).remove(0).1 {
             Outcome::Node { name, .. } => Some(name),
             Outcome::Nowhere { .. } => None,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 /// Anti-affinity within the domains of one label, for the pods of one group.
 #[derive(Debug)]
-pub(super) struct AntiAffinity {
+pub(crate) struct AntiAffinity {
     domains: Arc<Domains>,
     /// The domains that refuse a pod, sorted.
     taken: Vec<usize>,
@@ -22,7 +22,7 @@ pub(super) struct AntiAffinity {
 impl AntiAffinity {
     /// `taken` are the domains with such pods, in any order. Nodes without the label belong to no
     /// domain.
-    pub(super) fn new(domains: Arc<Domains>, mut taken: Vec<usize>, own: bool) -> Self {
+    pub(crate) fn new(domains: Arc<Domains>, mut taken: Vec<usize>, own: bool) -> Self {
         taken.sort_unstable();
         taken.dedup();
         taken.pop_if(|last| *last == domains.count);

@@ -3,17 +3,17 @@
 use super::FitError;
 use super::anti_affinity::AntiAffinity;
 use super::inter_pod::InterPodPoints;
-use super::local::{self, POINT, Refused, is_feasible};
+use super::local::{self, Refused, is_feasible};
 use super::node_scores::NodeScores;
-use super::peaks::VisitLimitExceeded;
 use super::ranking::{OwnPoints, Ranking};
 use super::rule::{AffectedNodes, Rule};
+use super::score_bounds::VisitLimitExceeded;
 use super::siblings::Siblings;
-use super::topology;
+use crate::Unschedulable;
 use crate::cluster::{Cluster, Domains, Sections};
 use crate::entry::PodEntry;
-use crate::framework::{CycleState, PodView, SchedulerProfile};
-use crate::{Refusal, Unschedulable};
+use crate::filters::{PodAffinity, TopologySpread, Volumes};
+use crate::framework::{CycleState, PodView, SchedulerProfile, Weight};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ pub(crate) struct Group {
     /// or there are none.
     claims: Vec<Result<(), Refused>>,
     /// How many nodes may still be looked at one by one.
-    looks: usize,
+    visits: usize,
     /// The points of all nodes, once they were scored together.
     node_scores: Option<NodeScores>,
     /// By node: its own points plus those of the rules, once they were added up.
@@ -54,23 +54,23 @@ struct Scored {
 }
 
 impl Group {
-    pub(super) fn new(
-        cluster: &mut Cluster,
+    pub(crate) fn new(
+        cluster: &Cluster,
         profile: &SchedulerProfile,
         pod: &PodEntry,
         nodes: &[OwnPoints],
     ) -> Self {
         let siblings = Siblings::of(cluster, pod, profile.weights.spread);
         Self {
-            rules: topology::rules(cluster, profile, pod, nodes, siblings.as_ref()),
+            rules: rules(cluster, profile, pod, nodes, siblings.as_ref()),
             anti_affinity: match profile.enabled.pod_affinity {
-                true => topology::anti_affinity(cluster, pod),
+                true => PodAffinity::anti_affinity(cluster, pod),
                 false => Vec::new(),
             },
             siblings,
             sections: cluster.sections(),
-            claims: claims(cluster, profile, pod),
-            looks: BASE_NODE_VISITS + nodes.len() / NODES_PER_EXTRA_VISIT,
+            claims: Volumes::check(cluster, profile, pod),
+            visits: BASE_NODE_VISITS + nodes.len() / NODES_PER_EXTRA_VISIT,
             node_scores: None,
             totals: Vec::new(),
             refused: BTreeMap::new(),
@@ -89,16 +89,16 @@ impl Group {
     /// Records that a pod of the group was placed on a node.
     pub(super) fn placed(&mut self, at: usize) {
         let zones = &self.sections.zones;
-        let mut stays = true;
+        let mut is_local = true;
         for rule in &mut self.rules {
             let reach = rule.placed(at);
-            stays &= stays_there(reach, rule.domains(), zones);
+            is_local &= is_local_change(reach, rule.domains(), zones);
         }
         for rule in &mut self.anti_affinity {
             let reach = rule.placed(at);
-            stays &= stays_there(reach, rule.domains(), zones);
+            is_local &= is_local_change(reach, rule.domains(), zones);
         }
-        if let Some(node_scores) = self.node_scores.as_mut().filter(|_| !stays) {
+        if let Some(node_scores) = self.node_scores.as_mut().filter(|_| !is_local) {
             node_scores.outdate();
         }
     }
@@ -121,11 +121,11 @@ impl Group {
 
     /// The best node, starting from the nodes' own points.
     pub(super) fn best(&mut self, cluster: &Cluster, ranking: &mut Ranking) -> Option<usize> {
-        let (mut node_scores, mut looks) = (self.node_scores.take(), self.looks);
+        let (mut node_scores, mut visits) = (self.node_scores.take(), self.visits);
         let inter_pod = self.inter_pod(cluster);
         let quickly = match node_scores.is_some() {
             true => Err(VisitLimitExceeded),
-            false => ranking.best(&inter_pod, &mut looks),
+            false => ranking.best(&inter_pod, &mut visits),
         };
         let found = quickly.unwrap_or_else(|VisitLimitExceeded| {
             let own = &ranking.points;
@@ -134,7 +134,7 @@ impl Group {
             node_scores.follow(cluster, &inter_pod, own);
             node_scores.best(&inter_pod)
         });
-        (self.node_scores, self.looks) = (node_scores, looks);
+        (self.node_scores, self.visits) = (node_scores, visits);
         found
     }
 
@@ -165,12 +165,12 @@ impl Group {
             states.push(state);
         }
         for ((plugin, weight), state) in profile.plugins.iter().zip(&mut states) {
-            if *weight == 0 {
+            if *weight == Weight::Factor(0) {
                 continue;
             }
             let mut scores = plugin.score(state, pod, cluster, &nodes);
             for (score, at) in scores.iter_mut().zip(&nodes) {
-                *score = POINT * weight * (*score).clamp(0, 100);
+                *score = weight.apply(*score);
                 self.totals[*at] += *score;
             }
             self.scored.plugins.push((plugin.name(), scores));
@@ -219,24 +219,30 @@ impl Group {
         FitError { why: Unschedulable { nodes, reasons }, plugins, other: None }
     }
 
-    /// The points of a node that depend on other pods, and those of the application's plugins.
-    pub(crate) fn more_points(
+    /// The points of a node by plugin.
+    pub(crate) fn points(
         &self,
         cluster: &Cluster,
+        profile: &SchedulerProfile,
+        pod: &PodEntry,
         at: usize,
     ) -> impl Iterator<Item = (&'static str, i64)> {
+        let (node, extra) = (&cluster.state.nodes[at], &cluster.extras[at]);
+        let own = local::node_points(profile, pod, node, extra).into_iter();
+        let own = own.chain(local::free_points(profile, pod, node, extra));
+        let soft = self.rules.iter().filter(|rule| !rule.is_hard());
         let siblings = self.siblings.iter();
         let siblings =
             siblings.map(move |siblings| ("PodTopologySpread", siblings.points(cluster).on(at)));
         let place = self.scored.nodes.binary_search(&at).ok();
         let scored = self.scored.plugins.iter();
         let scored = scored.filter_map(move |(name, all)| Some((*name, *all.get(place?)?)));
-        self.rules.iter().map(move |rule| rule.points(at)).chain(siblings).chain(scored)
+        own.chain(soft.map(move |rule| rule.points(at))).chain(siblings).chain(scored)
     }
 }
 
 /// Whether the change of a rule affects only the node that a pod went to, or whole zones.
-fn stays_there(reach: AffectedNodes, domains: &Arc<Domains>, zones: &Arc<Domains>) -> bool {
+fn is_local_change(reach: AffectedNodes, domains: &Arc<Domains>, zones: &Arc<Domains>) -> bool {
     let within = match reach {
         AffectedNodes::Nobody => true,
         AffectedNodes::Domain => domains.are_nodes(),
@@ -245,36 +251,32 @@ fn stays_there(reach: AffectedNodes, domains: &Arc<Domains>, zones: &Arc<Domains
     within || Arc::ptr_eq(domains, zones)
 }
 
-/// For each node whether the pod's claims can be satisfied there; empty if they are satisfied
-/// everywhere.
-fn claims(
+/// All rules about topology domains for the pods of one group, except anti-affinity.
+fn rules(
     cluster: &Cluster,
     profile: &SchedulerProfile,
     pod: &PodEntry,
-) -> Vec<Result<(), Refused>> {
-    if !profile.enabled.volumes || pod.info.placement.claims.is_empty() {
-        return Vec::new();
+    nodes: &[OwnPoints],
+    siblings: Option<&Siblings>,
+) -> Vec<Rule> {
+    let mut rules = Vec::new();
+    if profile.enabled.spread {
+        rules.extend(TopologySpread::required(cluster, pod, nodes));
     }
-    let nodes = &cluster.state.nodes;
-    let binding = |verdict: Result<(), Refusal>| verdict.map_err(|why| ("VolumeBinding", why));
-    if let Some(volumes) = &cluster.volumes {
-        if profile.enabled.volume_restrictions
-            && let Some(why) = volumes.in_use(&pod.info)
-        {
-            return vec![Err(("VolumeRestrictions", why)); nodes.len()];
-        }
-        if volumes.are_met_everywhere(&pod.info) {
-            return Vec::new();
-        }
-        let limited = volumes.limited(&pod.info);
-        let limits = |node| match profile.enabled.volume_limits {
-            true => limited(node).map_err(|why| ("NodeVolumeLimits", why)),
-            false => Ok(()),
-        };
-        let checked = volumes.check(&pod.info, nodes).into_iter().map(binding).zip(nodes);
-        return checked.map(|(verdict, node)| verdict.and_then(|()| limits(node))).collect();
+    if profile.enabled.pod_affinity {
+        rules.extend(PodAffinity::required(cluster, pod));
     }
-    let filter = crate::PreFilter::pre_filter(&crate::filters::Volumes, &pod.info, &cluster.state);
-    let filter = filter.as_deref();
-    nodes.iter().map(|node| binding(filter.map_or(Ok(()), |filter| filter(node)))).collect()
+    if profile.weights.spread != 0 {
+        rules.extend(TopologySpread::preferred(
+            cluster,
+            pod,
+            nodes,
+            siblings,
+            profile.weights.spread,
+        ));
+    }
+    if profile.weights.pod_affinity != 0 {
+        rules.extend(PodAffinity::preferred(cluster, pod, profile.weights.pod_affinity));
+    }
+    rules
 }

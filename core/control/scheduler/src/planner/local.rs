@@ -136,7 +136,7 @@ pub(crate) fn free_points(
             let of = |name: &str| match name {
                 "cpu" => (have.cpu_milli > 0).then_some(cpu),
                 "memory" => (have.memory_bytes > 0).then_some(memory),
-                _ => further_use(pod, extra, name)
+                _ => scalar_use(pod, extra, name)
                     .map(|(used, have)| profile.strategy.points(used, have)),
             };
             average(resources.iter().filter_map(|(name, weight)| Some((of(name)?, *weight))))
@@ -163,7 +163,7 @@ fn percent(part: i64, whole: i64) -> i64 {
 
 /// The amount of an extended resource that would be in use, and the amount that exists. As in
 /// Kubernetes, it counts only for pods that request it.
-fn further_use(pod: &PodEntry, extra: &NodeExtra, name: &str) -> Option<(i64, i64)> {
+fn scalar_use(pod: &PodEntry, extra: &NodeExtra, name: &str) -> Option<(i64, i64)> {
     let asked = pod.demand.resources.get(name).copied().filter(|asked| *asked > 0)?;
     let have = extra.allocatable.as_ref()?.get(name).copied().filter(|have| *have > 0)?;
     Some((extra.requested.get(name).copied().unwrap_or(0) + asked, have))

@@ -1,8 +1,5 @@
 //! Decides on which nodes pods run.
 //!
-//! Place: pure functions over the [`Cluster`]. [`crate::plan`] calls them for a state that the
-//! caller provides, the scheduler's loop for the one that it maintains.
-//!
 //! Interchangeable pods are placed together: their rules are evaluated once, and after each pod
 //! only its node and its topology domain are updated.
 
@@ -11,16 +8,19 @@ mod group;
 mod inter_pod;
 mod local;
 mod node_scores;
-mod peaks;
 mod preempt;
 mod ranking;
 mod rule;
+mod score_bounds;
 mod siblings;
-mod topology;
 
+pub(crate) use anti_affinity::AntiAffinity;
 pub(crate) use group::Group;
-pub(crate) use local::{POINT, free_points, node_points};
+pub(crate) use local::{POINT, Refused};
 pub(crate) use preempt::Budget;
+pub(crate) use ranking::OwnPoints;
+pub(crate) use rule::{ABSENT, Kind, Rule};
+pub(crate) use siblings::Siblings;
 
 use crate::cluster::Cluster;
 use crate::entry::PodEntry;
@@ -138,7 +138,7 @@ impl Planner {
         found
     }
 
-    fn group(&mut self, cluster: &mut Cluster, pod: &PodEntry) -> Group {
+    fn group(&mut self, cluster: &Cluster, pod: &PodEntry) -> Group {
         let ranking = self.rankings.of(cluster, &self.profile, pod);
         Group::new(cluster, &self.profile, pod, &ranking.own)
     }
@@ -159,7 +159,7 @@ impl Planner {
     }
 
     /// Evaluates every node for a pod, without placing it.
-    pub(crate) fn examine(&mut self, cluster: &mut Cluster, pod: &PodEntry) -> Group {
+    pub(crate) fn examine(&mut self, cluster: &Cluster, pod: &PodEntry) -> Group {
         let mut group = self.group(cluster, pod);
         group.add_up(cluster, &self.rankings.of(cluster, &self.profile, pod).points);
         group.ask_plugins(cluster, &self.profile, PodView::new(pod));

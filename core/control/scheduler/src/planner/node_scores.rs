@@ -6,14 +6,14 @@
 //! its own node and seldom those of others.
 
 use super::inter_pod::InterPodPoints;
-use super::peaks::{ScoreBounds, VisitLimitExceeded};
+use super::score_bounds::{ScoreBounds, VisitLimitExceeded};
 use crate::cluster::Cluster;
 
 /// The points, kept from one pod of the group to the next.
 #[derive(Debug)]
 pub(super) struct NodeScores {
     points: Vec<i64>,
-    peaks: ScoreBounds,
+    bounds: ScoreBounds,
     /// Changes of nodes before this number are included.
     seen: u64,
     /// The most siblings on any node; the points of all nodes are relative to it.
@@ -27,7 +27,7 @@ impl NodeScores {
     pub(super) fn new(cluster: &Cluster, inter_pod: &InterPodPoints<'_>, own: &[i64]) -> Self {
         Self {
             points: inter_pod.within_zones(own),
-            peaks: ScoreBounds::default(),
+            bounds: ScoreBounds::default(),
             seen: cluster.log.next(),
             most: inter_pod.siblings.as_ref().map_or(0, |siblings| siblings.most),
             is_stale: false,
@@ -52,7 +52,7 @@ impl NodeScores {
             Some(changes) => {
                 for &(at, _) in changes {
                     self.points[at] = inter_pod.within_zone(at, own[at]);
-                    self.peaks.changed(at, self.points[at]);
+                    self.bounds.changed(at, self.points[at]);
                 }
                 self.seen = cluster.log.next();
             }
@@ -66,6 +66,6 @@ impl NodeScores {
         let total = |at: usize, zone: usize| -> Result<i64, VisitLimitExceeded> {
             Ok(points[at] + zones[zone])
         };
-        self.peaks.best(inter_pod.sections, points, &zones, total).ok().flatten()
+        self.bounds.best(inter_pod.sections, points, &zones, total).ok().flatten()
     }
 }

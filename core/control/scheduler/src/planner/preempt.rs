@@ -252,7 +252,7 @@ impl<'t> DryRun<'t> {
     }
 
     /// Whether a node can take the pod in the current state.
-    fn admits(&self, cluster: &mut Cluster, at: usize) -> bool {
+    fn admits(&self, cluster: &Cluster, at: usize) -> bool {
         let (profile, pod) = (self.profile, self.pod);
         let (node, extra) = (&cluster.state.nodes[at], &cluster.extras[at]);
         if local::check_free(profile, pod, node, extra).is_err() {

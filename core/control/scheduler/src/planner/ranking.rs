@@ -6,7 +6,7 @@
 use super::FitError;
 use super::inter_pod::InterPodPoints;
 use super::local::{self, REFUSED};
-use super::peaks::{ScoreBounds, VisitLimitExceeded};
+use super::score_bounds::{ScoreBounds, VisitLimitExceeded};
 use crate::cluster::{Cluster, NodeChange};
 use crate::entry::PodEntry;
 use crate::framework::SchedulerProfile;
@@ -34,7 +34,7 @@ pub(crate) struct Ranking {
     pub(crate) own: Vec<OwnPoints>,
     /// [`REFUSED`] for nodes that cannot take the pod.
     pub(crate) points: Vec<i64>,
-    peaks: ScoreBounds,
+    bounds: ScoreBounds,
     /// Changes before this number are included.
     seen: u64,
     used: u64,
@@ -72,35 +72,35 @@ impl Ranking {
             Some(changes) => {
                 for &(at, _) in changes {
                     self.points[at] = points(at);
-                    self.peaks.changed(at, self.points[at]);
+                    self.bounds.changed(at, self.points[at]);
                 }
             }
             None => {
                 self.points = (0..nodes).map(points).collect();
-                self.peaks.forget();
+                self.bounds.forget();
             }
         }
     }
 
-    /// The best node, if it can be found with the given number of looks at single nodes.
+    /// The best node, if it can be found with the given number of visits to single nodes.
     pub(super) fn best(
         &mut self,
         inter_pod: &InterPodPoints<'_>,
-        looks: &mut usize,
+        visits: &mut usize,
     ) -> Result<Option<usize>, VisitLimitExceeded> {
         let (zones, highest, points) = (inter_pod.by_zone(), inter_pod.highest(), &self.points);
         let more: Vec<i64> = zones.iter().map(|zone| zone + highest).collect();
         let total = |at: usize, zone: usize| -> Result<i64, VisitLimitExceeded> {
-            *looks = looks.checked_sub(1).ok_or(VisitLimitExceeded)?;
+            *visits = visits.checked_sub(1).ok_or(VisitLimitExceeded)?;
             Ok(inter_pod.within_zone(at, points[at]) + zones[zone])
         };
-        self.peaks.best(inter_pod.sections, points, &more, total)
+        self.bounds.best(inter_pod.sections, points, &more, total)
     }
 }
 
 impl OwnPoints {
     /// For all nodes, by position.
-    pub(super) fn of_all(
+    pub(crate) fn of_all(
         cluster: &Cluster,
         profile: &SchedulerProfile,
         pod: &PodEntry,

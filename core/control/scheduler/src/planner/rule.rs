@@ -4,10 +4,11 @@
 use super::local::{POINT, REFUSED};
 use crate::Refusal;
 use crate::cluster::Domains;
+use crate::scores::Spread;
 use std::sync::Arc;
 
 /// The count of a domain that is not eligible.
-pub(super) const ABSENT: i64 = i64::MIN;
+pub(crate) const ABSENT: i64 = i64::MIN;
 
 /// How a rule turns the domains' counts into points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,9 +147,7 @@ impl Rule {
                 unless(count + self.own - fewest > most)
             }
             Kind::Affinity { first } => unless(count == 0 && !(first && self.most == 0)),
-            Kind::SoftSpread { weight } => {
-                POINT * weight * 100 * (self.most - count) / self.most.max(1)
-            }
+            Kind::SoftSpread { weight } => Spread::points(count, self.most, POINT * weight),
             Kind::PreferredAffinity { weight } => {
                 POINT * weight * 100 * (count - self.least) / (self.most - self.least).max(1)
             }

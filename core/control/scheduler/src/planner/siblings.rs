@@ -4,12 +4,13 @@ use super::local::POINT;
 use crate::PodInfo;
 use crate::cluster::{Cluster, Replicas};
 use crate::entry::PodEntry;
+use crate::scores::Spread;
 use quorate_types::Uid;
 use std::sync::Arc;
 
 /// The pods with the same controller as those of a group.
 #[derive(Debug)]
-pub(super) struct Siblings {
+pub(crate) struct Siblings {
     weight: i64,
     /// One pod of the group.
     pod: Arc<PodInfo>,
@@ -33,7 +34,7 @@ impl Siblings {
         matters.then(|| Self { weight, pod: Arc::clone(&pod.info) })
     }
 
-    pub(super) fn controller(&self) -> Option<&Uid> {
+    pub(crate) fn controller(&self) -> Option<&Uid> {
         self.pod.controller.as_ref()
     }
 
@@ -47,7 +48,7 @@ impl Siblings {
 impl SiblingPoints<'_> {
     /// From 100 points for nodes without such a pod down to 0 for those with the most.
     fn effect(&self, count: i64) -> i64 {
-        POINT * self.weight * 100 * (self.most - count) / self.most.max(1)
+        Spread::points(count, self.most, POINT * self.weight)
     }
 
     /// What is added to the points of a node.

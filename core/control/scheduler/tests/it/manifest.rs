@@ -2,7 +2,7 @@
 
 use quorate_reconcile::Cache;
 use quorate_resources::Object;
-use quorate_scheduler::{Explanation, SchedulerProfile, explain};
+use quorate_scheduler::{BuiltIn, Explanation, SchedulerProfile, explain};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -101,7 +101,7 @@ pub(crate) fn on(node: &str, pod: Value) -> Value {
     with(pod, json!({ "spec": { "nodeName": node } }))
 }
 
-/// The scheduler's explanation for a pod.
+/// The scheduler's explanation for a pod. Checks that it is the same if the built-in plugins are wrapped.
 pub(crate) fn examine(cluster: &[Value], pod: &Value, profile: &SchedulerProfile) -> Explanation {
     let (cache, feeder) = Cache::builder().synced(Arc::new(quorate_kinds::registry()), []);
     let pod = Object::from_value(pod.clone()).unwrap();
@@ -109,7 +109,14 @@ pub(crate) fn examine(cluster: &[Value], pod: &Value, profile: &SchedulerProfile
         feeder.put(Object::from_value(object.clone()).unwrap());
     }
     feeder.put(pod.clone());
-    explain(&cache.snapshot(), &pod.key(), profile).unwrap()
+    let found = explain(&cache.snapshot(), &pod.key(), profile).unwrap();
+    if !profile.has_plugins() {
+        let wrapped =
+            BuiltIn::NAMES.iter().fold(profile.clone(), |it, name| it.wrap(name, |plugin| plugin));
+        let again = explain(&cache.snapshot(), &pod.key(), &wrapped).unwrap();
+        assert_eq!((&again.best, &again.preemption), (&found.best, &found.preemption));
+    }
+    found
 }
 
 /// Why nodes refuse a pod, by node name, as `PLUGIN: REASON`. Nodes that can take it are missing.

@@ -68,12 +68,12 @@ impl Responder {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(false),
                 Err(error) => return Err(error),
             };
-            let (request, edition) = (&self.request[..length], self.shared.zone.edition());
-            if !self.shared.answers.find(edition, request, &mut self.answer) {
+            let (request, generation) = (&self.request[..length], self.shared.zone.generation());
+            if !self.shared.answers.find(generation, request, &mut self.answer) {
                 match self.shared.respond(request, Transport::Udp) {
                     Outcome::Ignored => continue,
                     Outcome::Answered(answer) => {
-                        self.shared.answers.keep(edition, request, &answer);
+                        self.shared.answers.keep(generation, request, &answer);
                         self.answer = answer;
                     }
                     outcome => {

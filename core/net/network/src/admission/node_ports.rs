@@ -1,9 +1,10 @@
 //! Node ports (`nodePort` and `healthCheckNodePort`): each belongs to one Service of the cluster.
 
 use super::inherit::{HEALTH_CHECK, needs_health_check, needs_node_ports};
-use super::{invalid, seed};
+use super::invalid;
 use quorate_resources::{Claims, Error, GroupKind, Object, Objects, PageRequest};
 use quorate_store::{Compare, Op, RangeRequest};
+use quorate_types::fnv;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -168,7 +169,8 @@ fn fill(
     taken.extend(numbers(service));
     let key = service.key().to_string();
     let mut draw = |service: &Object, name: &str, path: &str| {
-        let port = free(seed(&format!("{key}{name}")), &taken, range).ok_or_else(|| {
+        let seed = fnv::hash64(format!("{key}{name}").bytes());
+        let port = free(seed, &taken, range).ok_or_else(|| {
             invalid(service, path, "every node port of the cluster is in use".to_owned())
         })?;
         taken.insert(port);

@@ -16,7 +16,9 @@ pub fn view(snapshot: &Snapshot) -> Vec<Object> {
     let policies = snapshot.objects(&NetworkPolicy::group_kind());
     let policies: Vec<Object> =
         policies.map(|it| reduced(&it, json!({ "spec": it.pointer("/spec") }))).collect();
-    let pods = snapshot.objects(&Pod::group_kind()).filter(|_| !policies.is_empty());
+    // Iterating over pods keeps them decoded, at many times their size.
+    let pods =
+        (!policies.is_empty()).then(|| snapshot.objects(&Pod::group_kind())).into_iter().flatten();
     let pods: Vec<Object> = pods.map(|pod| reduced(&pod, seen(&pod))).collect();
     let namespaces = snapshot.objects(&Namespace::group_kind());
     let namespaces = namespaces.map(|namespace| reduced(&namespace, Value::Null));
@@ -70,4 +72,34 @@ fn seen(pod: &Object) -> Value {
         },
         "status": { "phase": pod.pointer("/status/phase"), "podIP": pod.pointer("/status/podIP") },
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_reconcile::Cache;
+    use quorate_resources::Objects;
+    use quorate_seams::Seams;
+    use quorate_store::{MemoryStore, Op, Store, Txn};
+    use std::sync::Arc;
+
+    #[tokio::test]
+    async fn without_policies_no_pod_is_decoded() {
+        let (store, registry) =
+            (MemoryStore::new(Seams::system().clock), Arc::new(quorate_kinds::registry()));
+        // Of so many objects, a new cache keeps only the text.
+        let pods = (0..1000).map(|name| {
+            let metadata = json!({ "name": name.to_string(), "namespace": "shop" });
+            let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata });
+            Op::put(format!("/registry/core/pods/shop/{name}"), pod.to_string())
+        });
+        store.txn(Txn::ops(pods)).await.unwrap();
+        let snapshot =
+            Cache::start(Objects::new(store, registry, Seams::system())).await.unwrap().snapshot();
+        let decoded =
+            || snapshot.scan(&Pod::group_kind()).filter(|pod| Arc::strong_count(pod) > 1).count();
+        assert_eq!((view(&snapshot).len(), decoded()), (0, 0));
+        snapshot.objects(&Pod::group_kind()).for_each(drop);
+        assert_eq!(decoded(), 1000);
+    }
 }

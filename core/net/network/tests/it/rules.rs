@@ -94,16 +94,22 @@ fn the_rules_of_a_process_serve_until_those_of_the_next_one_replace_them() {
         lead_to('a');
         // The one packet that is passing the rules while the kernel switches them may match neither the former nor the
         // new ones. It then goes to the proxy, which does not listen here. A gap between both would last for longer.
-        let answers = || match Call::to(WEB) {
-            Err(error) if error.kind() == ErrorKind::ConnectionRefused => Call::to(WEB),
-            call => call,
+        let needs_retry = || match Call::to(WEB) {
+            Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
+                Call::to(WEB).map(|_| true)
+            }
+            call => call.map(|_| false),
         };
-        let client = std::thread::spawn(move || (0..3000).for_each(|_| drop(answers().unwrap())));
-        let mut names = ['b', 'a'].into_iter().cycle();
+        let client =
+            std::thread::spawn(move || (0..3000).filter(|_| needs_retry().unwrap()).count());
+        let mut switches = 0;
         while !client.is_finished() {
-            names.by_ref().take(1).for_each(lead_to);
+            lead_to(['b', 'a'][switches % 2]);
+            switches += 1;
         }
-        client.join().expect("somebody always answers");
+        let retries = client.join().expect("somebody always answers");
+        // Few switches meet a packet, whereas a short gap would refuse a connection at most of them.
+        assert!(retries <= 2 + switches / 4, "{retries} refusals in {switches} switches");
     });
 }
 

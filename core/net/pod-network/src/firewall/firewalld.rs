@@ -7,7 +7,7 @@
 use super::opening::{Opening, Traffic};
 use super::pods::Pods;
 use super::program::run;
-use super::ruleset::{Fate, Field, Table};
+use super::ruleset::{Field, Table, Trace};
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -27,34 +27,38 @@ pub(super) fn owns(table: &Table) -> bool {
 }
 
 /// The zone that has decided on a packet, as an argument; none stands for the default zone.
-pub(super) fn zone(fate: &Fate<'_>) -> Option<String> {
-    let mut zones = fate.path.iter().filter_map(|chain| {
+pub(super) fn zone(trace: &Trace<'_>) -> Option<String> {
+    let mut zones = trace.path.iter().filter_map(|chain| {
         ["filter_IN_", "filter_FWD_", "IN_"].iter().find_map(|start| chain.strip_prefix(start))
     });
     zones.find(|zone| !zone.starts_with("policy_")).map(|zone| format!("--zone={zone}"))
 }
 
 /// The command that makes a change now and for good, without the reload that would discard other changes.
-pub(super) fn lasting(zone: Option<String>, change: &str) -> String {
+pub(super) fn permanent_command(zone: Option<String>, change: &str) -> String {
     let arguments = zone.into_iter().chain([change.to_owned()]).collect::<Vec<_>>().join(" ");
     format!("{PROGRAM} {arguments} && {PROGRAM} --permanent {arguments}")
 }
 
-/// The command with which the administrator lets in packets that have met this fate.
-pub(super) fn command(opening: &Opening<'_>, pods: &Pods<'_>, fate: &Fate<'_>) -> String {
+/// The command with which the administrator lets in the packet of this trace.
+pub(super) fn command(opening: &Opening<'_>, pods: &Pods<'_>, trace: &Trace<'_>) -> String {
     match (opening.traffic, opening.ranges().0.or(pods.ranges.first().copied())) {
         // Only a policy of the administrator filters these.
         (Traffic::FromMachine(range), _) => {
             let mut policies =
-                fate.path.iter().filter_map(|it| it.strip_prefix("filter_OUT_policy_"));
+                trace.path.iter().filter_map(|it| it.strip_prefix("filter_OUT_policy_"));
             let policy = policies.rfind(|it| !STEPS.iter().any(|step| it.ends_with(step)));
             let rule = format!("rule priority=-1 family=ipv4 destination address={range} accept");
-            lasting(policy.map(|it| format!("--policy={it}")), &format!("--add-rich-rule='{rule}'"))
+            permanent_command(
+                policy.map(|it| format!("--policy={it}")),
+                &format!("--add-rich-rule='{rule}'"),
+            )
         }
-        (Traffic::To(_), _) | (_, None) => lasting(zone(fate), "--add-forward"),
-        (_, Some(range)) => {
-            lasting(Some(format!("--zone={TRUSTED}")), &format!("--change-source={range}"))
-        }
+        (Traffic::To(_), _) | (_, None) => permanent_command(zone(trace), "--add-forward"),
+        (_, Some(range)) => permanent_command(
+            Some(format!("--zone={TRUSTED}")),
+            &format!("--change-source={range}"),
+        ),
     }
 }
 
@@ -65,9 +69,9 @@ pub(super) fn admit(table: &Table, pods: &Pods<'_>) -> io::Result<bool> {
     for base in &table.bases {
         for opening in pods.openings(base) {
             let [packet, _] = pods.packets(&opening);
-            let fate = table.fate(base, &packet, |_| true);
-            let zone = zone(&fate);
-            if !fate.is_dropped || zone.as_ref() == Some(&trusted) {
+            let trace = table.trace(base, &packet, |_| true);
+            let zone = zone(&trace);
+            if !trace.is_dropped || zone.as_ref() == Some(&trusted) {
                 continue;
             }
             changes.extend(match opening.traffic {

@@ -102,8 +102,8 @@ fn open(table: &Table, base: &BaseChain, pods: &Pods<'_>) -> io::Result<bool> {
     let is_own = |rule: &Rule| rule.bridge() == Some(pods.bridge.name.as_str());
     let own: Vec<&Rule> = rules.iter().filter(|rule| is_own(rule)).collect();
     let packets = wanted.iter().flat_map(|opening| pods.anonymous(opening));
-    let fates = packets.map(|packet| table.fate(base, &packet, |rule| rule.bridge().is_none()));
-    let refusal = fates.filter(|fate| fate.is_dropped).map(|fate| fate.at).min();
+    let traces = packets.map(|packet| table.trace(base, &packet, |rule| rule.bridge().is_none()));
+    let refusal = traces.filter(|trace| trace.is_dropped).map(|trace| trace.at).min();
     if refusal.is_none() && !base.drops && own.is_empty() {
         return Ok(false);
     }
@@ -135,7 +135,7 @@ fn replace(
     };
     let next = after.iter().find(stays);
     let flags = NLM_F_CREATE | if next.is_some() { 0 } else { NLM_F_APPEND };
-    Socket::filter()?.tell(&transaction(|mut batch| {
+    Socket::filter()?.execute(&transaction(|mut batch| {
         for rule in former {
             batch = batch.add(NFT_MSG_DELRULE, 0, &head(family, 0), |of| {
                 of.text(TABLE, &table.name);
@@ -161,11 +161,11 @@ fn replace(
 /// The rules for pods that a table lacks.
 fn missing_in(table: &Table, pods: &Pods<'_>) -> Vec<Missing> {
     let lacks = |base: &BaseChain, opening: Opening<'_>| {
-        let fates = pods.packets(&opening).map(|packet| table.fate(base, &packet, |_| true));
-        let fate = fates.into_iter().find(|fate| fate.is_dropped)?;
+        let traces = pods.packets(&opening).map(|packet| table.trace(base, &packet, |_| true));
+        let trace = traces.into_iter().find(|trace| trace.is_dropped)?;
         let firewall = table.firewall();
         let remedy = match firewalld::owns(table) {
-            true => firewalld::command(&opening, pods, &fate),
+            true => firewalld::command(&opening, pods, &trace),
             false => opening.command(&firewall, &base.name),
         };
         let cause = format!("{firewall} blocks {}", opening.description());

@@ -106,34 +106,34 @@ fn report(address: Option<Ipv4Addr>, ports: &[Port]) -> io::Result<Report> {
     if tables.is_empty() {
         return Ok(report);
     }
-    let door = Door::find(address)?;
+    let input = InputInterface::find(address)?;
     for table in &tables {
         let refuses = |base: &BaseChain| {
-            let packet = Packet::new(base.hook, Protocol::Tcp.number(), door.interface.as_ref());
-            table.fate(base, &packet, |_| true).is_dropped
+            let packet = Packet::new(base.hook, Protocol::Tcp.number(), input.interface.as_ref());
+            table.trace(base, &packet, |_| true).is_dropped
         };
         if table.bases.iter().any(refuses) && !report.active.contains(&table.firewall()) {
             report.active.push(table.firewall());
         }
-        let sources = door.sources(table);
+        let sources = input.sources(table);
         for base in table.bases.iter().filter(|base| base.hook == Hook::Input) {
             report
                 .missing
-                .extend(ports.iter().filter_map(|it| door.closed(table, base, it, &sources)));
+                .extend(ports.iter().filter_map(|it| input.closed(table, base, it, &sources)));
         }
     }
     Ok(report)
 }
 
 /// Where the packets of other machines arrive.
-struct Door {
+struct InputInterface {
     interface: Option<Interface>,
     address: Option<Ipv4Addr>,
     /// Addresses in the ranges of pods. Rules for these ranges open no port for other machines.
     pods: Vec<Ipv4Addr>,
 }
 
-impl Door {
+impl InputInterface {
     fn find(address: Option<Ipv4Addr>) -> io::Result<Self> {
         let socket = Socket::route()?;
         let (links, routes) = (link::all(&socket)?, route::all(&socket)?);
@@ -172,19 +172,19 @@ impl Door {
         sources: &[Option<Ipv4Addr>],
     ) -> Option<Missing> {
         let packet = Packet::new(Hook::Input, port.protocol.number(), self.interface.as_ref());
-        let fate = |source, number| {
+        let trace = |source, number| {
             let (destination, port) = (self.address, Some(number));
-            table.fate(base, &Packet { source, destination, port, ..packet.clone() }, |_| true)
+            table.trace(base, &Packet { source, destination, port, ..packet.clone() }, |_| true)
         };
-        let is_closed = |number: &u16| sources.iter().all(|it| fate(*it, *number).is_dropped);
+        let is_closed = |number: &u16| sources.iter().all(|it| trace(*it, *number).is_dropped);
         let number = port.numbers.clone().find(is_closed)?;
         let (firewall, protocol, chain) = (table.firewall(), port.protocol, &base.name);
         let (colon, dash) = (port.written(':'), port.written('-'));
         let remedy = match &firewall {
             Firewall::Ufw => format!("ufw allow {colon}/{protocol}"),
             Firewall::Firewalld => {
-                let zone = firewalld::zone(&fate(self.address, number));
-                firewalld::lasting(zone, &format!("--add-port={port}"))
+                let zone = firewalld::zone(&trace(self.address, number));
+                firewalld::permanent_command(zone, &format!("--add-port={port}"))
             }
             Firewall::Nftables(table) => {
                 format!("nft insert rule {table} {chain} {protocol} dport {dash} accept")

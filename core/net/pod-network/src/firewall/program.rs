@@ -16,11 +16,11 @@ pub(super) fn run(name: &str, arguments: &[&str]) -> io::Result<String> {
     let absent = || io::Error::new(ErrorKind::NotFound, format!("{name} is not installed"));
     let mut command = Command::new(program.ok_or_else(absent)?);
     let output = command.args(arguments).env("LC_ALL", "C").stdin(Stdio::null()).output()?;
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     if output.status.success() {
-        return Ok(said);
+        return Ok(printed);
     }
-    let reason = said.lines().rfind(|line| !line.is_empty());
+    let reason = printed.lines().rfind(|line| !line.is_empty());
     let reason = reason.map_or_else(|| output.status.to_string(), str::to_owned);
     Err(io::Error::other(format!("{name}: {reason}")))
 }

@@ -232,7 +232,7 @@ impl Rule {
 
 /// What a base chain does with a packet.
 #[derive(Debug)]
-pub(super) struct Fate<'t> {
+pub(super) struct Trace<'t> {
     pub(super) is_dropped: bool,
     /// The index of the base chain's rule that decides; the number of its rules if the policy does.
     pub(super) at: usize,
@@ -246,16 +246,16 @@ impl Table {
     }
 
     /// Follows a packet through a base chain, as if it had only the rules that `counts` selects.
-    pub(super) fn fate(
+    pub(super) fn trace(
         &self,
         base: &BaseChain,
         packet: &Packet,
         counts: impl Fn(&Rule) -> bool,
-    ) -> Fate<'_> {
+    ) -> Trace<'_> {
         let mut path = Vec::new();
         let rules = self.rules(&base.name);
         let (at, dropped) = self.walk(rules, packet, &counts, 0, &mut path);
-        Fate { is_dropped: dropped.unwrap_or(base.drops), at, path }
+        Trace { is_dropped: dropped.unwrap_or(base.drops), at, path }
     }
 
     /// The index of the rule at which a packet leaves a chain, and whether it is dropped, if that is decided.

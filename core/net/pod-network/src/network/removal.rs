@@ -25,18 +25,18 @@ impl PodNetwork {
             let links = link::all(&socket)?;
             for tunnel in links.iter().filter(|link| link.is_tunnel()) {
                 let gateway = route::remove_address(tunnel.index, self.gateway(), 32);
-                unless(Errno::NODEV, unless(Errno::ADDRNOTAVAIL, socket.tell(&gateway)))?;
+                unless(Errno::NODEV, unless(Errno::ADDRNOTAVAIL, socket.execute(&gateway)))?;
             }
             if let Some(bridge) = links.iter().find(|link| link.name == self.bridge) {
                 let gateway =
                     route::remove_address(bridge.index, self.gateway(), self.pods.prefix());
-                unless(Errno::NODEV, unless(Errno::ADDRNOTAVAIL, socket.tell(&gateway)))?;
+                unless(Errno::NODEV, unless(Errno::ADDRNOTAVAIL, socket.execute(&gateway)))?;
                 if has_ports(&links, bridge) || !route::addresses(&socket, bridge.index)?.is_empty()
                 {
                     return self.remove_source_guard(&links);
                 }
             }
-            self.demolish(&socket)
+            self.tear_down(&socket)
         };
         close().map_err(Error::doing(format!("removing the bridge {}", self.bridge)))
     }
@@ -73,7 +73,7 @@ impl PodNetwork {
                 let Some(cidrs) = cidrs_of(bridge) else { continue };
                 let pods = cidrs.pods()[0];
                 if !has_ports(&links, bridge) && !is_owned(pods.first()) {
-                    Self::of(pods, bridge.name.clone(), cidrs).demolish(&socket)?;
+                    Self::of(pods, bridge.name.clone(), cidrs).tear_down(&socket)?;
                 }
             }
             Ok(())
@@ -91,12 +91,12 @@ impl PodNetwork {
     }
 
     /// Removes the bridge and everything that was made for it.
-    fn demolish(&self, socket: &Socket) -> io::Result<()> {
+    fn tear_down(&self, socket: &Socket) -> io::Result<()> {
         // These routes lead through other interfaces; the kernel removes all others with the bridge.
-        for to in self.ways(socket)?.into_keys() {
-            unless(Errno::SRCH, socket.tell(&route::remove(to)))?;
+        for to in self.next_hops(socket)?.into_keys() {
+            unless(Errno::SRCH, socket.execute(&route::remove(to)))?;
         }
-        unless(Errno::NODEV, socket.tell(&link::remove(&self.bridge)))?;
+        unless(Errno::NODEV, socket.execute(&link::remove(&self.bridge)))?;
         let (links, cidrs) = (link::all(socket)?, self.cidrs());
         let others: Vec<ClusterCidrs> = links.iter().filter_map(cidrs_of).collect();
         for link in &links {
@@ -104,7 +104,7 @@ impl PodNetwork {
             let Some(range) = wireguard::range_of(&link.name) else { continue };
             let uses = |cidrs: &ClusterCidrs| cidrs.pods().iter().any(|pods| pods.overlaps(range));
             if uses(&cidrs) && !others.iter().any(uses) {
-                unless(Errno::NODEV, socket.tell(&link::remove(&link.name)))?;
+                unless(Errno::NODEV, socket.execute(&link::remove(&link.name)))?;
             }
         }
         let forwarding = if others.is_empty() { forwarding::restore(&links) } else { Ok(()) };

@@ -35,7 +35,7 @@ impl PodNetwork {
     /// # Errors
     /// The kernel refuses.
     pub fn routes(&self) -> Result<BTreeMap<Subnet, NextHop>, Error> {
-        let routes = Socket::route().and_then(|socket| self.ways(&socket));
+        let routes = Socket::route().and_then(|socket| self.next_hops(&socket));
         routes.map_err(Error::doing("reading the routes"))
     }
 
@@ -57,12 +57,13 @@ impl PodNetwork {
     pub fn set_routes(&self, others: &BTreeMap<Subnet, NextHop>) -> Result<(), Error> {
         let doing = |error| Error::doing("reading the routes")(error);
         let socket = Socket::route().map_err(doing)?;
-        let present = self.ways(&socket).map_err(doing)?;
+        let present = self.next_hops(&socket).map_err(doing)?;
         let (mut stale, mut outcome) = (present.clone(), Ok(()));
         for (to, way) in others {
             if present.get(to) != Some(way) {
                 let hop = self.hop(&socket, way);
-                let made = hop.and_then(|hop| socket.tell(&route::add(Batch::default(), *to, hop)));
+                let made =
+                    hop.and_then(|hop| socket.execute(&route::add(Batch::default(), *to, hop)));
                 if let Err(error) = made {
                     let doing = Error::doing(format!("adding the route to {to} via {way}"));
                     outcome = outcome.and(Err(doing(error)));
@@ -72,7 +73,7 @@ impl PodNetwork {
             stale.remove(to);
         }
         for to in stale.into_keys() {
-            let gone = unless(Errno::SRCH, socket.tell(&route::remove(to)));
+            let gone = unless(Errno::SRCH, socket.execute(&route::remove(to)));
             let doing = Error::doing(format!("removing the route to {to}"));
             outcome = outcome.and(gone.map_err(doing));
         }
@@ -89,7 +90,7 @@ impl PodNetwork {
     }
 
     /// The current routes to the pods of other machines.
-    pub(super) fn ways(&self, socket: &Socket) -> io::Result<BTreeMap<Subnet, NextHop>> {
+    pub(super) fn next_hops(&self, socket: &Socket) -> io::Result<BTreeMap<Subnet, NextHop>> {
         let (bridge, cidrs) = (socket.index(&self.bridge)?, self.cidrs());
         let ours = route::all(socket)?.into_iter().filter(|route| {
             let own = bridge.is_some() && route.device == bridge;
@@ -118,7 +119,7 @@ impl PodNetwork {
                 let index = socket.index(name)?.ok_or(Errno::NODEV)?;
                 // Masqueraded packets need a source address that the other machines know.
                 let address = route::add_address(Batch::default(), index, self.gateway(), 32);
-                socket.tell(&address)?;
+                socket.execute(&address)?;
                 Hop::Device { index, source: self.gateway() }
             }
             NextHop::Nowhere => Hop::Refused,

@@ -94,7 +94,7 @@ impl PodNetwork {
                 }
                 false => route::remove(route.to),
             };
-            unless(Errno::SRCH, socket.tell(&gone))?;
+            unless(Errno::SRCH, socket.execute(&gone))?;
         }
         Ok(())
     }
@@ -136,16 +136,16 @@ impl PodNetwork {
         let (socket, cidrs) = (Socket::route()?, self.cidrs());
         if socket.index(&self.bridge)?.is_none() {
             // Another node of this machine may be creating it at the same time.
-            unless(Errno::EXIST, socket.tell(&link::bridge(&self.bridge, self.gateway())))?;
+            unless(Errno::EXIST, socket.execute(&link::bridge(&self.bridge, self.gateway())))?;
         }
         let bridge = self.index(&socket)?;
         let up = link::up(Batch::default(), bridge);
         let pods = route::add_address(up, bridge, self.gateway(), self.pods.prefix());
         let add = |batch, range: &Subnet| route::add_local(batch, *range, bridge);
-        socket.tell(&cidrs.services().iter().fold(pods, add))?;
+        socket.execute(&cidrs.services().iter().fold(pods, add))?;
         let description = describe(&cidrs);
         if link::get(&socket, bridge)?.alias != description {
-            socket.tell(&link::set_alias(bridge, &description))?;
+            socket.execute(&link::set_alias(bridge, &description))?;
         }
         sysctl::set(&format!("conf/{}/proxy_arp", self.bridge), "1")?;
         sysctl::set(&format!("neigh/{}/proxy_delay", self.bridge), "0")?;

@@ -46,10 +46,10 @@ pub(crate) fn set(egress: Option<&[Exception]>) -> io::Result<bool> {
         Err(Some(Errno::OPNOTSUPP | Errno::AFNOSUPPORT | Errno::NOENT)) => Ok(false),
         _ => set.map(|()| true),
     };
-    Ok(is_supported(judge_frames(egress))? & is_supported(confine_loopback(egress.is_some()))?)
+    Ok(is_supported(filter_frames(egress))? & is_supported(confine_loopback(egress.is_some()))?)
 }
 
-fn judge_frames(egress: Option<&[Exception]>) -> io::Result<()> {
+fn filter_frames(egress: Option<&[Exception]>) -> io::Result<()> {
     replace(NETDEV, |batch| {
         let Some(exceptions) = egress else { return batch };
         // Only a packet with a route has a realm. A mark would prove nothing: `CAP_NET_RAW` may set it.

@@ -1,6 +1,6 @@
 //! The chains that choose one of the pods behind a Service, as netlink messages.
 
-use super::known::Choice;
+use super::installed::Choice;
 use super::sets::{CLIENTS, DRAWS, ENDPOINTS};
 use crate::kernel::{AF_INET, NFT_MSG_NEWCHAIN, NFT_MSG_NEWRULE, NLM_F_APPEND, NLM_F_CREATE};
 use crate::message::{Attributes, Batch};

@@ -56,7 +56,7 @@ impl Claim {
 
 /// Removes a table if it exists. The kernel refuses if another socket owns it.
 pub(super) fn remove(socket: &Socket, family: u8, table: &str) -> io::Result<()> {
-    unless(Errno::NOENT, socket.tell(&transaction(|batch| delete(batch, family, table))))
+    unless(Errno::NOENT, socket.execute(&transaction(|batch| delete(batch, family, table))))
 }
 
 /// Removes a table that an earlier process has left, if it exists and has no owner.
@@ -73,9 +73,9 @@ pub(super) fn tables(socket: &Socket) -> io::Result<Vec<String>> {
 
 /// Creates a table, or takes over one that has the same flags or has outlived its owner. Returns whether it existed.
 fn make(socket: &Socket, family: u8, table: &str, flags: u32) -> io::Result<bool> {
-    let tell = |how| socket.tell(&transaction(|batch| new(batch, family, table, how, flags)));
-    match tell(NLM_F_CREATE | NLM_F_EXCL) {
-        Err(error) if is(&error, Errno::EXIST) => tell(NLM_F_CREATE).map(|()| true),
+    let execute = |how| socket.execute(&transaction(|batch| new(batch, family, table, how, flags)));
+    match execute(NLM_F_CREATE | NLM_F_EXCL) {
+        Err(error) if is(&error, Errno::EXIST) => execute(NLM_F_CREATE).map(|()| true),
         made => made.map(|()| false),
     }
 }

@@ -79,7 +79,7 @@ impl Detour {
                 readdress(of, to);
             })
         };
-        socket.tell(&transaction(|batch| {
+        socket.execute(&transaction(|batch| {
             let batch = self.claim.renew(batch, &table);
             let batch = base_in(BRIDGES, batch, &table, CHAIN, ("filter", PREROUTING, PRIORITY));
             pods.iter().fold(batch, divert)

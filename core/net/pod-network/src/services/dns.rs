@@ -51,7 +51,7 @@ impl DnsRedirect {
             let batch = ports.into_iter().fold(batch, |batch, port| {
                 redirects::write(batch, &table, (port, server.port()), true)
             });
-            if let Err(error) = socket.tell(&transaction(|bounds| bounds.join(&batch))) {
+            if let Err(error) = socket.execute(&transaction(|bounds| bounds.join(&batch))) {
                 // Former rules would keep queries from a server that listens on the port itself.
                 return remove(&socket, AF_INET, &table).and(Err(error));
             }

@@ -21,7 +21,7 @@ pub(super) type Flow = (ServicePort, SocketAddrV4);
 pub(super) fn forget(is_lost: impl Fn(&Flow) -> bool) -> io::Result<()> {
     let (socket, mut flows) = (Socket::filter()?, Vec::new());
     let all = Batch::default().add(IPCTNL_MSG_CT_GET, NLM_F_DUMP, &head(AF_INET, 0), |_| {});
-    let asked = socket.ask(&all, |_, body| {
+    let asked = socket.query(&all, |_, body| {
         let flow = body.get(4..).unwrap_or_default();
         if way(flow).is_some_and(|way| is_lost(&way)) {
             flows.extend(part(flow, CTA_TUPLE_ORIG).map(<[u8]>::to_vec));
@@ -34,7 +34,7 @@ pub(super) fn forget(is_lost: impl Fn(&Flow) -> bool) -> io::Result<()> {
             of.put(CTA_TUPLE_ORIG | NLA_F_NESTED, flow);
         });
         // It may have ended meanwhile.
-        unless(Errno::NOENT, socket.tell(&one))
+        unless(Errno::NOENT, socket.execute(&one))
     })
 }
 

@@ -29,7 +29,7 @@ pub(super) struct Machine {
     /// An address of a node of this machine, to which the pods of all machines can send responses.
     pub(super) node: Option<Ipv4Addr>,
     /// Interfaces with forwarding enabled. Packets from other interfaces only reach this machine itself.
-    pub(super) doors: BTreeSet<String>,
+    pub(super) forwarding: BTreeSet<String>,
     /// Ports of the bridge in hairpin mode, which send a pod's own packets back to it.
     reflecting: BTreeSet<u32>,
 }
@@ -61,9 +61,10 @@ impl Machine {
             _ => absent.range(to.first()..).next().is_some_and(|address| to.contains(*address)),
         };
         let routes = routes.into_iter().filter(|route| route.leads && is_outer(route.to));
-        let doors = routes.filter_map(|route| route.device).map(|device| socket.name(device));
-        let doors = doors.filter(|door| forwards(door)).chain([name.to_owned()]).collect();
-        Ok(Some(Self { hardware: hardware(&socket, bridge)?, node, doors, reflecting }))
+        let forwarding = routes.filter_map(|route| route.device).map(|device| socket.name(device));
+        let forwarding =
+            forwarding.filter(|interface| forwards(interface)).chain([name.to_owned()]).collect();
+        Ok(Some(Self { hardware: hardware(&socket, bridge)?, node, forwarding, reflecting }))
     }
 }
 
@@ -76,7 +77,7 @@ fn forwards(interface: &str) -> bool {
 pub(super) fn hardware(socket: &Socket, index: u32) -> io::Result<[u8; 6]> {
     let (mut head, mut found) = ([0; LINK], None);
     head[4..8].copy_from_slice(&index.to_ne_bytes());
-    socket.ask(&Batch::default().add(RTM_GETLINK, 0, &head, |_| {}), |_, body| {
+    socket.query(&Batch::default().add(RTM_GETLINK, 0, &head, |_| {}), |_, body| {
         found =
             part(body.get(LINK..).unwrap_or_default(), IFLA_ADDRESS).and_then(|it| array(it, 0));
     })?;
@@ -89,7 +90,7 @@ pub(super) fn hardware(socket: &Socket, index: u32) -> io::Result<[u8; 6]> {
 fn reflect(socket: &Socket, bridge: u32, done: &BTreeSet<u32>) -> io::Result<BTreeSet<u32>> {
     let mut ports = BTreeSet::new();
     let all = Batch::default().add(RTM_GETLINK, NLM_F_DUMP, &[0; LINK], |_| {});
-    socket.ask(&all, |_, body| {
+    socket.query(&all, |_, body| {
         let master = part(body.get(LINK..).unwrap_or_default(), IFLA_MASTER);
         if master.and_then(|it| array(it, 0)).map(u32::from_ne_bytes) == Some(bridge) {
             ports.extend(array(body, 4).map(u32::from_ne_bytes));
@@ -105,7 +106,7 @@ fn reflect(socket: &Socket, bridge: u32, done: &BTreeSet<u32>) -> io::Result<BTr
             });
         });
         // The pod may have ended.
-        unless(Errno::NODEV, socket.tell(&reflects))?;
+        unless(Errno::NODEV, socket.execute(&reflects))?;
     }
     Ok(ports)
 }

@@ -2,12 +2,12 @@
 
 use super::chains::{SERVICE, UPDATE, choose, constant, load_service, rule};
 use super::claim::Claim;
-use super::known::Change;
+use super::installed::Change;
 use super::machine::Machine;
 use super::redirects;
 use super::sets::{
-    self, DOORS, DRAWS, ENDPOINTS, HAIRPINS, PASSED_OVER, SERVICES, SERVICES_FOR_PODS, element,
-    end, key,
+    self, DRAWS, ENDPOINTS, FORWARDING, HAIRPINS, PASSED_OVER, SERVICES, SERVICES_FOR_PODS,
+    element, end, key,
 };
 use crate::ClusterCidrs;
 use crate::filter::is_in;
@@ -69,7 +69,7 @@ pub(super) fn create(batch: Batch, layout: &Layout, claim: &Claim) -> Batch {
     let batch = rule(batch, table, FROM_OTHERS, |of| {
         load_meta(of, 1, INPUT_NAME);
         expression(of, "lookup", |of| {
-            of.text(1, DOORS);
+            of.text(1, FORWARDING);
             big(of, 2, 1);
             // Matches interfaces that are not in the set.
             big(of, 5, 1);
@@ -113,10 +113,13 @@ pub(super) fn follow(
     before: Option<&Machine>,
     now: &Machine,
 ) -> Batch {
-    let (table, former) = (&layout.table, before.map(|it| it.doors.clone()).unwrap_or_default());
-    for (doors, there) in [(&former - &now.doors, false), (&now.doors - &former, true)] {
-        batch = doors.iter().fold(batch, |batch, door| {
-            element(batch, table, there, (DOORS, &interface_name(door)), |_| {})
+    let (table, former) =
+        (&layout.table, before.map(|it| it.forwarding.clone()).unwrap_or_default());
+    for (forwarding, there) in
+        [(&former - &now.forwarding, false), (&now.forwarding - &former, true)]
+    {
+        batch = forwarding.iter().fold(batch, |batch, interface| {
+            element(batch, table, there, (FORWARDING, &interface_name(interface)), |_| {})
         });
     }
     if before.is_some_and(|before| before.node == now.node) {

@@ -21,7 +21,8 @@ pub(super) const SERVICES_FOR_PODS: &str = "services-for-pods";
 pub(super) const ENDPOINTS: &str = "endpoints";
 pub(super) const CLIENTS: &str = "clients";
 pub(super) const DRAWS: &str = "draws";
-pub(super) const DOORS: &str = "doors";
+/// The interfaces with forwarding enabled.
+pub(super) const FORWARDING: &str = "doors";
 pub(super) const PASSED_OVER: &str = "passed-over";
 pub(super) const HAIRPINS: &str = "hairpins";
 pub(super) const REDIRECTS: &str = "redirects";
@@ -58,7 +59,7 @@ pub(super) fn create(batch: Batch, table: &str) -> Batch {
         of.nest(NFTA_SET_DESC, |of| big(of, 1, MAX_CLIENTS));
     });
     let batch = set(batch, table, (4, DRAWS), &numbered, |of| data(of, NFT_SET_MAP, &[NUMBER]));
-    let batch = set(batch, table, (5, DOORS), &[INTERFACE], |of| {
+    let batch = set(batch, table, (5, FORWARDING), &[INTERFACE], |of| {
         // The byte order of the keys, which `nft` needs to show names.
         of.put(NFTA_SET_USERDATA, &[&[0, 4][..], &1_u32.to_ne_bytes()].concat());
     });
@@ -159,7 +160,7 @@ pub(super) fn connections(socket: &Socket, table: &str) -> io::Result<BTreeMap<S
             of.text(TABLE, table);
             of.text(NFTA_SET_ELEM_LIST_SET, set);
         });
-        socket.ask(&all, |kind, body| {
+        socket.query(&all, |kind, body| {
             if kind == NFT_MSG_NEWSETELEM {
                 let list = body.get(4..).unwrap_or_default();
                 let elements = part(list, NFTA_SET_ELEM_LIST_ELEMENTS).unwrap_or_default();

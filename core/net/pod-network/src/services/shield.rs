@@ -36,13 +36,13 @@ pub(crate) fn shield(bridge: &str, ranges: &[Subnet]) -> io::Result<()> {
     table.chain("received", "filter", INPUT, 0);
     for range in ranges {
         table.rule(|of| {
-            is_astray(of, *range);
+            match_wildcard_socket(of, *range);
             load_meta(of, 1, PROTOCOL_OF_TRANSPORT);
             compare(of, Is::Equal, &[TCP]);
             expression(of, "reject", |of| big(of, 1, BY_RESET));
         });
         table.rule(|of| {
-            is_astray(of, *range);
+            match_wildcard_socket(of, *range);
             expression(of, "reject", |of| {
                 big(of, 1, BY_ICMP);
                 of.put(2, &[PORT_UNREACHABLE]);
@@ -53,7 +53,7 @@ pub(crate) fn shield(bridge: &str, ranges: &[Subnet]) -> io::Result<()> {
 }
 
 /// Continues a rule if a new connection to the range is about to reach a socket that is bound to all addresses.
-fn is_astray(of: &mut Attributes<'_>, range: Subnet) {
+fn match_wildcard_socket(of: &mut Attributes<'_>, range: Subnet) {
     is_in(of, DESTINATION, Is::Equal, range);
     tracked(of, STATE, IS_NEW);
     expression(of, "socket", |of| {

@@ -74,9 +74,9 @@ impl Place {
         assert!(connected.is_err(), "{address} is reached\n{}", rules());
     }
 
-    fn connect(&self, address: &str, patience: Duration) -> std::io::Result<TcpStream> {
+    fn connect(&self, address: &str, timeout: Duration) -> std::io::Result<TcpStream> {
         let address: SocketAddr = address.parse().unwrap();
-        self.inside(|| TcpStream::connect_timeout(&address, patience))
+        self.inside(|| TcpStream::connect_timeout(&address, timeout))
     }
 }
 

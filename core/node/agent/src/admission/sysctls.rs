@@ -5,6 +5,7 @@ use quorate_executor::{Sysctl, SysctlNamespace};
 use quorate_kinds::k8s_openapi::api::core::v1::PodSpec;
 use quorate_resources::Object;
 use quorate_resources::pod::security::SAFE_SYSCTLS;
+use quorate_types::ContextError;
 use serde::Deserialize;
 
 /// The safe parameters, and the names and patterns that the node allows besides.
@@ -18,12 +19,13 @@ impl AllowedSysctls {
     }
 
     /// Rejects patterns that include parameters of the whole machine.
-    pub(crate) fn check(&self) -> Result<(), String> {
+    pub(crate) fn check(&self) -> Result<(), ContextError> {
         match self.0.iter().find(|pattern| Sysctl::new(pattern, "").namespace().is_none()) {
             Some(pattern) => Err(format!(
                 "{pattern:?} is not known to be namespaced: pods can set only net.*, kernel.shm*, \
                  kernel.msg*, kernel.sem and fs.mqueue.*"
-            )),
+            )
+            .into()),
             None => Ok(()),
         }
     }
@@ -32,7 +34,7 @@ impl AllowedSysctls {
     ///
     /// # Errors
     /// One of them is not allowed, or belongs to a namespace that the pod shares with its node.
-    pub(crate) fn of(&self, spec: &PodSpec) -> Result<Vec<Sysctl>, String> {
+    pub(crate) fn of(&self, spec: &PodSpec) -> Result<Vec<Sysctl>, ContextError> {
         let asked = spec.security_context.iter().flat_map(|it| it.sysctls.iter().flatten());
         let allowed = asked.map(|asked| {
             let sysctl = Sysctl::new(&asked.name, &asked.value);
@@ -49,7 +51,7 @@ impl AllowedSysctls {
                 }
                 Some(_) => return Ok(sysctl),
             };
-            Err(format!("forbidden sysctl: {:?} {reason}", sysctl.name))
+            Err(format!("forbidden sysctl: {:?} {reason}", sysctl.name).into())
         });
         allowed.collect()
     }
@@ -60,7 +62,9 @@ impl AllowedSysctls {
         let Some(spec) = spec.and_then(|spec| PodSpec::deserialize(spec).ok()) else {
             return Ok(());
         };
-        self.of(&spec).map(drop).map_err(|message| Rejection::new("SysctlForbidden", message))
+        self.of(&spec)
+            .map(drop)
+            .map_err(|error| Rejection::new("SysctlForbidden", error.to_string()))
     }
 }
 
@@ -87,7 +91,8 @@ mod tests {
             let spec = json!({
                 "containers": [], "securityContext": context, "hostNetwork": on_host, "hostIPC": on_host,
             });
-            let expected = refusal.map(|reason| format!("forbidden sysctl: {name:?} {reason}"));
+            let expected =
+                refusal.map(|reason| format!("forbidden sysctl: {name:?} {reason}").into());
             assert_eq!(allowed.of(&serde_json::from_value(spec).unwrap()).err(), expected);
         }
         for pattern in ["*", "net*", "kernel.*", "vm.max_map_count"] {

@@ -258,11 +258,11 @@ impl AgentBuilder {
         let network = Arc::new(NetworkManager::new(node.clone(), pods.clone(), config));
         let drivers = Arc::new(Drivers::new(node.clone(), self.drivers));
         drivers.await_node_info().await;
-        if let Err(reason) = network.open_backends().await {
+        if let Err(error) = network.open_backends().await {
             if records.is_empty() {
                 network.close().await;
             }
-            return Err(Error::Option { option: "network_backend", reason });
+            return Err(Error::Option { option: "network_backend", reason: error.to_string() });
         }
         let images = Arc::new(ImageManager::new(node.clone()));
         let status = Arc::new(NodeStatusManager::new(
@@ -345,12 +345,17 @@ impl AgentBuilder {
     fn check(&self) -> Result<(), Error> {
         self.options.check()?;
         let sysctls = self.sysctls.check();
-        sysctls.map_err(|reason| Error::Option { option: "allowed_unsafe_sysctls", reason })?;
+        sysctls.map_err(|error| Error::Option {
+            option: "allowed_unsafe_sysctls",
+            reason: error.to_string(),
+        })?;
         let mut resources = BTreeSet::new();
         for name in self.device_plugins.iter().map(|plugin| plugin.resource_name()) {
             let twice =
                 (!resources.insert(name)).then(|| format!("{name} is given twice, remove one"));
-            if let Some(reason) = twice.or(DeviceManager::check_name(name).err()) {
+            if let Some(reason) =
+                twice.or(DeviceManager::check_name(name).err().map(|it| it.to_string()))
+            {
                 return Err(Error::Option { option: "device_plugin", reason });
             }
         }

@@ -71,7 +71,7 @@ struct BackendData {
 /// The state of an open backend.
 struct Running {
     interface: String,
-    carrier: Arc<Carrier>,
+    forwarder: Arc<Forwarder>,
     /// The other nodes by name, each with the task that keeps it connected.
     peers: BTreeMap<String, (Arc<Peer>, Task<()>)>,
     _tasks: TaskSet,
@@ -131,7 +131,7 @@ impl Tls {
         let listener = self.ports.listen_for_tls(own.address.into(), &self.clock).await?;
         let (port, interface) = (listener.local_addr()?.port(), tunnel.name().to_owned());
         let verifier = PeerVerifier::new(BTreeSet::new());
-        let carrier = Arc::new(Carrier {
+        let forwarder = Arc::new(Forwarder {
             packets: watched(tunnel.into_packets())?,
             pods: own.pods,
             peers: RwLock::default(),
@@ -141,9 +141,9 @@ impl Tls {
             clock: Arc::clone(&self.clock),
         });
         let tasks = TaskSet::new();
-        tasks.spawn(Arc::clone(&carrier).accept(listener));
-        tasks.spawn(Arc::clone(&carrier).send_all());
-        Ok((Running { interface, carrier, peers: BTreeMap::new(), _tasks: tasks }, port))
+        tasks.spawn(Arc::clone(&forwarder).accept(listener));
+        tasks.spawn(Arc::clone(&forwarder).send_all());
+        Ok((Running { interface, forwarder, peers: BTreeMap::new(), _tasks: tasks }, port))
     }
 }
 
@@ -163,10 +163,10 @@ impl NetworkBackend for Tls {
     }
 
     async fn reach(&self, peers: &[PeerNode]) -> Result<Option<String>, String> {
-        let carrier = self.running.lock().as_ref().map(|running| Arc::clone(&running.carrier));
-        let carrier = carrier.ok_or("the backend is not open")?;
+        let forwarder = self.running.lock().as_ref().map(|running| Arc::clone(&running.forwarder));
+        let forwarder = forwarder.ok_or("the backend is not open")?;
         // Something else may have deleted the interface.
-        let keep = move || Tunnel::keep(carrier.packets.get_ref(), carrier.pods.subnet());
+        let keep = move || Tunnel::keep(forwarder.packets.get_ref(), forwarder.pods.subnet());
         let kept = spawn_blocking(keep).await;
         let kept = kept.ok_or("checking the tunnel interface failed, see the agent's log")?;
         kept.map_err(|error| error.to_string())?;
@@ -203,7 +203,7 @@ impl Running {
                 changed => {
                     changed.iter().for_each(|(former, _)| former.hang_up());
                     let peer = Arc::new(peer);
-                    let calling = Arc::clone(&self.carrier).keep_connected(Arc::clone(&peer));
+                    let calling = Arc::clone(&self.forwarder).keep_connected(Arc::clone(&peer));
                     (peer, spawn(calling))
                 }
             };
@@ -211,14 +211,16 @@ impl Running {
         }
         former.values().for_each(|(peer, _)| peer.hang_up());
         let peers = self.peers.values().map(|(peer, _)| peer);
-        self.carrier.verifier.replace(peers.clone().map(|peer| peer.certificate.clone()).collect());
+        self.forwarder
+            .verifier
+            .replace(peers.clone().map(|peer| peer.certificate.clone()).collect());
         let peers = peers.map(|peer| (peer.node.pods.subnet().first(), Arc::clone(peer)));
-        *self.carrier.peers.write() = peers.collect();
+        *self.forwarder.peers.write() = peers.collect();
     }
 }
 
 /// Forwards packets between the interface and the connections.
-struct Carrier {
+struct Forwarder {
     packets: AsyncFd<File>,
     /// The addresses of this node's pods.
     pods: PodAddresses,
@@ -230,7 +232,7 @@ struct Carrier {
     clock: SharedClock,
 }
 
-impl Carrier {
+impl Forwarder {
     /// Accepts connections of other agents.
     async fn accept(self: Arc<Self>, listener: TcpListener) {
         let (connections, places) = (TaskSet::new(), Arc::new(Semaphore::new(MAX_HANDSHAKES)));
@@ -238,14 +240,14 @@ impl Carrier {
         while let Ok(place) = Arc::clone(&places).acquire_owned().await {
             match listener.accept().await {
                 Ok((stream, _)) => {
-                    let carrier = Arc::clone(&self);
+                    let forwarder = Arc::clone(&self);
                     connections.spawn(async move {
                         let opened =
-                            timeout(&*carrier.clock, CONNECT_TIMEOUT, carrier.answer(stream));
+                            timeout(&*forwarder.clock, CONNECT_TIMEOUT, forwarder.answer(stream));
                         let opened = opened.await;
                         drop(place);
                         if let Some(Ok((stream, peer))) = opened {
-                            carrier.carry(stream, &peer).await;
+                            forwarder.carry(stream, &peer).await;
                         }
                     });
                 }

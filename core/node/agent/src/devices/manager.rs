@@ -6,7 +6,6 @@
 use super::assignments::{self, Assignment};
 use super::{Allocation, DevicePlugin, Result, cdi};
 use crate::context::NodeContext;
-use crate::error::about;
 use crate::node_status::NodeLease;
 use crate::pod_manager::PodManager;
 use quorate_executor::{Capabilities, Mount, TaskExtras, TaskId, TaskSpec, record};
@@ -14,7 +13,7 @@ use quorate_kinds::k8s_openapi::api::core::v1::{Container, PodSpec};
 use quorate_resources::pod::is_extended_resource;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{OsDisk, disk, spawn_blocking, timeout};
-use quorate_types::Quantity;
+use quorate_types::{ContextError, ErrorContext, Quantity};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -68,12 +67,14 @@ impl DeviceManager {
         Self { node, pods, lease, cdi_dirs, resources, is_damaged, writing: Arc::default() }
     }
 
-    pub(crate) fn check_name(resource: &str) -> std::result::Result<(), String> {
+    pub(crate) fn check_name(resource: &str) -> std::result::Result<(), ContextError> {
         let is_plain =
             resource.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_./".contains(&it));
         match is_plain && resource.len() < 200 && is_extended_resource(resource) {
             true => Ok(()),
-            false => Err(format!("{resource:?} is no extended resource, such as example.com/gpu")),
+            false => {
+                Err(format!("{resource:?} is no extended resource, such as example.com/gpu").into())
+            }
         }
     }
 
@@ -147,9 +148,9 @@ impl DeviceManager {
             self.node.panics.during(name, call, answer),
         )
         .await;
-        answer
-            .ok_or_else(|| format!("{call}: no answer within {CALL_TIMEOUT:?}"))??
-            .map_err(|error| about(call, error))
+        let answer =
+            answer.ok_or_else(|| format!("{call}: no answer within {CALL_TIMEOUT:?}"))??;
+        Ok(answer.context(call)?)
     }
 
     /// The devices of a container that is about to start. Its pod's volumes have to be set up. Cancel-safe.
@@ -177,7 +178,7 @@ impl DeviceManager {
                 }
                 Result::Ok(allocation)
             };
-            all.push(assigned.await.map_err(|error| about(format!("devices of {name}"), error))?);
+            all.push(assigned.await.with_context(|| format!("devices of {name}"))?);
         }
         Ok(all)
     }

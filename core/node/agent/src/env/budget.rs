@@ -4,6 +4,7 @@
 //! replaced. The budget therefore bounds time as well as memory.
 
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod};
+use quorate_types::ContextError;
 
 /// The budget of a container. Linux starts no program with more than 2 MiB, by default.
 pub(crate) const CONTAINER_BYTES: usize = 4 << 20;
@@ -41,7 +42,7 @@ impl Budget {
 
     /// # Errors
     /// Not that much is left.
-    pub(super) fn charge(&mut self, bytes: usize) -> Result<(), String> {
+    pub(super) fn charge(&mut self, bytes: usize) -> Result<(), ContextError> {
         self.left = self.left.checked_sub(bytes).ok_or_else(|| self.exceeded())?;
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! `$(NAME)` in values, commands and arguments.
 
 use super::budget::Budget;
+use quorate_types::ContextError;
 use std::convert::Infallible;
 
 /// Replaces `$(NAME)` by its value; `$$` stands for one `$`, so `$$(NAME)` becomes `$(NAME)`. References to
@@ -17,7 +18,7 @@ pub(super) fn expand_within<'a>(
     text: &str,
     value: impl Fn(&str) -> Option<&'a str>,
     budget: &mut Budget,
-) -> Result<String, String> {
+) -> Result<String, ContextError> {
     expand_charging(text, value, |bytes| budget.charge(bytes))
 }
 

@@ -1,7 +1,7 @@
 //! The downward API: fields of the pod and resources of its containers.
 
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, ResourceFieldSelector};
-use quorate_types::Quantity;
+use quorate_types::{ContextError, Quantity};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -21,7 +21,7 @@ pub struct Facts {
 }
 
 /// The value of a `fieldRef`.
-pub(crate) fn field(path: &str, pod: &Pod, facts: &Facts) -> Result<String, String> {
+pub(crate) fn field(path: &str, pod: &Pod, facts: &Facts) -> Result<String, ContextError> {
     let metadata = &pod.metadata;
     let spec = pod.spec.as_ref();
     Ok(match path {
@@ -43,7 +43,7 @@ pub(crate) fn field(path: &str, pod: &Pod, facts: &Facts) -> Result<String, Stri
             match (labelled, annotated) {
                 (Some(key), _) => of(&metadata.labels, key),
                 (_, Some(key)) => of(&metadata.annotations, key),
-                _ => return Err(unknown(path)),
+                _ => return Err(unknown(path).into()),
             }
         }
     })
@@ -70,7 +70,7 @@ pub(crate) fn resource(
     container: &Container,
     facts: &Facts,
     storage: Quantity,
-) -> Result<String, String> {
+) -> Result<String, ContextError> {
     let container = match selector.container_name.as_deref().filter(|name| !name.is_empty()) {
         None => container,
         Some(name) => pod
@@ -93,12 +93,13 @@ pub(crate) fn resource(
             return Err(format!(
                 "resource {other:?} is not supported, use limits or requests of cpu, memory or \
                  ephemeral-storage"
-            ));
+            )
+            .into());
         }
     };
     let name = selector.resource.split_once('.').map_or("", |(_, name)| name);
     let given = map.and_then(|map| map.get(name));
-    let parse = |text: &str| text.parse::<Quantity>().map_err(|error| error.to_string());
+    let parse = |text: &str| text.parse::<Quantity>().map_err(ContextError::wrap);
     let value = given.map_or(Ok(fallback), |quantity| parse(&quantity.0))?;
     let divisor = selector.divisor.as_ref().map_or(Ok(Quantity::ZERO), |text| parse(&text.0))?;
     let divisor = if divisor == Quantity::ZERO { Quantity::from_units(1) } else { divisor };

@@ -33,6 +33,7 @@ use expand::expand_within;
 use quorate_kinds::k8s_openapi::api::core::v1::{
     Container, EnvFromSource, EnvVar, EnvVarSource, Pod,
 };
+use quorate_types::ContextError;
 use std::collections::HashMap;
 use thiserror::Error;
 
@@ -71,8 +72,11 @@ pub fn resolve(
     sources: &dyn Sources,
 ) -> Result<Resolved, EnvError> {
     let (mut env, mut budget) = (Env::default(), Budget::of(pod, container));
-    let fail =
-        |field: String, reason| EnvError { container: container.name.clone(), field, reason };
+    let fail = |field: String, error: ContextError| EnvError {
+        container: container.name.clone(),
+        field,
+        reason: error.to_string(),
+    };
     for (name, value) in links(pod, sources, &budget) {
         budget.charge(cost(&name, &value)).map_err(|reason| fail("Services".to_owned(), reason))?;
         env.set(name, value);
@@ -166,7 +170,7 @@ fn from_source(
     from: &EnvFromSource,
     sources: &dyn Sources,
     budget: &mut Budget,
-) -> Result<Vec<(String, String)>, String> {
+) -> Result<Vec<(String, String)>, ContextError> {
     let prefix = from.prefix.as_deref().unwrap_or_default();
     let found = if let Some(reference) = &from.config_map_ref {
         let name = reference.name.as_str();
@@ -175,7 +179,7 @@ fn from_source(
         let name = reference.name.as_str();
         optional(sources, reference.optional, "Secret", name)?
     } else {
-        return Err("needs configMapRef or secretRef".to_owned());
+        return Err("needs configMapRef or secretRef".into());
     };
     let mut pairs = Vec::new();
     for (key, value) in found.into_iter().flatten() {
@@ -196,7 +200,7 @@ fn value_of(
     sources: &dyn Sources,
     env: &Env,
     budget: &mut Budget,
-) -> Result<Option<String>, String> {
+) -> Result<Option<String>, ContextError> {
     budget.charge(cost(&variable.name, ""))?;
     let Some(from) = &variable.value_from else {
         let text = variable.value.as_deref().unwrap_or_default();
@@ -214,7 +218,7 @@ fn referenced(
     container: &Container,
     facts: &Facts,
     sources: &dyn Sources,
-) -> Result<Option<String>, String> {
+) -> Result<Option<String>, ContextError> {
     if let Some(field) = &from.field_ref {
         return field::field(&field.field_path, pod, facts).map(Some);
     }
@@ -229,5 +233,5 @@ fn referenced(
         let name = key.name.as_str();
         return source::key(sources, key.optional, "Secret", name, &key.key);
     }
-    Err("valueFrom needs fieldRef, resourceFieldRef, configMapKeyRef or secretKeyRef".to_owned())
+    Err("valueFrom needs fieldRef, resourceFieldRef, configMapKeyRef or secretKeyRef".into())
 }

@@ -1,6 +1,6 @@
 //! Sources of environment variables: ConfigMaps, Secrets and Services.
 
-use quorate_types::Quantity;
+use quorate_types::{ContextError, Quantity};
 use std::collections::BTreeMap;
 
 /// The data of a ConfigMap or Secret.
@@ -38,10 +38,16 @@ pub trait Sources {
 }
 
 /// Fails while it is not known whether an object exists.
-pub(crate) fn check_synced(sources: &dyn Sources, kind: &str, name: &str) -> Result<(), String> {
+pub(crate) fn check_synced(
+    sources: &dyn Sources,
+    kind: &str,
+    name: &str,
+) -> Result<(), ContextError> {
     match sources.has_synced(kind, name) {
         true => Ok(()),
-        false => Err(format!("{kind} {name:?} is not known yet, the node's cache has not synced")),
+        false => {
+            Err(format!("{kind} {name:?} is not known yet, the node's cache has not synced").into())
+        }
     }
 }
 
@@ -51,7 +57,7 @@ pub(crate) fn optional(
     optional: Option<bool>,
     kind: &str,
     name: &str,
-) -> Result<Option<Data>, String> {
+) -> Result<Option<Data>, ContextError> {
     check_synced(sources, kind, name)?;
     let data = if kind == "Secret" { sources.secret(name) } else { sources.config_map(name) };
     existing(data, optional, kind, name)
@@ -63,9 +69,9 @@ fn existing<T>(
     optional: Option<bool>,
     kind: &str,
     name: &str,
-) -> Result<Option<T>, String> {
+) -> Result<Option<T>, ContextError> {
     if found.is_none() && optional != Some(true) {
-        return Err(format!("{kind} {name:?} does not exist, create it or mark it optional"));
+        return Err(format!("{kind} {name:?} does not exist, create it or mark it optional").into());
     }
     Ok(found)
 }
@@ -77,23 +83,27 @@ pub(super) fn key(
     kind: &str,
     name: &str,
     key: &str,
-) -> Result<Option<String>, String> {
+) -> Result<Option<String>, ContextError> {
     check_synced(sources, kind, name)?;
     let found = existing(sources.value(kind, name, key), is_optional, kind, name)?;
     let Some(value) = found else { return Ok(None) };
     match value {
         Some(value) => text(key, value).map(Some),
         None if is_optional == Some(true) => Ok(None),
-        None => Err(format!("{kind} {name:?} has no key {key:?}, add it or mark it optional")),
+        None => {
+            Err(format!("{kind} {name:?} has no key {key:?}, add it or mark it optional").into())
+        }
     }
 }
 
 /// Checks that a value can be an environment variable.
-pub(super) fn text(key: &str, value: Vec<u8>) -> Result<String, String> {
+pub(super) fn text(key: &str, value: Vec<u8>) -> Result<String, ContextError> {
     let text = String::from_utf8(value)
         .map_err(|_| format!("the value of key {key:?} is not UTF-8, mount it as a file"))?;
     if text.contains('\0') {
-        return Err(format!("the value of key {key:?} contains a NUL byte, mount it as a file"));
+        return Err(
+            format!("the value of key {key:?} contains a NUL byte, mount it as a file").into()
+        );
     }
     Ok(text)
 }

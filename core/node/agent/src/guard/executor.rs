@@ -47,7 +47,9 @@ impl Guarded {
         if let Some(operation) = operation_type(call) {
             runtime.observe(operation, clock.now() - began, !matches!(answered, Ok(Ok(_))));
         }
-        answered.unwrap_or_else(|reason| Err(Error::Unreachable { executor: self.kind, reason }))
+        answered.unwrap_or_else(|panic| {
+            Err(Error::Unreachable { executor: self.kind, reason: panic.to_string() })
+        })
     }
 
     /// Wraps a session, so that it ends with an error if its executor panics.
@@ -92,7 +94,7 @@ impl Executor for Guarded {
 
     async fn health(&self) -> Health {
         let health = self.panics.during(self.kind, "health", self.executor.health()).await;
-        health.unwrap_or_else(Health::Unhealthy)
+        health.unwrap_or_else(|panic| Health::Unhealthy(panic.to_string()))
     }
 
     async fn prepare(&self, image: &str) -> Result<(), Error> {
@@ -144,7 +146,7 @@ impl Executor for Guarded {
 
     async fn observe(&self, task: &TaskId) -> Observed {
         let observed = self.panics.during(self.kind, "observe", self.executor.observe(task)).await;
-        observed.unwrap_or_else(Observed::Unreachable)
+        observed.unwrap_or_else(|panic| Observed::Unreachable(panic.to_string()))
     }
 
     async fn stop(&self, task: &TaskId, how: Stop) -> Result<(), Error> {
@@ -190,11 +192,11 @@ impl Executor for Guarded {
                 return empty().boxed();
             }
         };
-        let told = AssertUnwindSafe(events).catch_unwind().filter_map(move |event| {
+        let guarded = AssertUnwindSafe(events).catch_unwind().filter_map(move |event| {
             let event = event.map_err(|panic| panics.note(kind, "events", &*panic));
             ready(event.ok())
         });
-        told.boxed()
+        guarded.boxed()
     }
 
     async fn exec(&self, task: &TaskId, exec: &ExecSpec) -> Result<ExecSession, Error> {

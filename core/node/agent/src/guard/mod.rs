@@ -8,7 +8,9 @@ mod executor;
 use crate::counters::Counters;
 use futures::FutureExt;
 use quorate_executor::SharedExecutor;
+use quorate_seams::panic_message;
 use quorate_seams::sync::Mutex;
+use quorate_types::ContextError;
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
@@ -39,15 +41,14 @@ impl Panics {
         whose: &str,
         call: &'static str,
         answer: impl Future<Output = T> + Send,
-    ) -> Result<T, String> {
+    ) -> Result<T, ContextError> {
         let answered = AssertUnwindSafe(answer).catch_unwind().await;
-        answered.map_err(|panic| self.note(whose, call, &*panic))
+        answered.map_err(|panic| self.note(whose, call, &*panic).into())
     }
 
     /// Counts a panic and returns a message that describes it.
     fn note(&self, whose: &str, call: &'static str, panic: &(dyn Any + Send)) -> String {
-        let text = panic.downcast_ref::<String>().map(String::as_str);
-        let said = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
+        let said = panic_message(panic);
         tracing::error!(whose, call, said, "a call has panicked");
         *self.0.lock().entry((whose.to_owned(), call)).or_default() += 1;
         format!("{call} has panicked: {said}")

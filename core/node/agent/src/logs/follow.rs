@@ -66,7 +66,9 @@ impl Follower {
             }
             match latest {
                 None => break,
-                Some(attempt) if attempt > self.task.attempt => self.go_on(self.task.attempt + 1),
+                Some(attempt) if attempt > self.task.attempt => {
+                    self.switch_to(self.task.attempt + 1);
+                }
                 Some(_) => self.node.seams.clock.sleep(POLL_INTERVAL).await,
             }
         }
@@ -81,9 +83,9 @@ impl Follower {
         (!runs.over || latest > self.task.attempt).then_some(latest)
     }
 
-    fn go_on(&mut self, attempt: u32) {
+    fn switch_to(&mut self, attempt: u32) {
         self.task.attempt = attempt;
-        self.reader.go_on(self.node.log_path(&self.task));
+        self.reader.switch_to(self.node.log_path(&self.task));
     }
 
     async fn read(&mut self) -> io::Result<Vec<u8>> {

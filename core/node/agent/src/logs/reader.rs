@@ -34,7 +34,7 @@ impl Reader {
     }
 
     /// Continues with another log, as part of the same output.
-    pub(super) fn go_on(&mut self, path: PathBuf) {
+    pub(super) fn switch_to(&mut self, path: PathBuf) {
         (self.path, self.file) = (path, None);
     }
 

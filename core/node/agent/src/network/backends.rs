@@ -13,7 +13,7 @@ use quorate_reconcile::{CacheChange, Snapshot};
 use quorate_resources::Object;
 use quorate_seams::spawn_blocking;
 use quorate_seams::sync::Mutex;
-use quorate_types::GroupKind;
+use quorate_types::{ContextError, ErrorContext, GroupKind};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -70,21 +70,21 @@ impl Backends {
     }
 
     /// Opens the backends for a node, unless they are open already.
-    pub(super) async fn open(&self, own: &PeerNode) -> Result<(), String> {
+    pub(super) async fn open(&self, own: &PeerNode) -> Result<(), ContextError> {
         if self.open.lock().as_ref().is_some_and(|open| open.pods == own.pods) {
             return Ok(());
         }
         let (mut backend_data, mut missing) = (BTreeMap::new(), Vec::new());
         for backend in &self.all {
             let opened = self.panics.during(backend.name(), "open", backend.open(own)).await;
-            match opened.unwrap_or_else(Err) {
+            match opened.and_then(|answer| answer.map_err(ContextError::new)) {
                 Ok(text) => drop(backend_data.insert(backend.name(), text)),
                 Err(reason) => missing.push(format!("{}: {reason}", backend.name())),
             }
         }
         let missing = missing.join("; ");
         if backend_data.is_empty() {
-            return Err(missing);
+            return Err(missing.into());
         }
         if !missing.is_empty() {
             tracing::info!(missing, "some network backends are not available, using the others");
@@ -112,7 +112,7 @@ impl Backends {
         pods: PodAddresses,
         cidrs: &ClusterCidrs,
         others: Vec<RemoteNode>,
-    ) -> (BTreeMap<Subnet, NextHop>, Result<(), String>) {
+    ) -> (BTreeMap<Subnet, NextHop>, Result<(), ContextError>) {
         let (backend_data, mut outcome) = (self.data(), Ok(()));
         let usable = self.all.iter().filter(|backend| backend_data.contains_key(backend.name()));
         let mut usable: Vec<_> = usable.map(|backend| (backend, Vec::new())).collect();
@@ -127,7 +127,7 @@ impl Backends {
                     let (node, backend) = (node.name, backend.name());
                     outcome = outcome.and(Err(format!(
                         "node {node} has no IPv4 address, which {backend} needs: give it one, or use host-gw"
-                    )));
+                    ).into()));
                 }
                 continue;
             }
@@ -144,11 +144,12 @@ impl Backends {
                 node.name,
                 has.join(" and "),
                 own.join(" and ")
-            )));
+            )
+            .into()));
         }
         for (backend, nodes) in usable {
             let reached = self.panics.during(backend.name(), "reach", backend.reach(&nodes)).await;
-            let reached = reached.unwrap_or_else(Err);
+            let reached = reached.and_then(|answer| answer.map_err(ContextError::new));
             for node in nodes {
                 let way = match &reached {
                     Ok(Some(interface)) => NextHop::Interface(interface.clone()),
@@ -158,7 +159,7 @@ impl Backends {
                 ways.insert(node.pods.subnet(), way);
             }
             let reached = reached.map(drop);
-            outcome = outcome.and(reached.map_err(|it| format!("{}: {it}", backend.name())));
+            outcome = outcome.and(reached.context(backend.name()));
         }
         (ways, outcome)
     }
@@ -174,7 +175,7 @@ impl Backends {
         range: PodAddresses,
         cidrs: &ClusterCidrs,
         nodes: &Snapshot,
-    ) -> (BTreeMap<Subnet, NextHop>, Result<(), String>) {
+    ) -> (BTreeMap<Subnet, NextHop>, Result<(), ContextError>) {
         let nodes: Vec<Arc<Object>> = nodes.objects(&GroupKind::new("", "Node")).collect();
         let cluster = cidrs.clone();
         let others = spawn_blocking(move || {
@@ -340,11 +341,11 @@ mod tests {
         let (name, address) = ("this".to_owned(), [192, 168, 7, 1].into());
         let this = PeerNode { name, address, pods: own(), backend_data: String::new() };
         if let Err(reason) = backends.open(&this).await {
-            return (Vec::new(), reason);
+            return (Vec::new(), reason.to_string());
         }
         let (ways, outcome) = backends.reach(own(), &cidrs(), found(nodes)).await;
         let ways = ways.into_iter().map(|(to, way)| (to.first().octets()[2], way));
-        (ways.collect(), outcome.err().unwrap_or_default())
+        (ways.collect(), outcome.err().map(|error| error.to_string()).unwrap_or_default())
     }
 
     #[tokio::test]

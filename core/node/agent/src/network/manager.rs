@@ -18,7 +18,7 @@ use quorate_pod_network::PodNetwork;
 use quorate_reconcile::{Changes, Snapshot, SyncingCache};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, spawn_blocking};
-use quorate_types::{GroupKind, Uid};
+use quorate_types::{ContextError, GroupKind, Uid};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -129,7 +129,7 @@ impl NetworkManager {
     ///
     /// # Errors
     /// None of them works on this machine; the text says why.
-    pub(crate) async fn open_backends(&self) -> Result<(), String> {
+    pub(crate) async fn open_backends(&self) -> Result<(), ContextError> {
         if !matches!(self.mode(), NetworkMode::Own(_)) {
             return Ok(());
         }

@@ -19,7 +19,7 @@ use quorate_reconcile::{Snapshot, SyncingCache};
 use quorate_resources::{Kind, Object};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{spawn_blocking, timeout};
-use quorate_types::{ObjectKey, Uid};
+use quorate_types::{ContextError, ObjectKey, Uid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::OwnedFd;
@@ -132,10 +132,13 @@ impl PolicyEnforcer {
 
     /// The policies, once they are known to cover this pod; `None` if the servers do not send any.
     /// A static pod has no key, and does not wait for them.
-    async fn policies_for(&self, pod: Option<&ObjectKey>) -> Result<Option<Snapshot>, String> {
+    async fn policies_for(
+        &self,
+        pod: Option<&ObjectKey>,
+    ) -> Result<Option<Snapshot>, ContextError> {
         let Some(policies) = &self.policies else { return Ok(None) };
         let Some(pod) = pod else { return Ok(policies.snapshot().filter(is_complete)) };
-        let unknown = || "the network policies for the pod are not known yet".to_owned();
+        let unknown = || ContextError::new("the network policies for the pod are not known yet");
         let synced =
             timeout(&*self.node.seams.clock, POLICY_TIMEOUT, policies.wait_for_sync()).await;
         let policies = synced.ok_or_else(unknown)?;

@@ -7,6 +7,7 @@ use crate::csi::{
 };
 use crate::volumes::Plugin;
 use async_trait::async_trait;
+use quorate_types::ErrorContext;
 use quorate_types::name::check_dns_subdomain;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -92,7 +93,7 @@ pub(super) async fn register(
     socket: &Path,
 ) -> Result<Arc<dyn VolumeDriver>> {
     check_dns_subdomain(&name.to_ascii_lowercase())
-        .map_err(|error| format!("the name {name:?}: {error}"))?;
+        .with_context(|| format!("the name {name:?}"))?;
     let listed: NodeCapabilities = call(socket, "csi.v1.Node/NodeGetCapabilities", ()).await?;
     let capabilities =
         listed.capabilities.into_iter().filter_map(|it| Some(it.rpc?.value)).collect();

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use quorate_executor::{DeviceNode, Mount};
 use quorate_seams::spawn;
 use quorate_seams::sync::Mutex;
+use quorate_types::ContextError;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -72,14 +73,14 @@ struct SocketPlugin {
     socket: PathBuf,
     options: Mutex<Options>,
     /// What it has listed last, or why it is not connected.
-    devices: Mutex<std::result::Result<Vec<Device>, String>>,
+    devices: Mutex<std::result::Result<Vec<Device>, ContextError>>,
 }
 
 /// Makes the plugin at a socket that of a resource.
 pub(super) fn register(plugins: &Plugins, resource: &str, socket: &Path) -> Result<()> {
     DeviceManager::check_name(resource)?;
     let (options, devices) =
-        (Mutex::default(), Mutex::new(Err("the plugin has not answered yet".to_owned())));
+        (Mutex::default(), Mutex::new(Err("the plugin has not answered yet".into())));
     let plugin = Arc::new(SocketPlugin {
         resource: resource.to_owned(),
         socket: socket.to_owned(),
@@ -91,7 +92,7 @@ pub(super) fn register(plugins: &Plugins, resource: &str, socket: &Path) -> Resu
     let followed = async move {
         loop {
             let Err(error) = plugin.follow().await;
-            *plugin.devices.lock() = Err(error.to_string());
+            *plugin.devices.lock() = Err(ContextError::wrap(error));
             clock.tick(RECONNECT_INTERVAL).await;
         }
     };

@@ -15,13 +15,14 @@ mod registry;
 
 use crate::context::NodeContext;
 use crate::devices::DeviceManager;
-use crate::error::{BoxError, about};
+use crate::error::BoxError;
 use crate::grpc::Call;
 use crate::pod_manager::PodManager;
 use crate::volumes::Drivers;
 use prost::Message;
 use quorate_seams::Task;
 use quorate_seams::sync::Mutex;
+use quorate_types::ErrorContext;
 use std::collections::BTreeMap;
 use std::fs::{DirBuilder, File};
 use std::io;
@@ -86,9 +87,7 @@ impl Plugins {
 
 /// Begins a call of `SERVICE/METHOD`.
 async fn start(socket: &Path, method: &str, request: &[u8]) -> Result<Call, BoxError> {
-    let stream = UnixStream::connect(socket)
-        .await
-        .map_err(|error| about(socket.display().to_string(), error))?;
+    let stream = UnixStream::connect(socket).await.context(socket.display())?;
     Call::start(stream, &format!("http://localhost/{method}"), "quorate", request).await
 }
 

@@ -85,10 +85,10 @@ async fn register(plugins: &Plugins, socket: &Path) -> Result<Option<Registered>
     let outcome = add(plugins, socket, &info).await;
     let error = outcome.as_ref().err().map(ToString::to_string).unwrap_or_default();
     let status = RegistrationStatus { plugin_registered: outcome.is_ok(), error };
-    let told =
+    let notified =
         call::<()>(socket, "pluginregistration.Registration/NotifyRegistrationStatus", status)
             .await;
-    outcome.and_then(|registered| told.map(|()| registered))
+    outcome.and_then(|registered| notified.map(|()| registered))
 }
 
 async fn add(

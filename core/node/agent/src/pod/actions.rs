@@ -158,11 +158,11 @@ impl PodWorker {
 
     /// Handles the outcome of a graceful stop.
     pub(super) fn stop_finished(&mut self, task: &TaskId, outcome: StopOutcome) {
-        if let Err(message) = outcome.hook {
+        if let Err(error) = outcome.hook {
             self.warn(
                 &task.name,
                 "FailedPreStopHook",
-                self.redactor().redact(&task.name, &message),
+                self.redactor().redact(&task.name, error.message()),
             );
         }
         if let Err(error) = outcome.stop {

@@ -5,6 +5,7 @@ use crate::machine::PodRecord;
 use futures::future::join_all;
 use quorate_executor::{ExitCause, Observed, SharedExecutor, Started, TaskId};
 use quorate_seams::Monotonic;
+use quorate_types::ContextError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -106,7 +107,7 @@ impl ContainerStatuses {
     /// `None` if nothing was outdated.
     pub(super) async fn relist(
         &mut self,
-        executor: Result<&SharedExecutor, String>,
+        executor: Result<&SharedExecutor, ContextError>,
         record: &PodRecord,
         redactor: &Redactor,
     ) -> Option<bool> {
@@ -124,7 +125,7 @@ impl ContainerStatuses {
             current.chain(known).filter(|task| !self.starting.contains(&task.name)).collect();
         let mut observed = match executor {
             Ok(executor) => join_all(tasks.iter().map(|task| executor.observe(task))).await,
-            Err(why) => tasks.iter().map(|_| Observed::Unreachable(why.clone())).collect(),
+            Err(why) => tasks.iter().map(|_| Observed::Unreachable(why.to_string())).collect(),
         };
         for (task, observed) in tasks.iter().zip(&mut observed) {
             if let Observed::Exited(exit) = observed

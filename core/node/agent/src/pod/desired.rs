@@ -9,6 +9,7 @@ use crate::volumes::without_api_access;
 use quorate_executor::Capabilities;
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_resources::Object;
+use quorate_types::ContextError;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,7 +35,7 @@ impl DesiredPod {
     pub(super) fn update(
         &mut self,
         object: &Object,
-        executor: Result<Capabilities, String>,
+        executor: Result<Capabilities, ContextError>,
     ) -> Option<Arc<Pod>> {
         let pod = match object.decode::<Pod>() {
             Ok(pod) => Arc::new(without_api_access(pod)),

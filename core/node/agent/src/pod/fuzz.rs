@@ -18,7 +18,7 @@ use quorate_executor::{Capabilities, Observed, Started};
 use quorate_kinds::k8s_openapi::api::core::v1::{Pod, PodStatus};
 use quorate_resources::{Object, Registry};
 use quorate_seams::Monotonic;
-use quorate_types::{GroupKind, Quantity, Uid};
+use quorate_types::{ContextError, GroupKind, Quantity, Uid};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
@@ -72,8 +72,11 @@ pub fn tasks(data: &[u8]) {
         history = decision.history;
         for action in decision.actions {
             let Action::Start(task) = action else { continue };
-            if let Err(message) = start(&pod, &task.name) {
-                let failure = StartFailure { reason: "CreateContainerConfigError", message };
+            if let Err(error) = start(&pod, &task.name) {
+                let failure = StartFailure {
+                    reason: "CreateContainerConfigError",
+                    message: error.to_string(),
+                };
                 history.note_start_failure(&task.name, failure, &back_off, now);
                 continue;
             }
@@ -109,14 +112,16 @@ fn valid(data: &[u8]) -> Option<Pod> {
 }
 
 /// Resolves what the task of a container is made of. The error is the message for its status.
-fn start(pod: &Pod, name: &str) -> Result<(), String> {
+fn start(pod: &Pod, name: &str) -> Result<(), ContextError> {
     let spec = pod.spec.as_ref().expect("a valid pod has a spec");
     let container = find(spec, name).expect("only containers of the pod are started");
-    let failed = |error: String| redact(&error, &secret_values(&container, &AnySources));
+    let failed = |error: ContextError| {
+        ContextError::new(redact(error.message(), &secret_values(&container, &AnySources)))
+    };
     let (cpu, memory) = (Quantity::from_units(4), Quantity::from_units(1 << 30));
     let facts = Facts { node: "node".to_owned(), host_ip: ADDRESS, pod_ip: ADDRESS, cpu, memory };
-    let resolved =
-        resolve(pod, &container, &facts, &AnySources).map_err(|it| failed(it.to_string()))?;
+    let resolved = resolve(pod, &container, &facts, &AnySources)
+        .map_err(|it| failed(ContextError::wrap(it)))?;
     let variables = resolved.env.iter().flat_map(|(name, value)| [name, value]);
     let texts = variables.chain(&resolved.command).chain(&resolved.args);
     assert!(texts.map(String::len).sum::<usize>() <= CONTAINER_BYTES);

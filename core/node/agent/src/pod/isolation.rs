@@ -6,6 +6,7 @@
 use crate::mount_table::MountTable;
 use quorate_executor::{Mount, MountPropagation, NamespaceMode};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, PodSpec, VolumeMount};
+use quorate_types::{ContextError, ErrorContext};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -48,14 +49,14 @@ pub(super) fn propagation(
     container: &Container,
     mounts: &[Mount],
     warn: impl Fn(String),
-) -> Result<BTreeMap<PathBuf, MountPropagation>, String> {
+) -> Result<BTreeMap<PathBuf, MountPropagation>, ContextError> {
     let mut modes = BTreeMap::new();
     let asked = container.volume_mounts.iter().flatten();
     let asked: Vec<_> = asked.filter_map(|it| Some((it, propagation_of(it)?))).collect();
     if asked.is_empty() {
         return Ok(modes);
     }
-    let table = MountTable::read().map_err(|error| format!("mountPropagation: {error}"))?;
+    let table = MountTable::read().context("mountPropagation")?;
     let mounts: BTreeMap<&Path, &Mount> = mounts.iter().map(|it| (&*it.task_path, it)).collect();
     for (asked, mode) in asked {
         let Some(mount) = mounts.get(Path::new(&asked.mount_path)) else { continue };
@@ -69,7 +70,7 @@ pub(super) fn propagation(
         if mode == MountPropagation::Bidirectional {
             check_bidirectional(spec, container, asked).map_err(said)?;
             if !source.is_shared {
-                return Err(said(&private));
+                return Err(said(&private).into());
             }
         } else if !source.is_shared && !source.is_downstream {
             warn(said(&private));

@@ -13,12 +13,13 @@ use crate::probe::read_probes;
 use crate::volumes;
 use quorate_executor::{Capabilities, Security};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
+use quorate_types::ContextError;
 use std::path::Path;
 use std::time::Duration;
 
 /// Converts a pod. `executor` holds the capabilities of the pod's executor, or the reason why there
 /// is none.
-pub(crate) fn read_plan(pod: &Pod, executor: Result<Capabilities, String>) -> PodPlan {
+pub(crate) fn read_plan(pod: &Pod, executor: Result<Capabilities, ContextError>) -> PodPlan {
     let Some(spec) = &pod.spec else {
         return PodPlan { refused: Some("pod has no spec".to_owned()), ..PodPlan::default() };
     };
@@ -41,7 +42,7 @@ pub(crate) fn read_plan(pod: &Pod, executor: Result<Capabilities, String>) -> Po
     }
     let main = read(&mut spec.containers.iter());
     let restart = spec.restart_policy.as_deref().and_then(read_policy).unwrap_or_default();
-    let refused = refused.as_deref().map(printable);
+    let refused = refused.map(|error| printable(error.message()));
     PodPlan { restart, init, main, grace: Duration::from_secs(grace_seconds(pod)), refused }
 }
 
@@ -52,7 +53,10 @@ pub(super) fn read_ephemeral(pod: &Pod) -> Vec<ContainerPlan> {
     containers.take(MAX_CONTAINERS).map(|container| bare(&of_ephemeral(container))).collect()
 }
 
-fn read_container(container: &Container, runs_commands: bool) -> Result<ContainerPlan, String> {
+fn read_container(
+    container: &Container,
+    runs_commands: bool,
+) -> Result<ContainerPlan, ContextError> {
     let (probes, hooks) = (read_probes(container)?, read_hooks(container)?);
     let plan = ContainerPlan { probes, hooks, ..bare(container) };
     if plan.runs_commands() && !runs_commands {
@@ -60,7 +64,7 @@ fn read_container(container: &Container, runs_commands: bool) -> Result<Containe
             "container {:?}: the executor cannot run commands in its tasks; use httpGet or tcpSocket \
              instead of exec in probes and hooks",
             container.name
-        ));
+        ).into());
     }
     Ok(plan)
 }
@@ -99,14 +103,15 @@ fn read_policy(name: &str) -> Option<RestartPolicy> {
     }
 }
 
-fn acceptable(spec: &PodSpec, capabilities: Capabilities) -> Result<(), String> {
+fn acceptable(spec: &PodSpec, capabilities: Capabilities) -> Result<(), ContextError> {
     if let Some(reason) = spec.volumes.iter().flatten().find_map(volumes::unsupported) {
-        return Err(reason);
+        return Err(reason.into());
     }
     let sysctls = spec.security_context.as_ref().and_then(|context| context.sysctls.as_ref());
     if sysctls.is_some_and(|sysctls| !sysctls.is_empty()) && !capabilities.sysctls {
-        return Err("securityContext.sysctls: the executor cannot set them; set them on the node"
-            .to_owned());
+        return Err(
+            "securityContext.sysctls: the executor cannot set them; set them on the node".into()
+        );
     }
     // A new pod with more is rejected, and each start checks its container again.
     let containers = spec.init_containers.iter().flatten().chain(&spec.containers);
@@ -118,7 +123,7 @@ pub(super) fn enforceable(
     spec: &PodSpec,
     container: &Container,
     capabilities: Capabilities,
-) -> Result<(), String> {
+) -> Result<(), ContextError> {
     // The directory of seccomp profiles is irrelevant for this check.
     let asked = security(spec, container, Path::new(""))?;
     if asked != Security::default() && !capabilities.security {
@@ -126,7 +131,8 @@ pub(super) fn enforceable(
             "container {:?}: securityContext: the executor cannot enforce it; leave it out or pick \
              another runtimeClassName",
             container.name
-        ));
+        )
+        .into());
     }
     let mounts = container.volume_mounts.as_ref().is_some_and(|mounts| !mounts.is_empty());
     if mounts && !capabilities.mounts {
@@ -134,7 +140,8 @@ pub(super) fn enforceable(
             "container {:?}: volumeMounts: the executor cannot mount; leave volumeMounts out and \
              read the volume at volumes/<name> in the pod's directory",
             container.name
-        ));
+        )
+        .into());
     }
     Ok(())
 }

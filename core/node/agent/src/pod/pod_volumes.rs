@@ -7,13 +7,13 @@ use super::Managers;
 use super::managed_files::{ManagedFiles, Run};
 use super::start::cancelled;
 use crate::context::NodeContext;
-use crate::error::{BoxError, about};
+use crate::error::BoxError;
 use crate::network::{NetworkMode, dns};
 use crate::volumes::{self, Mounts};
 use quorate_executor::{SharedExecutor, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod};
 use quorate_seams::{Monotonic, spawn_blocking};
-use quorate_types::Uid;
+use quorate_types::{ContextError, ErrorContext, Uid};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -129,9 +129,7 @@ impl PodVolumes {
         let made = made
             .await
             .ok_or("creating /etc/hosts and similar files failed, see the agent's log")?;
-        made.map_err(|error| {
-            about(format!("container {name:?}: /etc/hosts and similar files"), error)
-        })
+        Ok(made.with_context(|| format!("container {name:?}: /etc/hosts and similar files"))?)
     }
 
     /// The mounts of a container. `env` is used to expand `subPathExpr`.
@@ -143,7 +141,7 @@ impl PodVolumes {
         pod: &Arc<Pod>,
         container: &Container,
         env: &[(String, String)],
-    ) -> Result<Mounts, String> {
+    ) -> Result<Mounts, ContextError> {
         let (pod_dir, container) = (self.node.pod_dir(&self.uid), container.clone());
         let (node, pod, env) = (Arc::clone(&self.node), Arc::clone(pod), env.to_vec());
         let mounts = spawn_blocking(move || {

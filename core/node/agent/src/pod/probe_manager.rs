@@ -30,9 +30,9 @@ pub(super) struct ProbeManager {
 impl ProbeManager {
     pub(super) fn new(node: &NodeContext, executor: Option<SharedExecutor>) -> Self {
         let (sender, reports) = mpsc::channel(REPORTS);
-        let (told, failures) = mpsc::channel(REPORTS);
-        let mut probes =
-            ProbeSet::new(node.seams.clock.clone(), executor, sender).report_failures(told);
+        let (failure_sender, failures) = mpsc::channel(REPORTS);
+        let mut probes = ProbeSet::new(node.seams.clock.clone(), executor, sender)
+            .report_failures(failure_sender);
         probes.counters = Some(node.counters.clone());
         Self { probes, reports, failures, previous: BTreeMap::new() }
     }

@@ -6,6 +6,7 @@ use quorate_kinds::k8s_openapi::ByteString;
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, PodSpec};
 use quorate_resources::manifest;
 use quorate_seams::disk::{self, Disk};
+use quorate_types::ContextError;
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 use std::env;
@@ -58,10 +59,10 @@ fn logins_in(disk: &dyn Disk, file: &Path) -> Vec<Login> {
     let config = match read {
         Err(error) if error.kind() == ErrorKind::NotFound => return Vec::new(),
         Ok(bytes) if bytes.trim_ascii().is_empty() => return Vec::new(),
-        read => read.map_err(|error| error.to_string()).and_then(parse),
+        read => read.map_err(ContextError::wrap).and_then(parse),
     };
     let config = config.unwrap_or_else(|error| {
-        tracing::warn!(%path, error, "cannot read the node's logins: pulling without them");
+        tracing::warn!(%path, error = error.message(), "cannot read the node's logins: pulling without them");
         Value::Null
     });
     let found = logins(&config["auths"]);
@@ -77,9 +78,9 @@ fn logins_in(disk: &dyn Disk, file: &Path) -> Vec<Login> {
 }
 
 /// Parses JSON, also with a byte order mark or in UTF-16.
-fn parse(bytes: Vec<u8>) -> Result<Value, String> {
-    let text = manifest::text("config.json", bytes).map_err(|error| error.to_string())?;
-    serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| error.to_string())
+fn parse(bytes: Vec<u8>) -> Result<Value, ContextError> {
+    let text = manifest::text("config.json", bytes).map_err(ContextError::wrap)?;
+    serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(ContextError::wrap)
 }
 
 /// Parses `{registry: {username, password}}` or `{registry: {auth}}`, where `auth` is

@@ -21,6 +21,7 @@ use quorate_reconcile::EventType;
 use quorate_resources::Object;
 use quorate_resources::pod::PendingResize;
 use quorate_seams::Monotonic;
+use quorate_types::ContextError;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -230,7 +231,7 @@ impl PodWorker {
     ///
     /// # Errors
     /// A container would run without them. Other failures are repeated and reported once it runs.
-    pub(super) async fn limit_pod_for_start(&mut self) -> Result<(), String> {
+    pub(super) async fn limit_pod_for_start(&mut self) -> Result<(), ContextError> {
         self.resize.whole = None;
         let Err(error) = self.limit_pod().await else { return Ok(()) };
         // The former limit holds, and the container may be the one to free memory.
@@ -240,7 +241,7 @@ impl PodWorker {
         );
         let has_limits =
             self.whole().is_some_and(|it| it.limits.effective() != Resources::default());
-        if has_limits && !is_shrinking { Err(error.to_string()) } else { Ok(()) }
+        if has_limits && !is_shrinking { Err(ContextError::wrap(error)) } else { Ok(()) }
     }
 
     /// Sets the limits of the pod as a whole if they have changed.

@@ -3,13 +3,13 @@
 use crate::pod_resources::pod_limit;
 use quorate_executor::{Capabilities, Resources};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
-use quorate_types::Quantity;
+use quorate_types::{ContextError, ErrorContext, Quantity};
 
 /// Pods of this priority and above are critical for their node.
 const NODE_CRITICAL: i32 = 2_000_001_000;
 
 /// The limits of a container. A limit of zero means no limit.
-fn limits(container: &Container) -> Result<Resources, String> {
+fn limits(container: &Container) -> Result<Resources, ContextError> {
     let resources = container.resources.as_ref();
     let limits = resources.and_then(|resources| resources.limits.as_ref());
     let limit = |name: &str| {
@@ -17,7 +17,7 @@ fn limits(container: &Container) -> Result<Resources, String> {
         text.map(|text| {
             text.0
                 .parse::<Quantity>()
-                .map_err(|error| format!("container {:?}: limits.{name}: {error}", container.name))
+                .with_context(|| format!("container {:?}: limits.{name}", container.name))
         })
         .transpose()
     };
@@ -32,7 +32,7 @@ fn limits(container: &Container) -> Result<Resources, String> {
 
 /// The limits of a container in its pod. They cannot exceed the limits of the pod as a whole
 /// (`spec.resources`).
-pub(super) fn limits_in(spec: &PodSpec, container: &Container) -> Result<Resources, String> {
+pub(super) fn limits_in(spec: &PodSpec, container: &Container) -> Result<Resources, ContextError> {
     let (name, resources) = (container.name.clone(), spec.resources.clone());
     let whole = limits(&Container { name, resources, ..Container::default() })?;
     let own = limits(container)?;

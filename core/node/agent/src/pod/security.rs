@@ -4,6 +4,7 @@ use quorate_executor::{Seccomp, Security};
 use quorate_kinds::k8s_openapi::api::core::v1::{
     Container, PodSecurityContext, PodSpec, SeccompProfile, SecurityContext,
 };
+use quorate_types::ContextError;
 use std::path::{Component, Path};
 
 /// The number of groups that Linux allows a process.
@@ -18,12 +19,15 @@ pub(super) fn security(
     spec: &PodSpec,
     container: &Container,
     profiles: &Path,
-) -> Result<Security, String> {
+) -> Result<Security, ContextError> {
     let (no_pod, none) = (PodSecurityContext::default(), SecurityContext::default());
     let pod = spec.security_context.as_ref().unwrap_or(&no_pod);
     let own = container.security_context.as_ref().unwrap_or(&none);
     let said = |field: &str, reason: &str| {
-        format!("container {:?}: securityContext.{field}: {reason}", container.name)
+        ContextError::new(format!(
+            "container {:?}: securityContext.{field}: {reason}",
+            container.name
+        ))
     };
     check(pod, own).map_err(|(field, reason)| said(field, reason))?;
     let number = |field: &'static str, id: Option<i64>| {
@@ -51,7 +55,7 @@ pub(super) fn security(
         privileged: own.privileged == Some(true),
         add_capabilities: capabilities.add.unwrap_or_default(),
         drop_capabilities: capabilities.drop.unwrap_or_default(),
-        seccomp: seccomp.map_err(|reason| said("seccompProfile", &reason))?,
+        seccomp: seccomp.map_err(|reason| said("seccompProfile", reason.message()))?,
     })
 }
 
@@ -70,7 +74,7 @@ fn check(
     Ok(())
 }
 
-fn seccomp(profile: &SeccompProfile, profiles: &Path) -> Result<Seccomp, String> {
+fn seccomp(profile: &SeccompProfile, profiles: &Path) -> Result<Seccomp, ContextError> {
     match profile.type_.as_str() {
         "Unconfined" => Ok(Seccomp::Unconfined),
         "RuntimeDefault" => Ok(Seccomp::RuntimeDefault),
@@ -79,10 +83,12 @@ fn seccomp(profile: &SeccompProfile, profiles: &Path) -> Result<Seccomp, String>
             let plain = name.components().all(|part| matches!(part, Component::Normal(_)));
             match plain && !name.as_os_str().is_empty() {
                 true => Ok(Seccomp::Localhost(profiles.join(name))),
-                false => Err("localhostProfile must be a relative path without ..".to_owned()),
+                false => Err("localhostProfile must be a relative path without ..".into()),
             }
         }
-        other => Err(format!("type {other:?} is not supported, use RuntimeDefault or Unconfined")),
+        other => {
+            Err(format!("type {other:?} is not supported, use RuntimeDefault or Unconfined").into())
+        }
     }
 }
 
@@ -91,7 +97,7 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    fn read(pod: Value, own: Value) -> Result<Security, String> {
+    fn read(pod: Value, own: Value) -> Result<Security, ContextError> {
         let spec =
             json!({"securityContext": pod, "containers": [{"name": "a", "securityContext": own}]});
         let spec: PodSpec = serde_json::from_value(spec).unwrap();
@@ -123,7 +129,7 @@ mod tests {
             (json!({}), json!({"procMount": "Unmasked"}), "procMount"),
         ] {
             let error = read(pod, own).unwrap_err();
-            assert!(error.contains(&format!("securityContext.{field}:")), "{error}");
+            assert!(error.message().contains(&format!("securityContext.{field}:")), "{error}");
         }
         let given = read(json!({}), profile("a/b.json")).unwrap().seccomp;
         assert_eq!(given, Seccomp::Localhost("/profiles/a/b.json".into()));

@@ -23,7 +23,7 @@ use super::span;
 use crate::context::NodeContext;
 use crate::env::CachedSources;
 use crate::env::resolve;
-use crate::error::{BoxError, about};
+use crate::error::BoxError;
 use crate::gate::Gate;
 use crate::hooks::Hook;
 use crate::machine::{PULL_FAILED, StartFailure};
@@ -39,7 +39,7 @@ use quorate_executor::{
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use quorate_kinds::restore::{HELD, UNCONFIRMED};
 use quorate_seams::spawn_blocking;
-use quorate_types::ObjectKey;
+use quorate_types::{ContextError, ErrorContext, ObjectKey};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -85,7 +85,7 @@ pub(super) struct ContainerStart {
     /// Set if the pod asks for failover.
     pub(super) gate: Option<StartGate>,
     /// Whether the limits of the pod as a whole are in force.
-    pub(super) pod_limits: Result<(), String>,
+    pub(super) pod_limits: Result<(), ContextError>,
 }
 
 impl ContainerStart {
@@ -323,9 +323,7 @@ impl ContainerStart {
         let pod = format!("{namespace}_{}", self.pod.metadata.name.as_deref().unwrap_or_default());
         let prepared =
             spawn_blocking(move || pod_logs::prepare(root.as_deref(), &dir, &pod, &task)).await;
-        prepared
-            .ok_or("see the agent's log")?
-            .map_err(|error| about("the directory of the log", error))
+        Ok(prepared.ok_or("see the agent's log")?.context("the directory of the log")?)
     }
 
     fn report(&self, task: &TaskSpec, reason: &'static str, message: String) {

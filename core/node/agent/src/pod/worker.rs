@@ -281,7 +281,7 @@ impl PodWorker {
         self.reporter.object_changed();
         let executor = match &self.executor {
             Some(executor) => Ok(executor.capabilities()),
-            None => Err(self.node.no_executor(&self.history.record.executor)),
+            None => Err(self.node.no_executor(&self.history.record.executor).into()),
         };
         let former = self.desired.pod.clone();
         let Some(pod) = self.desired.update(object, executor) else { return };
@@ -341,7 +341,7 @@ impl PodWorker {
     async fn relist(&mut self) {
         let (record, redactor) = (&self.history.record, self.redactor());
         let executor =
-            self.executor.as_ref().ok_or_else(|| self.node.no_executor(&record.executor));
+            self.executor.as_ref().ok_or_else(|| self.node.no_executor(&record.executor).into());
         if self.statuses.relist(executor, record, &redactor).await == Some(false) {
             self.retry_later();
             if self.retry.is_lasting()

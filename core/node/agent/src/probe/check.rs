@@ -9,6 +9,7 @@ use quorate_executor::{SharedExecutor, TaskId};
 use quorate_http::{Connection, Io};
 use quorate_seams::{SharedClock, timeout};
 use quorate_tls::{HTTP1, HTTP2};
+use quorate_types::{ContextError, ErrorContext};
 use std::net::IpAddr;
 use tokio::net::TcpStream;
 
@@ -32,7 +33,7 @@ pub struct Subject {
 /// Why the probe failed: the connection was refused, the HTTP status was outside 200 to 399, the command
 /// exited with a code other than 0, the gRPC service is not serving, or time ran out.
 pub async fn check(probe: &Probe, subject: &Subject, clock: &SharedClock) -> Result<(), String> {
-    check_through(&Gate::ENTITLED, probe, subject, clock).await
+    check_through(&Gate::ENTITLED, probe, subject, clock).await.map_err(|error| error.to_string())
 }
 
 /// Like [`check`], through the gate of a pod.
@@ -41,10 +42,10 @@ pub(super) async fn check_through(
     probe: &Probe,
     subject: &Subject,
     clock: &SharedClock,
-) -> Result<(), String> {
+) -> Result<(), ContextError> {
     timeout(&**clock, probe.timeout, execute(gate, &probe.action, subject))
         .await
-        .unwrap_or_else(|| Err(format!("no answer within {:?}", probe.timeout)))
+        .unwrap_or_else(|| Err(format!("no answer within {:?}", probe.timeout).into()))
 }
 
 /// Executes a probe's action without a timeout.
@@ -52,7 +53,7 @@ pub(crate) async fn execute(
     gate: &Gate,
     action: &ProbeAction,
     subject: &Subject,
-) -> Result<(), String> {
+) -> Result<(), ContextError> {
     let ip = subject.ip;
     match action {
         ProbeAction::TcpSocket { host, port } => {
@@ -70,7 +71,8 @@ pub(crate) async fn execute(
             Err(format!(
                 "GET {}:{port}{path}: stopped after {MAX_REDIRECTS} redirects",
                 authority_host(host, ip)
-            ))
+            )
+            .into())
         }
         ProbeAction::Grpc { port, service, tls } => {
             let stream = connect(gate, None, ip, *port).await?;
@@ -98,10 +100,10 @@ async fn connect(
     host: Option<&str>,
     pod_ip: IpAddr,
     port: u16,
-) -> Result<TcpStream, String> {
+) -> Result<TcpStream, ContextError> {
     let connected = gate.connect(pod_ip, host, port).await;
     let target = authority_host(host, pod_ip);
-    connected.map_err(|error| format!("connect to {target}:{port}: {error}"))
+    connected.with_context(|| format!("connect to {target}:{port}"))
 }
 
 /// The target of an HTTP probe.
@@ -121,7 +123,7 @@ impl Page {
         host: Option<&str>,
         ip: IpAddr,
         headers: &[(String, String)],
-    ) -> Result<Option<String>, String> {
+    ) -> Result<Option<String>, ContextError> {
         let Self { port, path, tls } = self;
         let stream = connect(gate, host, ip, *port).await?;
         let authority = format!("{}:{port}", authority_host(host, ip));
@@ -159,15 +161,15 @@ async fn http_get(
     path: &str,
     authority: &str,
     headers: &[(String, String)],
-) -> Result<Option<String>, String> {
-    let failed = |error: &dyn std::fmt::Display| format!("GET {authority}{path}: {error}");
-    let request = request(path, authority, headers).map_err(|error| failed(&error))?;
+) -> Result<Option<String>, ContextError> {
+    let context = || format!("GET {authority}{path}");
+    let request = request(path, authority, headers).with_context(context)?;
     // Only the status matters, so the connection is closed at the end of this function.
-    let mut connection = Connection::http1(stream).await.map_err(|error| failed(&error))?;
-    let response = connection.send(request).await.map_err(|error| failed(&error))?;
+    let mut connection = Connection::http1(stream).await.with_context(context)?;
+    let response = connection.send(request).await.with_context(context)?;
     let status = response.status();
     if !(200..400).contains(&status.as_u16()) {
-        return Err(failed(&format!("status {}", status.as_u16())));
+        return Err(format!("status {}", status.as_u16())).with_context(context);
     }
     // The other 3xx statuses have no location to follow.
     let sends_on = matches!(status.as_u16(), 301 | 302 | 303 | 307 | 308);

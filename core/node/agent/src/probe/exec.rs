@@ -4,27 +4,30 @@ use super::Subject;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use quorate_executor::{Error, ExecEvent, ExecSpec};
+use quorate_types::{ContextError, ErrorContext};
 
 /// How much of the command's output an error message contains, in bytes.
 const MAX_OUTPUT_BYTES: usize = 1024;
 
 /// Runs a command in the task, which must exit with 0. The error contains the exit code and the output.
-pub(super) async fn succeed(subject: &Subject, command: &[String]) -> Result<(), String> {
-    let failed = |reason: &dyn std::fmt::Display| format!("command {command:?}: {reason}");
-    let executor = subject.executor.as_ref().ok_or_else(|| failed(&"there is no executor"))?;
+pub(super) async fn succeed(subject: &Subject, command: &[String]) -> Result<(), ContextError> {
+    let context = || format!("command {command:?}");
+    let executor = subject.executor.as_ref().ok_or("there is no executor").with_context(context)?;
     let spec = ExecSpec { command: command.to_vec(), ..ExecSpec::default() };
-    let session = executor.exec(&subject.task, &spec).await.map_err(|error| failed(&error))?;
-    outcome(session.events).await.map_err(|reason| failed(&reason))
+    let session = executor.exec(&subject.task, &spec).await.with_context(context)?;
+    outcome(session.events).await.with_context(context)
 }
 
-async fn outcome(mut events: BoxStream<'static, Result<ExecEvent, Error>>) -> Result<(), String> {
+async fn outcome(
+    mut events: BoxStream<'static, Result<ExecEvent, Error>>,
+) -> Result<(), ContextError> {
     let mut said = Vec::new();
     while let Some(event) = events.next().await {
-        match event.map_err(|error| error.to_string())? {
+        match event.map_err(ContextError::wrap)? {
             ExecEvent::Exited(0) => return Ok(()),
             ExecEvent::Exited(code) => {
                 let said = String::from_utf8_lossy(&said);
-                return Err(format!("exit code {code}: {}", said.trim()));
+                return Err(format!("exit code {code}: {}", said.trim()).into());
             }
             ExecEvent::Stdout(bytes) | ExecEvent::Stderr(bytes) => {
                 let room = MAX_OUTPUT_BYTES - said.len();
@@ -33,7 +36,7 @@ async fn outcome(mut events: BoxStream<'static, Result<ExecEvent, Error>>) -> Re
             _ => {}
         }
     }
-    Err("its exit code is unknown".to_owned())
+    Err("its exit code is unknown".into())
 }
 
 #[cfg(test)]
@@ -48,6 +51,6 @@ mod tests {
         let output = (0..1 << 16).map(move |_| Ok(ExecEvent::Stdout(chunk.clone())));
         let events = futures::stream::iter(output.chain([Ok(ExecEvent::Exited(1))]));
         let error = outcome(events.boxed()).await.unwrap_err();
-        assert_eq!(error, format!("exit code 1: {}", "x".repeat(MAX_OUTPUT_BYTES)));
+        assert_eq!(error.message(), format!("exit code 1: {}", "x".repeat(MAX_OUTPUT_BYTES)));
     }
 }

@@ -4,7 +4,7 @@
 use crate::grpc::Call;
 use prost::Message;
 use quorate_http::Io;
-use std::fmt::Display;
+use quorate_types::{ContextError, ErrorContext};
 
 /// `HealthCheckResponse.ServingStatus.SERVING`.
 const SERVING: i32 = 1;
@@ -24,8 +24,12 @@ struct HealthCheckResponse {
 }
 
 /// Checks whether a service is serving; the empty name stands for the whole server.
-pub(super) async fn serving(stream: impl Io, authority: &str, service: &str) -> Result<(), String> {
-    let failed = |reason: &dyn Display| format!("grpc {authority} {service:?}: {reason}");
+pub(super) async fn serving(
+    stream: impl Io,
+    authority: &str,
+    service: &str,
+) -> Result<(), ContextError> {
+    let context = || format!("grpc {authority} {service:?}");
     let url = format!("http://{authority}/grpc.health.v1.Health/Check");
     let request = HealthCheckRequest { service: service.to_owned() }.encode_to_vec();
     let answer = async {
@@ -34,9 +38,9 @@ pub(super) async fn serving(stream: impl Io, authority: &str, service: &str) -> 
             .only(MAX_RESPONSE_BYTES)
             .await
     };
-    let answer: HealthCheckResponse = answer.await.map_err(|error| failed(&error))?;
+    let answer: HealthCheckResponse = answer.await.with_context(context)?;
     if answer.status == SERVING {
         return Ok(());
     }
-    Err(failed(&format!("status {}, not SERVING", answer.status)))
+    Err(format!("status {}, not SERVING", answer.status)).with_context(context)
 }

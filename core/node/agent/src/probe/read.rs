@@ -5,6 +5,7 @@ use quorate_kinds::k8s_openapi::api::core::v1::{
     Container, ExecAction, HTTPGetAction, LifecycleHandler, Probe as ProbeSpec, TCPSocketAction,
 };
 use quorate_kinds::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use quorate_types::ContextError;
 use std::time::Duration;
 
 /// Reads the probes of a container.
@@ -25,7 +26,7 @@ pub fn read_probes(container: &Container) -> Result<ContainerProbes, String> {
     })
 }
 
-fn read_probe(container: &Container, spec: &ProbeSpec) -> Result<Probe, String> {
+fn read_probe(container: &Container, spec: &ProbeSpec) -> Result<Probe, ContextError> {
     let seconds = |value: Option<i32>, default: u64| {
         let value = value.and_then(|value| u64::try_from(value).ok()).unwrap_or(default);
         Duration::from_secs(value)
@@ -43,19 +44,21 @@ fn read_probe(container: &Container, spec: &ProbeSpec) -> Result<Probe, String> 
     })
 }
 
-fn read_action(container: &Container, spec: &ProbeSpec) -> Result<ProbeAction, String> {
+fn read_action(container: &Container, spec: &ProbeSpec) -> Result<ProbeAction, ContextError> {
     if let Some(grpc) = &spec.grpc {
         let port = read_port(container, &IntOrString::Int(grpc.port))?;
         let tls = match grpc.mode.as_deref() {
             None | Some("Plaintext") => false,
             Some("TLS") => true,
-            Some(other) => return Err(format!("grpc.mode {other:?} is neither Plaintext nor TLS")),
+            Some(other) => {
+                return Err(format!("grpc.mode {other:?} is neither Plaintext nor TLS").into());
+            }
         };
         let service = grpc.service.clone().unwrap_or_default();
         return Ok(ProbeAction::Grpc { port, service, tls });
     }
     let asked = read_asked(container, &spec.exec, &spec.http_get, &spec.tcp_socket)?;
-    asked.ok_or_else(|| "has no action, use exec, grpc, httpGet or tcpSocket".to_owned())
+    asked.ok_or_else(|| "has no action, use exec, grpc, httpGet or tcpSocket".into())
 }
 
 /// Reads the action of a lifecycle hook; `None` if it is an action that probes do not have, such as
@@ -63,7 +66,7 @@ fn read_action(container: &Container, spec: &ProbeSpec) -> Result<ProbeAction, S
 pub(crate) fn read_handler(
     container: &Container,
     handler: &LifecycleHandler,
-) -> Result<Option<ProbeAction>, String> {
+) -> Result<Option<ProbeAction>, ContextError> {
     read_asked(container, &handler.exec, &handler.http_get, &handler.tcp_socket)
 }
 
@@ -72,11 +75,11 @@ fn read_asked(
     exec: &Option<ExecAction>,
     http: &Option<HTTPGetAction>,
     tcp: &Option<TCPSocketAction>,
-) -> Result<Option<ProbeAction>, String> {
+) -> Result<Option<ProbeAction>, ContextError> {
     if let Some(exec) = exec {
         let command = exec.command.clone().unwrap_or_default();
         if command.is_empty() {
-            return Err("exec.command is empty, name a program of the container".to_owned());
+            return Err("exec.command is empty, name a program of the container".into());
         }
         return Ok(Some(ProbeAction::Exec { command }));
     }
@@ -89,11 +92,13 @@ fn read_asked(
     Ok(Some(ProbeAction::TcpSocket { host, port }))
 }
 
-fn read_http(container: &Container, http: &HTTPGetAction) -> Result<ProbeAction, String> {
+fn read_http(container: &Container, http: &HTTPGetAction) -> Result<ProbeAction, ContextError> {
     let tls = match http.scheme.as_deref() {
         None | Some("HTTP") => false,
         Some("HTTPS") => true,
-        Some(other) => return Err(format!("httpGet.scheme {other:?} is neither HTTP nor HTTPS")),
+        Some(other) => {
+            return Err(format!("httpGet.scheme {other:?} is neither HTTP nor HTTPS").into());
+        }
     };
     let path = http.path.clone().filter(|path| !path.is_empty()).unwrap_or_else(|| "/".to_owned());
     let path = if path.starts_with('/') { path } else { format!("/{path}") };
@@ -107,7 +112,7 @@ fn read_http(container: &Container, http: &HTTPGetAction) -> Result<ProbeAction,
     })
 }
 
-fn read_port(container: &Container, port: &IntOrString) -> Result<u16, String> {
+fn read_port(container: &Container, port: &IntOrString) -> Result<u16, ContextError> {
     let number = match port {
         IntOrString::Int(number) => *number,
         IntOrString::String(name) => match name.parse() {
@@ -124,7 +129,7 @@ fn read_port(container: &Container, port: &IntOrString) -> Result<u16, String> {
     u16::try_from(number)
         .ok()
         .filter(|number| *number != 0)
-        .ok_or_else(|| format!("port {number} is not between 1 and 65535"))
+        .ok_or_else(|| format!("port {number} is not between 1 and 65535").into())
 }
 
 #[cfg(test)]

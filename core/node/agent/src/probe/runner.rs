@@ -208,7 +208,7 @@ impl ProbeSet {
                 let before = state.verdict();
                 let wait = state.answer(kind, &probe, answer.is_ok());
                 let changed = state.verdict().filter(|now| Some(*now) != before);
-                let message = answer.err();
+                let message = answer.err().map(|error| error.to_string());
                 let report = |verdict, message: Option<String>| ProbeReport {
                     task: task.clone(),
                     kind,

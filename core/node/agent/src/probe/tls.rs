@@ -2,6 +2,7 @@
 //! kubelet. A probe only checks whether the container responds, and sends nothing secret.
 
 use quorate_tls::{AnyServer, client_config};
+use quorate_types::{ContextError, ErrorContext};
 use rustls::pki_types::ServerName;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -14,10 +15,10 @@ pub(crate) async fn wrap(
     host: Option<&str>,
     ip: IpAddr,
     protocol: &[u8],
-) -> Result<TlsStream<TcpStream>, String> {
+) -> Result<TlsStream<TcpStream>, ContextError> {
     let host = host.filter(|host| ServerName::try_from(*host).is_ok());
     let host = host.map_or_else(|| ip.to_string(), str::to_owned);
     let config = client_config(Arc::new(AnyServer::default()), &[protocol]);
-    let config = config.map_err(|error| format!("TLS: {error}"))?;
-    quorate_http::tls(stream, config.into(), &host).await.map_err(|error| format!("TLS: {error}"))
+    let config = config.context("TLS")?;
+    quorate_http::tls(stream, config.into(), &host).await.context("TLS")
 }

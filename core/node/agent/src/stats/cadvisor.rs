@@ -1,7 +1,7 @@
 //! `/metrics/cadvisor` and `/metrics/resource`. Each sample has the time of its measurement, as with cAdvisor.
 
 use super::cgroup::Figures;
-use super::{ContainerStats, PodStats, Stats, machine};
+use super::{ContainerStats, PodStats, Scrape, Stats};
 use quorate_executor::cgroup::PERIOD_US;
 use quorate_metrics::{Page, Type};
 use quorate_types::Quantity;
@@ -110,7 +110,7 @@ fn containers(
     both.unzip()
 }
 
-pub(super) fn all(stats: &Stats, pods: &[PodStats]) -> String {
+pub(super) fn all(stats: &Stats, Scrape { pods, uplink }: &Scrape) -> String {
     let (mut page, now) = (Page::default(), stats.now_ms());
     let (mut all, specs) = containers(pods, |pod, ContainerStats { run, groups, .. }| {
         // Queries take a series without an image for that of a pod.
@@ -149,7 +149,7 @@ pub(super) fn all(stats: &Stats, pods: &[PodStats]) -> String {
             (pod.network?, of_pod(pod, "pause", "POD") + r#",interface="eth0""#);
         Some(((labels.clone(), now, received), (labels, now, sent)))
     });
-    let of_machine = machine::uplink().map(|(name, [received, sent])| {
+    let of_machine = uplink.clone().map(|(name, [received, sent])| {
         let labels = format!("{MACHINE},{}", Page::format_labels(&[("interface", &name)]));
         ((labels.clone(), now, received), (labels, now, sent))
     });

@@ -2,9 +2,12 @@
 
 use crate::pod_manager::RunningContainer;
 use quorate_executor::cgroup::{Cgroup, hierarchies};
+use quorate_seams::sync::Mutex;
+use rustix::process::{Resource, getrlimit};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::Read;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 /// The usage of a container, a pod or the machine. Times are in microseconds, and memory in bytes.
@@ -40,10 +43,39 @@ pub(super) struct Groups {
     /// The container's ID, and the path of a group: cAdvisor's labels `name` and `id`.
     pub(super) name: String,
     pub(super) path: String,
-    cpu: Option<Cgroup>,
-    cpuacct: Option<Cgroup>,
-    memory: Option<Cgroup>,
-    blkio: Option<Cgroup>,
+    cpu: Option<Group>,
+    cpuacct: Option<Group>,
+    memory: Option<Group>,
+    blkio: Option<Group>,
+}
+
+/// A control group whose files stay open between scrapes: opening them costs more than reading them.
+#[derive(Debug)]
+struct Group {
+    cgroup: Cgroup,
+    open: Mutex<Vec<(&'static str, File)>>,
+}
+
+impl Group {
+    fn new(cgroup: Cgroup) -> Self {
+        Self { cgroup, open: Mutex::default() }
+    }
+
+    /// The kernel returns all of a file in one read.
+    fn read(&self, name: &'static str, buffer: &mut [u8]) -> std::io::Result<usize> {
+        let mut open = self.open.lock();
+        if let Some((_, file)) = open.iter().find(|(known, _)| *known == name) {
+            return file.read_at(buffer, 0).inspect_err(|_| open.clear());
+        }
+        let file = File::open(self.cgroup.dir.join(name))?;
+        let length = file.read_at(buffer, 0)?;
+        // A file gets the lowest free number, so all nodes of a process together stay within a 16th of its limit.
+        let number = u64::from(file.as_raw_fd().unsigned_abs());
+        if getrlimit(Resource::Nofile).current.is_none_or(|limit| number < limit / 16) {
+            open.push((name, file));
+        }
+        Ok(length)
+    }
 }
 
 /// What one scrape shares among all containers.
@@ -87,7 +119,7 @@ impl Reader {
                     _ => has(controllers) && has(options),
                 };
                 if let Some((root, _)) = hierarchies(mounts).find(is_meant) {
-                    *group = Some(root.child(path.trim_start_matches('/')));
+                    *group = Some(Group::new(root.child(path.trim_start_matches('/'))));
                 }
             }
         }
@@ -97,7 +129,7 @@ impl Reader {
     /// CPU and memory; with `is_detailed` also throttling and disks.
     pub(super) fn read(&mut self, groups: &Groups, is_detailed: bool) -> Figures {
         let mut figures = Figures::default();
-        if let Some(group) = groups.cpu.as_ref().filter(|it| it.unified || is_detailed) {
+        if let Some(group) = groups.cpu.as_ref().filter(|it| it.cgroup.unified || is_detailed) {
             let names =
                 ["usage_usec", "nr_periods", "nr_throttled", "throttled_usec", "throttled_time"];
             let [used, periods, throttled, micros, nanos] =
@@ -109,7 +141,7 @@ impl Reader {
                 figures.throttled_us = micros.or(nanos.map(|it| it / 1000));
             }
         }
-        if let Some(group) = groups.cpuacct.as_ref().filter(|it| !it.unified) {
+        if let Some(group) = groups.cpuacct.as_ref().filter(|it| !it.cgroup.unified) {
             figures.cpu_us = self.number(group, "cpuacct.usage").map(|nanos| nanos / 1000);
         }
         if let Some(group) = &groups.memory {
@@ -125,8 +157,8 @@ impl Reader {
         figures
     }
 
-    fn read_memory(&mut self, group: &Cgroup, figures: &mut Figures) {
-        let (file, prefix, rss, cache) = match group.unified {
+    fn read_memory(&mut self, group: &Group, figures: &mut Figures) {
+        let (file, prefix, rss, cache) = match group.cgroup.unified {
             true => ("memory.current", "", "anon", "file"),
             false => ("memory.usage_in_bytes", "total_", "rss", "cache"),
         };
@@ -142,13 +174,13 @@ impl Reader {
         ] = counts(self.text(group, "memory.stat"), prefix, names);
         figures.memory = self.number(group, file);
         figures.working_set = figures.memory.map(|all| all.saturating_sub(inactive.unwrap_or(0)));
-        if group.unified {
+        if group.cgroup.unified {
             figures.swap = self.number(group, "memory.swap.current");
         }
     }
 
-    fn read_disks(&mut self, group: &Cgroup) -> BTreeMap<String, [u64; 4]> {
-        let files: &[(&str, [&str; 4])] = match group.unified {
+    fn read_disks(&mut self, group: &Group) -> BTreeMap<String, [u64; 4]> {
+        let files: &[(&str, [&str; 4])] = match group.cgroup.unified {
             true => &[("io.stat", ["rbytes", "wbytes", "rios", "wios"])],
             false => &[
                 ("blkio.throttle.io_service_bytes", ["Read", "Write", "", ""]),
@@ -186,14 +218,14 @@ impl Reader {
         named.clone()
     }
 
-    /// The text of a file; empty if there is none. The kernel returns all of it in one read.
-    fn text(&mut self, group: &Cgroup, file: &str) -> &str {
+    /// The text of a file; empty if there is none.
+    fn text(&mut self, group: &Group, file: &'static str) -> &str {
         self.buffer.resize(16 << 10, 0);
-        let length = File::open(group.dir.join(file)).and_then(|mut it| it.read(&mut self.buffer));
+        let length = group.read(file, &mut self.buffer);
         str::from_utf8(&self.buffer[..length.unwrap_or(0)]).unwrap_or_default()
     }
 
-    fn number(&mut self, group: &Cgroup, file: &str) -> Option<u64> {
+    fn number(&mut self, group: &Group, file: &'static str) -> Option<u64> {
         self.text(group, file).trim().parse().ok()
     }
 }
@@ -221,8 +253,20 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         files.iter().for_each(|(name, text)| fs::write(dir.path().join(name), text).unwrap());
         let [cpu, cpuacct, memory, blkio] =
-            [(); 4].map(|()| Some(Cgroup { dir: dir.path().into(), unified }));
+            [(); 4].map(|()| Some(Group::new(Cgroup { dir: dir.path().into(), unified })));
         Reader::default().read(&Groups { cpu, cpuacct, memory, blkio, ..Groups::default() }, true)
+    }
+
+    #[test]
+    fn each_scrape_reads_an_open_file_anew() {
+        let dir = tempfile::tempdir().unwrap();
+        let (group, mut reader) =
+            (Group::new(Cgroup { dir: dir.path().into(), unified: true }), Reader::default());
+        assert_eq!(reader.number(&group, "memory.current"), None);
+        for bytes in [1000, 7] {
+            fs::write(dir.path().join("memory.current"), bytes.to_string()).unwrap();
+            assert_eq!(reader.number(&group, "memory.current"), Some(bytes));
+        }
     }
 
     #[test]

@@ -4,6 +4,8 @@ use super::cgroup::{Figures, counts};
 use crate::usage::nano_cores;
 use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read;
 use std::time::Duration;
 
 /// The shortest time over which the CPU usage is averaged.
@@ -12,6 +14,8 @@ const MICROS_PER_TICK: u64 = 10_000;
 
 /// What an interface has received and transmitted: bytes, packets, errors, and dropped packets.
 pub(super) type Traffic = [[u64; 4]; 2];
+/// The name and traffic of the machine's main interface.
+pub(super) type Uplink = Option<(String, Traffic)>;
 
 /// The time and the CPU time of two earlier measurements, the older first.
 #[derive(Debug, Default)]
@@ -24,7 +28,11 @@ pub(super) struct Measured {
 }
 
 pub(super) fn read(file: &str) -> String {
-    std::fs::read_to_string(format!("/proc/{file}")).unwrap_or_default()
+    // These files tell no length, and would otherwise be read in many small pieces.
+    let mut text = String::with_capacity(16 << 10);
+    let read = File::open(format!("/proc/{file}"))
+        .and_then(|it| it.take(u64::MAX).read_to_string(&mut text));
+    read.map(|_| text).unwrap_or_default()
 }
 
 impl Machine {
@@ -86,16 +94,17 @@ impl Machine {
 pub(super) fn interfaces() -> BTreeMap<String, Traffic> {
     let interface = |line: &str| {
         let (name, rest) = line.split_once(':')?;
-        let numbers: Vec<u64> = rest.split_ascii_whitespace().flat_map(str::parse).collect();
+        let numbers: Vec<u64> =
+            rest.split_ascii_whitespace().take(12).map_while(|it| it.parse().ok()).collect();
         Some((name.trim().to_owned(), [*numbers.first_chunk()?, *numbers.get(8..)?.first_chunk()?]))
     };
     read("thread-self/net/dev").lines().filter_map(interface).collect()
 }
 
 /// The interface of the default route, or else that of the first route.
-pub(super) fn uplink() -> Option<(String, Traffic)> {
+pub(super) fn uplink(mut interfaces: BTreeMap<String, Traffic>) -> Uplink {
     let routes = read("thread-self/net/route");
     let all = || routes.lines().skip(1).filter_map(|it| it.split_once('\t'));
     let (name, _) = all().find(|(_, to)| to.starts_with("00000000")).or_else(|| all().next())?;
-    interfaces().remove_entry(name)
+    interfaces.remove_entry(name)
 }

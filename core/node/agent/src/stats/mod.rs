@@ -1,7 +1,7 @@
 //! The pages that a kubelet serves to monitoring, with its names and labels.
 //!
 //! Invariants: nothing is measured for them unless somebody asks; a figure that is unknown is left out, never zero; an
-//! executor or a file server that hangs delays a page by at most [`PATIENCE`].
+//! executor or a file server that hangs delays a page by at most [`MEASURE_TIMEOUT`].
 
 mod cadvisor;
 mod cgroup;
@@ -18,7 +18,7 @@ use crate::usage::{Sample, Samples, nano_cores, task_usage};
 use cgroup::{Figures, Groups};
 use cpu_time::CpuTime;
 use futures::future::join_all;
-use machine::{Machine, Traffic};
+use machine::{Machine, Traffic, Uplink};
 use quorate_executor::TaskId;
 use quorate_kinds::Pod;
 use quorate_pod_network::PodNetwork;
@@ -33,7 +33,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-const PATIENCE: Duration = Duration::from_secs(2);
+const MEASURE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A page of the kubelet API that describes the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,6 +92,13 @@ pub(crate) struct Stats {
     cpu_times: Mutex<BTreeMap<Uid, CpuTime>>,
     machine: Machine,
     storage: storage::Storage,
+}
+
+/// What has been measured for a page.
+#[derive(Default)]
+struct Scrape {
+    pods: Vec<PodStats>,
+    uplink: Uplink,
 }
 
 struct PodStats {
@@ -165,7 +172,7 @@ impl Stats {
             NodePage::Metrics => kubelet::metrics(self).await,
             NodePage::Probes => kubelet::probes(self),
             NodePage::Cadvisor => cadvisor::all(self, &self.measure(page).await),
-            NodePage::Resource => cadvisor::resource(self, &self.measure(page).await),
+            NodePage::Resource => cadvisor::resource(self, &self.measure(page).await.pods),
             NodePage::Summary => summary::summary(self, &self.measure(page).await).await,
             NodePage::Health => "ok".to_owned(),
             NodePage::Pods => {
@@ -199,9 +206,10 @@ impl Stats {
     }
 
     /// The pods with running containers, and the figures that a page needs.
-    async fn measure(self: &Arc<Self>, page: NodePage) -> Vec<PodStats> {
+    async fn measure(self: &Arc<Self>, page: NodePage) -> Scrape {
         let this = Arc::clone(self);
-        let mut pods = spawn_blocking(move || this.read_kernel(page)).await.unwrap_or_default();
+        let Scrape { mut pods, uplink } =
+            spawn_blocking(move || this.read_kernel(page)).await.unwrap_or_default();
         let (at_ms, mut unmeasured) = (self.now_ms(), Vec::new());
         for PodStats { runs, containers, .. } in &mut pods {
             for container in containers.iter_mut().filter(|it| !it.figures.is_complete()) {
@@ -215,7 +223,7 @@ impl Stats {
                 });
             }
         }
-        timeout(&*self.node.seams.clock, PATIENCE, join_all(unmeasured)).await;
+        timeout(&*self.node.seams.clock, MEASURE_TIMEOUT, join_all(unmeasured)).await;
         let mut times = self.cpu_times.lock();
         let mut former = std::mem::take(&mut *times);
         for pod in &mut pods {
@@ -227,11 +235,11 @@ impl Stats {
                 runs.filter_map(|(task, us)| Some(time.add(&task.name, task.attempt, us?))).max();
             times.insert(uid, time);
         }
-        pods
+        Scrape { pods, uplink }
     }
 
     /// Blocks.
-    fn read_kernel(&self, page: NodePage) -> Vec<PodStats> {
+    fn read_kernel(&self, page: NodePage) -> Scrape {
         let (mut pods, mut known, mut reader) =
             (self.active(), self.groups.lock(), cgroup::Reader::default());
         let mut former = std::mem::take(&mut *known);
@@ -258,7 +266,7 @@ impl Stats {
                     .map(|&[from, to]| [to, from]);
             }
         }
-        pods
+        Scrape { pods, uplink: machine::uplink(interfaces) }
     }
 }
 

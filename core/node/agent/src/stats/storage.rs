@@ -2,13 +2,13 @@
 //!
 //! Invariant: nothing is measured a second time before the first measurement has ended.
 
-use super::{PATIENCE, PodStats};
+use super::{MEASURE_TIMEOUT, PodStats};
 use crate::context::NodeContext;
 use crate::pod_logs;
 use crate::pod_manager::Runs;
 use futures::FutureExt;
 use futures::future::join_all;
-use quorate_executor::{LogFile, disk_usage, inode_usage};
+use quorate_executor::{LogFile, tree_usage};
 use quorate_resources::pod::ephemeral_claim;
 use quorate_seams::{Detached, Monotonic, spawn_blocking, spawn_detached, start_blocking, timeout};
 use quorate_types::{ObjectKey, Uid};
@@ -135,8 +135,10 @@ async fn count(
         layers.push(node.executor(&runs.executor)?.written(&run.task).await.unwrap_or_default());
     }
     let count = move || {
-        let used_bytes = pod_logs::measure(&dir, disk_usage).ok()? + layers.iter().sum::<u64>();
-        let inodes_used = pod_logs::measure(&dir, inode_usage).ok()?;
+        let own = tree_usage(&dir).ok()?;
+        let logs = pod_logs::outside(&dir).and_then(|it| tree_usage(&it).ok()).unwrap_or_default();
+        let (used_bytes, inodes_used) =
+            (own.0 + logs.0 + layers.iter().sum::<u64>(), own.1 + logs.1);
         let ephemeral = Filesystem { used_bytes, inodes_used, ..Filesystem::at(&dir)? };
         let containers = runs.running.iter().zip(layers).map(|(run, layer)| {
             let log = LogFile::parts(&node.log_path(&run.task));
@@ -147,7 +149,7 @@ async fn count(
         });
         let volumes = volumes.into_iter().filter_map(|name| {
             let path = dir.join("volumes").join(&name);
-            let (used_bytes, inodes_used) = (disk_usage(&path).ok()?, inode_usage(&path).ok()?);
+            let (used_bytes, inodes_used) = tree_usage(&path).ok()?;
             Some((name, Filesystem { used_bytes, inodes_used, ..Filesystem::at(&path)? }))
         });
         Some(Arc::new(Written {
@@ -189,6 +191,6 @@ async fn refresh<K: Ord + Clone, T, V: Clone>(
             }
         });
     }
-    timeout(&*node.seams.clock, PATIENCE, join_all(started)).await;
+    timeout(&*node.seams.clock, MEASURE_TIMEOUT, join_all(started)).await;
     wanted.keys().filter_map(|key| Some((key.clone(), known.get(key)?.result.clone()?))).collect()
 }

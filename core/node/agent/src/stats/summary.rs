@@ -3,7 +3,7 @@
 use super::cgroup::Figures;
 use super::machine::{self, Traffic};
 use super::storage::{Filesystem, Written, claim_of};
-use super::{PATIENCE, PodStats, Stats};
+use super::{MEASURE_TIMEOUT, PodStats, Scrape, Stats};
 use quorate_resources::timestamp;
 use quorate_seams::timeout;
 use quorate_types::ObjectKey;
@@ -161,9 +161,9 @@ fn time(at_ms: i64) -> String {
     timestamp::from_unix(at_ms / 1000)
 }
 
-pub(super) async fn summary(stats: &Stats, pods: &[PodStats]) -> String {
+pub(super) async fn summary(stats: &Stats, Scrape { pods, uplink }: &Scrape) -> String {
     let (node, storage) = (&stats.node, &stats.storage);
-    let image_dir = timeout(&*node.seams.clock, PATIENCE, async {
+    let image_dir = timeout(&*node.seams.clock, MEASURE_TIMEOUT, async {
         for executor in &node.options.executors {
             if let Ok(Some(dir)) = executor.image_filesystem().await {
                 return Some(dir);
@@ -175,8 +175,7 @@ pub(super) async fn summary(stats: &Stats, pods: &[PodStats]) -> String {
         tokio::join!(storage.claims(node, pods), storage.written(node, pods), image_dir);
     let disk = Filesystem::at(&node.options.dir).unwrap_or_default();
     let images = image_dir.flatten().and_then(|dir| Filesystem::at(&dir)).unwrap_or(disk);
-    let (whole, now, uplink) =
-        (stats.machine.measure(stats.now_ms()), &time(stats.now_ms()), machine::uplink());
+    let (whole, now) = (stats.machine.measure(stats.now_ms()), &time(stats.now_ms()));
     let uplink = uplink.as_ref().map(|(name, traffic)| (name.as_str(), *traffic));
     let max_pid = machine::read("sys/kernel/pid_max").trim().parse().ok();
     let mut text = Vec::new();

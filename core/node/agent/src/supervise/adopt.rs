@@ -25,7 +25,7 @@ pub(crate) async fn find_tasks(
     executor: SharedExecutor,
     to: mpsc::Sender<Message>,
 ) {
-    let (mut wait, kind, mut told) = (RETRY.base, executor.kind(), false);
+    let (mut wait, kind, mut has_warned) = (RETRY.base, executor.kind(), false);
     let found = loop {
         match executor.adopt().await {
             Ok(found) => break found,
@@ -34,7 +34,7 @@ pub(crate) async fn find_tasks(
                 let reason =
                     format!("pods of runtime class {kind} wait for their executor: {error}");
                 node.set_condition(EXECUTORS_CONDITION, Some(reason));
-                if wait >= EVENT_THRESHOLD && !std::mem::replace(&mut told, true) {
+                if wait >= EVENT_THRESHOLD && !std::mem::replace(&mut has_warned, true) {
                     let reason = error.to_string();
                     // An error means that the agent has stopped.
                     let _ = to.send(Message::Silent { kind, reason }).await;

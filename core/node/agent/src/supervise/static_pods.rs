@@ -14,7 +14,7 @@ use crate::status_manager::MIRROR;
 use quorate_reconcile::{Snapshot, index};
 use quorate_resources::{DeleteOptions, Error, Object, manifest};
 use quorate_seams::spawn_blocking;
-use quorate_types::{GroupKind, Uid};
+use quorate_types::{ContextError, GroupKind, Uid, fnv};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io;
@@ -91,7 +91,7 @@ impl Manifests {
         let pods = |path: PathBuf| {
             let (pods, mistakes) = pods(&path, node);
             for mistake in &mistakes {
-                tracing::warn!(file = %path.display(), mistake, "invalid manifest of a static pod");
+                tracing::warn!(file = %path.display(), mistake = mistake.message(), "invalid manifest of a static pod");
             }
             let before = self.0.get(&path).filter(|_| !mistakes.is_empty());
             let pods = before.cloned().unwrap_or(pods);
@@ -102,18 +102,18 @@ impl Manifests {
 }
 
 /// The pods in a file, and its errors.
-fn pods(path: &Path, node: &str) -> (Vec<(Uid, Arc<Object>)>, Vec<String>) {
+fn pods(path: &Path, node: &str) -> (Vec<(Uid, Arc<Object>)>, Vec<ContextError>) {
     let name = path.display().to_string();
-    let bytes = std::fs::read(path).map_err(|error| error.to_string());
+    let bytes = std::fs::read(path).map_err(ContextError::wrap);
     // The text is read like any manifest that is applied, so that all encodings of editors work.
-    let text = bytes.and_then(|bytes| manifest::text(&name, bytes).map_err(|it| it.to_string()));
+    let text = bytes.and_then(|bytes| manifest::text(&name, bytes).map_err(ContextError::wrap));
     let text = match text {
         Ok(text) => text,
         Err(mistake) => return (Vec::new(), vec![mistake]),
     };
     let (mut pods, mut mistakes) = (Vec::new(), Vec::new());
     for document in manifest::parse(&name, &text) {
-        match document.map_err(|error| error.to_string()).and_then(|it| pod(it.object, node)) {
+        match document.map_err(ContextError::wrap).and_then(|it| pod(it.object, node)) {
             Ok(pod) => pods.push(pod),
             Err(mistake) => mistakes.push(mistake),
         }
@@ -122,12 +122,12 @@ fn pods(path: &Path, node: &str) -> (Vec<(Uid, Arc<Object>)>, Vec<String>) {
 }
 
 /// The static pod that a manifest defines on this node.
-fn pod(mut object: Object, node: &str) -> Result<(Uid, Arc<Object>), String> {
+fn pod(mut object: Object, node: &str) -> Result<(Uid, Arc<Object>), ContextError> {
     if object.kind != "Pod" || object.api_version != "v1" {
-        return Err(format!("{} of {} is not a v1 Pod", object.kind, object.api_version));
+        return Err(format!("{} of {} is not a v1 Pod", object.kind, object.api_version).into());
     }
-    let text = serde_json::to_string(&object).map_err(|error| error.to_string())?;
-    let uid = identity(&format!("{node}\n{text}"));
+    let text = serde_json::to_string(&object).map_err(ContextError::wrap)?;
+    let uid = Uid::from_random(fnv::hash128(format!("{node}\n{text}").bytes()));
     let spec = object.body.get_mut("spec").and_then(Value::as_object_mut).ok_or("has no spec")?;
     spec.insert("nodeName".to_owned(), node.into());
     // A manifest that `kubectl get` has printed has the status of another pod.
@@ -139,15 +139,6 @@ fn pod(mut object: Object, node: &str) -> Result<(Uid, Arc<Object>), String> {
     metadata.annotations.insert(SOURCE.to_owned(), "file".to_owned());
     metadata.annotations.insert(HASH.to_owned(), uid.to_string());
     Ok((uid, Arc::new(object)))
-}
-
-/// FNV-1a with 128 bits, which is the same in every release.
-fn identity(text: &str) -> Uid {
-    const PRIME: u128 = 0x0000_0000_0100_0000_0000_0000_0000_013b;
-    let hash = text.bytes().fold(0x6c62_272e_07bb_0142_62b8_2175_6295_c58d_u128, |hash, byte| {
-        (hash ^ u128::from(byte)).wrapping_mul(PRIME)
-    });
-    Uid::from_random(hash)
 }
 
 /// Creates missing mirror pods and deletes those without a static pod.

@@ -504,8 +504,8 @@ impl Supervisor {
     /// executors have listed their tasks, this includes pods of which only a directory is left, for
     /// example after a power failure.
     fn orphans(&self, kind: &str) -> BTreeSet<Uid> {
-        let told = self.adopted.len() == self.node.options.executors.len();
-        let left = self.left.iter().filter(|uid| told && !self.records.contains_key(*uid));
+        let all_adopted = self.adopted.len() == self.node.options.executors.len();
+        let left = self.left.iter().filter(|uid| all_adopted && !self.records.contains_key(*uid));
         let journalled = self.records.values().map(|entry| &entry.record);
         let journalled = journalled.filter(|record| record.executor == kind);
         let journalled = journalled.map(|record| record.uid.clone());

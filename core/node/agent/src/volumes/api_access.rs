@@ -9,14 +9,14 @@ use super::claim::has_started;
 use super::token::{self, TokenRequest};
 use super::{Content, File, is_set_up, path_of, written};
 use crate::context::NodeContext;
-use crate::error::{BoxError, about};
+use crate::error::BoxError;
 use quorate_executor::{Descriptor, memory};
 use quorate_kinds::k8s_openapi::api::core::v1::{Pod, Volume, VolumeMount};
 use quorate_kinds::{ConfigMap, ServiceAccount};
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Error, Kind};
 use quorate_seams::spawn_blocking;
-use quorate_types::ObjectKey;
+use quorate_types::{ErrorContext, ObjectKey};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -122,7 +122,7 @@ pub(super) async fn read(
                 let empty = (VOLUME.to_owned(), Content::Secret(BTreeMap::new()));
                 return Ok((had_access == Some(true)).then_some(empty));
             }
-            found => found.map_err(|error| about("access to the API", error))?,
+            found => found.context("access to the API")?,
         },
     };
     let Some(certificate) = certificate else { return Ok(None) };

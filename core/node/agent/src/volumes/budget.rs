@@ -4,6 +4,7 @@
 //! kept.
 
 use super::{Content, File, Volumes};
+use quorate_types::ContextError;
 use std::cell::Cell;
 use std::path::Path;
 
@@ -27,22 +28,22 @@ pub(super) struct Budget {
 }
 
 impl Budget {
-    pub(super) fn charge_file(&self, path: &Path, file: &File) -> Result<(), String> {
+    pub(super) fn charge_file(&self, path: &Path, file: &File) -> Result<(), ContextError> {
         let what = "the files of the pod's volumes, each at least 4 KiB, take";
         charge(&self.files, size(path, file), MAX_FILES_MIB, what)
     }
 
-    pub(super) fn charge_source(&self, bytes: usize) -> Result<(), String> {
+    pub(super) fn charge_source(&self, bytes: usize) -> Result<(), ContextError> {
         let what =
             "the ConfigMaps and Secrets of the pod's volumes, each as often as it is named, take";
         charge(&self.sources, bytes as u64, MAX_SOURCES_MIB, what)
     }
 }
 
-fn charge(spent: &Cell<u64>, more: u64, limit_mib: u64, what: &str) -> Result<(), String> {
+fn charge(spent: &Cell<u64>, more: u64, limit_mib: u64, what: &str) -> Result<(), ContextError> {
     spent.set(spent.get().saturating_add(more));
     match spent.get() > limit_mib << 20 {
-        true => Err(format!("{what} more than the limit of {limit_mib} MiB")),
+        true => Err(format!("{what} more than the limit of {limit_mib} MiB").into()),
         false => Ok(()),
     }
 }

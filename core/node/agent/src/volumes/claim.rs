@@ -7,7 +7,7 @@ use crate::env::{CachedSources, check_synced};
 use quorate_kinds::k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use quorate_kinds::{NodeSelector, selects_node};
 use quorate_resources::Object;
-use quorate_types::{GroupKind, ObjectKey, Uid};
+use quorate_types::{ContextError, ErrorContext, GroupKind, ObjectKey, Uid};
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -17,13 +17,13 @@ pub(crate) trait Claims {
     ///
     /// # Errors
     /// What is missing or wrong, and how to fix it.
-    fn volume(&self, claim: &str, pod: &Pod, node: &str) -> Result<ClaimedVolume, String>;
+    fn volume(&self, claim: &str, pod: &Pod, node: &str) -> Result<ClaimedVolume, ContextError>;
 
     /// Checks that the claim of an ephemeral volume has been created for this pod.
     ///
     /// # Errors
     /// It does not exist, or belongs to something else.
-    fn check_owner(&self, claim: &str, pod: &Pod) -> Result<(), String>;
+    fn check_owner(&self, claim: &str, pod: &Pod) -> Result<(), ContextError>;
 }
 
 /// The volume behind a claim.
@@ -46,10 +46,10 @@ pub(crate) enum VolumeSource {
 }
 
 impl Claims for CachedSources<'_> {
-    fn volume(&self, name: &str, pod: &Pod, node: &str) -> Result<ClaimedVolume, String> {
+    fn volume(&self, name: &str, pod: &Pod, node: &str) -> Result<ClaimedVolume, ContextError> {
         let claim = self.claim(name)?;
         if claim.metadata.is_deleting() && !has_started(pod) {
-            return Err(format!("PersistentVolumeClaim {name:?} is being deleted"));
+            return Err(format!("PersistentVolumeClaim {name:?} is being deleted").into());
         }
         let volume = text(&claim, "/spec/volumeName").filter(|_| is_bound(&claim));
         let volume = volume.ok_or_else(|| {
@@ -62,7 +62,7 @@ impl Claims for CachedSources<'_> {
         let here = self.core("Node", &ObjectKey::cluster(node));
         let source = check_node_affinity(&found, node, here.as_deref())
             .and_then(|()| volume_source(&found, &claim));
-        let source = source.map_err(|reason| format!("PersistentVolume {volume:?}: {reason}"))?;
+        let source = source.with_context(|| format!("PersistentVolume {volume:?}"))?;
         let alone = text(&claim, "/spec/accessModes/0") == Some("ReadWriteOncePod");
         Ok(ClaimedVolume {
             source,
@@ -70,24 +70,25 @@ impl Claims for CachedSources<'_> {
         })
     }
 
-    fn check_owner(&self, name: &str, pod: &Pod) -> Result<(), String> {
+    fn check_owner(&self, name: &str, pod: &Pod) -> Result<(), ContextError> {
         let claim = self.claim(name)?;
         let owner = claim.metadata.controller().map(|owner| owner.uid.as_str());
         match owner.is_some() && owner == pod.metadata.uid.as_deref() {
             true => Ok(()),
             false => Err(format!(
                 "PersistentVolumeClaim {name:?} was not created for this pod (pod is not owner)"
-            )),
+            )
+            .into()),
         }
     }
 }
 
 impl CachedSources<'_> {
-    fn claim(&self, name: &str) -> Result<Arc<Object>, String> {
+    fn claim(&self, name: &str) -> Result<Arc<Object>, ContextError> {
         check_synced(self, "PersistentVolumeClaim", name)?;
         let claim =
             self.core("PersistentVolumeClaim", &ObjectKey::namespaced(self.namespace, name));
-        claim.ok_or_else(|| format!("PersistentVolumeClaim {name:?} does not exist"))
+        claim.ok_or_else(|| format!("PersistentVolumeClaim {name:?} does not exist").into())
     }
 
     fn core(&self, kind: &str, key: &ObjectKey) -> Option<Arc<Object>> {
@@ -135,10 +136,14 @@ fn is_bound(claim: &Object) -> bool {
 
 /// Checks that the volume is accessible from this node, so that a pod does not write to the disk of
 /// the wrong node.
-fn check_node_affinity(volume: &Object, name: &str, node: Option<&Object>) -> Result<(), String> {
+fn check_node_affinity(
+    volume: &Object,
+    name: &str,
+    node: Option<&Object>,
+) -> Result<(), ContextError> {
     let Some(required) = volume.pointer("/spec/nodeAffinity/required") else { return Ok(()) };
-    let required: NodeSelector = serde_json::from_value(required.clone())
-        .map_err(|error| format!("invalid nodeAffinity: {error}"))?;
+    let required: NodeSelector =
+        serde_json::from_value(required.clone()).context("invalid nodeAffinity")?;
     let node = node.ok_or_else(|| format!("node {name:?} is not registered yet"))?;
     if selects_node(&required, name, &node.metadata.labels) {
         return Ok(());
@@ -146,10 +151,10 @@ fn check_node_affinity(volume: &Object, name: &str, node: Option<&Object>) -> Re
     Err(format!(
         "MountVolume.NodeAffinity check failed: no matching NodeSelectorTerms, the volume cannot be \
          reached from node {name:?}. Delete the pod so that it is scheduled again"
-    ))
+    ).into())
 }
 
-fn volume_source(volume: &Object, claim: &Object) -> Result<VolumeSource, String> {
+fn volume_source(volume: &Object, claim: &Object) -> Result<VolumeSource, ContextError> {
     if let Some(path) = text(volume, "/spec/hostPath/path") {
         return HostPath::of_volume(path, text(volume, "/spec/hostPath/type"))
             .map(VolumeSource::Host);
@@ -189,7 +194,7 @@ mod tests {
         let own = LocalPath::new("volumes/pvc-1", Uid::from_stored("1")).map(VolumeSource::Local);
         assert_eq!(source(json!({"local": {"path": "volumes/pvc-1"}})), own);
         let far = source(json!({"cinder": {"volumeID": "a"}})).unwrap_err();
-        assert!(far.contains("use hostPath, local"), "{far}");
+        assert!(far.message().contains("use hostPath, local"), "{far}");
     }
 
     #[test]
@@ -204,7 +209,7 @@ mod tests {
         };
         assert_eq!(check_node_affinity(&there, "n1", Some(&node("n1"))), Ok(()));
         let error = check_node_affinity(&there, "n2", Some(&node("n2"))).unwrap_err();
-        assert!(error.contains("cannot be reached from node \"n2\""), "{error}");
+        assert!(error.message().contains("cannot be reached from node \"n2\""), "{error}");
         assert!(check_node_affinity(&there, "n1", None).is_err(), "its labels are not known");
         assert_eq!(check_node_affinity(&volume(json!({})), "n2", None), Ok(()));
     }

@@ -19,9 +19,10 @@ pub(crate) use source::DriverVolume;
 
 use crate::context::NodeContext;
 use crate::csi::{NodeGetInfoResponse, Result as Answer, VolumeDriver};
-use crate::error::{BoxError, about};
+use crate::error::BoxError;
 use quorate_seams::sync::Mutex;
 use quorate_seams::timeout;
+use quorate_types::{ContextError, ErrorContext};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, Weak};
@@ -111,14 +112,14 @@ impl Drivers {
         self.is_stopping.send_replace(true);
     }
 
-    fn get(&self, name: &str) -> Result<Arc<Driver>, String> {
+    fn get(&self, name: &str) -> Result<Arc<Driver>, ContextError> {
         let all = self.all.borrow();
         all.get(name).or((name == nfs::NAME).then_some(&self.nfs)).cloned().ok_or_else(|| {
             let here: Vec<&String> = all.keys().collect();
             format!(
                 "driver {name} is not on this node, which has {here:?}: run its node plugin here, or add it to the \
                  node's program (volume_driver)"
-            )
+            ).into()
         })
     }
 
@@ -158,10 +159,8 @@ impl Drivers {
             has_failed,
         );
         match answer {
-            Some(Ok(answer)) => {
-                answer.map_err(|error| about(format!("driver {name}: {call}"), error))
-            }
-            Some(Err(panicked)) => Err(about(format!("driver {name}"), panicked)),
+            Some(Ok(answer)) => Ok(answer.with_context(|| format!("driver {name}: {call}"))?),
+            Some(Err(panicked)) => Err(format!("driver {name}: {panicked}").into()),
             None => Err(format!("driver {name}: {call}: no answer within {CALL_TIMEOUT:?}").into()),
         }
     }

@@ -2,6 +2,7 @@
 
 use super::directory::{create_dirs, create_file};
 use quorate_executor::Descriptor;
+use quorate_types::{ContextError, ErrorContext};
 use rustix::fs::OFlags;
 use rustix::io::Errno;
 use std::fs::Metadata;
@@ -36,7 +37,11 @@ enum Kind {
 impl HostPath {
     /// The path of a `hostPath` volume. It must lie in a directory that the node allows pods to
     /// mount.
-    pub(super) fn asked(path: &str, kind: Option<&str>, given: &[PathBuf]) -> Result<Self, String> {
+    pub(super) fn asked(
+        path: &str,
+        kind: Option<&str>,
+        given: &[PathBuf],
+    ) -> Result<Self, ContextError> {
         let host = Self::of_volume(path, kind)?;
         // Pods can replace an allowed directory that lies in another one.
         let within = given.iter().filter(|directory| host.path.starts_with(directory));
@@ -51,11 +56,11 @@ impl HostPath {
     }
 
     /// The path of a PersistentVolume. It is not restricted.
-    pub(super) fn of_volume(path: &str, kind: Option<&str>) -> Result<Self, String> {
+    pub(super) fn of_volume(path: &str, kind: Option<&str>) -> Result<Self, ContextError> {
         let plain = |part| matches!(part, Component::RootDir | Component::Normal(_));
         let path = PathBuf::from(path);
         if !path.is_absolute() || !path.components().all(plain) {
-            return Err(format!("path {path:?} is not absolute or contains \"..\""));
+            return Err(format!("path {path:?} is not absolute or contains \"..\"").into());
         }
         let kind = match kind.unwrap_or_default() {
             "" => Kind::Any,
@@ -66,7 +71,7 @@ impl HostPath {
             "Socket" => Kind::Socket,
             "CharDevice" => Kind::CharDevice,
             "BlockDevice" => Kind::BlockDevice,
-            other => return Err(format!("type {other:?} is not a type of hostPath")),
+            other => return Err(format!("type {other:?} is not a type of hostPath").into()),
         };
         Ok(Self { path, kind, within: None, resolved: None })
     }
@@ -84,10 +89,10 @@ impl HostPath {
         if let Some(resolved) = &self.resolved {
             return Ok(resolved.clone());
         }
-        let said = |reason: String| io::Error::other(format!("{}: {reason}", self.path.display()));
-        let found = self.find().map_err(|error| said(error.to_string()))?;
+        let path = self.path.display();
+        let found = self.find().context(&path).map_err(io::Error::other)?;
         if !self.kind.is(&found.metadata()?) {
-            return Err(said(format!("is not {}", self.kind.name())));
+            return Err(io::Error::other(format!("{path}: is not {}", self.kind.name())));
         }
         found.real_path()
     }
@@ -156,16 +161,18 @@ mod tests {
         let path = |name: &str| dir.path().join(name).display().to_string();
         let open = |name: &str, kind| {
             let host = HostPath::asked(&path(name), kind, &given)?;
-            host.open().map_err(|error| error.to_string())
+            host.open().map_err(ContextError::wrap)
         };
         assert_eq!(open("given/new", Some("DirectoryOrCreate")), Ok(given[0].join("new")));
-        assert!(open("given/new", Some("File")).unwrap_err().contains("is not a file"));
-        assert!(open("given/none", None).unwrap_err().contains("No such file"));
-        assert!(open("given/out/etc", None).unwrap_err().contains("leads out"));
-        assert!(open("given/../other", None).unwrap_err().contains("contains \"..\""));
-        assert!(open("other", None).unwrap_err().contains("allows only"));
-        assert!(HostPath::asked("/etc", None, &[]).unwrap_err().contains("use emptyDir"));
-        assert!(HostPath::of_volume("/etc", Some("Disk")).unwrap_err().contains("\"Disk\""));
+        assert!(open("given/new", Some("File")).unwrap_err().message().contains("is not a file"));
+        assert!(open("given/none", None).unwrap_err().message().contains("No such file"));
+        assert!(open("given/out/etc", None).unwrap_err().message().contains("leads out"));
+        assert!(open("given/../other", None).unwrap_err().message().contains("contains \"..\""));
+        assert!(open("other", None).unwrap_err().message().contains("allows only"));
+        assert!(HostPath::asked("/etc", None, &[]).unwrap_err().message().contains("use emptyDir"));
+        assert!(
+            HostPath::of_volume("/etc", Some("Disk")).unwrap_err().message().contains("\"Disk\"")
+        );
     }
 
     #[test]

@@ -12,7 +12,7 @@ use super::{is_set_up, path_of, read};
 use crate::error::ignore_not_found;
 use quorate_executor::share_tree;
 use quorate_resources::Object;
-use quorate_types::Uid;
+use quorate_types::{ContextError, Uid};
 use serde_json::Value;
 use std::fs;
 use std::io;
@@ -45,7 +45,7 @@ pub(super) fn is_local(path: &str) -> bool {
 
 impl LocalPath {
     /// The location that a PersistentVolume specifies.
-    pub(super) fn of(volume: &Object) -> Result<Self, String> {
+    pub(super) fn of(volume: &Object) -> Result<Self, ContextError> {
         let path = volume.pointer("/spec/local/path").and_then(Value::as_str);
         let uid = volume.metadata.uid.clone().ok_or("it has no uid")?;
         let is_used = volume.metadata.annotations.contains_key(USED);
@@ -53,10 +53,10 @@ impl LocalPath {
     }
 
     /// Checks that the path is a valid location.
-    pub(super) fn new(path: &str, volume: Uid) -> Result<Self, String> {
+    pub(super) fn new(path: &str, volume: Uid) -> Result<Self, ContextError> {
         let path = read::relative(path)?;
         if !path.starts_with(VOLUMES) || path.components().count() != 2 {
-            return Err(format!("path {path:?} is neither absolute nor {VOLUMES}/NAME"));
+            return Err(format!("path {path:?} is neither absolute nor {VOLUMES}/NAME").into());
         }
         Ok(Self { path, volume, is_used: false })
     }

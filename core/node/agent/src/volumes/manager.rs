@@ -8,13 +8,13 @@ use super::reclaim::reclaim;
 use super::{Content, Drivers, VolumeContext, Volumes, api_access, fill, read, token};
 use crate::context::NodeContext;
 use crate::env::CachedSources;
-use crate::error::{BoxError, about, ignore_not_found};
+use crate::error::{BoxError, ignore_not_found};
 use crate::pod_logs;
 use crate::status::ContainerEvent;
 use quorate_kinds::k8s_openapi::api::core::v1::{Pod, Volume};
 use quorate_seams::spawn_blocking;
 use quorate_seams::sync::Mutex;
-use quorate_types::Uid;
+use quorate_types::{ErrorContext, Uid};
 use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
@@ -98,7 +98,7 @@ impl VolumeManager {
                 self.drivers
                     .prepare(pod, one)
                     .await
-                    .map_err(|error| about(format!("volume {:?}", one.name), error))?;
+                    .with_context(|| format!("volume {:?}", one.name))?;
             }
             return Ok(Resolved::Unpublished(wanted));
         }
@@ -145,7 +145,7 @@ impl VolumeManager {
             fill(&pod_dir, &contents, group)
         });
         let filled = filled.await.ok_or("writing the volumes failed, see the agent's log")?;
-        if filled.map_err(|error| about(format!("pod directory {}", directory.display()), error))? {
+        if filled.with_context(|| format!("pod directory {}", directory.display()))? {
             self.warned.call_once(|| self.warn_of_secrets_on_disk());
         }
         Ok(true)

@@ -7,6 +7,7 @@ use super::read::relative;
 use crate::env::expand;
 use quorate_executor::{Descriptor, Mount};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, PodSpec, Volume, VolumeMount};
+use quorate_types::{ContextError, ErrorContext};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -39,23 +40,28 @@ pub(crate) fn mounts(
     container: &Container,
     env: &[(String, String)],
     host_paths: &[PathBuf],
-) -> Result<Mounts, String> {
+) -> Result<Mounts, ContextError> {
     let asked = container.volume_mounts.as_deref().unwrap_or_default();
     if asked.len() > MAX_VOLUMES {
-        return Err(format!("the container has more than the limit of {MAX_VOLUMES} volumeMounts"));
+        return Err(
+            format!("the container has more than the limit of {MAX_VOLUMES} volumeMounts").into()
+        );
     }
     let volumes: BTreeMap<&str, &Volume> =
         spec.volumes.iter().flatten().map(|volume| (volume.name.as_str(), volume)).collect();
     let env = env.iter().rev().map(|(name, value)| (name.as_str(), value.as_str())).collect();
     let (writers, mut mounts) = (writers(spec, container, &volumes), Mounts::default());
     for mount in asked {
-        let said = |reason: String| format!("volumeMount {:?}: {reason}", mount.name);
+        let context = || format!("volumeMount {:?}", mount.name);
         let volume = *volumes
             .get(mount.name.as_str())
             .ok_or_else(|| format!("volumeMount {:?} names no volume of the pod", mount.name))?;
-        let sub_path = sub_path(mount, &env).map_err(said)?;
+        let sub_path = sub_path(mount, &env).with_context(context)?;
         let (root, host_path) = find(pod_dir, volume, sub_path.as_deref())
-            .map_err(|error| said(format!("{}{error}", label(mount))))?;
+            .map_err(|error| {
+                ContextError::new(format!("{}{error}", label(mount))).with_source(error)
+            })
+            .with_context(context)?;
         let task_path = PathBuf::from(&mount.mount_path);
         if let Some(sub_path) = sub_path.filter(|_| !has_only_files(volume)) {
             mounts.exact.insert(task_path.clone());
@@ -144,8 +150,11 @@ fn label(mount: &VolumeMount) -> String {
 }
 
 /// The `subPath` of a mount, or its expanded `subPathExpr`.
-fn sub_path(mount: &VolumeMount, env: &BTreeMap<&str, &str>) -> Result<Option<PathBuf>, String> {
-    let refused = |reason: &str| format!("{}it {reason}", label(mount));
+fn sub_path(
+    mount: &VolumeMount,
+    env: &BTreeMap<&str, &str>,
+) -> Result<Option<PathBuf>, ContextError> {
+    let refused = |reason: &str| ContextError::new(format!("{}it {reason}", label(mount)));
     let (missing, added) = (Cell::new(false), Cell::new(0_usize));
     let value = |name: &str| {
         let value = env.get(name).copied();
@@ -206,7 +215,7 @@ mod tests {
     use std::fs;
     use std::os::unix::fs::{PermissionsExt, symlink};
 
-    fn mount(dir: &Path, volume: Value, mount: Value) -> Result<Mount, String> {
+    fn mount(dir: &Path, volume: Value, mount: Value) -> Result<Mount, ContextError> {
         let spec =
             json!({"containers": [{"name": "main", "volumeMounts": [mount]}], "volumes": [volume]});
         let spec: PodSpec = serde_json::from_value(spec).unwrap();
@@ -235,18 +244,29 @@ mod tests {
         assert_eq!(mode & 0o777, 0o777, "whoever may write to the volume may write there");
         for path in ["far", "far/passwd", "near/../../../x"] {
             let error = at(path).unwrap_err();
-            assert!(error.contains("leads out") || error.contains("leaves"), "{path}: {error}");
+            assert!(
+                error.message().contains("leads out") || error.message().contains("leaves"),
+                "{path}: {error}"
+            );
         }
         let expressed = |expression: &str| {
             let mounted = json!({"name": "v", "mountPath": "/data", "subPathExpr": expression});
             mount(dir.path(), scratch(), mounted).map(|mount| mount.host_path)
         };
         assert_eq!(expressed("logs/$(POD)"), Ok(volume.join("logs/web-0")));
-        assert!(expressed("$(NODE)").unwrap_err().contains("names a variable"));
-        assert!(expressed(&"$(POD)".repeat(1000)).unwrap_err().contains("limit of 4096 bytes"));
-        assert!(!expressed("far/$(POD)").unwrap_err().contains("web-0"), "it may be a secret");
+        assert!(expressed("$(NODE)").unwrap_err().message().contains("names a variable"));
+        assert!(
+            expressed(&"$(POD)".repeat(1000))
+                .unwrap_err()
+                .message()
+                .contains("limit of 4096 bytes")
+        );
+        assert!(
+            !expressed("far/$(POD)").unwrap_err().message().contains("web-0"),
+            "it may be a secret"
+        );
         let other = mount(dir.path(), scratch(), json!({"name": "w", "mountPath": "/data"}));
-        assert!(other.unwrap_err().contains("\"w\" names no volume"));
+        assert!(other.unwrap_err().message().contains("\"w\" names no volume"));
     }
 
     #[test]
@@ -307,7 +327,10 @@ mod tests {
         fs::remove_file(&given).unwrap();
         fs::remove_dir(allowed.join("inner")).unwrap();
         symlink(&dir, allowed.join("inner")).unwrap();
-        assert!(beside(whole()).unwrap_err().contains("symbolic link"), "after it was checked");
+        assert!(
+            beside(whole()).unwrap_err().message().contains("symbolic link"),
+            "after it was checked"
+        );
     }
 
     #[test]

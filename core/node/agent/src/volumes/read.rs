@@ -12,7 +12,7 @@ use quorate_kinds::k8s_openapi::api::core::v1::{
     Container, DownwardAPIVolumeFile, KeyToPath, Pod, Volume, VolumeProjection,
 };
 use quorate_resources::pod::ephemeral_claim;
-use quorate_types::Quantity;
+use quorate_types::{ContextError, ErrorContext, Quantity};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
@@ -70,19 +70,23 @@ fn is_known(projection: &VolumeProjection) -> bool {
 
 /// The contents of all volumes of a pod, except for those that keep their former files because a
 /// source is gone. As with a kubelet, a pod that has run can therefore run again.
-pub(crate) fn read(at: &VolumeContext<'_>) -> Result<Volumes, String> {
+pub(crate) fn read(at: &VolumeContext<'_>) -> Result<Volumes, ContextError> {
     let volumes = at.pod.spec.iter().flat_map(|spec| &spec.volumes).flatten();
     if volumes.clone().count() > MAX_VOLUMES {
-        return Err(format!("the pod has more than the limit of {MAX_VOLUMES} volumes"));
+        return Err(format!("the pod has more than the limit of {MAX_VOLUMES} volumes").into());
     }
     volumes
         .filter_map(|volume| match at.content(volume) {
             Ok(content) => Some(Ok((volume.name.clone(), content))),
             Err(reason) if at.filled.contains(&volume.name) => {
-                tracing::info!(volume = volume.name, reason, "a volume keeps its former files");
+                tracing::info!(
+                    volume = volume.name,
+                    reason = reason.message(),
+                    "a volume keeps its former files"
+                );
                 None
             }
-            Err(reason) => Some(Err(format!("volume {:?}: {reason}", volume.name))),
+            Err(reason) => Some(Err(reason).context(format!("volume {:?}", volume.name))),
         })
         .collect()
 }
@@ -99,7 +103,7 @@ struct Selected<'a> {
 }
 
 impl VolumeContext<'_> {
-    fn content(&self, volume: &Volume) -> Result<Content, String> {
+    fn content(&self, volume: &Volume) -> Result<Content, ContextError> {
         if let Some(host) = &volume.host_path {
             let host = HostPath::asked(&host.path, host.type_.as_deref(), self.host_paths)?;
             return Ok(Content::Host(host));
@@ -143,17 +147,17 @@ impl VolumeContext<'_> {
     }
 
     /// A file of a volume, if the budget allows it.
-    fn file(&self, path: &str, bytes: Vec<u8>, mode: u32) -> Result<(PathBuf, File), String> {
+    fn file(&self, path: &str, bytes: Vec<u8>, mode: u32) -> Result<(PathBuf, File), ContextError> {
         let (path, file) = (relative(path)?, File { bytes, mode });
         self.budget.charge_file(&path, &file)?;
         Ok((path, file))
     }
 
     /// An `emptyDir`. In memory, it is limited by the pod's memory limit and the node's allocatable memory.
-    fn empty(&self, volume: &Volume) -> Result<Content, String> {
+    fn empty(&self, volume: &Volume) -> Result<Content, ContextError> {
         let source = volume.empty_dir.clone().unwrap_or_default();
         let limit = source.size_limit.map(|limit| limit.0.parse::<Quantity>());
-        let limit = limit.transpose().map_err(|error| format!("emptyDir.sizeLimit: {error}"))?;
+        let limit = limit.transpose().context("emptyDir.sizeLimit")?;
         if source.medium.as_deref() != Some("Memory") {
             return Ok(Content::Empty);
         }
@@ -171,7 +175,7 @@ impl VolumeContext<'_> {
         volume: &str,
         source: &VolumeProjection,
         mode: u32,
-    ) -> Result<Files, String> {
+    ) -> Result<Files, ContextError> {
         if let Some(token) = &source.service_account_token {
             return self.token(volume, &token.path, mode);
         }
@@ -190,7 +194,7 @@ impl VolumeContext<'_> {
     }
 
     /// The file with a token. If the pod has an `fsGroup`, nobody else can read it.
-    fn token(&self, volume: &str, path: &str, mode: u32) -> Result<Files, String> {
+    fn token(&self, volume: &str, path: &str, mode: u32) -> Result<Files, ContextError> {
         let source = (volume.to_owned(), relative(path)?);
         let token =
             self.tokens.get(&source).ok_or("the service account token is not issued yet")?;
@@ -201,7 +205,7 @@ impl VolumeContext<'_> {
     }
 
     /// The files of a ConfigMap or Secret.
-    fn data(&self, selected: &Selected<'_>) -> Result<Files, String> {
+    fn data(&self, selected: &Selected<'_>) -> Result<Files, ContextError> {
         let Selected { kind, name, items, mode: default, .. } = *selected;
         // A pod that has spent its budget causes no further copies.
         self.budget.charge_source(0)?;
@@ -216,7 +220,7 @@ impl VolumeContext<'_> {
                 if selected.optional == Some(true) {
                     continue;
                 }
-                return Err(format!("{kind} {name:?} has no key {:?}", item.key));
+                return Err(format!("{kind} {name:?} has no key {:?}", item.key).into());
             };
             files.extend([self.file(&item.path, bytes, mode(item.mode, default))?]);
         }
@@ -228,18 +232,17 @@ impl VolumeContext<'_> {
         &self,
         items: Option<&[DownwardAPIVolumeFile]>,
         default: u32,
-    ) -> Result<Files, String> {
+    ) -> Result<Files, ContextError> {
         let items = items.into_iter().flatten();
         items
             .map(|item| {
-                let value =
-                    self.field(item).map_err(|reason| format!("{:?}: {reason}", item.path))?;
+                let value = self.field(item).with_context(|| format!("{:?}", item.path))?;
                 self.file(&item.path, value.into_bytes(), mode(item.mode, default))
             })
             .collect()
     }
 
-    fn field(&self, item: &DownwardAPIVolumeFile) -> Result<String, String> {
+    fn field(&self, item: &DownwardAPIVolumeFile) -> Result<String, ContextError> {
         let metadata = &self.pod.metadata;
         if let Some(field) = &item.field_ref {
             return match field.field_path.as_str() {
@@ -268,7 +271,7 @@ fn mode(given: Option<i32>, default: u32) -> u32 {
 }
 
 /// Checks that a path is relative and does not contain `..`.
-pub(super) fn relative(path: &str) -> Result<PathBuf, String> {
+pub(super) fn relative(path: &str) -> Result<PathBuf, ContextError> {
     // Names that begin with two dots are those of the volume's own links.
     let stripped = Path::new(path).strip_prefix(".").ok();
     let path = stripped
@@ -276,7 +279,7 @@ pub(super) fn relative(path: &str) -> Result<PathBuf, String> {
         .unwrap_or(Path::new(path));
     let plain = path.components().all(|part| matches!(part, Component::Normal(_)));
     if !plain || path.as_os_str().is_empty() {
-        return Err(format!("path {:?} leaves the volume", path.display().to_string()));
+        return Err(format!("path {:?} leaves the volume", path.display().to_string()).into());
     }
     Ok(path.to_owned())
 }
@@ -287,9 +290,9 @@ mod tests {
     use crate::volumes::claim::{ClaimedVolume, VolumeSource};
     use serde_json::{Value, json};
 
-    struct Known;
+    struct FakeSources;
 
-    impl Sources for Known {
+    impl Sources for FakeSources {
         fn config_map(&self, name: &str) -> Option<Data> {
             if name == "large" {
                 return Some([("all".into(), vec![1; 1 << 20]), ("none".into(), vec![])].into());
@@ -304,23 +307,23 @@ mod tests {
         }
     }
 
-    impl Claims for Known {
-        fn check_owner(&self, _: &str, _: &Pod) -> Result<(), String> {
+    impl Claims for FakeSources {
+        fn check_owner(&self, _: &str, _: &Pod) -> Result<(), ContextError> {
             Ok(())
         }
 
-        fn volume(&self, claim: &str, _: &Pod, node: &str) -> Result<ClaimedVolume, String> {
+        fn volume(&self, claim: &str, _: &Pod, node: &str) -> Result<ClaimedVolume, ContextError> {
             let source = HostPath::of_volume(&format!("/claims/{node}/{claim}"), None)?;
             Ok(ClaimedVolume { source: VolumeSource::Host(source), rivals: Vec::new() })
         }
     }
 
-    fn content(volume: Value) -> Result<Content, String> {
+    fn content(volume: Value) -> Result<Content, ContextError> {
         content_for(volume, Value::Null)
     }
 
     /// The contents for a pod with this `securityContext`.
-    fn content_for(mut volume: Value, context: Value) -> Result<Content, String> {
+    fn content_for(mut volume: Value, context: Value) -> Result<Content, ContextError> {
         volume["name"] = "v".into();
         let metadata = json!({"name": "web", "labels": {"app": "web", "tier": "a\"b"}});
         let spec = json!({"containers": [{"name": "main"}], "volumes": [volume], "securityContext": context});
@@ -337,8 +340,8 @@ mod tests {
         let at = VolumeContext {
             pod: &pod,
             facts: &facts,
-            sources: &Known,
-            claims: &Known,
+            sources: &FakeSources,
+            claims: &FakeSources,
             host_paths: &given,
             tokens: &Tokens::from([(("v".to_owned(), "token".into()), b"t".to_vec())]),
             filled: &BTreeSet::new(),
@@ -398,8 +401,8 @@ mod tests {
             panic!("no files")
         };
         assert_eq!(files[Path::new("token")].mode, 0o600);
-        assert!(content(volume("other")).unwrap_err().contains("not issued yet"));
-        assert!(content(volume("../token")).unwrap_err().contains("leaves the volume"));
+        assert!(content(volume("other")).unwrap_err().message().contains("not issued yet"));
+        assert!(content(volume("../token")).unwrap_err().message().contains("leaves the volume"));
     }
 
     #[test]
@@ -423,17 +426,17 @@ mod tests {
     fn missing_sources_and_escaping_paths_are_errors() {
         let error = content(json!({"secret": {"secretName": "other"}})).unwrap_err();
         assert_eq!(
-            error,
+            error.message(),
             "volume \"v\": Secret \"other\" does not exist, create it or mark it optional"
         );
         assert_eq!(relative("./a/b"), Ok("a/b".into()));
         for path in ["../x", "/etc/passwd", "", ".", "./..data", "./../x", "a/../../x"] {
             let items = json!([{"key": "a.conf", "path": path}]);
             let volume = json!({"configMap": {"name": "settings", "items": items}});
-            assert!(content(volume).unwrap_err().contains("leaves the volume"), "{path}");
+            assert!(content(volume).unwrap_err().message().contains("leaves the volume"), "{path}");
         }
         let error = content(json!({"hostPath": {"path": "/etc"}})).unwrap_err();
-        assert!(error.contains("this node allows only"), "{error}");
+        assert!(error.message().contains("this node allows only"), "{error}");
     }
 
     #[test]
@@ -478,7 +481,7 @@ mod tests {
             (json!({"projected": {"sources": vec![items("none", "", 1); 300]}}), "256 MiB"),
         ] {
             let error = content(volume).map(drop).unwrap_err();
-            assert!(error.contains(&format!("limit of {limit}")), "{error}");
+            assert!(error.message().contains(&format!("limit of {limit}")), "{error}");
         }
     }
 }

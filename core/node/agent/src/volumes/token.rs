@@ -8,13 +8,13 @@ use super::budget::MAX_TOKENS;
 use super::read::relative;
 use super::{is_set_up, written};
 use crate::context::NodeContext;
-use crate::error::{BoxError, about};
+use crate::error::BoxError;
 use quorate_kinds::k8s_openapi::ByteString;
 use quorate_kinds::k8s_openapi::api::authentication::v1::{BoundObjectReference, TokenRequestSpec};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_resources::Error;
 use quorate_seams::spawn_blocking;
-use quorate_types::ObjectKey;
+use quorate_types::{ErrorContext, ObjectKey};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -91,7 +91,9 @@ pub(super) async fn renew(
                     token
                 }
                 (Err(error), None) => {
-                    return Err(about(format!("volume {:?}", wanted.path.0), error));
+                    return Err(error)
+                        .context(format!("volume {:?}", wanted.path.0))
+                        .map_err(Into::into);
                 }
             },
         };

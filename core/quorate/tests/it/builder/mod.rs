@@ -44,6 +44,7 @@ async fn invalid_settings_are_reported_before_anything_starts() {
     assert!(error.contains(here), "{error}");
     let error = refused(Cluster::builder().controllers(["*", "-jobs"])).await;
     assert!(error.contains("\"-jobs\"") && error.contains(" job,"), "{error}");
+    #[expect(deprecated, reason = "programs of 0.1.0 call it")]
     let error = refused(Cluster::builder().filter(Anywhere).bare()).await;
     assert!(error.contains("filter") && error.contains("scheduler"), "{error}");
     assert!(!data.exists());

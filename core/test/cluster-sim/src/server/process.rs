@@ -4,16 +4,17 @@ use super::slow_store::SlowStore;
 use super::{Api, RETRY, Request};
 use crate::cluster::{BoxError, Cluster};
 use crate::plan::LEASE;
-use futures::StreamExt;
 use futures::future::pending;
+use futures::{FutureExt, StreamExt};
 use quorate_controllers::{ControllerOptions, NodeLifecycleOptions, mark_restored};
 use quorate_embedded::{MemberLauncher, RunningMember, ServerLauncher, raft_member};
 use quorate_reconcile::{Cache, Runtime, while_leading};
 use quorate_resources::Objects;
 use quorate_scheduler::{Scheduler, SchedulerOptions};
-use quorate_seams::{Host, SimDisk, TaskSet};
+use quorate_seams::{Host, SimDisk, TaskSet, spawn};
 use quorate_store::{KeyRange, RangeRequest, SharedStore, WatchRequest};
 use quorate_types::ClusterId;
+use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -91,7 +92,13 @@ async fn control_plane(objects: Objects) {
         Runtime::builder(objects.clone(), Arc::clone(&cache)).reconcilers(reconcilers).start();
     let _scheduler = while_leading(Arc::clone(objects.store()), move |term| {
         let options = SchedulerOptions::default();
-        Scheduler::new(objects.fenced(Some(term)), Arc::clone(&cache), options).run()
+        let running = Scheduler::new(objects.fenced(Some(term)), Arc::clone(&cache), options).run();
+        async move {
+            // A restart would hide the panic. That of a task fails the simulation.
+            if let Err(panic) = AssertUnwindSafe(running).catch_unwind().await {
+                let _: Option<()> = spawn(async { resume_unwind(panic) }).join().await;
+            }
+        }
     });
     pending::<()>().await;
 }

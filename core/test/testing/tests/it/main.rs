@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
 
+#[cfg(feature = "cluster")]
+mod cluster;
 mod kinds;
 mod leaders;
 mod many;

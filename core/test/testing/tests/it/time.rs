@@ -9,7 +9,7 @@ use kube::api::{Api, ListParams, PostParams};
 use kube::runtime::controller::{Action, Controller};
 use kube::runtime::watcher;
 use quorate_seams::spawn;
-use quorate_testing::{ControlPlane, Error, Fate};
+use quorate_testing::{ControlPlane, Error, PodBehavior};
 use serde_json::json;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ async fn a_day_of_an_hourly_job_passes_at_once() {
 
 #[tokio::test]
 async fn a_rollout_that_makes_no_progress_misses_its_deadline() {
-    let stuck = ControlPlane::builder().pods(|_| Fate::Waits).start().await.unwrap();
+    let stuck = ControlPlane::builder().pods(|_| PodBehavior::Waits).start().await.unwrap();
     let web: Deployment = serde_json::from_value(json!({
         "metadata": { "name": "web" },
         "spec": {

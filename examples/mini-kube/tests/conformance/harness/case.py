@@ -6,11 +6,11 @@ from contextlib import ExitStack
 from typing import Any
 
 from harness import images
-from harness.api import Client, Object
 from harness.cluster import Cluster
 from harness.paths import KUBECTL
-from harness.resource import Resource, labelled, merged, root_of
-from harness.waiting import CheckError, check
+from harness.resource import Resource, labelled, merged
+from support.api import Client, Object, root_of
+from support.waiting import CheckError, check
 
 # The resources outside of the core group that tests name.
 GROUPS = {

@@ -1,10 +1,9 @@
 """A cluster of two nodes with a registry of its own, in namespaces without a way out."""
 
-import base64
+import json
 import os
 import re
 import shutil
-import ssl
 import subprocess
 import uuid
 from collections.abc import Iterator
@@ -12,9 +11,10 @@ from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 from harness import images, webhooks
-from harness.api import MERGE, Client
-from harness.paths import mini_kube
-from harness.waiting import check, eventually, expect
+from support.api import MERGE, Client
+from support.processes import Launcher, mini_kube, run
+from support.tls import admin_tls
+from support.waiting import check, eventually, expect, wait_for
 
 CGROUPS = Path("/sys/fs/cgroup")
 EXECUTOR = os.environ.get("EXECUTOR") or "oci"
@@ -49,38 +49,28 @@ class Cluster:
         check(os.getppid() == 1, "namespaces of its own for a cluster")
         shutil.rmtree(directory, ignore_errors=True)
         directory.mkdir(parents=True)
-        self.directory = directory
+        self.directory, self.launcher = directory, Launcher(directory)
         self.kubeconfig = directory / "data/kubeconfig"
         self.prepare_namespaces()
         self.start_registry()
         if EXECUTOR == "docker":
             self.start_engine()
         self.start_mini_kube()
-        self.tls = self.administrator()
+        self.tls = admin_tls(self.kubeconfig, directory)
         self.webhooks = webhooks.Server(directory)
         self.keep_images_local()
         self.unset_default_ingress_class()
 
-    def spawn(self, name: str, *command: str | Path) -> Path:
-        """Returns the log."""
-        log = self.directory / f"{name}.log"
-        with log.open("w") as output:
-            subprocess.Popen(command, stdout=output, stderr=output, cwd=self.directory)
-        return log
-
     def prepare_namespaces(self) -> None:
         resolver = self.directory / "resolv.conf"
         resolver.write_text("nameserver 127.0.0.1\n")
-        for command in (
-            ["ip", "link", "set", "lo", "up"],
-            ["mount", "--bind", str(resolver), "/etc/resolv.conf"],
-            ["mount", "--types", "tmpfs", "tmpfs", "/run"],
-            ["mount", "--make-rshared", "/"],
-        ):
-            subprocess.run(command, check=True)
+        run("ip", "link", "set", "lo", "up")
+        run("mount", "--bind", resolver, "/etc/resolv.conf")
+        run("mount", "--types", "tmpfs", "tmpfs", "/run")
+        run("mount", "--make-rshared", "/")
 
     def start_registry(self) -> None:
-        log = self.spawn("registry", *images.registry(self.directory))
+        log = self.launcher.start(*images.registry(self.directory))
         eventually(lambda: check("listening on" in log.read_text(), f"a registry, see {log}"), 120)
         images.push()
 
@@ -91,7 +81,7 @@ class Cluster:
             "--config-file docker.json --data-root /run/engine --storage-driver overlay2"
             f" --bridge none --iptables=false --cgroup-parent /{os.environ['CGROUP']}"
         )
-        log = self.spawn("docker", "dockerd", *options.split())
+        log = self.launcher.start("dockerd", *options.split())
 
         def answers() -> None:
             status = subprocess.run(["docker", "version"], capture_output=True, check=False)
@@ -103,24 +93,12 @@ class Cluster:
         options = "dev --data-dir data --tls --agents 2 --pod-networks --host-path /etc/hosts"
         if EXECUTOR == "docker":
             options += " --docker /var/run/docker.sock"
-        log = self.spawn("mini-kube", mini_kube(), *options.split())
-        expectation = f"mini-kube to start, see {log}"
-        eventually(lambda: check("export KUBECONFIG" in log.read_text(), expectation), 120)
-
-    def setting(self, key: str) -> str:
-        """A value of the kubeconfig."""
-        return str(re.findall(rf'\b{key}"?: "?([^\s"]+)', self.kubeconfig.read_text())[0])
-
-    def administrator(self) -> ssl.SSLContext:
-        keys = ("certificate-authority", "client-certificate", "client-key")
-        authority, *client = (base64.b64decode(self.setting(f"{key}-data")) for key in keys)
-        (self.directory / "admin.pem").write_bytes(b"\n".join(client))
-        tls = ssl.create_default_context(cadata=authority.decode())
-        tls.load_cert_chain(self.directory / "admin.pem")
-        return tls
+        log = self.launcher.start(mini_kube(), *options.split())
+        wait_for(f"mini-kube to start, see {log}", lambda: "export KUBECONFIG" in log.read_text())
 
     def connect(self) -> Client:
-        return Client(self.setting("server").removeprefix("https://"), self.tls)
+        url = json.loads(self.kubeconfig.read_text())["clusters"][0]["cluster"]["server"]
+        return Client(url.removeprefix("https://"), self.tls)
 
     def keep_images_local(self) -> None:
         """Some tests name images that `build.sh` has not seen."""

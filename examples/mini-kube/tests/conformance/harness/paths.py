@@ -8,7 +8,3 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "quorate-
 SOURCE = CACHE / "go/src/k8s.io/kubernetes"
 KUBECTL = CACHE / "bin/kubectl"
 OUT = Path(os.environ.get("OUT", CACHE / "run")).resolve()
-
-
-def mini_kube() -> Path:
-    return Path(os.environ["BIN"], "mini-kube").resolve()

@@ -5,8 +5,8 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from urllib.parse import quote
 
-from harness.api import MERGE, Client, Object
-from harness.waiting import check, contains, eventually, expect
+from support.api import MERGE, Client, Object, root_of
+from support.waiting import check, contains, eventually, expect
 
 
 def merged(base: Object, change: Object) -> Object:
@@ -22,10 +22,6 @@ def merged(base: Object, change: Object) -> Object:
 
 def labelled(**labels: str) -> Object:
     return {"metadata": {"labels": labels}}
-
-
-def root_of(version: str) -> str:
-    return f"/apis/{version}" if "/" in version else f"/api/{version}"
 
 
 @dataclass
@@ -94,7 +90,7 @@ class Resource:
                 break
         check(response.status == 200, f"an update of {self.path(name)}, found {response}")
         expect(response.body, change)
-        return response.body
+        return dict(response.body)
 
     def delete(self, name: str) -> None:
         self.client.call("DELETE", self.path(name))

@@ -3,13 +3,13 @@
 import base64
 import json
 import ssl
-import subprocess
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 from harness import images
-from harness.api import Object
+from support.api import Object
+from support.tls import new_certificate
 
 
 def patched(operations: list[Object]) -> Object:
@@ -71,12 +71,8 @@ class Server(ThreadingHTTPServer):
         """Serves on the loopback address until the process ends."""
         super().__init__(("127.0.0.1", 0), Handler)
         self.certificate, key = directory / "webhook.crt", directory / "webhook.key"
-        options = (
-            "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=webhook"
-            " -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE"
-        )
-        command = ["openssl", *options.split(), "-keyout", str(key), "-out", str(self.certificate)]
-        subprocess.run(command, capture_output=True, check=True)
+        options = "-addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE"
+        new_certificate(directory / "webhook", "webhook", *options.split())
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(self.certificate, key)
         self.socket = tls.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)

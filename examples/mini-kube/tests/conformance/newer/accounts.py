@@ -1,8 +1,8 @@
 """Service accounts: their tokens, reviews of their access, and the cluster's CA."""
 
-from harness.api import Object
 from harness.case import Case, agnhost, pod
-from harness.waiting import check, equal, eventually, expect
+from support.api import Object
+from support.waiting import check, equal, eventually, expect
 
 RBAC = "rbac.authorization.k8s.io"
 

@@ -1,8 +1,8 @@
 """CEL in admission: the `matchConditions` of webhooks, and ValidatingAdmissionPolicies."""
 
-from harness.api import Object
 from harness.case import Case, pod, workload
-from harness.waiting import equal, eventually, expect
+from support.api import Object
+from support.waiting import equal, eventually, expect
 
 
 def own_namespace(case: Case) -> Object:

@@ -1,8 +1,8 @@
 """CronJobs that are due each minute, and whose Jobs do not end."""
 
-from harness.api import Object
 from harness.case import Case, pod
-from harness.waiting import check, equal, eventually
+from support.api import Object
+from support.waiting import check, equal, eventually
 
 # Fields of the spec, and how many Jobs are left when the CronJob has been due twice.
 POLICIES: dict[str, tuple[Object, range]] = {

@@ -2,10 +2,10 @@
 
 from urllib.parse import quote
 
-from harness.api import Object
 from harness.case import VERSIONS, Case, condition
-from harness.resource import Resource, root_of
-from harness.waiting import equal, eventually, expect
+from harness.resource import Resource
+from support.api import Object, root_of
+from support.waiting import equal, eventually, expect
 
 TEXT = {"type": "string"}
 AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"

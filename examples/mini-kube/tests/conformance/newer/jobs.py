@@ -1,10 +1,10 @@
 """Jobs: indexes, and the policies for failure and success."""
 
-from harness.api import Object
 from harness.case import READY, Case, condition, pod, shell
 from harness.resource import merged
-from harness.waiting import equal, expect
 from newer.operations import change_status, conditions
+from support.api import Object
+from support.waiting import equal, expect
 
 INDEX = "batch.kubernetes.io/job-completion-index"
 FOREVER = "trap 'exit 1' TERM; sleep 3600 & wait"

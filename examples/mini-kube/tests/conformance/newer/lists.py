@@ -3,11 +3,11 @@
 import subprocess
 from urllib.parse import quote
 
-from harness.api import Object
 from harness.case import Case, pod
-from harness.paths import mini_kube
 from harness.resource import Resource
-from harness.waiting import check, equal, eventually
+from support.api import Object
+from support.processes import mini_kube
+from support.waiting import check, equal, eventually
 
 NAMES = [f"template-{number:02}" for number in range(40)]
 LIMIT = 7
@@ -58,7 +58,7 @@ def after_compaction(case: Case) -> None:
     def expired() -> Object:
         response = case.client.request("GET", page_path(templates, first["continue"]))
         response.expect_refusal(410)
-        return response.body
+        return dict(response.body)
 
     version = read_pages(templates, eventually(expired)["metadata"]["continue"], NAMES[LIMIT:])
     check(version != first["resourceVersion"], "another resourceVersion")

@@ -2,8 +2,8 @@
 
 from harness.case import Case, pod
 from harness.resource import labelled, merged
-from harness.waiting import check, equal, expect
 from newer.operations import change_status, conditions
+from support.waiting import check, equal, expect
 
 FINALIZER = "conformance.test/keep"
 

@@ -3,10 +3,10 @@
 import json
 from typing import NamedTuple
 
-from harness.api import STRATEGIC, Object
 from harness.case import Case, condition, pod
 from harness.resource import Resource, labelled, merged
-from harness.waiting import check, equal, expect
+from support.api import STRATEGIC, Object
+from support.waiting import check, equal, expect
 
 TIME, LATER = "2024-01-01T00:00:00Z", "2024-01-02T00:00:00Z"
 

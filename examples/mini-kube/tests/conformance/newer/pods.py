@@ -3,11 +3,11 @@
 import base64
 
 from harness import images
-from harness.api import STRATEGIC, Object
 from harness.case import READY, Case, condition, pod, shell
 from harness.resource import merged
-from harness.waiting import check, equal, eventually, expect
 from newer.operations import annotated
+from support.api import STRATEGIC, Object
+from support.waiting import check, equal, eventually, expect
 
 ENVIRONMENT = {"image": images.BUSYBOX, "command": ["env"]}
 

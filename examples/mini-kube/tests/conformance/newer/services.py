@@ -1,9 +1,9 @@
 """Services: their endpoints, their traffic, and the API server's proxy."""
 
-from harness.api import Object
 from harness.case import Case, agnhost, pod, shell
 from harness.resource import labelled
-from harness.waiting import check, equal, eventually, expect
+from support.api import Object
+from support.waiting import check, equal, eventually, expect
 
 OF_SERVICE = "kubernetes.io/service-name"
 MANAGED_BY = "endpointslice.kubernetes.io/managed-by"
@@ -155,7 +155,7 @@ def proxy(case: Case, form: str) -> None:
                 equal((method, response.status), (method, 301))
             else:
                 text = "" if method == "HEAD" else f"{method} /{target.lstrip('/')}\n"
-                equal(response, (200, text))
+                equal((response.status, response.text), (200, text))
 
     eventually(lambda: answers("pods"), 60)
     eventually(lambda: answers("services"), 60)

@@ -2,11 +2,11 @@
 
 import json
 
-from harness.api import APPLY, Object, Response
 from harness.case import Case, pod, workload
 from harness.resource import merged
-from harness.waiting import expect
 from newer.definitions import TEXT, define, fields, version
+from support.api import APPLY, Object, Response
+from support.waiting import expect
 
 STRICT = "fieldValidation=Strict&fieldManager=conformance"
 ANYTHING = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}

@@ -3,11 +3,11 @@
 import time
 
 from harness import images
-from harness.api import STRATEGIC, Object
 from harness.case import READY, Case, pod, workload
 from harness.resource import Resource, labelled, merged
-from harness.waiting import equal, eventually, expect
 from newer.operations import change_status, conditions
+from support.api import STRATEGIC, Object
+from support.waiting import equal, eventually, expect
 
 NODES = 2
 SERVER = f"{images.REGISTRY}httpd:2.4.38-alpine"

@@ -1,16 +1,13 @@
-"""A minimal client of the Kubernetes API."""
+"""Requests to servers that may be down or cut off."""
 
 import http.client
-import json
 import ssl
-import time
 from collections.abc import Sequence
 from contextlib import closing
-from typing import Any, NamedTuple
 
-from harness.waiting import TIMEOUT_SCALE, CheckError, now
-
-Object = dict[str, Any]
+from support import api
+from support.api import Object, Response
+from support.waiting import TIMEOUT_SCALE, CheckError, attempts
 
 GROUPS = {
     "cronjobs": "batch",
@@ -37,43 +34,16 @@ def is_terminating(item: Object) -> bool:
     return "deletionTimestamp" in item["metadata"]
 
 
-class Response(NamedTuple):
-    """The status is 0 if there was no complete answer. A body that is no object is in `text`."""
-
-    status: int
-    body: Object
-    text: str
-
-    def __str__(self) -> str:
-        return f"{self.status} {self.text[:300]}"
-
-
-class Connection:
-    """To one server."""
-
-    def __init__(self, address: str, tls: ssl.SSLContext, timeout: float = 4) -> None:
-        self.http = http.client.HTTPSConnection(
-            address, 6443, context=tls, timeout=timeout * TIMEOUT_SCALE
-        )
-
-    def request(self, method: str, path: str, body: Object | None = None) -> Response:
-        kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        try:
-            self.http.request(
-                method, path, json.dumps(body) if body else None, {"Content-Type": kind}
-            )
-            response = self.http.getresponse()
-            text = response.read().decode()
-        except (OSError, http.client.HTTPException) as error:
-            self.close()
-            return Response(0, {}, str(error))
-        try:
-            return Response(response.status, json.loads(text) if text.startswith("{") else {}, text)
-        except ValueError:
-            return Response(0, {}, f"status {response.status}, broken JSON ends in {text[-60:]!r}")
-
-    def close(self) -> None:
-        self.http.close()
+def try_request(client: api.Client, method: str, path: str, body: Object | None = None) -> Response:
+    """The status is 0 if there was no complete answer."""
+    try:
+        response = client.request(method, path, body)
+    except (OSError, http.client.HTTPException) as error:
+        client.close()
+        return Response(0, str(error).encode())
+    if isinstance(data := response.body, bytes) and data.startswith(b"{"):
+        return Response(0, b"status %d, broken JSON ends in %b" % (response.status, data[-60:]))
+    return response
 
 
 class Client:
@@ -86,25 +56,25 @@ class Client:
     def without(self, address: str) -> "Client":
         return Client([other for other in self.addresses if other != address], self.tls)
 
+    def connect(self, address: str, timeout: float = 4) -> api.Client:
+        return api.Client(f"{address}:6443", self.tls, timeout * TIMEOUT_SCALE)
+
     def request(
         self, address: str, method: str, path: str, body: Object | None = None, timeout: float = 4
     ) -> Response:
         """Asks one server once."""
-        with closing(Connection(address, self.tls, timeout)) as connection:
-            return connection.request(method, path, body)
+        with closing(self.connect(address, timeout)) as connection:
+            return try_request(connection, method, path, body)
 
     def call(self, method: str, path: str, body: Object | None = None) -> Object:
         """Tries the servers in turn for a minute. An earlier try may have taken effect."""
-        end = now() + 60 * TIMEOUT_SCALE
-        while True:
+        for _ in attempts(60):
             for address in self.addresses:
                 response = self.request(address, method, path, body)
                 is_repeated = (method, response.status) in (("POST", 409), ("DELETE", 404))
-                if 200 <= response.status < 300 or is_repeated:
-                    return response.body
-            if now() > end:
-                raise CheckError(f"{method} {path} fails on all servers: {response}")
-            time.sleep(1)
+                if response.ok or is_repeated:
+                    return response.body if isinstance(response.body, dict) else {}
+        raise CheckError(f"{method} {path} fails on all servers: {response}")
 
     def create(self, resource: str, name: str, spec: Object) -> None:
         self.call("POST", path(resource), {"metadata": {"name": name}, "spec": spec})

@@ -1,19 +1,16 @@
 """Three servers and three agents, set up as docs/operations/api-server.md describes it."""
 
-import base64
-import json
 import shutil
-import ssl
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
-from pathlib import Path
 
-from harness import host
-from harness.api import Client, Object, Response
+from harness.api import Client
 from harness.daemon import Daemon
 from harness.machine import Machine
 from harness.network import Network
-from harness.waiting import CheckError, wait_for
+from support.api import Response
+from support.tls import admin_tls, new_certificate
+from support.waiting import CheckError, wait_for
 
 
 class Cluster:
@@ -43,22 +40,22 @@ class Cluster:
     def issue_peer_certificates(self, *environment: str) -> None:
         """Runs OpenSSL with these further variables."""
         ca = self._authority
-        _new_certificate(environment, ca, "peers")
+        new_certificate(ca, "peers", environment=environment)
         for server in self.servers:
-            _new_certificate(
-                environment,
+            new_certificate(
                 server.machine.dir / "peer",
                 server.name,
                 *("-CA", f"{ca}.crt", "-CAkey", f"{ca}.key"),
                 *("-addext", "basicConstraints=CA:FALSE"),
                 *("-addext", f"subjectAltName=IP:{server.address}"),
+                environment=environment,
             )
 
     def start(self) -> None:
         for server in self.servers:
             server.start()
         for server in self.servers:
-            self._wait_for_first_start(server)
+            server.wait_until_started()
         data = self.servers[0].machine.view(self.servers[0].data)
         shutil.copy(data / "join-token", self._token)
         tls = admin_tls(data / "kubeconfig", self.dir)
@@ -91,8 +88,7 @@ class Cluster:
         """By default, waits for all servers."""
         for server in servers or self.servers:
             self.wait_until_ready_or_ended(server)
-            if not server.is_running():
-                raise CheckError(f"server {server.name} has ended: {server.last_message()}")
+            server.check_running()
 
     def wait_until_ready_or_ended(self, server: Daemon, seconds: float = 120) -> None:
         what = f"/readyz of server {server.name}"
@@ -131,40 +127,9 @@ class Cluster:
         arguments = ["server", "--name", machine.name, "--listen", f"{machine.address}:6443"]
         return Daemon(machine, [*arguments, "--peers", peers, *tls])
 
-    def _wait_for_first_start(self, server: Daemon) -> None:
-        what = f"the first start of server {server.name}"
-        wait_for(what, lambda: not server.is_running() or "mini-kube serves" in server.log())
-        if not server.is_running():
-            raise CheckError(f"server {server.name} has ended: {server.last_message()}")
-
     def _find_leader(self) -> Daemon | None:
         for asked in filter(self.is_ready, self.servers):
             for row in asked.admin("member", "list").output.splitlines():
                 if "leader" in row.split():
                     return next(one for one in self.servers if f"{one.address}:" in row)
         return None
-
-
-def admin_tls(kubeconfig: Path, directory: Path) -> ssl.SSLContext:
-    """For the administrator of a kubeconfig, whose key it writes into `directory`."""
-    config = json.loads(kubeconfig.read_text())
-    fields: Object = {**config["clusters"][0]["cluster"], **config["users"][0]["user"]}
-
-    def pem(field: str) -> str:
-        return base64.b64decode(fields[f"{field}-data"]).decode()
-
-    identity = directory / "admin.pem"
-    identity.write_text(pem("client-certificate") + pem("client-key"))
-    tls = ssl.create_default_context(cadata=pem("certificate-authority"))
-    tls.load_cert_chain(identity)
-    return tls
-
-
-def _new_certificate(environment: Sequence[str], stem: Path, name: str, *options: str) -> None:
-    host.run(
-        *("env", *environment),
-        *("openssl", "req", "-x509", "-nodes", "-days", "365", "-subj", f"/CN={name}"),
-        *("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"),
-        *("-keyout", f"{stem}.key", "-out", f"{stem}.crt"),
-        *options,
-    )

@@ -2,12 +2,13 @@
 
 from collections.abc import Sequence
 
-from harness.api import Object, has_condition, is_terminating
+from harness.api import has_condition, is_terminating
 from harness.cluster import Cluster
 from harness.monitor import Monitor
 from harness.records import Records
-from harness.waiting import CheckError, now
 from harness.workloads import PYTHON_OPTIONS
+from support.api import Object
+from support.waiting import CheckError, now
 
 
 def cluster_problem(cluster: Cluster, monitor: Monitor, records: Records) -> str | None:

@@ -11,11 +11,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.machine import Machine, Outcome
-from harness.waiting import TIMEOUT_SCALE
-
-
-def mini_kube() -> Path:
-    return Path(os.environ["BIN"]).resolve() / "mini-kube"
+from support.processes import mini_kube
+from support.waiting import TIMEOUT_SCALE, CheckError, wait_for
 
 
 class Usage(NamedTuple):
@@ -54,6 +51,15 @@ class Daemon:
 
     def is_running(self) -> bool:
         return self._process.poll() is None
+
+    def check_running(self) -> None:
+        if not self.is_running():
+            raise CheckError(f"{self.name} has ended: {self.last_message()}")
+
+    def wait_until_started(self, log_offset: int = 0) -> None:
+        ready, what = re.compile("^mini-kube (serves|runs pods)", re.M), f"the start of {self.name}"
+        wait_for(what, lambda: not self.is_running() or bool(ready.search(self.log(), log_offset)))
+        self.check_running()
 
     def admin(self, *arguments: object) -> Outcome:
         """Runs a command of mini-kube against this server."""

@@ -1,8 +1,6 @@
-"""Commands and namespaces on the host that runs the scenarios."""
+"""Namespaces and cgroups on the host that runs the scenarios."""
 
 import ctypes
-import shlex
-import subprocess
 import threading
 from collections.abc import Callable
 from pathlib import Path
@@ -11,15 +9,6 @@ from typing import TypeVar
 T = TypeVar("T")
 
 LIBC = ctypes.CDLL(None, use_errno=True)
-
-
-def run(*command: object, stdin: str | None = None) -> None:
-    words = [str(word) for word in command]
-    done = subprocess.run(
-        words, input=stdin, capture_output=True, text=True, timeout=120, check=False
-    )
-    if done.returncode:
-        raise RuntimeError(f"{shlex.join(words)}: {done.stderr.strip()}")
 
 
 def enter_namespace(namespace: str) -> None:

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import IO, NamedTuple
 
 from harness import host
+from support.processes import run
 
 SUBNET = "192.168.77"
 
@@ -84,12 +85,12 @@ class Machine:
         init, self._init = self._init, None
         if init is None:
             return
-        host.run("ip", "-n", self._switch, "link", "del", f"to-{self.name}")
+        run("ip", "-n", self._switch, "link", "del", f"to-{self.name}")
         os.kill(init, signal.SIGKILL)
         # The parent of the first process comes last: that ends only once all others are reaped.
         for child in reversed(self._children):
             child.wait()
-        host.run("ip", "netns", "del", self.namespace)
+        run("ip", "netns", "del", self.namespace)
         for group, _, _ in os.walk(self.cgroup, topdown=False):
             Path(group).rmdir()
 
@@ -145,12 +146,12 @@ class Machine:
         return Path(f"/proc/{self._init}/root{path}")
 
     def _connect(self) -> None:
-        host.run("ip", "netns", "add", self.namespace)
+        run("ip", "netns", "add", self.namespace)
         peer = f"peer name eth0 address {self._mac} netns {self.namespace}"
         port = f"link add to-{self.name} type veth {peer}\nlink set to-{self.name} master switch up"
-        host.run("ip", "-n", self._switch, "-batch", "-", stdin=port)
+        run("ip", "-n", self._switch, "-batch", "-", stdin=port)
         links = f"address add {self.address}/24 dev eth0\nlink set eth0 up\nlink set lo up"
-        host.run("ip", "-n", self.namespace, "-batch", "-", stdin=links)
+        run("ip", "-n", self.namespace, "-batch", "-", stdin=links)
 
 
 def _strings(file: Path) -> list[str]:

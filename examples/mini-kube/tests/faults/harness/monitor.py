@@ -1,18 +1,19 @@
 """Probes of the Services from the nodes, and of the nodes' conditions and leases."""
 
 import socket
-import ssl
 from collections.abc import Callable
 from datetime import datetime
 from itertools import pairwise
 from typing import NamedTuple
 
 from harness import host
-from harness.api import NODE_LEASES, Object, has_condition, path
+from harness.api import NODE_LEASES, has_condition, path
 from harness.cluster import Cluster
 from harness.daemon import Daemon
 from harness.periodic import Periodic
-from harness.waiting import now
+from support.api import Object
+from support.tls import unverified_tls
+from support.waiting import now
 
 
 def renew_time(lease: Object) -> float:
@@ -81,10 +82,7 @@ class Monitor:
 
         def is_ready(connection: socket.socket) -> bool:
             request = b"GET /readyz HTTP/1.1\r\nHost: kubernetes\r\nConnection: close\r\n\r\n"
-            tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-            tls.check_hostname = False
-            tls.verify_mode = ssl.CERT_NONE
-            with tls.wrap_socket(connection) as secure:
+            with unverified_tls().wrap_socket(connection) as secure:
                 secure.sendall(request)
                 return b" 200 " in secure.recv(100)
 

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from harness import host
 from harness.machine import SUBNET, Machine
+from support.processes import run
 
 BRIDGE = f"""
 link add switch address 02:00:00:00:00:fe type bridge
@@ -24,9 +25,9 @@ class Network:
         self._switch = f"faults{os.getpid()}"
         self._machines: list[Machine] = []
         self._tables = itertools.count()
-        host.run("ip", "netns", "add", self._switch)
+        run("ip", "netns", "add", self._switch)
         host.enter_namespace(f"/run/netns/{self._switch}")
-        host.run("ip", "-batch", "-", stdin=BRIDGE)
+        run("ip", "-batch", "-", stdin=BRIDGE)
 
     def add_machine(self, name: str) -> Machine:
         machine = Machine(name, len(self._machines) + 1, self._switch, self.dir / name)
@@ -48,13 +49,13 @@ class Network:
         )
         table = f"bridge partition{next(self._tables)}"
         chain = f"chain drops {{ type filter hook forward priority 0; {rules} }}"
-        host.run("nft", "-f", "-", stdin=f"table {table} {{ {chain}; }}")
+        run("nft", "-f", "-", stdin=f"table {table} {{ {chain}; }}")
         try:
             yield
         finally:
-            host.run("nft", f"delete table {table}")
+            run("nft", f"delete table {table}")
 
     def close(self) -> None:
         for machine in self._machines:
             machine.power_off()
-        host.run("ip", "netns", "del", self._switch)
+        run("ip", "netns", "del", self._switch)

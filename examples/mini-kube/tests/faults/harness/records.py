@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from itertools import combinations
 from pathlib import Path
 
-from harness.api import Object, has_condition
+from harness.api import has_condition
+from support.api import Object
 
 
 @dataclass

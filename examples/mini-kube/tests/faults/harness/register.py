@@ -1,18 +1,18 @@
 """A register in a ConfigMap, whose history shows lost writes, stale reads and missed events."""
 
 import http.client
-import json
 from collections.abc import Set
-from contextlib import closing, suppress
+from contextlib import suppress
 from functools import partial
 from itertools import pairwise
 from typing import NamedTuple
 
-from harness.api import Connection, Object, path
+from harness.api import path, try_request
 from harness.cluster import Cluster
 from harness.daemon import Daemon
 from harness.periodic import Periodic
-from harness.waiting import CheckError, now, wait_for, wait_until_resolved
+from support.api import Client, Object
+from support.waiting import CheckError, now, wait_for, wait_until_resolved
 
 
 class Write(NamedTuple):
@@ -40,7 +40,7 @@ class Register:
         self._version = stored["metadata"]["resourceVersion"]
         self._loops = Periodic()
         for server in cluster.servers:
-            connection = Connection(server.address, cluster.api.tls)
+            connection = cluster.api.connect(server.address)
             self._loops.every(1.5, partial(self._swap, server, connection))
         self._loops.every(0.2, self._watch)
 
@@ -79,7 +79,7 @@ class Register:
             f"watcher {max([0, *lags]):.0f} s late"
         )
 
-    def _swap(self, server: Daemon, connection: Connection, number: int) -> None:
+    def _swap(self, server: Daemon, connection: Client, number: int) -> None:
         least, writer = self.highest, f"{self._name}-{server.name}-{number}"
         found = self._read(server, connection, by_list=number % 2 == 0)
         if found is None:
@@ -91,23 +91,23 @@ class Register:
             )
         data = {"count": str(value + 1), "writer": writer}
         found.update(apiVersion="v1", kind="ConfigMap", data=data)
-        if connection.request("PUT", path("configmaps", self._name), found).status == 200:
+        if try_request(connection, "PUT", path("configmaps", self._name), found).status == 200:
             value += 1
             if self._acknowledged.setdefault(value, Write(value, writer, now())).writer != writer:
                 self._failures.append(f"two swaps to {value} were acknowledged")
         self.highest = max(self.highest, value)
         if number % 5 == 0:
             another = {"metadata": {"name": writer}}
-            if connection.request("POST", path("configmaps"), another).status == 201:
+            if try_request(connection, "POST", path("configmaps"), another).status == 201:
                 self.created.add(writer)
 
-    def _read(self, server: Daemon, connection: Connection, by_list: bool) -> Object | None:
+    def _read(self, server: Daemon, connection: Client, by_list: bool) -> Object | None:
         suffix = f"?{self._selector}" if by_list else f"/{self._name}"
-        status, body, _ = connection.request("GET", path("configmaps") + suffix)
+        response = try_request(connection, "GET", path("configmaps") + suffix)
         found: list[Object] = []
-        if status == 200:
-            found = body["items"] if by_list else [body]
-        if status in (200, 404) and not found:
+        if response.status == 200:
+            found = response.body["items"] if by_list else [response.body]
+        if response.status in (200, 404) and not found:
             self._failures.append(f"server {server.name} does not find the counter")
         return found[0] if found else None
 
@@ -115,15 +115,10 @@ class Register:
         """Stays with a server until it ends the watch, or is silent for as long as client-go
         would wait for a pong."""
         server = self._cluster.servers[number % 3]
-        query = f"?watch=1&timeoutSeconds=40&{self._selector}&resourceVersion={self._version}"
-        with (
-            closing(Connection(server.address, self._cluster.api.tls, timeout=45)) as connection,
-            suppress(OSError, ValueError, http.client.HTTPException),
-        ):
-            connection.http.request("GET", path("configmaps") + query)
-            response = connection.http.getresponse()
-            for line in response if response.status == 200 else ():
-                event = json.loads(line)
+        client = self._cluster.api.connect(server.address, timeout=45)
+        query = f"{self._selector}&resourceVersion={self._version}"
+        with suppress(CheckError, OSError, ValueError, http.client.HTTPException):
+            for event in client.watch(path("configmaps"), query, seconds=40):
                 if event["type"] != "MODIFIED" or self._loops.stopped.is_set():
                     break
                 data = event["object"]["data"]

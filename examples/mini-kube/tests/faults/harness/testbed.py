@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager, suppre
 from dataclasses import dataclass
 from itertools import pairwise
 
-from harness.api import Object, path
+from harness.api import path
 from harness.cluster import Cluster
 from harness.convergence import cluster_problem, job_problem
 from harness.daemon import Daemon
@@ -16,8 +16,9 @@ from harness.leaks import first_leak
 from harness.monitor import Monitor
 from harness.records import Records
 from harness.register import Register
-from harness.waiting import CheckError, now, wait_for, wait_until_resolved
 from harness.workloads import Workloads
+from support.api import Object
+from support.waiting import CheckError, now, wait_for, wait_until_resolved
 
 CONVERGENCE_SECONDS = 180
 

@@ -3,9 +3,10 @@
 import sys
 from pathlib import Path
 
-from harness.api import Object, path
+from harness.api import path
 from harness.cluster import Cluster
 from harness.periodic import Periodic
+from support.api import Object
 
 FAILOVER_ANNOTATION = "quorate.dev/failover-after-seconds"
 

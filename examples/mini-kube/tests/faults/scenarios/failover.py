@@ -11,7 +11,7 @@ from harness.daemon import Daemon
 from harness.monitor import renew_time
 from harness.scenario import scenario
 from harness.testbed import Options, Testbed
-from harness.waiting import now, wait_for
+from support.waiting import now, wait_for
 
 # The pod is evicted before its deadline.
 SHORT_TOLERATION = Options(failover_after=70, toleration=1)

@@ -6,7 +6,7 @@ import time
 from harness.api import path
 from harness.scenario import scenario
 from harness.testbed import Testbed
-from harness.waiting import now, wait_for
+from support.waiting import now, wait_for
 
 
 @scenario()

@@ -5,7 +5,7 @@ import time
 from harness.api import has_condition, path
 from harness.scenario import scenario
 from harness.testbed import Options, Testbed
-from harness.waiting import wait_for
+from support.waiting import wait_for
 
 
 @scenario(Options(undisturbed=True))

@@ -7,11 +7,12 @@ Terminating, and has no successor, until its node confirms that it has ended, is
 
 import time
 
-from harness.api import Object, has_condition, is_terminating, path
+from harness.api import has_condition, is_terminating, path
 from harness.daemon import Daemon
 from harness.scenario import scenario
 from harness.testbed import Options, Testbed
-from harness.waiting import CheckError, now, wait_for
+from support.api import Object
+from support.waiting import CheckError, now, wait_for
 
 LEASE_SECONDS = 40
 DEFAULT_TOLERATION_SECONDS = 300

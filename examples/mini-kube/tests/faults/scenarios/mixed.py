@@ -8,7 +8,7 @@ from random import Random
 from harness.daemon import Daemon
 from harness.scenario import scenario
 from harness.testbed import Fault, Options, Testbed, together
-from harness.waiting import now
+from support.waiting import now
 
 # A description, the fault, and for how many seconds it lasts.
 Injection = tuple[str, Fault, int]

@@ -5,7 +5,7 @@ import time
 from harness.daemon import Daemon
 from harness.scenario import scenario
 from harness.testbed import Options, Testbed, together
-from harness.waiting import now, wait_for
+from support.waiting import now, wait_for
 
 
 @scenario(Options(undisturbed=True, toleration=None))

@@ -4,11 +4,12 @@ import time
 from functools import partial
 
 from harness.api import path
-from harness.daemon import Daemon, mini_kube
+from harness.daemon import Daemon
 from harness.register import Register
 from harness.scenario import scenario
 from harness.testbed import Options, Testbed, together
-from harness.waiting import wait_until_resolved
+from support.processes import mini_kube
+from support.waiting import wait_until_resolved
 
 
 @scenario(Options(undisturbed=True))

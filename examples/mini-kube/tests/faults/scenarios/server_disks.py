@@ -14,7 +14,7 @@ from harness.daemon import Daemon
 from harness.disk import disk_full, flip_bit, mount_small_disk, truncate, written_length
 from harness.scenario import scenario
 from harness.testbed import Options, Testbed, together
-from harness.waiting import CheckError
+from support.waiting import CheckError
 
 UNDISTURBED = Options(undisturbed=True)
 DAMAGES = (("flipped", flip_bit), ("truncated", truncate))

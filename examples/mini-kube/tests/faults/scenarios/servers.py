@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from harness.daemon import Daemon
 from harness.scenario import scenario
 from harness.testbed import Fault, Options, Testbed
-from harness.waiting import now
+from support.waiting import now
 
 UNDISTURBED = Options(undisturbed=True)
 

@@ -9,14 +9,21 @@ from machine import MiniKube
 EVENTS = {"NodeReady", "NodeHasSufficientMemory", "NodeHasNoDiskPressure", "NodeHasSufficientPID"}
 
 
-def status(path: str, token: str = "") -> int:
+def connect() -> http.client.HTTPSConnection:
     # Like a kubelet, the node signs its own certificate.
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     host, port = node["addresses"][0]["address"], node["daemonEndpoints"]["kubeletEndpoint"]["Port"]
-    connection = http.client.HTTPSConnection(host, port, timeout=60, context=context)
+    return http.client.HTTPSConnection(host, port, timeout=60, context=context)
+
+
+def status(path: str, token: str = "") -> int:
     connection.request("GET", path, headers={"Authorization": f"Bearer {token}"} if token else {})
-    return connection.getresponse().status
+    response = connection.getresponse()
+    response.read()
+    # Only a permitted scraper keeps its connection, and each request on it is checked.
+    assert response.will_close == (response.status != 200)
+    return response.status
 
 
 def account(name: str) -> str:
@@ -30,6 +37,7 @@ with (
 ):
     until("the conditions are reported", lambda: reasons("edge") >= EVENTS)
     node = get("node edge")["status"]
+    connection = connect()
     stranger, scraper = account("stranger"), account("scraper")
     kubectl("create clusterrole scrape --verb get --resource nodes/metrics")
     kubectl("create clusterrolebinding test --clusterrole scrape --serviceaccount default:scraper")

@@ -25,7 +25,7 @@ fn main() -> ExitCode {
             Ok(step::Next::Step) => {}
             Ok(step::Next::Exit(code)) => sys::exit(code),
             Err(reason) => {
-                output::complain(&format!("step {arg:?}: {reason}"));
+                output::log_error(&format!("step {arg:?}: {reason}"));
                 return ExitCode::from(97);
             }
         }

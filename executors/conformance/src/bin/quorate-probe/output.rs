@@ -18,7 +18,7 @@ pub(crate) fn say(text: &str) -> Result<(), String> {
 }
 
 /// Prints a line to standard error.
-pub(crate) fn complain(text: &str) {
+pub(crate) fn log_error(text: &str) {
     // If this fails, there is no other way to report it.
     let _ = err(format!("probe: {text}\n").as_bytes());
 }

@@ -83,7 +83,7 @@ fn hang() -> ! {
 fn wait_for(path: &str) {
     while !Path::new(path).exists() {
         pause();
-        sys::heed();
+        sys::poll_stop();
     }
 }
 

@@ -42,7 +42,7 @@ pub(crate) fn exit(code: i32) -> ! {
 }
 
 /// Nothing to do: signals are delivered without polling.
-pub(crate) fn heed() {}
+pub(crate) fn poll_stop() {}
 
 /// Blocks; signal handlers still run.
 pub(crate) fn rest() {

@@ -65,24 +65,24 @@ pub(crate) fn exit(code: i32) -> ! {
 /// Ignores stop requests. SIGTERM is the only signal that has an equivalent here.
 pub(crate) fn ignore(number: i32) {
     if number == TERM {
-        mind(IGNORED);
+        set_stop_action(IGNORED);
     }
 }
 
 /// Exits with a code on a stop request.
 pub(crate) fn trap(number: i32, code: i32) {
     if number == TERM {
-        mind(code);
+        set_stop_action(code);
     }
 }
 
-fn mind(answer: i32) {
+fn set_stop_action(answer: i32) {
     ON_STOP.store(answer, Ordering::SeqCst);
-    heed();
+    poll_stop();
 }
 
 /// Reacts to a stop request, if there is one.
-pub(crate) fn heed() {
+pub(crate) fn poll_stop() {
     let answer = ON_STOP.load(Ordering::SeqCst);
     // SAFETY: the host returns a number without accessing this program's memory.
     if answer != UNHANDLED && unsafe { stop_requested() } != 0 && answer != IGNORED {
@@ -95,7 +95,7 @@ pub(crate) fn heed() {
 pub(crate) fn rest() {
     let asked = ON_STOP.load(Ordering::SeqCst) != UNHANDLED;
     std::thread::sleep(if asked { POLL_INTERVAL } else { IDLE_SLEEP });
-    heed();
+    poll_stop();
 }
 
 /// WASI has no signals.

@@ -189,7 +189,7 @@ impl ServerLauncher {
         let answer = client.send(json!(request)).await.map_err(Error::Join)?;
         let answer: JoinResponse =
             serde_json::from_value(answer).map_err(|error| Error::Join(error.into()))?;
-        // Another platform has a network of its own.
+        // A custom platform, such as the simulation, does not reach its peers through sockets.
         if let (Some(url), None) = (&answer.peer_url, &self.settings.platform) {
             self.check_reaches(url, client.urls()).await?;
         }
@@ -290,7 +290,7 @@ impl MemberLauncher for ServerLauncher {
             client: self.own.client.clone(),
             superseded_by: watch::Sender::default(),
         }));
-        // This is called once.
+        // The cell is empty, because this function is called once.
         let _ = self.server.set(server);
         Ok(())
     }

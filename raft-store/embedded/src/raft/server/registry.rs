@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use subtle::ConstantTimeEq;
 
 /// The key in the store. Its value contains private keys.
 pub const SERVERS_KEY: &str = "/quorate/servers";
@@ -203,7 +204,5 @@ impl Registry {
 
 /// Compares in constant time.
 pub(super) fn is_same(one: &str, other: &str) -> bool {
-    let differences =
-        one.bytes().zip(other.bytes()).fold(0, |all, (one, other)| all | (one ^ other));
-    one.len() == other.len() && differences == 0
+    one.as_bytes().ct_eq(other.as_bytes()).into()
 }

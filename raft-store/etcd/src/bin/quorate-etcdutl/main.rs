@@ -44,22 +44,22 @@ async fn main() -> ExitCode {
     // The written files contain secrets.
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o077));
     match run().await {
-        Ok(told) => tell(&told),
+        Ok(told) => print(&told),
         Err(error) => {
-            tell_failure(&*error);
+            print_error(&*error);
             if error.is::<UsageError>() { ExitCode::from(BAD_ARGUMENTS) } else { ExitCode::FAILURE }
         }
     }
 }
 
-fn tell(text: &str) -> ExitCode {
+fn print(text: &str) -> ExitCode {
     match stdout().write_all(text.as_bytes()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(_) => ExitCode::FAILURE,
     }
 }
 
-fn tell_failure(error: &dyn std::error::Error) {
+fn print_error(error: &dyn std::error::Error) {
     // A failure to print the error cannot be reported.
     let _ = writeln!(std::io::stderr(), "quorate-etcdutl: {error}");
 }

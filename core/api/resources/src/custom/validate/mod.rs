@@ -10,6 +10,7 @@ mod scalar;
 pub(super) use format::is_format;
 
 use super::patterns::Patterns;
+use super::schema::is_meta;
 use super::{CustomKind, default};
 use crate::field::{Causes, excerpt};
 use crate::validate::ratchet;
@@ -48,12 +49,12 @@ fn all(kind: &CustomKind, object: &Object) -> Vec<FieldError> {
             validator.invalid(path, "should be a non-negative integer of 32 bits");
         }
     }
-    for (name, schema) in properties(schema).filter(|(name, _)| !is_common(name)) {
+    for (name, schema) in properties(schema).filter(|(name, _)| !is_meta(name)) {
         if let Some(value) = object.body.get(name) {
             validator.value(schema, value, name);
         }
     }
-    validator.required(schema, "", |name| is_common(name) || object.body.contains_key(name));
+    validator.required(schema, "", |name| is_meta(name) || object.body.contains_key(name));
     if combined::is_combined(schema) {
         validator.combined(schema, &Value::Object(object.body.clone()), "");
     }
@@ -86,11 +87,6 @@ pub(super) struct Limits {
 fn child(path: &str, name: &str) -> String {
     let name = excerpt(name);
     if path.is_empty() { name.into_owned() } else { format!("{path}.{name}") }
-}
-
-/// Whether the field is checked elsewhere, for all kinds.
-fn is_common(name: &str) -> bool {
-    matches!(name, "apiVersion" | "kind" | "metadata")
 }
 
 fn properties(schema: &Value) -> impl Iterator<Item = (&String, &Value)> {

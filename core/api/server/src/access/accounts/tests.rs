@@ -36,7 +36,7 @@ impl World {
         self.tokens.issue(&robot(), &audiences, None, bound.as_ref()).await.unwrap().token
     }
 
-    async fn known(&self, token: &str) -> Result<Option<Known>, AuthenticateError> {
+    async fn known(&self, token: &str) -> Result<Option<Authenticated>, AuthenticateError> {
         self.tokens.authenticate(&Credentials::token(token)).await
     }
 

@@ -11,7 +11,8 @@ use quorate_resources::{Error, Excerpt, GroupKind, Object, ObjectKey, Objects, d
 use quorate_seams::sync::RwLock;
 use quorate_seams::timeout;
 use quorate_store::{
-    Event, EventKind, KeyValue, ProgressBell, RangeRequest, WatchBatch, WatchRequest, WatchStream,
+    Event, EventKind, KeyValue, ProgressRequester, RangeRequest, WatchBatch, WatchRequest,
+    WatchStream,
 };
 use quorate_types::Revision;
 use serde_json::Value;
@@ -162,7 +163,7 @@ pub(super) struct NodeGraph {
 /// The watch of pods.
 struct Follower {
     changes: WatchStream,
-    bell: ProgressBell,
+    progress: ProgressRequester,
     /// The prefix of the keys of all pods.
     prefix: String,
 }
@@ -182,7 +183,8 @@ impl NodeGraph {
     /// Whether something is in the graph, after processing all received events. Never waits: while another request
     /// processes events, it uses the existing edges, and if the graph does not follow the store, the answer is no.
     pub(super) fn has_now(&self, has: impl Fn(&Edges) -> bool) -> bool {
-        let follows = self.follower.try_lock().map_or(true, |mut place| self.take_told(&mut place));
+        let follows =
+            self.follower.try_lock().map_or(true, |mut place| self.apply_pending(&mut place));
         follows && self.found(|edges| has(edges).then_some(())).is_some()
     }
 
@@ -238,14 +240,14 @@ impl NodeGraph {
     }
 
     async fn take_ready(&self, place: &mut Option<Follower>) -> Result<(), Error> {
-        if !self.take_told(place) {
+        if !self.apply_pending(place) {
             *place = Some(self.start().await?);
         }
         Ok(())
     }
 
     /// Processes all received events; returns whether the watch goes on.
-    fn take_told(&self, place: &mut Option<Follower>) -> bool {
+    fn apply_pending(&self, place: &mut Option<Follower>) -> bool {
         while let Some(follower) = place {
             let Some(batch) = follower.changes.next().now_or_never() else { return true };
             if self.take(batch, &follower.prefix).is_err() {
@@ -272,7 +274,7 @@ impl NodeGraph {
                 *place = Some(self.start().await?);
                 continue;
             };
-            follower.bell.ring();
+            follower.progress.request();
             let batch = follower.changes.next().await;
             match self.take(batch, &follower.prefix) {
                 Ok(true) => {}
@@ -297,13 +299,13 @@ impl NodeGraph {
         let found = objects.store().range(RangeRequest::prefix(prefix.clone())).await?;
         let mut edges = Edges::default();
         found.kvs.iter().filter_map(readable).for_each(|pod| edges.put(&pod));
-        let bell = ProgressBell::new();
+        let progress = ProgressRequester::new();
         let request = WatchRequest::new(objects.key_range(&kind, None)?);
-        let request = request.from(found.revision.next()).with_bell(&bell);
+        let request = request.from(found.revision.next()).with_progress_requester(&progress);
         let changes = objects.store().watch(request).await?;
         *self.edges.write() = Some(edges);
         self.advance(found.revision);
-        Ok(Follower { changes, bell, prefix })
+        Ok(Follower { changes, progress, prefix })
     }
 
     /// Adds a batch of events; returns whether it contains any.

@@ -13,7 +13,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate_resources::{Error, Excerpt, GroupKind, Object, ObjectKey, Objects, decode_excerpt};
 use quorate_store::{Compare, Consistency, KeyValue, RangeRequest, Txn};
-use quorate_types::Revision;
+use quorate_types::{ContextError, Revision};
 use serde::{Deserialize, Serialize};
 
 /// The prefix of the records' keys, before the name of the node.
@@ -56,7 +56,7 @@ struct Certified {
 
 /// How the certificates of a record relate to the Node of that name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum Registration {
     /// The Node does not exist yet.
     Unregistered,
     /// It exists, but the record does not name it yet.
@@ -129,7 +129,7 @@ pub(in crate::access) async fn is_deleted(
     validity.needs(objects, "Node", &ObjectKey::cluster(name));
     for consistency in [Consistency::Serializable, Consistency::Linearizable] {
         let place = NodeName::read(objects, name, consistency).await?;
-        if place.node.is_some() || place.standing() != Some(Standing::Ended) {
+        if place.node.is_some() || place.registration() != Some(Registration::Ended) {
             return Ok(false);
         }
     }
@@ -146,7 +146,7 @@ pub(super) async fn verify(
     validity.keys.push(format!("{PREFIX}{name}"));
     validity.needs(objects, "Node", &ObjectKey::cluster(name));
     let local = NodeName::read(objects, name, Consistency::Serializable).await?;
-    if local.accepts(leaf) && local.standing() == Some(Standing::Registered) {
+    if local.accepts(leaf) && local.registration() == Some(Registration::Registered) {
         return Ok(true);
     }
     let place = NodeName::read(objects, name, Consistency::Linearizable).await?;
@@ -241,23 +241,25 @@ impl<'o> NodeName<'o> {
     }
 
     /// `None` without a record.
-    fn standing(&self) -> Option<Standing> {
+    fn registration(&self) -> Option<Registration> {
         let certified = self.certified.as_ref()?;
         let is_awaited = self.now < certified.registers_until;
         let is_of_earlier_release = certified.serial.is_empty();
         Some(match (&self.node, certified.node_uid.as_str()) {
-            (None, "") if is_awaited => Standing::Unregistered,
+            (None, "") if is_awaited => Registration::Unregistered,
             (Some(node), "") if joins(node) && (is_awaited || is_of_earlier_release) => {
-                Standing::Registering
+                Registration::Registering
             }
-            (Some(node), known) if !known.is_empty() && known == uid(node) => Standing::Registered,
-            _ => Standing::Ended,
+            (Some(node), known) if !known.is_empty() && known == uid(node) => {
+                Registration::Registered
+            }
+            _ => Registration::Ended,
         })
     }
 
     /// The record, unless its certificates have ended.
     fn live(&self) -> Option<&Certified> {
-        self.certified.as_ref().filter(|_| self.standing() != Some(Standing::Ended))
+        self.certified.as_ref().filter(|_| self.registration() != Some(Registration::Ended))
     }
 
     /// The serial number of the node's latest certificate, unless that has ended.
@@ -282,8 +284,8 @@ impl<'o> NodeName<'o> {
         user: &User,
         public_key: &[u8],
         is_known: bool,
-    ) -> Result<(), String> {
-        let refused = |reason: &str| Err(format!("node {:?} {reason}", self.name));
+    ) -> Result<(), ContextError> {
+        let refused = |reason: &str| Err(format!("node {:?} {reason}", self.name).into());
         let has_used = |it: &Certified| it.token == user.name && !it.node_uid.is_empty();
         if self.live().is_none() && self.certified.as_ref().is_some_and(has_used) {
             return refused("was deleted after it had joined with this token: create another one");

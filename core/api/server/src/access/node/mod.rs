@@ -1,7 +1,7 @@
 //! Nodes: how they authenticate, what they may read and write, and how they get their certificates.
 //!
-//! Place: among the authorizers, before roles. A node is a user `system:node:<name>` of the group `system:nodes`, as
-//! in Kubernetes. It can access its own objects, the pods that are bound to it, and the objects to which these refer.
+//! This authorizer is asked before RBAC. A node is a user `system:node:<name>` of the group `system:nodes`, as in
+//! Kubernetes. It can access its own objects, the pods that are bound to it, and the objects to which these refer.
 //! ```text
 //! JoinTokens      a join token is a user of its own, who may do one thing: ask for a certificate
 //! NodeSigner      a certificate for one node name, in return for a token or for the node's former certificate

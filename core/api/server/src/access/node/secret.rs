@@ -6,6 +6,7 @@ use quorate_resources::{Metadata, Object, ObjectKey, timestamp};
 use quorate_seams::Seams;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
+use subtle::ConstantTimeEq;
 
 /// The namespace of all join tokens.
 pub(super) const NAMESPACE: &str = "kube-system";
@@ -165,14 +166,9 @@ impl JoinTokenInfo {
 /// Whether the Secret accepts this text as its token.
 pub(super) fn admits(token: &Object, shown: &str) -> bool {
     let usable = field(token, "usage-bootstrap-authentication").as_deref() == Some("true");
-    usable && field(token, "token-secret").is_some_and(|secret| is_same(&secret, shown))
-}
-
-/// Compares in constant time.
-fn is_same(one: &str, other: &str) -> bool {
-    let pairs = one.bytes().zip(other.bytes());
-    let differences = pairs.fold(0, |all, (one, other)| all | (one ^ other));
-    one.len() == other.len() && differences == 0
+    usable
+        && field(token, "token-secret")
+            .is_some_and(|secret| secret.as_bytes().ct_eq(shown.as_bytes()).into())
 }
 
 /// The same token, limited to one node.

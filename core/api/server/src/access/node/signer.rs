@@ -119,8 +119,8 @@ impl NodeSigner {
             let is_known =
                 user.name == NODE || tokens.node_of(user).await?.as_deref() == Some(name);
             let free = place.is_free(user, &request.public_key, is_known);
-            free.map_err(|reason| denied(name, reason))?;
-            tokens.claim(user, name).await?.map_err(|reason| denied(name, reason))?;
+            free.map_err(|reason| denied(name, reason.to_string()))?;
+            tokens.claim(user, name).await?.map_err(|reason| denied(name, reason.to_string()))?;
         }
         let now = self.objects.seams().clock.wall();
         let ends = now.as_secs().saturating_add(i64::try_from(life.as_secs()).unwrap_or(i64::MAX));

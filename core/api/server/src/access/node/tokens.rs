@@ -3,12 +3,13 @@
 use super::joined::{any_sharing_token, shares_token};
 use super::secret::{ID_LENGTH, JoinTokenInfo, NAMESPACE, admits, bound_to, key, object};
 use super::{BOOTSTRAPPERS, NODE, NODES, TOKEN_USER, get_local};
-use crate::access::{AuthenticateError, Authenticator, Credentials, Known, User, Validity};
+use crate::access::{AuthenticateError, Authenticated, Authenticator, Credentials, User, Validity};
 use async_trait::async_trait;
 use quorate_resources::{Error, Metadata, Object, ObjectKey, Objects};
 use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
 use quorate_store::{RangeRequest, Txn};
+use quorate_types::ContextError;
 use serde_json::Map;
 use std::sync::Arc;
 use std::time::Duration;
@@ -111,19 +112,25 @@ impl JoinTokens {
     }
 
     /// Ties a user's token to a node. The error says why the token cannot be used.
-    pub(super) async fn claim(&self, user: &User, node: &str) -> Result<Result<(), String>, Error> {
+    pub(super) async fn claim(
+        &self,
+        user: &User,
+        node: &str,
+    ) -> Result<Result<(), ContextError>, Error> {
         let Some(id) = user.name.strip_prefix(TOKEN_USER) else { return Ok(Ok(())) };
         loop {
             let token = get_local(&self.objects, "Secret", &key(id)).await?;
             let info = token.as_ref().and_then(JoinTokenInfo::of);
             let Some((token, info)) = token.zip(info) else {
-                return Ok(Err(format!("join token {id:?} no longer exists: create another one")));
+                return Ok(Err(
+                    format!("join token {id:?} no longer exists: create another one").into()
+                ));
             };
             match info.node {
                 Some(other) if other != node => {
                     let reason =
                         format!("join token {id:?} is for node {other:?}: create another one");
-                    return Ok(Err(reason));
+                    return Ok(Err(reason.into()));
                 }
                 Some(_) => return Ok(Ok(())),
                 None => match self.objects.update(bound_to(token, node)).await {
@@ -152,7 +159,7 @@ impl Authenticator for JoinTokens {
     async fn authenticate(
         &self,
         credentials: &Credentials,
-    ) -> Result<Option<Known>, AuthenticateError> {
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
         self.authenticate_with_validity(credentials, &mut Validity::default()).await
     }
 
@@ -160,7 +167,7 @@ impl Authenticator for JoinTokens {
         &self,
         credentials: &Credentials,
         validity: &mut Validity,
-    ) -> Result<Option<Known>, AuthenticateError> {
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
         let Some((id, shown)) = credentials.token.as_deref().and_then(parts) else {
             return Ok(None);
         };

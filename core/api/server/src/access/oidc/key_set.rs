@@ -14,6 +14,7 @@ use quorate_auth::jwt::{Algorithm, Jwt};
 use quorate_http::Connection;
 use quorate_seams::sync::RwLock;
 use quorate_seams::{Monotonic, SharedClock, timeout};
+use quorate_types::ContextError;
 use rustls::ClientConfig;
 use serde_json::Value;
 use std::sync::Arc;
@@ -42,10 +43,11 @@ impl KeySet {
         options: &OidcOptions,
         methods: Vec<Algorithm>,
         clock: SharedClock,
-    ) -> Result<Self, BoxError> {
+    ) -> Result<Self, ContextError> {
         https(&options.issuer_url)?;
-        let tls =
-            trust::config(&options.ca).map_err(|why| why.replace("caBundle", "the CA file"))?;
+        let tls = trust::config(&options.ca).map_err(|why| {
+            ContextError::new(why.message().replace("caBundle", "the CA file")).with_source(why)
+        })?;
         let (issuer, keys, fetched) =
             (options.issuer_url.clone(), RwLock::default(), Mutex::default());
         Ok(Self { issuer, methods, tls, clock, keys, fetched })
@@ -115,7 +117,7 @@ impl KeySet {
     }
 }
 
-fn https(text: &str) -> Result<Uri, String> {
+fn https(text: &str) -> Result<Uri, ContextError> {
     let url = text.parse::<Uri>().ok().filter(|url| url.scheme_str() == Some("https"));
-    url.ok_or_else(|| format!("{text:?} is no URL that begins with https://"))
+    url.ok_or_else(|| format!("{text:?} is no URL that begins with https://").into())
 }

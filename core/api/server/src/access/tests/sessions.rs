@@ -3,7 +3,7 @@
 use super::cluster::{Client, Cluster, NETWORK, SHARED, binding, named, pod};
 use super::revocations::{of, revoke};
 use crate::access::{
-    Access, AccountTokens, AuthenticateError, Authenticator, Credentials, Known, User,
+    Access, AccountTokens, AuthenticateError, Authenticated, Authenticator, Credentials, User,
 };
 use crate::response::SentBody;
 use crate::{Api, PodCommand, PodConnection, PodSession, PodStreamError, PodStreams, Server};
@@ -191,7 +191,10 @@ struct Closing(AtomicBool);
 
 #[async_trait]
 impl Authenticator for Closing {
-    async fn authenticate(&self, _: &Credentials) -> Result<Option<Known>, AuthenticateError> {
+    async fn authenticate(
+        &self,
+        _: &Credentials,
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
         Ok((!self.0.load(Ordering::Relaxed)).then(|| User::admin().into()))
     }
 }

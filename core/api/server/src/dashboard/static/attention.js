@@ -11,7 +11,7 @@ const FOLLOWS = new Set(['none', 'partly', 'rolling', 'service-unready']);
 export function lasts(found, now = Date.now()) {
   if (!(found?.level in ORDER)) return false;
   const since = Date.parse(found.since);
-  return Number.isNaN(since) || now - since >= (found.patience ?? 0) * 1000;
+  return Number.isNaN(since) || now - since >= (found.grace ?? 0) * 1000;
 }
 
 /** All entries, the most urgent first. */

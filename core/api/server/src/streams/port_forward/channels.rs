@@ -76,7 +76,7 @@ async fn connection(
     }
     let listener = Listener::Channel(data, dialect, sender.clone());
     if let Err(reason) = ports.forward(ports.pod.another(), port, input, &listener).await {
-        let _ = sender.send(dialect.write(data + 1, reason.as_bytes())).await;
+        let _ = sender.send(dialect.write(data + 1, reason.message().as_bytes())).await;
     }
 }
 

@@ -1,7 +1,7 @@
 //! SPDY/3.1, as far as Kubernetes' clients use it: clients open streams, and each side sends data until it
 //! closes its half.
 //!
-//! Place: between a [`Link`] and the code that handles streams. `frame` and `headers` implement the format.
+//! `frame` and `headers` implement the format.
 //!
 //! Invariants: the buffer of each stream is bounded; a stream that is not read blocks the whole connection,
 //! as in Kubernetes, whose clients have no flow control per stream.

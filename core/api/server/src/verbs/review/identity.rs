@@ -1,7 +1,7 @@
 //! Reviews of tokens.
 
 use super::{text, texts};
-use crate::access::{AuthenticateError, Credentials, Known};
+use crate::access::{AuthenticateError, Authenticated, Credentials};
 use crate::request::Call;
 use crate::response::Failure;
 use serde_json::{Value, json};
@@ -20,7 +20,7 @@ pub(super) async fn token(call: &Call, spec: &Value) -> Result<Value, Failure> {
         Err(AuthenticateError::Objects(error)) => return Err(Failure::Objects(error)),
         Err(error) => return Ok(refused(&error.to_string())),
     };
-    let Known { user, mut audiences } = known;
+    let Authenticated { user, mut audiences } = known;
     if audiences.is_empty() && !wanted.is_empty() {
         // A token without audience is valid for this API.
         let own = access.accounts().map(|accounts| accounts.audiences()).unwrap_or_default();

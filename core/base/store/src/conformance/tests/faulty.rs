@@ -3,8 +3,9 @@
 use super::catalogue::Fault;
 use crate::{
     CompareTarget, Error, Event, EventKind, KeyRange, LeaseGranted, LeaseTimeToLive, MemoryStore,
-    Op, OpResponse, ProgressBell, PutOp, RangeRequest, RangeResponse, RequestId, RevisionFilter,
-    Sort, SortTarget, Status, Store, Txn, TxnResponse, WatchBatch, WatchRequest, WatchStream,
+    Op, OpResponse, ProgressRequester, PutOp, RangeRequest, RangeResponse, RequestId,
+    RevisionFilter, Sort, SortTarget, Status, Store, Txn, TxnResponse, WatchBatch, WatchRequest,
+    WatchStream,
 };
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
@@ -23,13 +24,13 @@ pub(super) struct FaultyStore {
     inner: Arc<MemoryStore>,
     fault: Option<Fault>,
     refused: Mutex<BTreeMap<RequestId, Error>>,
-    /// With the fault `BellIsHeardByAll`, all watchers listen to this bell.
-    bell: ProgressBell,
+    /// With the fault `ProgressRequestReachesAll`, all watchers listen to this requester.
+    requester: ProgressRequester,
 }
 
 impl FaultyStore {
     pub(super) fn new(inner: Arc<MemoryStore>, fault: Option<Fault>) -> Self {
-        Self { inner, fault, refused: Mutex::default(), bell: ProgressBell::new() }
+        Self { inner, fault, refused: Mutex::default(), requester: ProgressRequester::new() }
     }
 
     fn has(&self, fault: Fault) -> bool {
@@ -315,7 +316,7 @@ impl FaultyStore {
                 let rest = events.split_off(events.len() / 2);
                 [events, rest].map(|events| WatchBatch::new(revision, events.into())).into()
             }
-            Some(F::BellPromisesTooMuch) if events.is_empty() => {
+            Some(F::ProgressReportIsAhead) if events.is_empty() => {
                 vec![WatchBatch::progress(revision.next())]
             }
             Some(F::FragmentsDoNotSayMore) => vec![WatchBatch::new(revision, events.into())],
@@ -417,14 +418,14 @@ impl Store for FaultyStore {
             Some(F::WatchIgnoresFilter) => request.without.clear(),
             Some(F::WatchTellsPrevKvUnasked) => request.prev_kv = true,
             Some(F::WatchDoesNotFragment) => request.fragment = 0,
-            Some(F::BellIsNotHeard) => request.bell = None,
-            Some(F::BellIsHeardByAll) => request.bell = Some(self.bell.clone()),
+            Some(F::ProgressRequestIsIgnored) => request.bell = None,
+            Some(F::ProgressRequestReachesAll) => request.bell = Some(self.requester.clone()),
             _ => {}
         }
         let spoiler = Self::new(Arc::clone(&self.inner), self.fault);
         let stream = self.inner.watch(request).await?;
-        if self.has(F::BellIsHeardByAll) {
-            self.bell.ring();
+        if self.has(F::ProgressRequestReachesAll) {
+            self.requester.request();
         }
         let spoiled = stream.flat_map(move |item| {
             let items = match item {

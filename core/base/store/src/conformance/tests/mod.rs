@@ -41,7 +41,7 @@ impl StoreFactory for Faulty {
         let store = Arc::new(FaultyStore::new(inner, self.0));
         let fixture = Fixture::new(store, ClockControl::Manual(clock));
         // Some faults appear as something that never arrives.
-        if self.0.is_some() { fixture.with_patience(Duration::from_millis(300)) } else { fixture }
+        if self.0.is_some() { fixture.with_timeout(Duration::from_millis(300)) } else { fixture }
     }
 }
 

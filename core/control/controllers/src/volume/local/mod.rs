@@ -24,7 +24,7 @@ use quorate_kinds::{
 };
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch, index};
 use quorate_resources::{Change, Kind, Object, Typed};
-use quorate_types::{GroupKind, ObjectKey};
+use quorate_types::{ContextError, GroupKind, ObjectKey};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use volume::HOSTNAME;
@@ -84,7 +84,7 @@ async fn claim(cx: &Context, key: &ObjectKey) -> Result<(), Error> {
         }
         Ok(None) => {}
         Err(reason) => {
-            let notice = Notice::warning("ProvisioningFailed", reason);
+            let notice = Notice::warning("ProvisioningFailed", reason.to_string());
             record_event(cx, &claim.object, notice).await;
             cx.commit(reselected(cx.snapshot(), &claim.object)).await?;
         }
@@ -100,14 +100,14 @@ async fn record_event(cx: &Context, claim: &Object, notice: Notice) {
 fn provision(
     snapshot: &Snapshot,
     claim: &Typed<PersistentVolumeClaim>,
-) -> Result<Option<Object>, String> {
+) -> Result<Option<Object>, ContextError> {
     let Some(class) = classes::of(snapshot, &claim.object) else { return Ok(None) };
     let Some(name) = claim.object.metadata.annotations.get(SELECTED_NODE) else {
         return match classes::waits(&class) {
             true => Ok(None),
             false => Err("local volumes are provisioned on the node of their first pod: the \
                           storage class must have volumeBindingMode: WaitForFirstConsumer"
-                .to_owned()),
+                .into()),
         };
     };
     let node = snapshot.get::<Node>(&ObjectKey::cluster(name.as_str()));

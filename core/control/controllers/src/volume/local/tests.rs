@@ -121,7 +121,7 @@ fn unsupported_modes_and_selectors_are_rejected() {
         let mut claim = volume_claim("data", "1Gi");
         claim.metadata.uid = Some(quorate_types::Uid::from_stored("u1"));
         edit::set_field(&mut claim, &["spec", field], value);
-        volume::make(&Typed::decode(claim).unwrap(), &class, &node)
+        volume::make(&Typed::decode(claim).unwrap(), &class, &node).map_err(|it| it.to_string())
     };
     let volume = made("accessModes", json!(["ReadWriteOncePod"])).unwrap();
     assert_eq!(volume.body["spec"]["persistentVolumeReclaimPolicy"], "Retain");

@@ -8,6 +8,7 @@ use quorate_kinds::{
     storage_class,
 };
 use quorate_resources::{Kind, Metadata, Object, Typed};
+use quorate_types::ContextError;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -26,7 +27,7 @@ pub(super) fn make(
     claim: &Typed<PersistentVolumeClaim>,
     class: &Typed<StorageClass>,
     node: &Typed<Node>,
-) -> Result<Object, String> {
+) -> Result<Object, ContextError> {
     let metadata = &claim.object.metadata;
     let uid = metadata.uid.as_ref().ok_or("the claim has no uid")?;
     let spec = claim.spec.as_ref().ok_or("the claim has no spec")?;
@@ -58,17 +59,18 @@ pub(super) fn make(
 }
 
 /// Rejects requests that a directory cannot fulfil.
-fn check(spec: &PersistentVolumeClaimSpec) -> Result<(), String> {
+fn check(spec: &PersistentVolumeClaimSpec) -> Result<(), ContextError> {
     let modes = spec.access_modes.as_deref().unwrap_or_default();
     if let Some(mode) = modes.iter().find(|mode| !MODES.contains(&mode.as_str())) {
-        return Err(format!("local volumes support {} only, not {mode}", MODES.join(" and ")));
+        return Err(
+            format!("local volumes support {} only, not {mode}", MODES.join(" and ")).into()
+        );
     }
     if spec.volume_mode.as_deref() == Some("Block") {
-        return Err("local volumes are directories: volumeMode must be Filesystem".to_owned());
+        return Err("local volumes are directories: volumeMode must be Filesystem".into());
     }
     if spec.selector.is_some() || spec.data_source.is_some() || spec.data_source_ref.is_some() {
-        let reason = "local volumes support neither selector nor dataSource";
-        return Err(reason.to_owned());
+        return Err("local volumes support neither selector nor dataSource".into());
     }
     Ok(())
 }

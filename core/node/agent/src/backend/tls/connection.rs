@@ -28,23 +28,23 @@ pub(super) async fn carry(
     receive: impl Fn(&[u8]) + Send,
 ) -> io::Result<()> {
     let (from, to) = split(io);
-    let heard = AtomicBool::new(true);
+    let has_received = AtomicBool::new(true);
     tokio::select! {
-        ended = receive_all(from, &heard, receive) => ended,
+        ended = receive_all(from, &has_received, receive) => ended,
         ended = send_all(to, packets, clock) => ended,
-        () = silence(&heard, clock) => Err(io::ErrorKind::TimedOut.into()),
+        () = silence(&has_received, clock) => Err(io::ErrorKind::TimedOut.into()),
     }
 }
 
-async fn silence(heard: &AtomicBool, clock: &SharedClock) {
-    while heard.swap(false, Ordering::Relaxed) {
+async fn silence(has_received: &AtomicBool, clock: &SharedClock) {
+    while has_received.swap(false, Ordering::Relaxed) {
         clock.sleep(IDLE_TIMEOUT).await;
     }
 }
 
 async fn receive_all(
     from: impl AsyncRead + Unpin + Send,
-    heard: &AtomicBool,
+    has_received: &AtomicBool,
     receive: impl Fn(&[u8]) + Send,
 ) -> io::Result<()> {
     let (mut from, mut packet) = (BufReader::with_capacity(BATCH, from), Vec::new());
@@ -52,7 +52,7 @@ async fn receive_all(
         let length = usize::from(from.read_u16().await?);
         packet.resize(length, 0);
         from.read_exact(&mut packet).await?;
-        heard.store(true, Ordering::Relaxed);
+        has_received.store(true, Ordering::Relaxed);
         if !packet.is_empty() {
             receive(&packet);
         }

@@ -62,7 +62,7 @@ impl History {
 
     /// Adds a round. Returns `None` if the former result stays for now. `is_leased` says whether
     /// the control plane renews the lease of `this` node.
-    pub(super) fn judge(
+    pub(super) fn evaluate(
         &mut self,
         round: Round,
         this: &Standing,

@@ -110,7 +110,7 @@ impl NetworkCheck {
                 Err(fault) => Round { local: Some(fault), ..Round::default() },
             };
             let is_leased = self.node.status.borrow().lease == LeaseState::Held;
-            if let Some(report) = history.judge(round, &this, clock.now(), is_leased) {
+            if let Some(report) = history.evaluate(round, &this, clock.now(), is_leased) {
                 self.publish(report);
             }
             if history.is_retrying() {

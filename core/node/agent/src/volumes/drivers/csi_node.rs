@@ -102,8 +102,8 @@ impl Drivers {
 }
 
 /// The listed drivers, updated with the agent's own.
-fn merged(mut listed: Vec<CSINodeDriver>, told: &[CSINodeDriver]) -> Vec<CSINodeDriver> {
-    for driver in told {
+fn merged(mut listed: Vec<CSINodeDriver>, reported: &[CSINodeDriver]) -> Vec<CSINodeDriver> {
+    for driver in reported {
         match listed.iter_mut().find(|known| known.name == driver.name) {
             Some(known) => {
                 let allocatable = driver.allocatable.clone().or(known.allocatable.take());
@@ -129,7 +129,7 @@ mod tests {
         };
         let listed =
             vec![driver("a", "old", Some(1)), driver("b", "old", Some(2)), driver("c", "c", None)];
-        let told =
+        let reported =
             [driver("a", "new", None), driver("b", "new", Some(7)), driver("d", "new", None)];
         let wanted = [
             driver("a", "new", Some(1)),
@@ -137,6 +137,6 @@ mod tests {
             driver("c", "c", None),
             driver("d", "new", None),
         ];
-        assert_eq!(merged(listed, &told), wanted);
+        assert_eq!(merged(listed, &reported), wanted);
     }
 }

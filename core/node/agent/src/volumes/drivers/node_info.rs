@@ -25,7 +25,7 @@ pub(super) const RETRY: Backoff =
 
 impl Drivers {
     /// Asks the driver until it has responded once.
-    async fn learn(&self, driver: &Driver) {
+    async fn query_node_info(&self, driver: &Driver) {
         let mut failures = 0;
         while driver.info.get().is_none() {
             let info = driver.driver.node_get_info();
@@ -50,7 +50,7 @@ impl Drivers {
     /// Asks the drivers until all have responded. The next heartbeat publishes the result.
     pub(crate) async fn fetch_node_info(self: Arc<Self>) {
         let all = self.all.borrow().clone();
-        join_all(all.values().map(|driver| self.learn(driver))).await;
+        join_all(all.values().map(|driver| self.query_node_info(driver))).await;
     }
 
     /// The information of the drivers that have responded, by driver name.
@@ -75,8 +75,8 @@ impl Drivers {
 
     /// Whether the Node object contains this information.
     pub(crate) fn are_shown(&self, node: &Metadata) -> bool {
-        let has = |shown: &BTreeMap<String, String>, told: BTreeMap<String, String>| {
-            told.iter().all(|(key, value)| shown.get(key) == Some(value))
+        let has = |shown: &BTreeMap<String, String>, reported: BTreeMap<String, String>| {
+            reported.iter().all(|(key, value)| shown.get(key) == Some(value))
         };
         has(&node.labels, self.labels()) && has(&node.annotations, self.annotations())
     }

@@ -6,14 +6,14 @@ use crate::csi::{
     NodeExpandVolumeRequest, NodePublishVolumeRequest, NodeStageVolumeRequest,
     NodeUnpublishVolumeRequest, NodeUnstageVolumeRequest,
 };
-use crate::error::{BoxError, about, ignore_not_found};
+use crate::error::{BoxError, ignore_not_found};
 use crate::status::ContainerEvent;
 use crate::volumes::claim::{ClaimedVolume, VolumeSource};
 use crate::volumes::{Content, Volumes};
 use quorate_executor::share_tree;
 use quorate_kinds::csi::{RESIZE_PENDING, has_condition};
 use quorate_kinds::{PersistentVolumeClaim, Pod, Secret};
-use quorate_types::{GroupKind, ObjectKey, Uid};
+use quorate_types::{ErrorContext, GroupKind, ObjectKey, Uid};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -68,7 +68,7 @@ impl Drivers {
     pub(crate) async fn publish(&self, uid: &Uid, all: Vec<Wanted>) -> Result<(), BoxError> {
         for wanted in all {
             let published = self.publish_one(uid, &wanted).await;
-            published.map_err(|reason| about(format!("volume {:?}", wanted.name), reason))?;
+            published.with_context(|| format!("volume {:?}", wanted.name))?;
         }
         Ok(())
     }
@@ -180,7 +180,7 @@ impl Drivers {
         let Some(key) = key else { return Ok(BTreeMap::new()) };
         let secret = self.node.objects.get(&GroupKind::new("", "Secret"), key).await;
         let secret = secret.and_then(|secret| secret.decode::<Secret>());
-        let secret = secret.map_err(|error| about(format!("Secret {key}"), error))?;
+        let secret = secret.with_context(|| format!("Secret {key}"))?;
         let data = secret.data.unwrap_or_default().into_iter();
         Ok(data.map(|(name, text)| (name, String::from_utf8_lossy(&text.0).into_owned())).collect())
     }

@@ -8,7 +8,7 @@ use quorate_kinds::k8s_openapi::api::core::v1::{
     CSIPersistentVolumeSource, NFSVolumeSource, PersistentVolumeSpec, Pod, SecretReference, Volume,
 };
 use quorate_resources::Object;
-use quorate_types::{ObjectKey, Quantity};
+use quorate_types::{ContextError, ErrorContext, ObjectKey, Quantity};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -33,10 +33,12 @@ pub(crate) struct DriverVolume {
 
 impl DriverVolume {
     /// Reads a PersistentVolume; `None` if it needs no driver.
-    pub(crate) fn persistent(volume: &Object, claim: &Object) -> Result<Option<Self>, String> {
+    pub(crate) fn persistent(
+        volume: &Object,
+        claim: &Object,
+    ) -> Result<Option<Self>, ContextError> {
         let Some(spec) = volume.body.get("spec") else { return Ok(None) };
-        let spec = PersistentVolumeSpec::deserialize(spec)
-            .map_err(|error| format!("invalid spec: {error}"))?;
+        let spec = PersistentVolumeSpec::deserialize(spec).context("invalid spec")?;
         let name = &volume.metadata.name;
         let Some(source) = spec.csi.or_else(|| Some(of_nfs(spec.nfs.as_ref()?, name))) else {
             return Ok(None);

@@ -36,7 +36,7 @@ export function node({ metadata, spec = {}, status = {} }) {
     const message = clause(ready?.message) || 'The agent has not reported yet';
     const words = { name: metadata.name, message };
     const found = pick(NODES, `${ready?.status ?? 'False'} ${ready?.reason ?? ''}`, words);
-    return { ...found, since: ready?.lastTransitionTime ?? metadata.creationTimestamp, patience: 5 };
+    return { ...found, since: ready?.lastTransitionTime ?? metadata.creationTimestamp, grace: 5 };
   }
   const pressed = all.find((one) => Object.hasOwn(PRESSURE, one.type) && one.status === 'True');
   if (pressed) {
@@ -93,7 +93,7 @@ export function service({ metadata, spec = {} }, pods, endpoints) {
     else row = well.length > 0 && named ? 'port' : 'unready';
   }
   const words = { ready, labels: labels.join(', '), pods: count(pods.length, 'pod'), port: named?.targetPort };
-  return { ...finding(SERVICES[row], words), since: metadata.creationTimestamp, patience: 15 };
+  return { ...finding(SERVICES[row], words), since: metadata.creationTimestamp, grace: 15 };
 }
 
 /** Why a volume claim is not bound; `undefined` if it is, or waits for its first pod. */
@@ -109,7 +109,7 @@ export function claim({ metadata, status = {} }, events) {
     help: ['Create a matching PersistentVolume, or use a StorageClass that provisions volumes.'],
   };
   const message = clause(told?.message) || 'No volume matches the claim yet';
-  return { ...finding(row, { message }), since: metadata.creationTimestamp, patience: 10 };
+  return { ...finding(row, { message }), since: metadata.creationTimestamp, grace: 10 };
 }
 
 const SCALERS = {
@@ -138,7 +138,7 @@ export function scaler({ metadata, spec = {}, status = {} }) {
     least: spec.minReplicas ?? 1, most: spec.maxReplicas, wanted: status.desiredReplicas ?? 0, message: clause(blind?.message),
   };
   if (blind && blind.reason !== 'ScalingDisabled') {
-    return { ...finding(SCALERS.blind, words), since: blind.lastTransitionTime ?? metadata.creationTimestamp, patience: 30 };
+    return { ...finding(SCALERS.blind, words), since: blind.lastTransitionTime ?? metadata.creationTimestamp, grace: 30 };
   }
   const full = words.wanted >= words.most && condition('ScalingLimited', 'True');
   return finding(full ? SCALERS.full : SCALERS.fine, words);

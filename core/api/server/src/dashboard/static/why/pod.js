@@ -1,7 +1,7 @@
 // Explains why a pod waits, restarts or fails: all reasons that can be found, the most specific one first. Pure.
 //
 // A finding has a level: `bad` fails, `wait` waits, `warn` runs with a problem. A state that is normal for a while has
-// `patience`: after so many seconds it counts as a problem. `ran` means that the program has started, so its log may
+// `grace`: after so many seconds it counts as a problem. `ran` means that the program has started, so its log may
 // explain more.
 
 import { amount, clause, count } from '../words.js';
@@ -41,7 +41,7 @@ export function state(pod, found = reasons(pod), now = Date.now()) {
   const phase = pod.status?.phase ?? 'Pending';
   if (phase === 'Succeeded') return { id: 'completed', level: 'done', what: 'Completed' };
   if (phase === 'Failed') return { id: 'failed', level: 'bad', what: 'Failed' };
-  return { id: 'running', level: phase === 'Running' ? 'ok' : 'wait', what: phase, patience: 30 };
+  return { id: 'running', level: phase === 'Running' ? 'ok' : 'wait', what: phase, grace: 30 };
 }
 
 /** The containers with their states, init containers first. */
@@ -97,7 +97,7 @@ function leaving({ pod, status, words }) {
       ? ['The controller that added a finalizer has to remove it.']
       : ['Programs that ignore SIGTERM are killed after terminationGracePeriodSeconds.'],
   };
-  return { ...finding(row, { finalizers: finalizers.join(', ') }), since: due, patience: 15 };
+  return { ...finding(row, { finalizers: finalizers.join(', ') }), since: due, grace: 15 };
 }
 
 function unreachable({ status, words }) {
@@ -118,9 +118,9 @@ function unscheduled({ pod, status, words, room }) {
   if (pod.spec?.nodeName || (status.phase ?? 'Pending') !== 'Pending') return undefined;
   const scheduled = condition(status, 'PodScheduled');
   const since = scheduled?.lastTransitionTime ?? pod.metadata.creationTimestamp;
-  const common = { level: 'wait', since, patience: 3 };
+  const common = { level: 'wait', since, grace: 3 };
   const message = scheduled?.message ?? '';
-  if (!message) return { ...finding(NOBODY, { scheduler: pod.spec?.schedulerName ?? 'default-scheduler' }), ...common, patience: 10 };
+  if (!message) return { ...finding(NOBODY, { scheduler: pod.spec?.schedulerName ?? 'default-scheduler' }), ...common, grace: 10 };
   if (scheduled.reason === 'SchedulingGated') return { ...finding(GATED, { message: clause(message) }), ...common };
   const gang = [pick(GANGS, message)].filter(Boolean).map((one) => ({ ...one, ...common }));
   // A node is also nominated while volumes are provisioned there.
@@ -247,7 +247,7 @@ function preparing({ pod, status, events }) {
   const row = mount ? UNMOUNTED : busy ? INITIALIZING : sync ? UNSYNCED : STARTING;
   const words = { container: busy?.name, message: clause((mount ?? sync)?.message), node: pod.spec.nodeName };
   const since = condition(status, 'PodScheduled')?.lastTransitionTime ?? pod.metadata.creationTimestamp;
-  return { ...finding(row, words), since, patience: busy ? 60 : 20 };
+  return { ...finding(row, words), since, grace: busy ? 60 : 20 };
 }
 
 const UNMOUNTED = {
@@ -297,7 +297,7 @@ function unready({ pod, status, words, events }) {
       ...(found || finding(WARMING, { container: one.name })),
       ...common,
       container: one.name,
-      patience: found ? 10 : 30,
+      grace: found ? 10 : 30,
     };
   });
 }

@@ -116,11 +116,11 @@ export function workload(kind, object) {
   const old = Math.max(0, all.all - all.new);
   const rolls = all.new < all.wanted || old > 0 || (status.observedGeneration ?? 0) < (metadata.generation ?? 0);
   if (rolls && spec.paused) return say('paused');
-  if (rolls && kind !== 'ReplicaSet') return { ...say('rolling', { old }, progress?.lastUpdateTime), patience: 30 };
+  if (rolls && kind !== 'ReplicaSet') return { ...say('rolling', { old }, progress?.lastUpdateTime), grace: 30 };
   if (all.ready >= all.wanted) return say('fine');
   const since = status.conditions?.find((one) => one.type === 'Available')?.lastTransitionTime;
   const missing = count(all.wanted - all.ready, 'pod is', 'pods are');
-  return { ...say(all.ready === 0 ? 'none' : 'partly', { missing }, since ?? metadata.creationTimestamp), patience: 30 };
+  return { ...say(all.ready === 0 ? 'none' : 'partly', { missing }, since ?? metadata.creationTimestamp), grace: 30 };
 }
 
 function job(say, condition, spec, status, all) {

@@ -25,7 +25,7 @@ fn round(peers: &[(u8, bool, Path)]) -> Round {
 /// The report of node 5 after the same round has been repeated for longer than the grace period.
 fn settled(is_isolated: bool, peers: &[(u8, bool, Path)]) -> Report {
     let (mut history, this) = (History::new(GRACE), standing(5, is_isolated));
-    let reports = [0, 40, 80].map(|time| history.judge(round(peers), &this, at(time), true));
+    let reports = [0, 40, 80].map(|time| history.evaluate(round(peers), &this, at(time), true));
     reports[2].clone().unwrap()
 }
 
@@ -33,11 +33,11 @@ fn settled(is_isolated: bool, peers: &[(u8, bool, Path)]) -> Report {
 fn a_local_failure_counts_in_the_third_round_and_clears_in_the_next() {
     let (mut history, this) = (History::new(GRACE), standing(1, false));
     let fault = Reason::DnsUnreachable.because("no answer".to_owned());
-    let mut judge = |fails: bool| {
+    let mut evaluate = |fails: bool| {
         let round = Round { local: fails.then(|| fault.clone()), ..Round::default() };
-        history.judge(round, &this, at(0), true).map(|report| report.fault.is_some())
+        history.evaluate(round, &this, at(0), true).map(|report| report.fault.is_some())
     };
-    let results = [true, true, false, true, true, true, true, false].map(&mut judge);
+    let results = [true, true, false, true, true, true, true, false].map(&mut evaluate);
     assert_eq!(results, [None, None, Some(false), None, None, Some(true), Some(true), Some(false)]);
 }
 
@@ -52,7 +52,7 @@ fn failures_of_others_count_only_after_the_grace_period_with_a_control_plane() {
         let (mut history, this) = (History::new(GRACE), standing(5, false));
         let rounds = [(0, true), (79, true), (500, false), (510, true), (579, true), (580, true)];
         let results = rounds.map(|(time, is_leased)| {
-            history.judge(round(), &this, at(time), is_leased).unwrap().fault.is_some()
+            history.evaluate(round(), &this, at(time), is_leased).unwrap().fault.is_some()
         });
         assert_eq!(results, [false, false, false, false, false, true]);
     }

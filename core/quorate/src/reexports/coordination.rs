@@ -1,0 +1,21 @@
+//! Typed maps, locks and elections on the store.
+//!
+//! ```
+//! use quorate::coordination::{Map, Session};
+//! # #[tokio::main] async fn main() -> quorate::Result<()> {
+//! let cluster = quorate::Cluster::builder().start().await?;
+//! let builds = Map::<u64>::new(cluster.store(), "/builds/");
+//! let session = Session::start(cluster.store(), std::time::Duration::from_secs(60)).await?;
+//! let lock = session.lock("/locks/reset").await?;
+//! // Applied only if the lock is still held.
+//! lock.txn(quorate::store::Txn::ops([builds.put_op("main", &0)?])).await?;
+//! lock.unlock().await?;
+//! # cluster.shutdown().await }
+//! ```
+
+#[doc(hidden)]
+pub use quorate_coordination::*;
+#[doc(inline)]
+pub use quorate_coordination::{
+    Election, Entry, Error, Event, Leader, Leadership, LockGuard, Map, Session,
+};

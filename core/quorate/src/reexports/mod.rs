@@ -1,0 +1,10 @@
+//! The crates that applications use directly. Each module exports all of its crate, and shows what an application needs.
+
+pub mod coordination;
+pub mod executor;
+pub mod machine;
+pub mod reconcile;
+pub mod resources;
+pub mod scheduler;
+pub mod store;
+pub mod types;

@@ -1,0 +1,18 @@
+//! Objects of built-in kinds and of your own: [`Api`] reads and writes those of one [`Kind`].
+//!
+//! ```
+//! use quorate::kinds::ConfigMap;
+//! # #[tokio::main] async fn main() -> quorate::Result<()> {
+//! let cluster = quorate::Cluster::builder().start().await?;
+//! cluster.apply("shop.yaml", "{apiVersion: v1, kind: ConfigMap, metadata: {name: shop}}").await?;
+//! let maps = cluster.handle().api::<ConfigMap>(Some("default"));
+//! assert_eq!(maps.get("shop").await?.data, None);
+//! # cluster.shutdown().await }
+//! ```
+
+#[doc(hidden)]
+pub use quorate_resources::*;
+#[doc(inline)]
+pub use quorate_resources::{
+    Admission, Api, DeleteOptions, Error, FieldError, Kind, KindInfo, Metadata, Object, Typed,
+};

@@ -1,0 +1,19 @@
+//! The key-value store, with etcd's model: revisions, transactions, watches and leases.
+//!
+//! ```
+//! use quorate::store::{RangeRequest, Txn};
+//! # #[tokio::main] async fn main() -> quorate::Result<()> {
+//! let cluster = quorate::Cluster::builder().start().await?;
+//! cluster.store().txn(Txn::put("/shop/greeting", "hello")).await?;
+//! let found = cluster.store().range(RangeRequest::key("/shop/greeting")).await?;
+//! assert_eq!(found.kvs[0].value, "hello");
+//! # cluster.shutdown().await }
+//! ```
+
+#[doc(hidden)]
+pub use quorate_store::*;
+#[doc(inline)]
+pub use quorate_store::{
+    Compare, Error, KeyRange, KeyValue, Op, RangeRequest, RangeResponse, SharedStore, Store, Txn,
+    TxnResponse, WatchRequest,
+};

@@ -1,0 +1,1 @@
+"""What the suites in Python share: conformance, differential, faults and benches/peers."""
