@@ -4,8 +4,6 @@ on:
   push:
     branches: [main]
   pull_request:
-  schedule:
-    - cron: "17 3 * * 1"
   workflow_dispatch:
 
 permissions:
@@ -21,13 +19,21 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
 
-  release-check:
-    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+  # The runner's own user has sudo and Docker. A new one has neither.
+  unprivileged:
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" make release-check
-      - run: PATH="$PATH:$HOME/.cache/quorate/cargo-deny/bin" cargo-deny check advisories
+      - run: .ci/prepare --tests
+      - run: sudo systemctl stop docker.socket docker.service && sudo rm -f /var/run/docker.sock
+      - name: Create a user with the toolchain and the checkout
+        run: |
+          rustup toolchain install
+          sudo useradd --create-home --skel "$(mktemp -d)" tester
+          sudo cp -a ~/.cargo ~/.rustup /home/tester
+          sudo cp -a . /home/tester/quorate
+          sudo chown -R tester: /home/tester
+      - run: >-
+          sudo --user tester env --ignore-environment --chdir /home/tester/quorate
+          HOME=/home/tester PATH=/home/tester/.cargo/bin:/usr/local/bin:/usr/bin:/bin CARGO_INCREMENTAL=0 make test
