@@ -1,5 +1,5 @@
 module example
 
-go 1.25.0
+go 1.24.0
 
-require sigs.k8s.io/controller-runtime v0.23.3
+require sigs.k8s.io/controller-runtime v0.22.4
