@@ -36,7 +36,8 @@ const MIB: u64 = 1024 * 1024;
 /// meanwhile.
 fn alone() -> std::fs::File {
     let lock = std::env::temp_dir().join("quorate-maintenance-tests.lock");
-    let lock = std::fs::File::create(lock).unwrap();
+    // The file may be another user's, and a lock needs no write access.
+    let lock = std::fs::File::open(&lock).or_else(|_| std::fs::File::create(&lock)).unwrap();
     lock.lock().unwrap();
     lock
 }
