@@ -23,7 +23,7 @@ async fn start(data: &Path, members: u64) -> Cluster {
 async fn serve(cluster: &Cluster, word: &str) {
     let manifest = format!(
         "apiVersion: v1\nkind: Service\nmetadata: {{name: web, namespace: default}}\n\
-         spec: {{selector: {{app: web}}, ports: [{{port: 80, targetPort: 8080}}]}}\n---\n\
+         spec: {{selector: {{app: web}}, ports: [{{port: 8000, targetPort: 8080}}]}}\n---\n\
          apiVersion: v1\nkind: Pod\nmetadata: {{name: web, namespace: default, labels: {{app: web}}}}\n\
          spec:\n  terminationGracePeriodSeconds: 1\n  runtimeClassName: process\n  containers:\n  \
          - name: main\n    image: file://{program}\n    args: [answer, \"$(POD_IP):8080\", {word}]\n    \
@@ -59,7 +59,7 @@ async fn pod(cluster: &Cluster, restarts: i32) -> Ipv4Addr {
 
 /// The word that the Service sends; retries until there is one.
 async fn answer(cluster: &Cluster) -> String {
-    let address = SocketAddr::from((service(cluster).await, 80));
+    let address = SocketAddr::from((service(cluster).await, 8000));
     for _ in 0..600 {
         let mut word = String::new();
         let connected = TcpStream::connect(address);

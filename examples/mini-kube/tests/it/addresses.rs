@@ -13,7 +13,7 @@ const WEB: &str = r#"
 apiVersion: v1
 kind: Service
 metadata: {name: web}
-spec: {selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}
+spec: {selector: {app: web}, ports: [{port: 8000, targetPort: 8080}]}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -43,7 +43,7 @@ fn answering(world: &World) -> (IpAddr, IpAddr) {
         };
         if let (Some(service), Some(pod)) = (address(&service), address(&pods))
             && range(service) == range(pod)
-            && http_get((service, 80), "/").is_ok_and(|answer| answer.contains("pod: "))
+            && http_get((service, 8000), "/").is_ok_and(|answer| answer.contains("pod: "))
         {
             return (service, pod);
         }

@@ -212,7 +212,7 @@ fn a_server_with_keys_cannot_join_a_cluster_without() {
     let Some(kubectl) = installed("kubectl") else { return };
     own_network();
     let (dir, hosts) = (tempfile::tempdir().unwrap(), quorate_seams::unused_loopback(6).unwrap());
-    let options = |host| format!("--disable-agent --advertise {host}");
+    let options = |host| format!("--disable-agent --advertise {host} --listen {host}");
     let first = MiniKube::server(dir.path(), &kubectl, "a", &options(hosts[0]));
     let (at, keys) = (dir.path().display(), configure(dir.path(), &[("one", 'A')]));
     let join = format!(

@@ -77,14 +77,21 @@ async fn no_new_privileges(b: &Bench<'_>) -> Verdict {
 }
 
 async fn capabilities(b: &Bench<'_>) -> Verdict {
-    let (all, one) = (vec!["ALL".to_owned()], vec!["NET_BIND_SERVICE".to_owned()]);
-    let none = Security { drop_capabilities: all.clone(), ..Security::default() };
-    status(b, none, &["CapBnd: 0000000000000000"]).await?;
-    let (drop_capabilities, add_capabilities) = (all, one);
-    let security = Security { drop_capabilities, add_capabilities, ..Security::default() };
-    let spec = TaskSpec { security, ..b.task("other", &["read=/proc/self/status"]) };
-    let Some(texts) = said(b, &spec).await? else { return Ok(()) };
-    holds("one is left", texts.contains(&"CapBnd:\t0000000000000400".to_owned()), texts)
+    let one = vec!["NET_BIND_SERVICE".to_owned()];
+    for (name, add_capabilities, left) in [("main", Vec::new(), 0), ("other", one, 0x400)] {
+        let drop_capabilities = vec!["ALL".to_owned()];
+        let security = Security { drop_capabilities, add_capabilities, ..Security::default() };
+        let spec = TaskSpec { security, ..b.task(name, &["read=/proc/self/status"]) };
+        let Some(texts) = said(b, &spec).await? else { continue };
+        let has = |line: &str| texts.iter().any(|text| text == line);
+        // An unprivileged executor cannot change the bounding set. Its task must have no capability and gain none.
+        let is_unprivileged = !texts.iter().any(|text| text.starts_with("Uid:\t0"))
+            && has("CapPrm:\t0000000000000000")
+            && has("NoNewPrivs:\t1");
+        let bounding = format!("CapBnd:\t{left:016x}");
+        holds(&bounding, has(&bounding) || is_unprivileged, &texts)?;
+    }
+    Ok(())
 }
 
 async fn seccomp(b: &Bench<'_>) -> Verdict {

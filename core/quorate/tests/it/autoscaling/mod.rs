@@ -23,7 +23,7 @@ const WEB: &str = "
 apiVersion: v1
 kind: Service
 metadata: {name: web}
-spec: {selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}
+spec: {selector: {app: web}, ports: [{port: 8000, targetPort: 8080}]}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -97,7 +97,7 @@ async fn service(cluster: &Cluster) -> SocketAddr {
     let address = cluster.until(LIMIT, |snapshot| {
         snapshot.get::<Service>(&key)?.spec.as_ref()?.cluster_ip.as_ref()?.parse().ok()
     });
-    SocketAddr::new(address.await.expect("the Service has an address"), 80)
+    SocketAddr::new(address.await.expect("the Service has an address"), 8000)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -82,7 +82,8 @@ fn a_cluster_of_the_first_release_grows_to_three_servers() {
     let (dir, hosts) = (unpacked(), quorate_seams::unused_loopback(9).unwrap());
     let at = dir.path().display();
     let server = |data, number: usize, join: &str| {
-        let options = format!("--shared-network --advertise {} {join}", hosts[3 * number]);
+        let host = hosts[3 * number];
+        let options = format!("--shared-network --advertise {host} --listen {host} {join}");
         MiniKube::server(dir.path(), &kubectl, data, &options)
     };
     let first = server("data", 0, "");
