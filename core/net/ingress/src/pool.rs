@@ -109,7 +109,7 @@ impl Pool {
         let _ = stream.set_nodelay(true);
         let _ = keep_alive(&stream);
         if !http2 {
-            let shaken = Http1::over(stream, self.tasks.clone()).await;
+            let shaken = Http1::over(stream, &self.tasks).await;
             return Ok(Sender::One(Box::new(shaken.map_err(io::Error::other)?)));
         }
         let shaken = http2::Builder::new(self.tasks.clone())
@@ -133,7 +133,8 @@ impl Pool {
                 continue;
             }
             // It may still be finishing its last exchange, which takes a moment at most.
-            if connection.is_ready() || Box::pin(is_soon_ready(&*self.clock, &mut connection)).await
+            if connection.sender.is_ready()
+                || Box::pin(is_soon_ready(&*self.clock, &mut connection)).await
             {
                 return Some(Sender::One(connection));
             }
@@ -142,7 +143,7 @@ impl Pool {
 
     /// Keeps a connection for the next request.
     fn give_back(self: &Arc<Self>, pod: SocketAddr, connection: Box<Http1>) {
-        if connection.is_closed() {
+        if connection.sender.is_closed() {
             return;
         }
         let mut idle = self.idle.lock();
@@ -163,12 +164,12 @@ impl Pool {
 }
 
 async fn is_soon_ready(clock: &dyn Clock, connection: &mut Http1) -> bool {
-    timeout(clock, IDLE_TIMEOUT, connection.ready()).await == Some(true)
+    timeout(clock, IDLE_TIMEOUT, connection.sender.ready()).await.is_some_and(|ready| ready.is_ok())
 }
 
 /// The latest connection that is ready; otherwise the latest one, for which the caller has to wait.
 fn take(waiting: &mut Vec<Idle>) -> Option<Idle> {
-    match waiting.iter().rposition(|it| it.connection.is_ready()) {
+    match waiting.iter().rposition(|it| it.connection.sender.is_ready()) {
         Some(at) => Some(waiting.remove(at)),
         None => waiting.pop(),
     }
@@ -181,7 +182,7 @@ async fn clear_away(clock: SharedClock, pool: Weak<Pool>) {
         let Some(pool) = pool.upgrade() else { return };
         let (mut idle, now) = (pool.idle.lock(), clock.now());
         idle.retain(|_, waiting| {
-            waiting.retain(|it| !it.connection.is_closed() && now - it.since < IDLE_TIMEOUT);
+            waiting.retain(|it| !it.connection.sender.is_closed() && now - it.since < IDLE_TIMEOUT);
             !waiting.is_empty()
         });
         if idle.is_empty() {
@@ -257,12 +258,7 @@ impl Body for Relayed {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
-        let Self { body, borrowed } = &mut *self;
-        let connection = borrowed.as_mut().and_then(|it| it.connection.as_mut());
-        let frame = ready!(match connection {
-            Some(connection) => connection.poll_frame(body, cx),
-            None => Pin::new(body).poll_frame(cx),
-        });
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
         match &frame {
             Some(Ok(_)) => self.release_at_end(),
             None => self.release(),

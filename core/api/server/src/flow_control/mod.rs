@@ -19,7 +19,7 @@
 //! | long work: decoding, lists, gzip | worker threads of one user | waits | `cpu_pool`, `offload` |
 //! | each part of the response | memory, bytes per second, polls | as above | as above |
 //!
-//! Long work runs on `workers`, threads with a low priority that `time_slice` makes easy to preempt.
+//! Long work runs on `workers`, threads with a low priority.
 //!
 //! Invariants: memory is reserved before a permit is taken, and a request that must wait for more gives up its permit
 //! among the reads or writes; of memory and of each kind of permit, a user gets more only if at least as much as it
@@ -50,8 +50,6 @@ mod metrics;
 mod offload;
 mod rate_limit;
 mod stream_table;
-#[cfg(target_os = "linux")]
-mod time_slice;
 mod wakeups;
 mod workers;
 

@@ -7,8 +7,6 @@
 //! Fixed threads also save memory: an allocator keeps what one thread has allocated and another has freed until the
 //! first allocates again. With many threads that each work now and then, long texts would add up.
 
-#[cfg(target_os = "linux")]
-use super::time_slice::{self, lengthened};
 use quorate_seams::Thread;
 use quorate_seams::sync::Mutex;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -92,7 +90,7 @@ fn start(most: usize, is_first: bool) -> UnboundedSender<Job> {
 /// requests, even with idle threads.
 pub(crate) fn run_in_place<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
-        Ok(RuntimeFlavor::MultiThread) => block_in_place(|| lengthened(work)),
+        Ok(RuntimeFlavor::MultiThread) => block_in_place(work),
         // Other runtimes have no thread that could take over.
         _ => work(),
     }
@@ -119,18 +117,12 @@ fn give_way() {
     if std::thread::current().name() == Some(NAME) {
         // If this fails, short work waits a little longer.
         let _ = rustix::process::nice(NICE);
-        time_slice::lengthen();
         quorate_seams::start_blocking_from_runtime();
     }
 }
 
 #[cfg(not(target_os = "linux"))]
 fn give_way() {}
-
-#[cfg(not(target_os = "linux"))]
-fn lengthened<T>(work: impl FnOnce() -> T) -> T {
-    work()
-}
 
 #[cfg(test)]
 mod tests {
