@@ -272,8 +272,9 @@ impl Api {
 
         let is_long =
             body.len() >= LARGE_BYTES && flow.client.is_some() && head.method != Method::GET;
-        // The options of a deletion are read more than once.
-        let is_object = matches!(route, Route::Objects(_)) && head.method != Method::DELETE;
+        // The options of a deletion are read more than once, and so is a replacement after a conflict.
+        let is_object = matches!(route, Route::Objects(_))
+            && !matches!(head.method, Method::DELETE | Method::PUT);
         let decoded = DecodedBody::of(&mut body, head, &flow.cpu_pool, is_object).await;
 
         let served = *served;
