@@ -210,13 +210,14 @@ impl Jwt {
         }
         let (signed, signature) = token.rsplit_once('.')?;
         let (header, claims) = signed.split_once('.')?;
-        let header = object(header)?;
-        // `crit` lists extensions that must be understood; this implementation has none.
-        if header.get("alg")?.as_str()? != self.algorithm.name() || header.contains_key("crit") {
-            return None;
-        }
-        let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
-        if !self.verified.check(token, || self.key.verify(signed.as_bytes(), &signature)) {
+        let verify = || {
+            // `crit` lists extensions that must be understood; this implementation has none.
+            let header = object(header).filter(|header| !header.contains_key("crit"))?;
+            let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
+            let is_own = header.get("alg")?.as_str()? == self.algorithm.name();
+            Some(is_own && self.key.verify(signed.as_bytes(), &signature))
+        };
+        if !self.verified.check(token, || verify() == Some(true)) {
             return None;
         }
         object(claims).filter(|claims| is_current(claims, now))

@@ -13,7 +13,9 @@ use super::node::is_deleted;
 use super::{AuthenticateError, Authenticated, Authenticator, Credentials, User, Validity};
 use async_trait::async_trait;
 use quorate_auth::jwt::{Algorithm, Error as JwtError, Jwt, KeyFiles};
-use quorate_resources::{Error, GroupKind, Object, ObjectKey, Objects, Uid, timestamp};
+use quorate_resources::{
+    Error, Excerpt, GroupKind, Object, ObjectKey, Objects, Uid, decode_unmanaged, timestamp,
+};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 use thiserror::Error as ThisError;
@@ -29,6 +31,11 @@ const SECONDS: i64 = 3600;
 const DELETION_LEEWAY: i64 = 60;
 /// Prefix of the keys in a user's `extra` that describe its token.
 const EXTRA: &str = "authentication.kubernetes.io/";
+/// What each request needs of the pod or Secret to which its token is bound.
+const BOUND_FIELDS: Excerpt = Excerpt::Fields(&[
+    ("data", Excerpt::Whole),
+    ("spec", Excerpt::Fields(&[("nodeName", Excerpt::Whole)])),
+]);
 
 /// Why a token cannot be issued.
 #[derive(Debug, ThisError)]
@@ -230,11 +237,11 @@ impl AccountTokens {
     ) -> Result<Object, AuthenticateError> {
         validity.needs(&self.objects, &kind.kind, key);
         let gone = || AuthenticateError::Token { reason: format!("{kind} {key} no longer exists") };
-        let found = match self.objects.get(kind, key).await {
+        let found = match self.objects.get_stored(kind, key).await {
             Err(Error::NotFound { .. }) => return Err(gone()),
-            found => found?,
+            found => decode_unmanaged(&found?, BOUND_FIELDS)?,
         };
-        if uid.is_empty() || text(&json!(found.metadata.uid)) != uid {
+        if uid.is_empty() || found.metadata.uid.as_ref().map(Uid::as_str) != Some(uid) {
             return Err(gone());
         }
         if let Some(due) = found.metadata.deletion_timestamp.as_deref().and_then(timestamp::parse) {
@@ -288,7 +295,7 @@ fn bound_kind(kind: &str) -> Option<GroupKind> {
 }
 
 fn bound_kind_of_field(field: &str) -> Option<GroupKind> {
-    let kind = ["Pod", "Secret", "Node"].into_iter().find(|kind| kind.to_lowercase() == field);
+    let kind = ["Pod", "Secret", "Node"].into_iter().find(|kind| kind.eq_ignore_ascii_case(field));
     kind.and_then(bound_kind)
 }
 
