@@ -20,7 +20,7 @@ pub use syncing::SyncingCache;
 use crate::snapshot::{Definition, Values};
 use crate::{CacheChange, Error, Snapshot, index};
 use feed::Feed;
-use quorate_resources::{Object, Objects, Registry};
+use quorate_resources::{Object, Objects, Registry, WriteThrough};
 use quorate_seams::{SharedClock, Task, spawn, timeout};
 use quorate_types::{GroupKind, Revision};
 use std::fmt;
@@ -35,7 +35,7 @@ const CHANGES_CAPACITY: usize = 1024;
 pub struct Cache {
     publisher: Arc<Publisher>,
     /// `None` if a [`Feeder`] fills it.
-    _feed: Option<Task<()>>,
+    feed: Option<(Task<()>, Arc<WriteThrough>)>,
 }
 
 /// Publishes snapshots and changes.
@@ -96,7 +96,8 @@ impl CacheBuilder {
         let publisher = Publisher::new(&snapshot);
         let mut feed = Feed::new(objects, Arc::clone(&publisher), snapshot);
         feed.list_first().await?;
-        Ok(Arc::new(Cache { publisher, _feed: Some(spawn(feed.run())) }))
+        let written = Arc::clone(&feed.written);
+        Ok(Arc::new(Cache { publisher, feed: Some((spawn(feed.run()), written)) }))
     }
 
     /// A cache for objects that come from an API instead of a store, and the [`Feeder`] that fills it. It has
@@ -137,7 +138,7 @@ impl CacheBuilder {
 fn with_feeder(snapshot: Snapshot) -> (Arc<Cache>, Feeder) {
     let publisher = Publisher::new(&snapshot);
     let feeder = Feeder::new(Arc::clone(&publisher), snapshot);
-    (Arc::new(Cache { publisher, _feed: None }), feeder)
+    (Arc::new(Cache { publisher, feed: None }), feeder)
 }
 
 impl Cache {
@@ -160,6 +161,13 @@ impl Cache {
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         self.publisher.latest.borrow().clone()
+    }
+
+    /// The same objects, whose writes this cache need not decode: see [`Objects::write_each`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn write_through(&self, objects: Objects) -> Objects {
+        objects.with_write_through(self.feed.as_ref().map(|(_, written)| Arc::clone(written)))
     }
 
     /// Waits for a snapshot at this revision or a later one; for ever if the store never reaches it.

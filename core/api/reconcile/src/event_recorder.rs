@@ -89,12 +89,13 @@ struct Writer {
 
 impl Writer {
     async fn run(self, mut receiver: mpsc::Receiver<PendingEvent>) {
+        let objects = self.cache.write_through(self.objects.clone());
         let mut events = Vec::with_capacity(BATCH);
         while receiver.recv_many(&mut events, BATCH).await > 0 {
             let is_full = events.len() == BATCH;
             let groups = self.changes(&events).into_iter().map(|change| vec![change]).collect();
             events.clear();
-            let refused = match self.objects.commit_each(groups).await {
+            let refused = match objects.write_each(groups).await {
                 Ok(results) => results.into_iter().filter_map(Result::err).collect(),
                 Err(error) => vec![error],
             };

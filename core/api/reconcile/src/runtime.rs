@@ -203,7 +203,7 @@ impl Runtime {
         let writes = Arc::new(OwnWrites::new(Arc::clone(self.objects.store())));
         Driver {
             reconciler: Arc::clone(reconciler),
-            objects: self.objects.over(writes.clone()).fenced(term),
+            objects: self.cache.write_through(self.objects.over(writes.clone()).fenced(term)),
             writes,
             cache: Arc::clone(&self.cache),
             workers: self.workers_of(&**reconciler),

@@ -63,6 +63,7 @@ pub mod ownership;
 pub mod patch;
 pub mod pod;
 pub mod policy;
+mod range_watcher;
 mod registry;
 mod request;
 pub mod schema;
@@ -90,3 +91,5 @@ pub use request::Request;
 pub use storage::{Excerpt, decode_excerpt, decode_stored, decode_unmanaged, write_stored};
 pub use typed::{Api, Typed};
 pub use typed_admission::{ForKind, TypedAdmission};
+#[doc(hidden)]
+pub use {objects::WriteThrough, range_watcher::RangeWatcher};

@@ -294,7 +294,7 @@ impl KindInfo {
     #[doc(hidden)]
     pub fn storage_prefix(&self) -> String {
         let group = if self.group.is_empty() { "core" } else { &self.group };
-        format!("{}{group}/{}/", storage::ROOT, self.plural)
+        [storage::ROOT, group, "/", &self.plural, "/"].concat()
     }
 
     /// The store's key of an object.
@@ -303,8 +303,10 @@ impl KindInfo {
     pub fn storage_key(&self, key: &ObjectKey) -> String {
         let prefix = self.storage_prefix();
         match &key.namespace {
-            Some(namespace) if self.namespaced => format!("{prefix}{namespace}/{}", key.name),
-            _ => format!("{prefix}{}", key.name),
+            Some(namespace) if self.namespaced => {
+                [prefix.as_str(), namespace, "/", &key.name].concat()
+            }
+            _ => prefix + &key.name,
         }
     }
 }

@@ -75,10 +75,29 @@ pub fn write_stored(kv: &KeyValue, text: &mut Vec<u8>) -> Result<(), Error> {
     Ok(())
 }
 
+/// Whether decoding the JSON of an object gives an equal one. Only Rust code can build others.
+pub(crate) fn round_trips(object: &Object) -> bool {
+    let Object { api_version, kind, metadata, body } = object;
+    let texts = [&metadata.generate_name, &metadata.namespace].into_iter().flatten();
+    metadata.other.is_empty()
+        && texts.chain([api_version, kind]).all(|text| !text.is_empty())
+        && metadata.uid.as_ref().is_none_or(|uid| !uid.as_str().is_empty())
+        && !body.keys().any(|name| matches!(name.as_str(), "apiVersion" | "kind" | "metadata"))
+}
+
+/// The JSON of an object.
+pub(crate) fn to_json(object: &Object) -> serde_json::Result<Vec<u8>> {
+    // Enough for most pods.
+    let mut json = Vec::with_capacity(4096);
+    serde_json::to_writer(&mut json, object)?;
+    json.shrink_to_fit();
+    Ok(json)
+}
+
 /// The stored form of an object.
 pub(crate) fn encode(object: &mut Object) -> Result<Bytes, Error> {
     let version = object.metadata.resource_version.take();
-    let encoded = serde_json::to_vec(object);
+    let encoded = to_json(object);
     object.metadata.resource_version = version;
     let bytes = encoded.map_err(|error| Error::Malformed {
         what: format!("{} {}", object.group_kind(), object.key()),

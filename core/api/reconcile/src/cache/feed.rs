@@ -5,7 +5,7 @@ use crate::snapshot::WorkingSet;
 use crate::{Backoff, CacheChange, Error, Snapshot};
 use futures::StreamExt;
 use quorate_resources::custom::definition_kind;
-use quorate_resources::{Objects, decode_excerpt, decode_stored};
+use quorate_resources::{Objects, WriteThrough, decode_excerpt};
 use quorate_seams::spawn;
 use quorate_store::{Event, EventKind, KeyRange, KeyValue, RangeRequest, WatchBatch, WatchRequest};
 use quorate_types::{GroupKind, ObjectKey, Revision};
@@ -33,6 +33,7 @@ pub(super) struct Feed {
     publisher: Arc<Publisher>,
     snapshot: Snapshot,
     working_set: WorkingSet,
+    pub(super) written: Arc<WriteThrough>,
     /// The kind CustomResourceDefinition.
     definitions: GroupKind,
 }
@@ -40,7 +41,7 @@ pub(super) struct Feed {
 impl Feed {
     pub(super) fn new(objects: Objects, publisher: Arc<Publisher>, snapshot: Snapshot) -> Self {
         let (working_set, definitions) = (WorkingSet::default(), definition_kind());
-        Self { objects, publisher, snapshot, working_set, definitions }
+        Self { objects, publisher, snapshot, working_set, written: Arc::default(), definitions }
     }
 
     /// The first listing. It contains every write that was acknowledged before.
@@ -130,7 +131,7 @@ impl Feed {
     fn put(&mut self, kind: &GroupKind, key: ObjectKey, kv: &KeyValue) -> Option<CacheChange> {
         let renewed = self.snapshot.registry().kind(kind).and_then(|info| info.renewed(kv));
         let kv = renewed.as_ref().unwrap_or(kv);
-        match decode_stored(kv) {
+        match self.written.take_or_decode(kv) {
             Ok(object) => Some(self.snapshot.put_stored(kind, key, object, kv, &self.working_set)),
             Err(error) => self.skip(kind, key, kv, &error),
         }

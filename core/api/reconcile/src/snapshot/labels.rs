@@ -29,14 +29,11 @@ impl LabelIndex {
         old: Option<&Labels>,
         new: Option<&Labels>,
     ) {
-        if old == new {
-            return;
-        }
         let namespace = key.namespace.as_deref().unwrap_or(NO_NAMESPACE);
-        for (label, value) in old.into_iter().flatten() {
+        for (label, value) in difference(old, new) {
             unfile(&mut self.0, &name(kind, label, value, namespace), key);
         }
-        for (label, value) in new.into_iter().flatten() {
+        for (label, value) in difference(new, old) {
             file(&mut self.0, name(kind, label, value, namespace), Arc::clone(key));
         }
     }
@@ -69,7 +66,15 @@ impl LabelIndex {
     }
 }
 
+fn difference<'l>(
+    labels: Option<&'l Labels>,
+    others: Option<&'l Labels>,
+) -> impl Iterator<Item = (&'l String, &'l String)> {
+    let all = labels.into_iter().flatten();
+    all.filter(move |(label, value)| others.and_then(|it| it.get(*label)) != Some(*value))
+}
+
 /// The namespace comes last, so that the groups of all namespaces are neighbours.
 fn name(kind: &GroupKind, label: &str, value: &str, namespace: &str) -> String {
-    format!("{}.{}/{label}={value}/{namespace}", kind.kind, kind.group)
+    [kind.kind.as_str(), ".", &kind.group, "/", label, "=", value, "/", namespace].concat()
 }

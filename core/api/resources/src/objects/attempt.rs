@@ -5,7 +5,7 @@ use super::namespace::NamespaceRevisions;
 use super::plan::PlannedChange;
 use super::prepare::{PreparedChange, PreparedGroup, distinct};
 use super::refusal::{self, Refused};
-use crate::{Admitted, Error, GroupKind, ObjectKey, Revision};
+use crate::{Admitted, Error, GroupKind, ObjectKey, Revision, WriteThrough};
 use bytes::Bytes;
 use quorate_store::{Compare, Op, OpResponse, RangeRequest, Txn, TxnResponse};
 use quorate_types::limits::{MAX_REQUEST_BYTES, MAX_TXN_OPS};
@@ -42,8 +42,9 @@ impl Objects {
     /// Attempts to write all groups. The error is for what concerns every request.
     pub(super) async fn attempt(
         &self,
-        groups: &[PreparedGroup<'_>],
+        groups: &mut [PreparedGroup<'_>],
         fresh: bool,
+        cache: Option<&WriteThrough>,
     ) -> Result<Attempt, Error> {
         let sealed = match self.seal(groups, fresh).await {
             Ok(Ok(sealed)) => sealed,
@@ -57,7 +58,17 @@ impl Objects {
         if let Some(error) = excess(&txn) {
             return refusal::blame(groups, error.into());
         }
-        match self.store().txn(txn).await {
+        if let Some(cache) = cache {
+            groups.iter_mut().flat_map(|it| &mut it.changes).for_each(|it| it.pass_to(cache));
+        }
+        let response = self.store().txn(txn).await;
+        if let Some(cache) = cache.filter(|_| !response.as_ref().is_ok_and(|it| it.succeeded)) {
+            groups
+                .iter_mut()
+                .flat_map(|it| &mut it.changes)
+                .try_for_each(|it| it.take_back(cache))?;
+        }
+        match response {
             Ok(response) if response.succeeded => Ok(Attempt::Done(response.revision)),
             Ok(response) => Ok(diagnose(groups, &sealed, &response)),
             Err(error) => refusal::blame(groups, error.into()),
@@ -98,7 +109,7 @@ impl Objects {
         for plugin in &self.inner.plugins {
             for change in plugin.admit_all(self, changes).await? {
                 // A later change of its object is not a conflict for the caller.
-                let planned = PlannedChange { pinned: false, ..self.form(&change).await? };
+                let planned = PlannedChange { pinned: false, ..self.form(change).await? };
                 added.push(self.encode(planned).await?);
             }
         }

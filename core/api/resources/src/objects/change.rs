@@ -37,6 +37,15 @@ pub enum Change {
 }
 
 impl Change {
+    pub(super) fn object_mut(&mut self) -> Option<&mut Object> {
+        match self {
+            Self::Create(object)
+            | Self::Update { object, .. }
+            | Self::UpdateStatus { object, .. } => Some(object),
+            Self::Delete { .. } => None,
+        }
+    }
+
     /// Group and kind of the object.
     pub(super) fn group_kind(&self) -> GroupKind {
         match self {

@@ -2,7 +2,8 @@
 
 use super::memo::Memo;
 use super::namespace::Namespaces;
-use crate::{Admission, Registry, Request, Term};
+use super::read_cache::ReadCache;
+use crate::{Admission, Registry, Request, Term, WriteThrough};
 use quorate_seams::Seams;
 use quorate_store::SharedStore;
 use std::sync::Arc;
@@ -37,14 +38,16 @@ pub(super) struct Inner {
     pub(super) seams: Seams,
     pub(super) plugins: Vec<Arc<dyn Admission>>,
     pub(super) namespaces: Arc<Namespaces>,
+    pub(super) reads: Arc<ReadCache>,
+    pub(super) write_through: Option<Arc<WriteThrough>>,
 }
 
 impl Objects {
     /// A handle for the objects of the registered kinds in a store.
     #[must_use]
     pub fn new(store: SharedStore, registry: Arc<Registry>, seams: Seams) -> Self {
-        let (plugins, namespaces) = (Vec::new(), Arc::default());
-        let inner = Inner { store, registry, seams, plugins, namespaces };
+        let (plugins, namespaces, reads, write_through) = Default::default();
+        let inner = Inner { store, registry, seams, plugins, namespaces, reads, write_through };
         Self { inner: Arc::new(inner), fence: None, request: None, memo: None }
     }
 
@@ -102,6 +105,14 @@ impl Objects {
         let mut objects = self.clone();
         Arc::make_mut(&mut objects.inner).registry = registry;
         objects
+    }
+
+    /// The same objects, with the cache to which [`Objects::write_each`] passes what it writes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_write_through(mut self, cache: Option<Arc<WriteThrough>>) -> Self {
+        Arc::make_mut(&mut self.inner).write_through = cache;
+        self
     }
 
     /// The store.

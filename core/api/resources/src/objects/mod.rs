@@ -21,10 +21,13 @@ mod plan;
 mod position;
 mod prepare;
 mod read;
+mod read_cache;
 mod refusal;
 mod remove;
+mod requested;
 mod settle;
 mod write;
+mod write_through;
 
 pub use change::{
     Action, Applied, Change, Committed, DeleteOptions, Deleted, ObjectList, Propagation,
@@ -32,3 +35,4 @@ pub use change::{
 pub use handle::Objects;
 pub use page::{ObjectPage, PageRequest, StoredPage};
 pub(crate) use plan::complete;
+pub use write_through::WriteThrough;

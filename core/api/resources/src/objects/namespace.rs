@@ -9,7 +9,9 @@ use super::plan::PlannedChange;
 use super::refusal::Refused;
 use crate::pod::runtime_class;
 use crate::pod::security::{Level, PodView, Policy, Standard};
-use crate::{Error, Excerpt, GroupKind, Object, ObjectKey, Operation, Revision, decode_excerpt};
+use crate::{
+    Error, Excerpt, GroupKind, KindInfo, Object, ObjectKey, Operation, Revision, decode_excerpt,
+};
 use quorate_seams::sync::RwLock;
 use quorate_store::{Consistency, RangeRequest};
 use serde_json::Value;
@@ -76,13 +78,13 @@ impl Objects {
             let key = info.storage_key(&ObjectKey::cluster(namespace));
             let (mut found, mut is_sure) = match known.get(namespace) {
                 Some(known) => *known,
-                None => (self.gate(&key, fresh).await?, fresh),
+                None => (self.gate(info, &key, fresh).await?, fresh),
             };
             let refusal = |found: Option<CachedNamespace>| forbidden(change, found?.policy.enforce);
             let mut error = refusal(found);
             if error.is_some() && !is_sure {
                 // The namespace may have become less strict.
-                (found, is_sure) = (self.gate(&key, true).await?, true);
+                (found, is_sure) = (self.gate(info, &key, true).await?, true);
                 error = refusal(found);
             }
             known.insert(namespace, (found, is_sure));
@@ -113,34 +115,42 @@ impl Objects {
             return Ok(Policy::default());
         };
         let key = info.storage_key(&ObjectKey::cluster(namespace));
-        let found = self.namespace(&key, Consistency::Serializable).await?;
+        let found = self.namespace(info, &key, Consistency::Serializable).await?;
         Ok(found.map(|found| found.policy).unwrap_or_default())
     }
 
     /// The state of a namespace. If it accepts objects, the cache or a serializable read is enough.
-    async fn gate(&self, key: &str, fresh: bool) -> Result<Option<CachedNamespace>, Error> {
+    async fn gate(
+        &self,
+        info: &KindInfo,
+        key: &str,
+        fresh: bool,
+    ) -> Result<Option<CachedNamespace>, Error> {
         let takes = |known: &CachedNamespace| !known.is_deleting;
         if !fresh {
             if let Some(known) = self.inner.namespaces.get(key).filter(takes) {
                 return Ok(Some(known));
             }
-            let found = self.namespace(key, Consistency::Serializable).await?;
+            let found = self.namespace(info, key, Consistency::Serializable).await?;
             if found.as_ref().is_some_and(takes) {
                 return Ok(found);
             }
         }
-        self.namespace(key, Consistency::Linearizable).await
+        self.namespace(info, key, Consistency::Linearizable).await
     }
 
     /// Reads a namespace, if there is one. Its labels are evaluated once for each of its revisions.
     async fn namespace(
         &self,
+        info: &KindInfo,
         key: &str,
         how: Consistency,
     ) -> Result<Option<CachedNamespace>, Error> {
-        let mut request = RangeRequest::key(key.to_owned());
-        request.consistency = how;
-        let found = self.store().range(request).await?;
+        let request = RangeRequest::key(key.to_owned());
+        let found = match how {
+            Consistency::Serializable => self.read_local(info, request.range).await?,
+            Consistency::Linearizable => self.store().range(request).await?.into(),
+        };
         let remembered = self.inner.namespaces.get(key);
         let Some(kv) = found.kvs.first() else {
             if remembered.is_some() {

@@ -168,35 +168,35 @@ pub(super) fn update<'i>(
 
 pub(super) fn status<'i>(
     info: &'i KindInfo,
-    object: &Object,
+    mut object: Object,
     old: Arc<Object>,
     given_old: bool,
     is_requested: bool,
 ) -> Result<PlannedChange<'i>, Error> {
     let pinned = given_old || object.metadata.resource_version.is_some();
-    same_version(object, &old)?;
-    check_api_version(info, object, Some(&old))?;
-    let is_other = object.api_version != old.api_version && info.converts(&object.api_version);
-    let converted =
-        is_other.then(|| info.to_own_version(object.clone(), Some(&old))).transpose()?;
-    let object = converted.as_ref().unwrap_or(object);
-    let kept = generation::desired(info, &old).map(|(name, value)| (name.clone(), value.clone()));
-    let mut next = old.with_body(kept.collect());
-    let managed = if object.metadata.managed_fields.is_empty() { &*old } else { object };
-    next.metadata.managed_fields.clone_from(&managed.metadata.managed_fields);
+    same_version(&object, &old)?;
+    check_api_version(info, &object, Some(&old))?;
+    if object.api_version != old.api_version && info.converts(&object.api_version) {
+        object = info.to_own_version(object, Some(&old))?;
+    }
+    if !info.status {
+        let message = format!("objects of kind {} have no status", info.kind);
+        return Err(Error::invalid(&object, vec![FieldError::invalid("status", message)]));
+    }
+    if generation::desired(info, &object).ne(generation::desired(info, &old)) {
+        let kept = generation::desired(info, &old).map(|(name, it)| (name.clone(), it.clone()));
+        object.body = kept.chain(object.body.remove_entry("status")).collect();
+    }
+    let mut next = old.with_body(object.body);
+    let (new, given) = (&mut next.metadata, object.metadata);
+    new.managed_fields = given.managed_fields;
+    if new.managed_fields.is_empty() {
+        new.managed_fields.clone_from(&old.metadata.managed_fields);
+    }
     if is_requested {
         // The API server has reset what the kind does not allow.
-        let (new, given) = (&mut next.metadata, &object.metadata);
-        new.labels.clone_from(&given.labels);
-        new.annotations.clone_from(&given.annotations);
-        new.finalizers.clone_from(&given.finalizers);
-        new.owner_references.clone_from(&given.owner_references);
-    }
-    if info.status {
-        set_status(&mut next.body, object.body.get("status"));
-    } else {
-        let message = format!("objects of kind {} have no status", info.kind);
-        return Err(Error::invalid(object, vec![FieldError::invalid("status", message)]));
+        (new.labels, new.annotations) = (given.labels, given.annotations);
+        (new.finalizers, new.owner_references) = (given.finalizers, given.owner_references);
     }
     let mut next = info.to_own_version(next, None)?;
     complete_status(info, &mut next, &old)?;

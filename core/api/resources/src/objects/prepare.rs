@@ -5,13 +5,14 @@ use super::plan::{self, Effect, Generated, PlannedChange};
 use super::{Change, DeleteOptions, Objects, Propagation, remove};
 use crate::custom::definition_kind;
 use crate::{
-    Claims, Error, KindInfo, Object, ObjectKey, Operation, PartRequest, Revision, storage,
-    timestamp,
+    Claims, Error, KindInfo, Object, ObjectKey, Operation, PartRequest, Revision, WriteThrough,
+    storage, timestamp,
 };
 use bytes::Bytes;
 use futures::future::try_join_all;
 use quorate_store::{KeyValue, Op};
 use quorate_types::Uid;
+use serde_json::Map;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -24,6 +25,8 @@ pub(super) struct PreparedChange<'i> {
     pub(super) key: Bytes,
     /// The write; `None` if nothing differs.
     pub(super) write: Option<Op>,
+    /// Whether a cache has the new object, so that only its metadata is left here.
+    is_passed: bool,
 }
 
 /// The changes of a group: they are made together or not at all.
@@ -55,7 +58,32 @@ impl<'i> PreparedChange<'i> {
             effect = Effect::Keep;
         }
         let write = write_of(effect, key.clone(), value);
-        Ok(Self { planned, effect, key, write })
+        Ok(Self { planned, effect, key, write, is_passed: false })
+    }
+
+    /// Moves the object to a cache, and keeps a copy of its metadata.
+    pub(super) fn pass_to(&mut self, cache: &WriteThrough) {
+        let PlannedChange { info, next, .. } = &mut self.planned;
+        if let Some(Op::Put(put)) = &self.write
+            && !info.evolves()
+            && storage::round_trips(next)
+        {
+            let metadata = next.with_body(Map::new());
+            cache.put(self.key.clone(), put.value.clone(), std::mem::replace(next, metadata));
+            self.is_passed = true;
+        }
+    }
+
+    /// Undoes [`PreparedChange::pass_to`].
+    pub(super) fn take_back(&mut self, cache: &WriteThrough) -> Result<(), Error> {
+        if let (true, Some(Op::Put(put))) = (std::mem::take(&mut self.is_passed), &self.write) {
+            let kv =
+                KeyValue { key: put.key.clone(), value: put.value.clone(), ..KeyValue::default() };
+            let mut object = cache.take_or_decode(&kv)?;
+            object.metadata.resource_version = self.planned.next.metadata.resource_version;
+            self.planned.next = object;
+        }
+        Ok(())
     }
 
     /// The revision that the change is based on; none for a creation.
@@ -94,9 +122,9 @@ impl Objects {
     pub(super) async fn prepare(
         &self,
         place: usize,
-        changes: &[Change],
+        changes: Vec<Change>,
     ) -> Result<PreparedGroup<'_>, Error> {
-        let mut planned = try_join_all(changes.iter().map(|change| self.form(change))).await?;
+        let mut planned = try_join_all(changes.into_iter().map(|change| self.form(change))).await?;
         let mut claims = Claims::default();
         for change in &mut planned {
             self.admit(change, &mut claims).await?;
@@ -149,38 +177,38 @@ impl Objects {
     }
 
     /// Builds the object after a change.
-    pub(super) async fn form(&self, change: &Change) -> Result<PlannedChange<'_>, Error> {
+    pub(super) async fn form(&self, change: Change) -> Result<PlannedChange<'_>, Error> {
         match change {
             Change::Create(object) => {
-                let info = self.info_of(object)?;
-                plan::create(info, object.clone(), self.draw(), self.request().is_some())
+                let info = self.info_of(&object)?;
+                plan::create(info, object, self.draw(), self.request().is_some())
             }
             Change::Update { object, old } => {
-                let info = self.info_of(object)?;
+                let info = self.info_of(&object)?;
                 let (old, given) = self.old(info, &object.key(), old.as_ref()).await?;
-                plan::update(info, object.clone(), old, given)
+                plan::update(info, object, old, given)
             }
             Change::UpdateStatus { object, old } => {
-                let info = self.info_of(object)?;
+                let info = self.info_of(&object)?;
                 let (old, given) = self.old(info, &object.key(), old.as_ref()).await?;
                 let part = self.request().map(|request| request.subresource.as_str());
                 plan::status(info, object, old, given, matches!(part, Some("status" | "approval")))
             }
             Change::Delete { kind, key, options, old } => {
-                let info = self.registry().require(kind)?;
+                let info = self.registry().require(&kind)?;
                 let now = || self.seams().clock.wall();
-                let mut planned = match self.old(info, key, old.as_ref()).await {
-                    Ok((old, given)) => remove::delete(info, options, old, given, now())?,
+                let mut planned = match self.old(info, &key, old.as_ref()).await {
+                    Ok((old, given)) => remove::delete(info, &options, old, given, now())?,
                     Err(Error::Malformed { .. }) if !info.is_built_in() => {
-                        let old = Arc::new(Box::pin(self.find_damaged(info, key)).await?);
+                        let old = Arc::new(Box::pin(self.find_damaged(info, &key)).await?);
                         // Without its uid, its dependents cannot be found.
                         let propagation = Propagation::Background;
-                        let options = DeleteOptions { propagation, ..options.clone() };
+                        let options = DeleteOptions { propagation, ..options };
                         remove::delete(info, &options, old, false, now())?
                     }
                     Err(error) => return Err(error),
                 };
-                if *kind == definition_kind() {
+                if kind == definition_kind() {
                     self.hold(&mut planned.next).await?;
                 }
                 Ok(planned)

@@ -8,8 +8,9 @@ use super::attempt::{Attempt, Contention};
 use super::plan::Effect;
 use super::prepare::PreparedGroup;
 use super::refusal::{self, Refused};
+use super::requested::Requested;
 use super::{Change, Objects, pack};
-use crate::{Error, Object, Revision};
+use crate::{Error, Object, Revision, WriteThrough};
 use bytes::Bytes;
 use futures::future::join_all;
 use quorate_store::Op;
@@ -40,7 +41,9 @@ pub(super) struct Outcome {
 
 /// A request for several groups.
 struct Request<'g> {
-    groups: &'g [Vec<Change>],
+    groups: Vec<Vec<Requested>>,
+    /// Gets the written objects. The results then have only their metadata.
+    cache: Option<&'g WriteThrough>,
     results: Vec<Option<Result<Outcome, Error>>>,
 }
 
@@ -55,22 +58,18 @@ impl Objects {
     /// Commits the groups. There is one result for each.
     pub(super) async fn settle(
         &self,
-        groups: &[Vec<Change>],
+        groups: Vec<Vec<Change>>,
+        cache: Option<&WriteThrough>,
     ) -> Result<Vec<Result<Outcome, Error>>, Error> {
-        let objects = self.for_changes(groups).await?.remembering();
-        objects.settle_known(groups).await
-    }
-
-    async fn settle_known(
-        &self,
-        groups: &[Vec<Change>],
-    ) -> Result<Vec<Result<Outcome, Error>>, Error> {
-        let mut request = Request { groups, results: groups.iter().map(|_| None).collect() };
+        let objects = self.for_changes(&groups).await?.remembering();
+        let (count, results) = (groups.len(), groups.iter().map(|_| None).collect());
+        let groups = groups.into_iter().map(|it| it.into_iter().map(Requested::new).collect());
+        let mut request = Request { groups: groups.collect(), cache, results };
         let (mut ready, mut next) = (VecDeque::new(), 0);
         loop {
-            while next < groups.len() && !pack::is_full(&ready) {
-                let end = groups.len().min(next + WINDOW);
-                ready.extend(self.prepare_all(&mut request, (next..end).collect()).await?);
+            while next < count && !pack::is_full(&ready) {
+                let end = count.min(next + WINDOW);
+                ready.extend(objects.prepare_all(&mut request, (next..end).collect()).await?);
                 next = end;
             }
             let pack = pack::take(&mut ready);
@@ -79,7 +78,7 @@ impl Objects {
                     |result: Option<_>| result.expect("every group was written or refused");
                 return Ok(request.results.into_iter().map(settled).collect());
             }
-            self.write(&mut request, pack).await?;
+            objects.write(&mut request, pack).await?;
         }
     }
 
@@ -89,10 +88,14 @@ impl Objects {
         request: &mut Request<'_>,
         places: Vec<usize>,
     ) -> Result<Vec<PreparedGroup<'_>>, Error> {
-        let groups = request.groups;
         self.memo.iter().for_each(|memo| memo.clear());
-        let prepare = |place: &usize| self.prepare(*place, &groups[*place]);
-        let prepared = join_all(places.iter().map(prepare)).await;
+        let mut preparing = Vec::with_capacity(places.len());
+        for &place in &places {
+            let changes: Result<Vec<_>, Error> =
+                request.groups[place].iter_mut().map(Requested::change).collect();
+            preparing.push(async move { self.prepare(place, changes?).await });
+        }
+        let prepared = join_all(preparing).await;
         let mut valid = Vec::with_capacity(places.len());
         for (place, result) in places.into_iter().zip(prepared) {
             match result {
@@ -110,8 +113,8 @@ impl Objects {
         groups: Vec<PreparedGroup<'i>>,
     ) -> Result<(), Error> {
         let mut packs = vec![Pack { groups, attempts: 0, refusals: 0 }];
-        while let Some(pack) = packs.pop() {
-            match self.attempt(&pack.groups, pack.attempts > 0).await? {
+        while let Some(mut pack) = packs.pop() {
+            match self.attempt(&mut pack.groups, pack.attempts > 0, request.cache).await? {
                 Attempt::Done(revision) => request.done(pack.groups, revision),
                 Attempt::Refused(refused) => packs.extend(request.refuse(pack, refused)),
                 Attempt::Split => packs.extend(pack.halves()),

@@ -3,7 +3,7 @@
 use super::plan::Effect;
 use super::settle::Outcome;
 use super::{Change, Committed, DeleteOptions, Deleted, Objects};
-use crate::{Error, GroupKind, Object, ObjectKey};
+use crate::{Error, GroupKind, Object, ObjectKey, WriteThrough};
 use futures::future::BoxFuture;
 use quorate_store::KeyValue;
 
@@ -88,7 +88,7 @@ impl Objects {
     /// As for the single requests; the error names the object. [`Error::Twice`] if there are two changes of
     /// one object.
     pub async fn commit(&self, changes: Vec<Change>) -> Result<Committed, Error> {
-        self.run(changes).await.map(Committed::from)
+        self.run(changes, None).await.map(Committed::from)
     }
 
     /// Makes the changes of every group in one transaction, or none of that group. As many groups as fit share a
@@ -112,7 +112,18 @@ impl Objects {
         &self,
         groups: Vec<Vec<Change>>,
     ) -> Result<Vec<Result<Committed, Error>>, Error> {
-        let results = self.settled(&groups).await?;
+        let results = self.settled(groups, None).await?;
+        Ok(results.into_iter().map(|result| result.map(Committed::from)).collect())
+    }
+
+    /// Like [`Objects::commit_each`], but the objects in the results may have only their metadata, without managed
+    /// fields: the rest goes to [the cache](Objects::with_write_through).
+    #[doc(hidden)]
+    pub async fn write_each(
+        &self,
+        groups: Vec<Vec<Change>>,
+    ) -> Result<Vec<Result<Committed, Error>>, Error> {
+        let results = self.settled(groups, self.inner.write_through.as_deref()).await?;
         Ok(results.into_iter().map(|result| result.map(Committed::from)).collect())
     }
 
@@ -124,31 +135,38 @@ impl Objects {
         self.one(change).await.map(|(_, object)| object)
     }
 
-    /// Like [`Objects::commit_one`]. If the object was written, it also returns its value and revision in the store.
+    /// Like [`Objects::commit_one`]. If the object was written, it also returns its value and revision in the store,
+    /// and the object may have only its metadata, as for [`Objects::write_each`].
     #[doc(hidden)]
     pub async fn commit_stored(&self, change: Change) -> Result<(Object, Option<KeyValue>), Error> {
-        let Outcome { revision, mut results, value } = self.run(vec![change]).await?;
+        let cache = self.inner.write_through.as_deref();
+        let Outcome { revision, mut results, value } = self.run(vec![change], cache).await?;
         let stored =
             value.map(|value| KeyValue { value, mod_revision: revision, ..KeyValue::default() });
         Ok((results.pop().expect("one change has one result").1, stored))
     }
 
     async fn one(&self, change: Change) -> Result<(Effect, Object), Error> {
-        let mut outcome = self.run(vec![change]).await?;
+        let mut outcome = self.run(vec![change], None).await?;
         Ok(outcome.results.pop().expect("one change has one result"))
     }
 
-    async fn run(&self, changes: Vec<Change>) -> Result<Outcome, Error> {
-        let mut results = self.settled(&[changes]).await?;
+    async fn run(
+        &self,
+        changes: Vec<Change>,
+        cache: Option<&WriteThrough>,
+    ) -> Result<Outcome, Error> {
+        let mut results = self.settled(vec![changes], cache).await?;
         results.pop().expect("one group has one result")
     }
 
     /// Boxed, so that the futures of a write are compiled here once, and not for every caller.
     fn settled<'a>(
         &'a self,
-        groups: &'a [Vec<Change>],
+        groups: Vec<Vec<Change>>,
+        cache: Option<&'a WriteThrough>,
     ) -> BoxFuture<'a, Result<Vec<Result<Outcome, Error>>, Error>> {
-        Box::pin(self.settle(groups))
+        Box::pin(self.settle(groups, cache))
     }
 }
 

@@ -7,14 +7,28 @@ use serde_json::{Value, json};
 /// Replaces null by an empty string in maps of strings, where the existence of the entry matters, and by the
 /// zero value of the item type in lists. Helm charts render labels and arguments without a value as null.
 pub fn fill_texts(schema: Schema<'_>, value: &mut Value) {
+    fill(schema, value, has_null);
+}
+
+fn has_null(value: &Value) -> bool {
+    match value {
+        Value::Object(fields) => fields.values().any(has_null),
+        Value::Array(items) => items.iter().any(has_null),
+        other => other.is_null(),
+    }
+}
+
+/// Looking for nulls is much cheaper than following the schema, as long as it is not repeated at each level.
+fn fill(schema: Schema<'_>, value: &mut Value, may_have_null: fn(&Value) -> bool) {
+    let below = |schema, value: &mut Value| fill(schema, value, |it| !it.is_string());
     match value {
         Value::Object(fields) => {
-            for (name, value) in fields.iter_mut().filter(|(_, it)| !it.is_string()) {
+            for (name, value) in fields.iter_mut().filter(|(_, it)| may_have_null(it)) {
                 let Some(field) = schema.field(name) else { continue };
                 if value.is_null() && !schema.declares(name) && field.is_text() {
                     *value = Value::String(String::new());
                 } else {
-                    fill_texts(field, value);
+                    below(field, value);
                 }
             }
         }
@@ -24,7 +38,7 @@ pub fn fill_texts(schema: Schema<'_>, value: &mut Value) {
                 if value.is_null() {
                     *value = item.empty();
                 }
-                fill_texts(item, value);
+                below(item, value);
             }
         }
         _ => {}

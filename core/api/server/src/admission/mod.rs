@@ -28,7 +28,7 @@ use quorate_resources::{
     Admission, Claims, Error, GroupKind, KindInfo, Object, ObjectKey, Objects, Operation,
     PartRequest, decode_stored,
 };
-use quorate_store::{Consistency, RangeRequest};
+use quorate_store::KeyRange;
 use rule::Subject;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -185,9 +185,8 @@ fn prune_unknown(info: &KindInfo, object: &mut serde_json::Value, before: &Objec
 async fn labels(objects: &Objects, object: &Object) -> Result<BTreeMap<String, String>, Error> {
     let Some(name) = &object.metadata.namespace else { return Ok(BTreeMap::new()) };
     let info = objects.registry().require(&GroupKind::new("", "Namespace"))?;
-    let mut request = RangeRequest::key(info.storage_key(&ObjectKey::cluster(name.as_str())));
-    request.consistency = Consistency::Serializable;
-    let found = objects.store().range(request).await?;
+    let key = info.storage_key(&ObjectKey::cluster(name.as_str()));
+    let found = objects.read_local(info, KeyRange::Key(key.into())).await?;
     let found = found.kvs.first().map(decode_stored).transpose()?;
     let mut labels = found.map(|found| found.metadata.labels).unwrap_or_default();
     labels.entry(NAME.to_owned()).or_insert_with(|| name.clone());

@@ -53,7 +53,11 @@ impl Served {
         cache: Option<Arc<Cache>>,
     ) -> Self {
         let objects = base.with_registry(registry);
-        let dry = objects.over(Arc::new(DryRun(objects.store().clone())));
+        let dry = objects.over(Arc::new(DryRun(objects.store().clone()))).with_write_through(None);
+        let objects = match &cache {
+            Some(cache) => cache.write_through(objects),
+            None => objects,
+        };
         let (schemas, documents) = (OnceLock::new(), OnceLock::new());
         Self(Arc::new(Parts {
             objects,

@@ -2,12 +2,11 @@
 
 mod dry_run;
 mod range_version;
-mod range_watcher;
 pub(crate) mod watch_cache;
 mod watch_index;
 
 pub(crate) use dry_run::DryRun;
+pub(crate) use quorate_resources::RangeWatcher;
 pub(crate) use range_version::{RangeVersion, RangeVersionCache};
-pub(crate) use range_watcher::RangeWatcher;
 pub(crate) use watch_cache::{EventType, WatchCache};
 pub(crate) use watch_index::WatchIndex;

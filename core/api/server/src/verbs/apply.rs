@@ -43,7 +43,7 @@ pub(super) async fn apply(
                     if should_warn { object_warnings(api, &sent) } else { Vec::new() };
                 let code = if live.is_some() { 200 } else { 201 };
                 warnings.extend(match live {
-                    Some(live) => after_update(api, new_warnings, &written.object, &live),
+                    Some(live) => after_update(api, new_warnings, &written, &live),
                     None => new_warnings,
                 });
                 let answer = written.answer(api, call, target.info, code).await?;

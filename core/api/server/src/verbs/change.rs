@@ -126,7 +126,7 @@ pub(super) async fn edit(
             Err(Failure::Objects(Error::Conflict { .. })) if !pinned && attempts < MAX_ATTEMPTS => {
             }
             Ok(stored) => {
-                warnings.extend(after_update(api, new_warnings, &stored.object, &live));
+                warnings.extend(after_update(api, new_warnings, &stored, &live));
                 return Ok((stored, warnings));
             }
             Err(failure) => return Err(failure),
@@ -138,10 +138,10 @@ pub(super) async fn edit(
 pub(super) fn after_update(
     api: &Served,
     mut new_warnings: Vec<String>,
-    stored: &Object,
+    stored: &Written,
     live: &Object,
 ) -> Vec<String> {
-    let generation = stored.metadata.generation;
+    let generation = stored.generation();
     if generation.is_some() && generation == live.metadata.generation {
         return Vec::new();
     }

@@ -50,6 +50,10 @@ pub(super) fn record(
     let skips_spec =
         live.is_some_and(|live| is_pod(live) && live.body.get("spec") == sent.body.get("spec"));
     let normalized = |object: &Object| {
+        if skips_spec && part.is_empty() {
+            // Neither does its status, and its metadata has no defaults.
+            return object.with_body(Map::new());
+        }
         let body = object.body.iter().filter(|(name, _)| !(skips_spec && *name == "spec"));
         let mut copy =
             object.with_body(body.map(|(name, it)| (name.clone(), it.clone())).collect());

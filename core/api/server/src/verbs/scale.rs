@@ -22,7 +22,10 @@ pub(super) async fn scale(
         Method::PUT => {
             let wanted = call.object()?;
             let edit = |live: change::Present<'_>| scaled(live.unmanaged(), &wanted, paths);
-            change::edit(api, call, target, key, "scale", &[], edit).await?.0.object
+            change::edit(api, call, target, key, "scale", &[], edit)
+                .await?
+                .0
+                .into_object(target.info)?
         }
         Method::PATCH => {
             let (patch, _) = Patch::read(call)?;
@@ -31,7 +34,10 @@ pub(super) async fn scale(
                 let wanted = patch.apply(of_value(&live, paths)?, None)?;
                 scaled(live, &wanted, paths)
             };
-            change::edit(api, call, target, key, "scale", &[], edit).await?.0.object
+            change::edit(api, call, target, key, "scale", &[], edit)
+                .await?
+                .0
+                .into_object(target.info)?
         }
         _ => return Err(Failure::NoSuchVerb),
     };

@@ -4,12 +4,13 @@ use super::render;
 use crate::request::Call;
 use crate::response::{Failure, Reply, reply};
 use crate::served::Served;
-use quorate_resources::{Change, KindInfo, Object, write_stored};
+use quorate_resources::{Change, Error, KindInfo, Object, decode_stored, write_stored};
 use quorate_store::KeyValue;
 
 /// An object after a change.
 pub(super) struct Written {
-    pub(super) object: Object,
+    /// If it was stored, it may have only its metadata.
+    object: Object,
     /// `None` unless it was stored.
     stored: Option<KeyValue>,
 }
@@ -33,6 +34,14 @@ impl Written {
         Ok(Self { object, stored: stored.filter(|_| !dry_run) })
     }
 
+    pub(super) fn generation(&self) -> Option<i64> {
+        self.object.metadata.generation
+    }
+
+    pub(super) fn into_object(self, info: &KindInfo) -> Result<Object, Error> {
+        self.stored.filter(|_| !info.evolves()).map_or(Ok(self.object), |kv| decode_stored(&kv))
+    }
+
     pub(super) async fn answer(
         self,
         api: &Served,
@@ -40,11 +49,13 @@ impl Written {
         info: &KindInfo,
         code: u16,
     ) -> Result<Reply, Failure> {
-        let Some(kv) = self.stored.filter(|_| call.wants_as_stored(info) && !info.evolves()) else {
-            return render::answer(api, call, info, self.object, code).await;
+        let Some(kv) =
+            self.stored.as_ref().filter(|_| call.wants_as_stored(info) && !info.evolves())
+        else {
+            return render::answer(api, call, info, self.into_object(info)?, code).await;
         };
         let mut text = Vec::with_capacity(kv.value.len() + 64);
-        write_stored(&kv, &mut text)?;
+        write_stored(kv, &mut text)?;
         text.push(b'\n');
         Ok(reply::written(code, text, call.accepted.encoding))
     }

@@ -29,6 +29,7 @@ mod policies;
 mod proxy;
 mod rate_limit;
 mod refused;
+mod repeated_writes;
 mod scope;
 mod script;
 mod stop;

@@ -1,14 +1,10 @@
 //! Reads for admission. The local member serves them without a round trip, because they are needed
 //! for every new object. So they may miss what was stored a moment ago.
 
-use quorate_resources::{Error, Object, Objects, PageRequest, decode_stored};
-use quorate_store::{Consistency, RangeRequest};
+use quorate_resources::{Error, Excerpt, Object, Objects, decode_stored, decode_unmanaged};
+use quorate_store::{KeyRange, RangeRequest};
 use quorate_types::{GroupKind, ObjectKey};
 use std::sync::Arc;
-
-/// Page size of these reads. The store answers reads of this size inline; larger ones go to another
-/// thread, which costs more than the read.
-const PAGE_SIZE: usize = 100;
 
 /// All objects of a kind, in one namespace or all; empty if the kind is not registered.
 pub(crate) async fn list(
@@ -16,18 +12,9 @@ pub(crate) async fn list(
     kind: GroupKind,
     namespace: Option<&str>,
 ) -> Result<Vec<Object>, Error> {
-    if objects.registry().kind(&kind).is_none() {
-        return Ok(Vec::new());
-    }
-    let mut request = PageRequest::new(kind, namespace);
-    (request.consistency, request.limit) = (Consistency::Serializable, PAGE_SIZE);
-    let mut found = Vec::new();
-    loop {
-        let page = objects.page(request.clone()).await?;
-        found.extend(page.items);
-        let Some(next) = page.next else { return Ok(found) };
-        (request.after, request.revision) = (Some(next), page.revision);
-    }
+    let Some(info) = objects.registry().kind(&kind) else { return Ok(Vec::new()) };
+    let found = objects.read_local(info, objects.key_range(&kind, namespace)?).await?;
+    found.kvs.iter().map(decode_stored).collect()
 }
 
 /// The objects of a cluster-scoped kind whose JSON contains this text. Others are not decoded.
@@ -37,13 +24,8 @@ pub(crate) async fn list_with(
     text: &str,
 ) -> Result<Vec<Object>, Error> {
     let Some(info) = objects.registry().kind(&kind) else { return Ok(Vec::new()) };
-    let mut request = RangeRequest::prefix(info.storage_prefix()).limit(PAGE_SIZE);
-    request.consistency = Consistency::Serializable;
-    let found = objects.store().range(request).await?;
-    if found.more {
-        return list(objects, kind, None).await;
-    }
-    let has_text = |json: &[u8]| String::from_utf8_lossy(json).contains(text);
+    let found = objects.read_local(info, KeyRange::prefix(info.storage_prefix())).await?;
+    let has_text = |json: &[u8]| str::from_utf8(json).is_ok_and(|json| json.contains(text));
     found.kvs.iter().filter(|kv| has_text(&kv.value)).map(decode_stored).collect()
 }
 
@@ -58,13 +40,11 @@ pub(crate) async fn get(
     let Some(info) = objects.registry().kind(kind) else { return Ok(Arc::new(None)) };
     let key = info.storage_key(key);
     let read = async {
-        let mut request = RangeRequest::key(key.clone());
-        request.consistency = Consistency::Serializable;
-        let mut found = objects.store().range(request).await?;
+        let mut found = objects.read_local(info, KeyRange::Key(key.clone().into())).await?;
         if found.kvs.is_empty() && !optional {
-            found = objects.store().range(RangeRequest::key(key.clone())).await?;
+            found = objects.store().range(RangeRequest::key(key.clone())).await?.into();
         }
-        found.kvs.first().map(decode_stored).transpose()
+        found.kvs.first().map(|kv| decode_unmanaged(kv, Excerpt::Whole)).transpose()
     };
     objects.read_once(&format!("{key} {optional}"), read).await
 }

@@ -43,11 +43,11 @@ pub(crate) async fn write(
 ) -> Result<Written, Error> {
     let planned: Vec<Vec<PodChange>> =
         groups.iter().map(|group| group.iter().map(PodChange::of).collect()).collect();
-    let results = cx.commit_each(groups).await?;
+    let results = cx.objects().write_each(groups).await?;
     let mut written = Written::default();
     let (mut created, mut deleted) = (Vec::new(), Vec::new());
     for (result, changes) in results.into_iter().zip(planned) {
-        let result = written.note(&changes, result);
+        let result = written.note(&changes, result.map_err(Error::from));
         for (object, change) in result.into_iter().flat_map(|it| it.objects).zip(changes) {
             match (change, object) {
                 // The commit has generated its name.

@@ -100,7 +100,7 @@ impl Batch {
     /// Commits everything in as few transactions as possible.
     pub(super) async fn write(mut self, objects: Objects) -> Written {
         let span = span::bind(&self);
-        let results = objects.commit_each(self.groups()).instrument(span.clone()).await;
+        let results = objects.write_each(self.groups()).instrument(span.clone()).await;
         let written = self.written(results);
         span::record_written(&span, &written);
         written

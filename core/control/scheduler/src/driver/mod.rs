@@ -68,6 +68,7 @@ impl Scheduler {
     #[must_use]
     pub fn new(objects: Objects, cache: Arc<Cache>, options: SchedulerOptions) -> Self {
         let profile = SchedulerProfile::from(options.profile).named(options.name);
+        let objects = cache.write_through(objects);
         Self { objects, cache, profiles: vec![profile], batch: options.batch.max(1) }
     }
 

@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A range of keys in a store.
 #[derive(Debug)]
-pub(crate) struct RangeWatcher {
+pub struct RangeWatcher {
     range: KeyRange,
     watch: Mutex<Watch>,
     is_remote: AtomicBool,
@@ -56,18 +56,19 @@ impl fmt::Debug for Open {
 }
 
 impl RangeWatcher {
-    pub(crate) fn new(range: KeyRange) -> Self {
+    /// Watches nothing until [`RangeWatcher::follow`] is called.
+    pub fn new(range: KeyRange) -> Self {
         Self { range, watch: Mutex::new(Watch::None), is_remote: AtomicBool::new(false) }
     }
 
     /// Whether the store is remote, so that its latest changes may be unknown here.
-    pub(crate) fn is_remote(&self) -> bool {
+    pub fn is_remote(&self) -> bool {
         self.is_remote.load(Ordering::Relaxed)
     }
 
     /// The revision up to which the keys are the same as at `read`, if that is known and not before `wanted`. For a
     /// remote store, it may be no newer than `read`.
-    pub(crate) fn unchanged_until(&self, read: Revision, wanted: Revision) -> Option<Revision> {
+    pub fn unchanged_until(&self, read: Revision, wanted: Revision) -> Option<Revision> {
         if read != Revision::NONE && read >= wanted && !self.is_remote() {
             return Some(read);
         }
@@ -89,7 +90,7 @@ impl RangeWatcher {
     }
 
     /// Starts a watch for changes since the revision at which the keys were read.
-    pub(crate) fn follow(&self, store: &SharedStore, read: Revision) {
+    pub fn follow(&self, store: &SharedStore, read: Revision) {
         if !matches!(*self.watch.lock(), Watch::None) {
             return;
         }
