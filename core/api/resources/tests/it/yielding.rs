@@ -60,7 +60,8 @@ impl Yielding {
 impl Store for Yielding {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         yield_now().await;
-        self.meddling.lock().unwrap().counts += usize::from(request.limit > 0);
+        let is_one_key = matches!(request.range, quorate_store::KeyRange::Key(_));
+        self.meddling.lock().unwrap().counts += usize::from(request.limit > 0 && !is_one_key);
         self.store.range(request).await
     }
 
