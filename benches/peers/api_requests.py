@@ -40,6 +40,12 @@ def patch(api: Connection, number: int) -> Awaitable[bytes]:
     return api.call("PATCH", path, body, "application/strategic-merge-patch+json")
 
 
+def create_empty(api: Connection, number: int) -> Awaitable[bytes]:
+    """What every write costs, whatever its object."""
+    body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": f"empty-{number}"}}
+    return api.call("POST", PODS.replace("/pods", "/configmaps"), body)
+
+
 LISTS: dict[str, Request] = {
     "list by label, 20 of 2,000 pods": lambda api, _: api.call("GET", BY_LABEL),
     "list by node, none of 2,000 pods": lambda api, _: api.call("GET", BY_NODE),
@@ -49,6 +55,7 @@ OTHERS: dict[str, Request] = {
     "patch a pod": patch,
     "apply a pod": apply,
     "create a pod": lambda api, number: api.call("POST", PODS, waiting(f"new-{number}", "new")),
+    "create an empty ConfigMap": create_empty,
 }
 
 
