@@ -16,7 +16,8 @@ use quorate_types::{MemberId, ObjectKey, Term};
 use std::sync::Arc;
 
 /// Access to a cluster for the rest of a program, such as its HTTP handlers. It is cheap to clone, and works alike on
-/// every server. It does not keep the cluster running: after its end, requests fail at once.
+/// every server. It does not keep the cluster running: after its end, requests fail at once. Only a store in
+/// memory still answers reads and writes.
 ///
 /// ```
 /// # #[tokio::main] async fn main() -> quorate::Result<()> {
