@@ -2,8 +2,8 @@
 //!
 //! Admission reads eight kinds for each new pod, and these rarely change.
 //!
-//! Invariant: a response includes every change that the member had applied when it was requested. Nothing is cached
-//! of a remote store.
+//! Invariant: a response includes every change that the member had applied when it was requested. A remote store
+//! is read each time. It is watched all the same: during a failover, a local one looks remote until its next watch.
 
 use super::Objects;
 use crate::{Error, KindInfo, RangeWatcher};

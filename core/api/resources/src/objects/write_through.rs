@@ -52,3 +52,17 @@ impl WriteThrough {
         Ok(*object)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn objects_that_nobody_takes_are_bounded() {
+        let (objects, value) = (WriteThrough::default(), Bytes::from(vec![0; MAX_BYTES / 4]));
+        for key in 0..20 {
+            objects.put(vec![key].into(), value.clone(), Object::default());
+            assert!((1..=5).contains(&objects.0.lock().by_key.len()));
+        }
+    }
+}

@@ -139,3 +139,29 @@ async fn a_local_read_is_repeated_only_after_its_kind_has_changed() {
         objects.create(map(name, "")).await.unwrap();
     }
 }
+
+#[tokio::test]
+async fn large_local_reads_are_whole_and_not_kept() {
+    for (count, bytes) in [(1, 9000), (101, 0)] {
+        let (objects, _) = start().await;
+        for number in 0..count {
+            objects.create(map(&number.to_string(), &"x".repeat(bytes))).await.unwrap();
+        }
+        let info = objects.registry().by_name("configmaps").unwrap();
+        let read = objects.read_local(info, KeyRange::prefix(info.storage_prefix())).await.unwrap();
+        assert_eq!((read.kvs.len(), Arc::strong_count(&read)), (count, 1));
+    }
+}
+
+#[tokio::test]
+async fn local_reads_of_many_keys_evict_earlier_ones() {
+    let (objects, _) = start().await;
+    let info = objects.registry().by_name("configmaps").unwrap();
+    let key = |number| KeyRange::Key(format!("{}{number}", info.storage_prefix()).into());
+    let first = objects.read_local(info, key(0)).await.unwrap();
+    assert_eq!(Arc::strong_count(&first), 2);
+    for number in 1..=1024 {
+        objects.read_local(info, key(number)).await.unwrap();
+    }
+    assert_eq!(Arc::strong_count(&first), 1);
+}

@@ -25,8 +25,8 @@ pub(crate) async fn list_with(
 ) -> Result<Vec<Object>, Error> {
     let Some(info) = objects.registry().kind(&kind) else { return Ok(Vec::new()) };
     let found = objects.read_local(info, KeyRange::prefix(info.storage_prefix())).await?;
-    let has_text = |json: &[u8]| str::from_utf8(json).is_ok_and(|json| json.contains(text));
-    found.kvs.iter().filter(|kv| has_text(&kv.value)).map(decode_stored).collect()
+    let lacks_text = |json: &[u8]| str::from_utf8(json).is_ok_and(|json| !json.contains(text));
+    found.kvs.iter().filter(|kv| !lacks_text(&kv.value)).map(decode_stored).collect()
 }
 
 /// An object, if it exists and its kind is registered. Unless it is `optional`, a linearizable read checks again
