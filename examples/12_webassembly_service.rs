@@ -5,11 +5,13 @@
 //! pod.
 
 #![allow(clippy::print_stdout, reason = "an example speaks to a person")]
+#![allow(clippy::disallowed_methods, reason = "a client waits in real time")]
 
 use quorate::kinds::{Deployment, Service};
 use quorate::prelude::*;
-use std::io::{Read, Write};
+use std::io::{self, Read, Write};
 use std::net::TcpStream;
+use tokio::time::{Instant, sleep};
 
 const COMPONENT: &str = include_str!("../executors/wasm/tests/it/service.wat");
 
@@ -47,10 +49,24 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         let service = objects.get::<Service>(&hello)?;
         ready.filter(|pods| *pods == 3).and(service.spec.as_ref()?.cluster_ip.clone())
     });
-    let mut stream = TcpStream::connect((address.await.ok_or("no pods")?, 8080))?;
-    stream.write_all(b"GET / HTTP/1.0\r\nhost: hello\r\n\r\n")?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    println!("one of 3 pods answers: {}", answer.lines().last().unwrap_or_default());
+    let address = address.await.ok_or("no pods")?;
+    // As in Kubernetes, the proxy learns of pods a moment after they are ready.
+    let deadline = Instant::now() + Duration::from_secs(30);
+    let answer = loop {
+        match get(&address) {
+            Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(50)).await,
+            answer => break answer?,
+        }
+    };
+    println!("one of 3 pods answers: {answer}");
     Ok(cluster.shutdown().await?)
+}
+
+/// The last line of the response. A Service without endpoints closes the connection without one.
+fn get(address: &str) -> io::Result<String> {
+    let mut stream = TcpStream::connect((address, 8080))?;
+    stream.write_all(b"GET / HTTP/1.0\r\nhost: hello\r\n\r\n")?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    Ok(response.lines().last().ok_or(io::ErrorKind::UnexpectedEof)?.to_owned())
 }
