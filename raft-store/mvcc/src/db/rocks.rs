@@ -335,6 +335,9 @@ fn database_options(options: &RocksOptions) -> Result<Options, Error> {
     database.set_atomic_flush(true);
     database.set_db_write_buffer_size(options.write_buffer_bytes);
     database.set_max_open_files(options.open_files);
+    // By default that limit is divided among 64 shards. A file whose shard is full would be opened,
+    // and its index and filter be read, for each lookup.
+    database.set_table_cache_num_shard_bits(0);
     database.set_max_background_jobs(options.background_jobs);
     database.set_bytes_per_sync(SYNCED_TOGETHER);
     database.set_keep_log_file_num(2);
@@ -456,6 +459,28 @@ mod tests {
         db.opened().db.wait_for_compact(&WaitForCompactOptions::default()).unwrap();
         assert_eq!(files(), written);
         drop(after);
+    }
+
+    #[test]
+    fn files_stay_open_up_to_the_limit() {
+        let dir = tempfile::tempdir().unwrap();
+        let options = RocksOptions { open_files: 74, ..RocksOptions::default() };
+        let db = RocksDb::open(dir.path(), options).unwrap();
+        let (opened, keep_files) = (db.opened(), [("disable_auto_compactions", "true")]);
+        opened.db.set_options_cf(opened.family(Family::Cur), &keep_files).unwrap();
+        for key in 0..60 {
+            let mut batch = Batch::default();
+            batch.put(Family::Cur, vec![key], "v");
+            db.write(&batch).unwrap();
+            db.flush().unwrap();
+        }
+        // From now on, a file that was closed cannot be opened again.
+        for file in opened.db.live_files().unwrap() {
+            std::fs::remove_file(opened.db.path().join(file.name.trim_start_matches('/'))).unwrap();
+        }
+        for key in 0..60 {
+            assert_eq!(db.view().value(Family::Cur, &[key]).unwrap().unwrap(), "v");
+        }
     }
 
     #[test]
