@@ -58,8 +58,7 @@ impl PodInfo {
     }
 
     /// The same as [`PodInfo::decode`], for an object that differs from this pod's only in names
-    /// and the like; `None` if it differs in more. Faster, and nearly always possible when a large
-    /// cluster is read at start.
+    /// and the like; `None` if it differs in more. Faster, and possible for most replicas.
     pub(crate) fn again(&self, object: &Arc<Object>) -> Option<Self> {
         let (known, new) = (&self.object.metadata, &object.metadata);
         let is_like = known.namespace == new.namespace

@@ -95,12 +95,15 @@ impl Admission for Webhooks {
         };
         let (namespace, key) = (labels(objects, object).await?, object.key());
         let change = Change { objects, reach: &self.reach, info, operation, key, part, namespace };
+        // Boxed, so that the future of a write without webhooks stays small.
         match old {
-            Some(old) if part == "scale" => change.admit_scale(&hooks, object, old).await?,
-            _ if part == "binding" || is_binding(info, object, old) => {
-                change.admit_binding(&hooks, object).await?;
+            Some(old) if part == "scale" => {
+                Box::pin(change.admit_scale(&hooks, object, old)).await?
             }
-            _ => change.admit(&hooks, object, old).await?,
+            _ if part == "binding" || is_binding(info, object, old) => {
+                Box::pin(change.admit_binding(&hooks, object)).await?;
+            }
+            _ => Box::pin(change.admit(&hooks, object, old)).await?,
         }
         Ok(Claims::default())
     }
@@ -119,7 +122,7 @@ impl Admission for Webhooks {
         let Some(info) = info.filter(|_| is_meant) else { return Ok(()) };
         let (namespace, key, operation) = (labels(objects, object).await?, object.key(), "UPDATE");
         let change = Change { objects, reach: &self.reach, info, operation, key, part, namespace };
-        change.admit_status(&hooks, object, old).await
+        Box::pin(change.admit_status(&hooks, object, old)).await
     }
 
     async fn admit_part(&self, objects: &Objects, request: &PartRequest) -> Result<(), Error> {

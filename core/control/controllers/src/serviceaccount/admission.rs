@@ -177,13 +177,12 @@ fn mount_token(pod: &mut Object) {
     }
     if is_needed && present.is_none() {
         let namespace = json!({ "apiVersion": "v1", "fieldPath": "metadata.namespace" });
-        let sources = json!([
+        let volume = json!({ "name": name, "projected": { "defaultMode": 0o644, "sources": [
             { "serviceAccountToken": { "expirationSeconds": 3607, "path": "token" } },
             { "configMap": { "name": ROOT_CA, "items": [{ "key": "ca.crt", "path": "ca.crt" }] } },
             { "downwardAPI": { "items": [{ "path": "namespace", "fieldRef": namespace }] } },
-        ]);
-        let projected = json!({ "defaultMode": 0o644, "sources": sources });
-        edit::push(spec, "volumes", json!({ "name": name, "projected": projected }));
+        ] } });
+        edit::push(spec, "volumes", volume);
     }
 }
 

@@ -1,8 +1,7 @@
 //! Creates pods from templates.
 
-use crate::objects::edit;
 use quorate_resources::{Metadata, Object};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
 /// The name of a pod is also a host name of at most 63 characters, of which the random suffix takes
@@ -40,6 +39,6 @@ pub(crate) fn of(owner: &Object, template: &Value) -> Object {
             owner_references: vec![owner.owner_reference()],
             ..Metadata::default()
         },
-        body: edit::fields(json!({ "spec": spec })),
+        body: Map::from_iter([("spec".to_owned(), spec)]),
     }
 }

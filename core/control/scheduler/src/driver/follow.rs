@@ -102,9 +102,12 @@ impl SchedulerState {
         let name = text(&object, "spec", "schedulerName").unwrap_or("default-scheduler");
         let mut lanes = self.lanes.iter_mut();
         let lane = lanes.find(|lane| lane.planner.profile.name() == name)?;
-        let pod = Arc::new(
-            lane.planner.profile.read(PodInfo::decode(&object)?.with_handler(&self.snapshot)),
-        );
+        let again = self.last_decoded.as_ref().and_then(|last| last.again(&object));
+        let info = match again {
+            Some(info) => info,
+            None => self.last_decoded.insert(PodInfo::decode(&object)?).clone(),
+        };
+        let pod = Arc::new(lane.planner.profile.read(info.with_handler(&self.snapshot)));
         if let Some(reason) = lane.planner.profile.gate(&pod) {
             lane.queue.remove(key);
             let verdict = FitError::of("SchedulingGates", reason);

@@ -46,6 +46,8 @@ pub(super) struct SchedulerState {
     /// Pods that count on their node though the cache does not show them there yet.
     pub(super) binding: HashSet<ObjectKey>,
     pub(super) permits: Permits,
+    /// The next pending pod is probably a replica of this one.
+    pub(super) last_decoded: Option<PodInfo>,
     /// Changes to write again, because the store could not be written.
     pub(super) unwritten: VecDeque<Change>,
     /// Pods whose status does not yet say why they are pending.
@@ -83,6 +85,7 @@ impl SchedulerState {
             lanes,
             binding: HashSet::new(),
             permits: Permits::default(),
+            last_decoded: None,
             unwritten: VecDeque::new(),
             pending_statuses: VecDeque::new(),
             batch,
