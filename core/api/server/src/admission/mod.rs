@@ -98,7 +98,7 @@ impl Admission for Webhooks {
         // Boxed, so that the future of a write without webhooks stays small.
         match old {
             Some(old) if part == "scale" => {
-                Box::pin(change.admit_scale(&hooks, object, old)).await?
+                Box::pin(change.admit_scale(&hooks, object, old)).await?;
             }
             _ if part == "binding" || is_binding(info, object, old) => {
                 Box::pin(change.admit_binding(&hooks, object)).await?;
