@@ -100,7 +100,7 @@ pub(crate) fn find(
     VERSIONS.iter().find(is).cloned().or_else(|| {
         let mut kinds = registry.kinds().filter(|info| info.custom.is_some());
         let info = kinds.find(|info| {
-            info.plural == plural && info.group == group && info.is_served_in(version)
+            info.group == group && info.plural == plural && info.is_served_in(version)
         })?;
         Some(defined(info, version))
     })
