@@ -413,10 +413,9 @@ impl Executor for DockerExecutor {
     }
 
     async fn exec(&self, task: &TaskId, exec: &ExecSpec) -> Result<ExecSession, Error> {
-        self.shared.running(task).await?;
         let (calls, name) = (&self.shared.calls, names::container(task));
         let opened = calls.engine.exec(&name, &exec.command, exec.tty, exec.stdin);
-        match calls.ask(opened).await {
+        match self.shared.while_running(task, opened).await? {
             Ok(opened) => {
                 if let Some(size) = exec.size {
                     let terminal = Terminal::Command(opened.id.clone());
@@ -434,9 +433,8 @@ impl Executor for DockerExecutor {
     }
 
     async fn attach(&self, task: &TaskId, stdin: bool) -> Result<ExecSession, Error> {
-        self.shared.running(task).await?;
-        let calls = &self.shared.calls;
-        let attached = calls.ask(calls.engine.attach(&names::container(task), stdin)).await;
+        let (calls, name) = (&self.shared.calls, names::container(task));
+        let attached = self.shared.while_running(task, calls.engine.attach(&name, stdin)).await?;
         let attached =
             attached.map_err(|fault| unreachable(&format!("attaching to {task}"), &fault))?;
         Ok(session::attached(attached, calls.clone(), task.to_string()))
@@ -453,10 +451,9 @@ impl Executor for DockerExecutor {
             let what = format!("resizing task {task} with {info}");
             return Err(Error::Unsupported { executor: KIND, what });
         }
-        self.shared.running(task).await?;
         let resources = blueprint::resources(limits, extras, &self.shared.options);
-        let calls = &self.shared.calls;
-        match calls.ask(calls.engine.update(&names::container(task), &resources)).await {
+        let (calls, name) = (&self.shared.calls, names::container(task));
+        match self.shared.while_running(task, calls.engine.update(&name, &resources)).await? {
             Ok(()) => Ok(()),
             Err(EngineError::Refused(reason) | EngineError::Failed(reason)) => {
                 Err(Error::Invalid { task: task.clone(), field: "resources", reason })
@@ -466,9 +463,8 @@ impl Executor for DockerExecutor {
     }
 
     async fn usage(&self, task: &TaskId) -> Result<Usage, Error> {
-        self.shared.running(task).await?;
-        let calls = &self.shared.calls;
-        let usage = calls.ask(calls.engine.usage(&names::container(task))).await;
+        let (calls, name) = (&self.shared.calls, names::container(task));
+        let usage = self.shared.while_running(task, calls.engine.usage(&name)).await?;
         usage.map_err(|fault| unreachable(&format!("measuring task {task}"), &fault))
     }
 

@@ -4,7 +4,7 @@
 //! decides.
 
 use crate::calls::unreachable;
-use crate::engine::{Container, ContainerConfig, EngineError, Phase};
+use crate::engine::{Container, ContainerConfig, EngineError, EngineResult, Phase};
 use crate::executor::Shared;
 use crate::{image, names, state};
 use quorate_executor::{Error, ExitCause, Observed, Started, TaskExtras, TaskId, TaskSpec};
@@ -234,12 +234,27 @@ impl Shared {
     }
 
     /// Fails if a task is not running.
-    pub(crate) async fn running(&self, task: &TaskId) -> Result<(), Error> {
+    async fn running(&self, task: &TaskId) -> Result<(), Error> {
         match self.look(task).await? {
             None => Err(Error::Absent(task.clone())),
             Some(Container { phase: Phase::Running, .. }) => Ok(()),
             Some(_) => Err(Error::does_not_run(task)),
         }
+    }
+
+    /// Makes a call that needs a running container. If the container ends meanwhile, that is the
+    /// error, whatever the engine has responded.
+    pub(crate) async fn while_running<T>(
+        &self,
+        task: &TaskId,
+        call: impl Future<Output = EngineResult<T>>,
+    ) -> Result<EngineResult<T>, Error> {
+        self.running(task).await?;
+        let answer = self.calls.ask(call).await;
+        if answer.is_err() {
+            self.running(task).await?;
+        }
+        Ok(answer)
     }
 
     /// Removes a container that is not running, with the executor's records of it.

@@ -3,6 +3,7 @@
 use super::convert::{body, container, fault, happening, message, names, update, usage};
 use super::log_file::LogReader;
 use super::oom;
+use super::retry::settled;
 use super::{
     Container, ContainerConfig, ContainerEvent, Engine, EngineError, EngineInfo, EngineResult,
     Image, Message, Resources, Session, Terminal,
@@ -23,13 +24,12 @@ use futures::channel::mpsc;
 use futures::sink::SinkExt;
 use futures::stream::{BoxStream, StreamExt, TryStreamExt, once};
 use quorate_executor::{Error, ExecInput, Login, TerminalSize, Usage};
+use quorate_seams::spawn_detached;
 use quorate_seams::sync::Mutex;
-use quorate_seams::{Moment, sleep_until, spawn_detached};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 /// How long bollard waits for a response to begin, in seconds. The executor has its own time limits
@@ -42,13 +42,6 @@ const ACTIONS: [&str; 7] = ["create", "start", "die", "oom", "destroy", "died", 
 
 /// Words in the errors of container runtimes, such as for a program that cannot be executed.
 const RUNTIME_ERRORS: [&str; 2] = ["unable to start container process", "OCI "];
-
-/// Podman's states for a container that is being started, and one that is being cleaned up.
-const PASSING_STATES: [&str; 2] = ["`initialized`", "`stopped`"];
-
-/// How often to check a container in such a state, and the time between two checks.
-const CLEANUP_POLLS: u32 = 500;
-const CLEANUP_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Chunks of input that are buffered for a command.
 const STDIN_BUFFER_CHUNKS: usize = 8;
@@ -151,21 +144,6 @@ fn connected<T: Send + 'static>(
 ) -> BoxStream<'static, EngineResult<T>> {
     let client = client.clone();
     once(async move { client.docker().await.map(open) }).try_flatten().boxed()
-}
-
-/// Repeats a question while the answer has a container in a state that Docker's API lacks.
-async fn settled<T, Answer>(ask: impl Fn() -> Answer) -> EngineResult<T>
-where
-    Answer: Future<Output = Result<T, bollard::errors::Error>>,
-{
-    for _ in 0..CLEANUP_POLLS {
-        match ask().await.map_err(fault) {
-            Err(EngineError::Lost(why)) if PASSING_STATES.iter().any(|it| why.contains(it)) => {}
-            answer => return answer,
-        }
-        sleep_until(Moment::now() + CLEANUP_POLL_INTERVAL).await;
-    }
-    ask().await.map_err(fault)
 }
 
 /// Waits for the end of a long operation that reports its progress.

@@ -11,6 +11,7 @@ mod convert;
 mod info;
 mod log_file;
 mod oom;
+mod retry;
 
 pub(crate) use client::Client;
 pub(crate) use convert::stamp_millis;

@@ -30,6 +30,8 @@ pub(crate) enum Injection {
     Twice,
     /// The request is not carried out, and the call hangs.
     Hangs,
+    /// The container exits first, so the request fails.
+    Exits,
 }
 
 /// The state of the engine.
@@ -122,6 +124,10 @@ impl FakeEngine {
                 perform()
             }
             Some(Injection::Hangs) => std::future::pending().await,
+            Some(Injection::Exits) => {
+                self.exit(about, 0);
+                Err(EngineError::Failed("container is stopped".to_owned()))
+            }
         }
     }
 }

@@ -65,6 +65,17 @@ async fn an_externally_removed_container_is_absent() {
 }
 
 #[tokio::test]
+async fn an_exit_during_a_call_is_not_a_failure_of_the_engine() {
+    let node = Node::running().await;
+    let task = &node.spec.id;
+    node.engine.inject("usage", Injection::LostBefore);
+    assert!(matches!(node.executor.usage(task).await, Err(Error::Unreachable { .. })));
+    node.engine.inject("usage", Injection::Exits);
+    let error = node.executor.usage(task).await.unwrap_err();
+    assert_eq!(error.to_string(), Error::does_not_run(task).to_string());
+}
+
+#[tokio::test]
 async fn foreign_and_mislabeled_containers_are_not_adopted() {
     let node = Node::running().await;
     let mut theirs = node.engine.world().containers[&node.name].clone();
