@@ -3,7 +3,7 @@
 //!
 //! Run it with `make demo`. It prints one line per step with the time that the step took. The last line is `demo: ok`
 //! if every step succeeded; otherwise it names the step that failed and the directory with the logs.
-//! `make demo KEEP=1` leaves the cluster running and prints the address of the Service.
+//! `make demo KEEP=1` leaves the cluster running and prints the address of the Service. However a run ends, it stops its pods.
 
 #![allow(clippy::print_stdout, reason = "an example speaks to a person")]
 
@@ -11,12 +11,15 @@ mod leftovers;
 mod report;
 mod steps;
 mod traffic;
+mod watchdog;
 mod workspace;
 mod writes;
 
 use report::{Failure, Report};
 use std::process::ExitCode;
 use steps::Demo;
+use tokio::signal::unix::{SignalKind, signal};
+use watchdog::Watchdog;
 use workspace::Workspace;
 
 fn main() -> ExitCode {
@@ -40,6 +43,9 @@ fn main() -> ExitCode {
 }
 
 async fn run() -> Result<(), Failure> {
+    if let Some(watched) = watchdog::watch().await {
+        return watched;
+    }
     let workspace = Workspace::create()?;
     let mut report = Report::new(12, workspace.log_path());
     let keep = std::env::var("KEEP").is_ok_and(|value| value == "1");
@@ -54,7 +60,31 @@ async fn run() -> Result<(), Failure> {
 }
 
 async fn play(report: &mut Report, workspace: &Workspace, keep: bool) -> Result<(), Failure> {
-    let mut demo: Demo = report.step("form the cluster", Demo::form(workspace)).await?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut signalled = std::pin::pin!(async {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+    });
+    let mut demo = report.step("form the cluster", Demo::form(workspace)).await?;
+    let watchdog = Watchdog::start(&workspace.data())?;
+    let outcome = tokio::select! {
+        outcome = steps(report, &mut demo, keep) => outcome,
+        () = &mut signalled => Err(Failure::from("interrupted")),
+    };
+    if keep && outcome.is_ok() {
+        signalled.await;
+    }
+    let stopped = demo.shut_down().await;
+    if stopped.is_ok() {
+        watchdog.dismiss()?;
+    }
+    outcome.and(stopped)
+}
+
+async fn steps(report: &mut Report, demo: &mut Demo, keep: bool) -> Result<(), Failure> {
     report.step("apply the manifests", demo.apply()).await?;
     report.step("run the pods", demo.pods_run()).await?;
     report.step("reach all of them through the Service", demo.all_answer()).await?;
@@ -65,17 +95,11 @@ async fn play(report: &mut Report, workspace: &Workspace, keep: bool) -> Result<
     report.step("bring the node back", demo.restart_node()).await?;
     report.step("scale 6, 10, 4", demo.scale()).await?;
     report.step("roll out version 2.0", demo.roll_out()).await?;
-    if keep {
-        return stay(report, demo).await;
+    if !keep {
+        return report.step("delete the namespace", demo.delete_namespace()).await;
     }
-    report.step("delete the namespace", demo.delete_namespace()).await?;
-    demo.shut_down().await
-}
-
-async fn stay(report: &Report, demo: Demo) -> Result<(), Failure> {
     report.note(&format!("the Service answers at http://{}/", demo.service_address()?));
     report.note(&format!("data, logs and workloads' output lie in {}", demo.root().display()));
     report.note("press Ctrl-C to stop the cluster");
-    tokio::signal::ctrl_c().await?;
-    demo.shut_down().await
+    Ok(())
 }

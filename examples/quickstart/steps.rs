@@ -32,7 +32,6 @@ type Step<T = ()> = Result<(T, String), Failure>;
 pub(crate) struct Demo {
     cluster: Cluster,
     root: PathBuf,
-    images: PathBuf,
     traffic: Option<Traffic>,
     lost_member: Option<MemberId>,
     lost_node: Option<String>,
@@ -45,6 +44,7 @@ impl Demo {
             .members(3)
             .agents(3)
             .images(workspace.images())
+            .stop_pods_on_shutdown(true)
             .node_timing(NodeTiming {
                 heartbeat: Duration::from_millis(500),
                 lease: Duration::from_secs(2),
@@ -53,10 +53,10 @@ impl Demo {
             .start()
             .await?;
         cluster.ready(TIMEOUT).await?;
-        let (root, images) = (workspace.root().to_owned(), workspace.images());
+        let root = workspace.root().to_owned();
         let leader = cluster.leader().map_or_else(|| "nobody".to_owned(), |id| id.to_string());
         let demo =
-            Self { cluster, root, images, traffic: None, lost_member: None, lost_node: None };
+            Self { cluster, root, traffic: None, lost_member: None, lost_node: None };
         Ok((demo, format!("3 members, member {leader} leads, 3 nodes are ready")))
     }
 
@@ -224,7 +224,7 @@ impl Demo {
             snapshot.object(&kind, &key).is_none().then_some(())
         })
         .await?;
-        let processes = leftovers::processes_of(&self.images)?;
+        let processes = leftovers::processes_of(&self.root)?;
         let directories = leftovers::pod_directories(&self.cluster.nodes_dir())?;
         let objects = leftovers::keys_mentioning(&self.cluster.store(), NAMESPACE).await?;
         if processes.is_empty() && directories.is_empty() && objects.is_empty() {

@@ -2,7 +2,7 @@
 
 use crate::report::Failure;
 use std::fs;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
@@ -15,12 +15,13 @@ impl Workspace {
     /// Creates the directory, writes logs to a file in it, and stores the workload as the images `hello:1.0` and
     /// `hello:2.0`: for the process executor an image is an executable file.
     pub(crate) fn create() -> Result<Self, Failure> {
-        let root = std::env::temp_dir().join(format!("quorate-quickstart-{}", std::process::id()));
-        // The name is predictable, and programs are run from there: no other user may have made it.
-        fs::DirBuilder::new()
-            .mode(0o700)
-            .create(&root)
-            .map_err(|error| Failure::from(format!("cannot create {}: {error}", root.display())))?;
+        // Programs are run from there, so it is private.
+        let root = tempfile::Builder::new()
+            .prefix("quorate-quickstart-")
+            .permissions(fs::Permissions::from_mode(0o700))
+            .tempdir()?
+            .keep()
+            .canonicalize()?;
         let images = root.join("images/hello");
         fs::create_dir_all(&images)?;
         let program = std::env::current_exe()?.with_file_name("hello");

@@ -1,8 +1,8 @@
 //! The demo's workload: a small HTTP server.
 //!
 //! `hello --listen ADDRESS:PORT` answers `GET /` with a greeting, its pod, its node and its version, and `/healthz`
-//! and `/readyz` with `ok`. The version is the name of its executable file. After SIGTERM it keeps serving for half a
-//! second, until the proxy sends it no new connections, and exits.
+//! and `/readyz` with `ok`. The version is the name of its executable file. After SIGTERM it serves until
+//! connections stop arriving, answers all that it has, and exits.
 
 #![allow(clippy::print_stdout, reason = "an example speaks to a person")]
 
@@ -13,9 +13,12 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::JoinSet;
 
-/// How long it serves after SIGTERM: longer than the proxy needs to learn that the pod is terminating.
-const DRAIN: Duration = Duration::from_millis(500);
+/// As in Kubernetes, SIGTERM may come before the proxy has learnt that the pod is terminating, and by any length of time.
+/// Closing the listener resets connections that arrive at that moment, so it stays open until none has come for this long.
+/// A later one is refused, and the proxy takes it to another pod.
+const QUIET: Duration = Duration::from_millis(500);
 
 struct Identity {
     greeting: String,
@@ -32,17 +35,33 @@ async fn main() -> io::Result<()> {
         return usage();
     }
     let identity = Arc::new(Identity::read());
-    let listener = TcpListener::bind(address).await?;
-    println!("hello {} listens on {address}", identity.version);
     let mut term = signal(SignalKind::terminate())?;
-    tokio::select! {
-        result = serve(&listener, &identity) => return result,
-        _ = term.recv() => println!("told to stop, draining"),
+    let listener = TcpListener::bind(address).await?;
+    println!("hello {} listens on {}", identity.version, listener.local_addr()?);
+    let (mut requests, mut draining) = (JoinSet::new(), false);
+    loop {
+        tokio::select! {
+            biased;
+            _ = term.recv(), if !draining => {
+                println!("told to stop, draining");
+                draining = true;
+            }
+            // An error here means that the client closed the connection.
+            Some(_) = requests.join_next() => {}
+            accepted = listener.accept() => drop(requests.spawn(answer(accepted?.0, identity.clone()))),
+            () = quiet(), if draining => break,
+        }
     }
-    tokio::select! {
-        result = serve(&listener, &identity) => result,
-        () = drained() => Ok(()),
+    // The kernel may have accepted connections that the runtime has not heard of yet.
+    let listener = listener.into_std()?;
+    while let Ok((stream, _)) = listener.accept() {
+        stream.set_nonblocking(true)?;
+        requests.spawn(answer(TcpStream::from_std(stream)?, identity.clone()));
     }
+    drop(listener);
+    println!("no longer listening");
+    requests.join_all().await;
+    Ok(())
 }
 
 fn usage() -> io::Result<()> {
@@ -50,8 +69,8 @@ fn usage() -> io::Result<()> {
 }
 
 #[allow(clippy::disallowed_methods, reason = "a workload outside the cluster has its own time")]
-async fn drained() {
-    tokio::time::sleep(DRAIN).await;
+async fn quiet() {
+    tokio::time::sleep(QUIET).await;
 }
 
 impl Identity {
@@ -79,19 +98,7 @@ impl Identity {
     }
 }
 
-#[allow(clippy::disallowed_methods, reason = "a workload outside the cluster has its own tasks")]
-async fn serve(listener: &TcpListener, identity: &Arc<Identity>) -> io::Result<()> {
-    loop {
-        let (stream, _) = listener.accept().await?;
-        let identity = identity.clone();
-        tokio::spawn(async move {
-            // An error here means that the client closed the connection.
-            let _ = answer(stream, &identity).await;
-        });
-    }
-}
-
-async fn answer(mut stream: TcpStream, identity: &Identity) -> io::Result<()> {
+async fn answer(mut stream: TcpStream, identity: Arc<Identity>) -> io::Result<()> {
     let mut request = Vec::with_capacity(1024);
     while !request.windows(4).any(|end| end == b"\r\n\r\n") {
         if request.len() > 16 * 1024 || stream.read_buf(&mut request).await? == 0 {
