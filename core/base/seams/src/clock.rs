@@ -4,9 +4,11 @@
 use crate::sync::Mutex;
 use futures::future::BoxFuture;
 use std::fmt;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::ops::{Add, Sub};
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::oneshot;
 
@@ -86,12 +88,14 @@ pub async fn timeout<F: Future>(
     limit: Duration,
     future: F,
 ) -> Option<F::Output> {
-    let sleep = clock.sleep(limit);
-    tokio::select! {
-        biased;
-        output = future => Some(output),
-        () = sleep => None,
-    }
+    // Not `select!`, whose code would be compiled for each caller.
+    let (mut sleep, mut future) = (clock.sleep(limit), pin!(future));
+    poll_fn(|cx| match future.as_mut().poll(cx) {
+        Poll::Ready(output) => Poll::Ready(Some(output)),
+        Poll::Pending if sleep.as_mut().poll(cx).is_ready() => Poll::Ready(None),
+        Poll::Pending => Poll::Pending,
+    })
+    .await
 }
 
 /// The machine's clock, with tokio's timers.

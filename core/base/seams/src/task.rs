@@ -1,15 +1,16 @@
 //! Tasks that live no longer than their owner.
 
 use crate::sync::Mutex;
-use crate::world::{self, WorldHandle, WorldSleep};
+use crate::world::{self, Current, WorldHandle, WorldSleep};
 use futures::future::BoxFuture;
+use pin_project_lite::pin_project;
 use std::any::Any;
 use std::cell::Cell;
 use std::fmt;
 use std::future::Future;
 use std::panic::resume_unwind;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use thiserror::Error;
 use tokio::task::JoinHandle;
@@ -33,11 +34,34 @@ pub fn panic_message(payload: &(dyn Any + Send)) -> &str {
 }
 
 /// A task that keeps running when this handle is dropped; awaiting the handle returns its result.
-pub struct Detached<T>(Handle<T>);
+pub struct Detached<T> {
+    handle: Handle,
+    downcast: fn(AnyOutput) -> T,
+}
 
-enum Handle<T> {
-    Tokio(JoinHandle<T>),
-    World(WorldHandle<T>),
+/// The result of any task. The runtime's code for tasks is large, and would be compiled again for each type of result. A
+/// boxed `()` allocates nothing.
+pub(crate) type AnyOutput = Box<dyn Any + Send>;
+
+enum Handle {
+    Tokio(JoinHandle<AnyOutput>),
+    World(WorldHandle),
+}
+
+pin_project! {
+    /// Boxes the output of a future. An async block would hold the future twice.
+    struct Erased<F> {
+        #[pin]
+        future: F,
+    }
+}
+
+impl<F: Future<Output: Send + 'static>> Future for Erased<F> {
+    type Output = AnyOutput;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<AnyOutput> {
+        Poll::Ready(Box::new(ready!(self.project().future.poll(cx))))
+    }
 }
 
 /// Starts a task on the current runtime, or in the current world. It keeps running if the handle is
@@ -47,26 +71,35 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
-    spawn_boxed(Box::pin(future))
+    Detached::new(spawn_boxed(Box::pin(Erased { future })))
 }
 
-/// The runtime's code for tasks is compiled for each type that it is given, so it gets one for each result.
+pub(crate) fn spawn_in_world<F>(current: &Current, future: F) -> Detached<F::Output>
+where
+    F: Future<Output: Send + 'static> + Send + 'static,
+{
+    Detached::new(Handle::World(WorldHandle::spawn(current, Box::pin(Erased { future }))))
+}
+
 #[allow(clippy::disallowed_methods, reason = "this is the seam")]
-fn spawn_boxed<T: Send + 'static>(future: BoxFuture<'static, T>) -> Detached<T> {
-    Detached(match world::current() {
+fn spawn_boxed(future: BoxFuture<'static, AnyOutput>) -> Handle {
+    match world::current() {
         Some(current) => Handle::World(WorldHandle::spawn(&current, future)),
         None => Handle::Tokio(tokio::spawn(future)),
-    })
+    }
 }
 
 impl<T> Detached<T> {
-    pub(crate) fn of_world(handle: WorldHandle<T>) -> Self {
-        Self(Handle::World(handle))
+    fn new(handle: Handle) -> Self
+    where
+        T: 'static,
+    {
+        Self { handle, downcast: |output| *output.downcast().expect("the task's own type") }
     }
 
     /// Stops the task at its next await point.
     pub fn abort(&self) {
-        match &self.0 {
+        match &self.handle {
             Handle::Tokio(handle) => handle.abort(),
             Handle::World(handle) => handle.abort(),
         }
@@ -75,7 +108,7 @@ impl<T> Detached<T> {
     /// Whether the task has ended.
     #[must_use]
     pub fn is_finished(&self) -> bool {
-        match &self.0 {
+        match &self.handle {
             Handle::Tokio(handle) => handle.is_finished(),
             Handle::World(handle) => handle.is_finished(),
         }
@@ -86,7 +119,14 @@ impl<T> Future for Detached<T> {
     type Output = Result<T, JoinError>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        match &mut self.get_mut().0 {
+        let Self { handle, downcast } = self.get_mut();
+        Poll::Ready(ready!(handle.poll(cx)).map(*downcast))
+    }
+}
+
+impl Handle {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<AnyOutput, JoinError>> {
+        match self {
             Handle::World(handle) => Pin::new(handle).poll(cx),
             Handle::Tokio(handle) => Pin::new(handle).poll(cx).map_err(|error| {
                 if error.is_panic() {
@@ -136,22 +176,23 @@ pub fn start_blocking_from_runtime() {
 /// Starts blocking work off the async threads. It keeps running if the handle is dropped. In a
 /// world it runs inline, after a delay drawn from the host's latency.
 pub fn start_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Detached<T> {
-    start_boxed(Box::new(work))
+    Detached::new(start_boxed(Box::new(|| Box::new(work()))))
 }
 
-/// Boxed for the same reason as in [`spawn_boxed`].
-fn start_boxed<T: Send + 'static>(work: Box<dyn FnOnce() -> T + Send>) -> Detached<T> {
+fn start_boxed(work: Box<dyn FnOnce() -> AnyOutput + Send>) -> Handle {
     let Some(current) = world::current() else {
         if STARTS_FROM_RUNTIME.get() {
-            return spawn_detached(async move { result(tokio::task::spawn_blocking(work)).await });
+            return spawn_boxed(Box::pin(async {
+                result(tokio::task::spawn_blocking(work)).await
+            }));
         }
-        return Detached(Handle::Tokio(tokio::task::spawn_blocking(work)));
+        return Handle::Tokio(tokio::task::spawn_blocking(work));
     };
     let work = async {
         blocking_takes_time().await;
         work()
     };
-    Detached::of_world(WorldHandle::spawn(&current, work))
+    Handle::World(WorldHandle::spawn(&current, Box::pin(work)))
 }
 
 /// The result of blocking work; panics if the work did.

@@ -93,7 +93,7 @@ impl World {
         F::Output: Send + 'static,
     {
         let current = Current { scheduler: Arc::clone(&self.scheduler), host };
-        crate::task::Detached::of_world(WorldHandle::spawn(&current, future))
+        crate::task::spawn_in_world(&current, future)
     }
 
     /// A handle for code inside the world that crashes, pauses and starts hosts.
@@ -149,7 +149,7 @@ impl Control {
         F::Output: Send + 'static,
     {
         let current = Current { scheduler: Arc::clone(&self.scheduler), host };
-        crate::task::Detached::of_world(WorldHandle::spawn(&current, future))
+        crate::task::spawn_in_world(&current, future)
     }
 
     /// The clock of a host.

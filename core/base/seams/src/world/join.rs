@@ -2,8 +2,9 @@
 
 use super::context::Current;
 use super::scheduler::Scheduler;
-use crate::task::{JoinError, panic_message};
+use crate::task::{AnyOutput, JoinError, panic_message};
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
@@ -12,19 +13,16 @@ use std::task::{Context, Poll};
 use tokio::sync::oneshot;
 
 /// A task of a world; dropping the handle lets it run on.
-pub(crate) struct WorldHandle<T> {
+pub(crate) struct WorldHandle {
     scheduler: Arc<Scheduler>,
     id: u64,
-    result: oneshot::Receiver<Result<T, JoinError>>,
+    result: oneshot::Receiver<Result<AnyOutput, JoinError>>,
     finished: bool,
 }
 
-impl<T: Send + 'static> WorldHandle<T> {
+impl WorldHandle {
     /// Starts a task of the current host; a host that is crashing starts none.
-    pub(crate) fn spawn<F>(current: &Current, future: F) -> Self
-    where
-        F: Future<Output = T> + Send + 'static,
-    {
+    pub(crate) fn spawn(current: &Current, future: BoxFuture<'static, AnyOutput>) -> Self {
         let (send, result) = oneshot::channel();
         let Current { scheduler, host } = current.clone();
         let task = {
@@ -46,9 +44,7 @@ impl<T: Send + 'static> WorldHandle<T> {
         let id = scheduler.start(host, Box::pin(task));
         Self { scheduler, id, result, finished: false }
     }
-}
 
-impl<T> WorldHandle<T> {
     pub(crate) fn abort(&self) {
         self.scheduler.abort(self.id);
     }
@@ -61,8 +57,8 @@ impl<T> WorldHandle<T> {
     }
 }
 
-impl<T> Future for WorldHandle<T> {
-    type Output = Result<T, JoinError>;
+impl Future for WorldHandle {
+    type Output = Result<AnyOutput, JoinError>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
